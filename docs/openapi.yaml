@@ -3517,6 +3517,9 @@ components:
             type: [string, "null"],
             description: The id of the peer's half; null until the peer has joined.,
           }
+        restoredSite:
+          description: The site that was restored from older data directories, until it is reseeded or promoted.
+          enum: [local, peer]
         propertyDifferences:
           description: The bucket properties that clients would notice after a failover.
           type: array

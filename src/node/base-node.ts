@@ -14,6 +14,8 @@ import type { Reports } from "./peers/reports.ts";
 import type { Mirrors } from "../ports/mirrors.ts";
 import type { Clock } from "../ports/clock.ts";
 
+const CONFIRMATION_MS_MAX = 2_000;
+
 export interface BaseNodeParts {
   readonly environment: Environment;
   readonly cluster: ClusterParts;
@@ -89,6 +91,16 @@ export abstract class BaseNode {
 
   member(node: NodeId): MemberView {
     return this.#parts.cluster.membership.view(node);
+  }
+
+  async sourcesChecked(): Promise<void> {
+    if (this.clusterConfig.mirrors === undefined) return;
+    const { guards, sourceCheck } = this.#parts.cluster;
+    // The first lease starts the polls again, and clients should not have to wait for those.
+    const until = this.clock.now() + CONFIRMATION_MS_MAX;
+    await guards.awaitLease("not-applied", until)?.catch(() => {});
+    await guards.caughtUp("not-applied", until)?.catch(() => {});
+    await sourceCheck.polled();
   }
 
   endWatches(): void {

@@ -17,6 +17,7 @@ import { ConfigManager } from "./cluster-config/config-manager.ts";
 import type { TombstoneGc } from "./tombstone-gc/tombstone-gc.ts";
 import type { Coordinators } from "./membership/coordinators.ts";
 import { Membership, type MembershipOptions } from "./membership/membership.ts";
+import { SourceCheck } from "./mirror/source-check.ts";
 import { Reports } from "./peers/reports.ts";
 import { CurrentConfig } from "./store/current-config.ts";
 import type { Store } from "./store/store.ts";
@@ -85,6 +86,7 @@ export interface ClusterParts {
   readonly configManager: ConfigManager;
   readonly reports: Reports;
   readonly running: RunningOperations;
+  readonly sourceCheck: SourceCheck;
   /** The checks that a request must pass before this node coordinates it. */
   readonly guards: Pick<
     CoordinatorModules,
@@ -130,14 +132,22 @@ export function createClusterParts(
   const reports = new Reports({ self, clock, coordinators, clusterConfig, membership });
   const reusedNames = new ReusedNames(clusterConfig(), clock);
   configManager.watch(() => reusedNames.onConfig(clusterConfig()));
-  const guards = {
+  const { configLease } = membership;
+  const sourceCheck = new SourceCheck({ clock, clusterConfig, configLease, configManager });
+  configManager.watch(() => sourceCheck.wake());
+  const guards: ClusterParts["guards"] = {
     reusedNames,
-    caughtUp: configManager.caughtUp.bind(configManager),
+    caughtUp: (outcome, until, wanted) => {
+      const configWait = configManager.caughtUp(outcome, until);
+      if (wanted === undefined) return configWait;
+      if (configWait === undefined) return sourceCheck.whenPassed(wanted, outcome, until);
+      return configWait.then(() => sourceCheck.whenPassed(wanted, outcome, until));
+    },
     checkClock: (): void => membership.clockGuard.check(),
     awaitLease: membership.configLease.whenValid.bind(membership.configLease),
   };
   const running = new RunningOperations(options, clusterConfig);
-  return { membership, client, configManager, reports, running, guards };
+  return { membership, client, configManager, reports, running, sourceCheck, guards };
 }
 
 /** How the two kinds of node differ in coordinating requests. */

@@ -132,7 +132,9 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
     telemetry.log.info({ actor: timestamps.actor }, "coordinator-only node is open");
     const changes = new ForwardedChanges({ client, clock, configManager, membership });
     const parts = { environment, cluster, coordination, changes };
-    const mirrors = new MirrorService(mirrorModulesOf(options, parts));
+    const mirrorModules = mirrorModulesOf(options, parts);
+    cluster.sourceCheck.open(mirrorModules);
+    const mirrors = new MirrorService(mirrorModules);
     return new CoordinatorNode({ ...parts, mirrors, heartbeats, missedWrites });
   }
 
@@ -179,6 +181,7 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
 
   async close(): Promise<void> {
     const { cluster, environment, heartbeats, missedWrites } = this.#parts;
+    cluster.sourceCheck.stop();
     await missedWrites.close();
     await heartbeats.close();
     cluster.membership.close();

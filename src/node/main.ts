@@ -340,6 +340,7 @@ async function startupChecked(node: ServedNode): Promise<void> {
       resolve();
     });
   });
+  await node.sourcesChecked();
 }
 
 function transportOf(

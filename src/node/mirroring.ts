@@ -123,12 +123,14 @@ export class Mirroring {
   }
 
   start(): void {
+    this.#parts.cluster.sourceCheck.open(this.#modules);
     this.#parts.cluster.configManager.watch(() => this.#onConfig());
     this.#onConfig();
   }
 
   close(): Promise<void> {
     this.#isClosed = true;
+    this.#parts.cluster.sourceCheck.stop();
     for (const { worker } of this.#workers.values()) worker.stop();
     return this.member.close();
   }

@@ -55,6 +55,8 @@ export interface ServedNode {
   showState(): void;
   /** Resolves when the node has heard enough from its peers to serve clients safely. */
   startupChecked(): Promise<void>;
+  /** Resolves when the node has tried the peers of its mirrors' sources once. Takes at most 5 seconds. */
+  sourcesChecked(): Promise<void>;
   /** Ends all watches: each waiting client gets the current value at once. */
   endWatches(): void;
   /** Resolves when no client request is in flight. */

@@ -29,12 +29,17 @@ export interface AdmissionModules {
   /** @throws KvError `clock-unsafe` if clock skew is too large to coordinate requests */
   readonly checkClock: () => void;
   /**
-   * Waits for a newer cluster configuration that this node knows of but has not received yet.
+   * Waits for a newer cluster configuration that this node knows of but has not received yet. A request to a mirror's
+   * source also waits until this node has checked that its peer was not promoted.
    *
    * @returns undefined if there is nothing to wait for
    * @throws KvError `starting-or-draining` with this outcome when it has not arrived by `until`
    */
-  readonly caughtUp: (outcome: Outcome, until: Instant) => Promise<void> | undefined;
+  readonly caughtUp: (
+    outcome: Outcome,
+    until: Instant,
+    wanted?: AdmissionRequest,
+  ) => Promise<void> | undefined;
   /**
    * Waits for the configuration lease: a majority's confirmation that this node's cluster configuration is current.
    *
@@ -110,7 +115,7 @@ export class Admission {
    * @param wanted the request to count in metrics if the wait fails; undefined if it is not an operation on keys
    */
   caughtUp(outcome: Outcome, until: Instant, wanted?: AdmissionRequest): Promise<void> | undefined {
-    return this.#counted(this.#modules.caughtUp(outcome, until), wanted);
+    return this.#counted(this.#modules.caughtUp(outcome, until, wanted), wanted);
   }
 
   /** Waits for the configuration lease; see {@link AdmissionModules.awaitLease}. */

@@ -74,7 +74,7 @@ export class Batch {
   async #runGroup<I extends BatchItem>(group: Group<I>, rounds: Rounds<I>): Promise<void> {
     const { admission, clock, clusterConfig, telemetry } = this.#modules;
     const { first, needsLease, op } = group;
-    if (this.#mustWait(needsLease)) return this.#startUngrouped(group.keys);
+    if (this.#mustWait(group)) return this.#startUngrouped(group.keys);
     const { version } = clusterConfig();
     const { mode } = first.target.properties;
     const keys: AdmittedKeys = { count: group.keys.length, errors: [] };
@@ -123,10 +123,10 @@ export class Batch {
   }
 
   /** Whether the cluster configuration or its lease is outstanding. Single operations wait for them, but groups do not. */
-  #mustWait(needsLease: boolean): boolean {
+  #mustWait({ first, needsLease, op }: Group): boolean {
     const { awaitLease, caughtUp } = this.#modules;
     const wait =
-      caughtUp("not-applied", this.#deadline) ??
+      caughtUp("not-applied", this.#deadline, { op, bucket: first.item.bucket }) ??
       (needsLease ? awaitLease("not-applied", this.#deadline) : undefined);
     wait?.catch(() => {
       // Each item runs into the same failure, and reports it with its own outcome.

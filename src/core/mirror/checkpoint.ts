@@ -25,6 +25,11 @@ export interface Checkpoint {
   readonly timestampOffsetMs?: number | undefined;
   /** The true clock offset is within this of `clockOffsetMs`. */
   readonly clockOffsetErrorMs?: number | undefined;
+  /** Grows with this site's progress, across epochs. A majority of the members has stored at least `storedMark`. */
+  readonly mark?: number | undefined;
+  readonly storedMark?: number | undefined;
+  /** The highest `storedMark` that the peer has shown, and the id of its mirror. */
+  readonly peerMark?: { readonly id: string; readonly mark: number } | undefined;
 }
 
 /** The source is read-only, and this site has all of its writes. */
@@ -47,9 +52,9 @@ export interface CompletePoint {
   readonly localMs: number;
 }
 
-/** The newest of the checkpoints that belong to the mirror's current epoch, with the highest of their ceilings. */
+/** The newest of the checkpoints that belong to the mirror's current epoch, with the highest ceiling and marks. */
 export function newestCheckpoint(
-  { id, epoch }: Mirror,
+  { id, epoch, peerId }: Mirror,
   checkpoints: readonly (Checkpoint | undefined)[],
 ): Checkpoint {
   let newest: Checkpoint = {
@@ -65,5 +70,23 @@ export function newestCheckpoint(
     const ceiling = Math.max(newest.ceiling, other.ceiling) as HlcTimestamp;
     newest = { ...(other.sequence > newest.sequence ? other : newest), ceiling };
   }
-  return newest;
+  let mark: number | undefined;
+  let storedMark: number | undefined;
+  let peerMark: Checkpoint["peerMark"];
+  for (const other of checkpoints) {
+    if (other?.mirrorId !== id) continue;
+    if ((other.mark ?? -1) > (mark ?? -1)) ({ mark } = other);
+    if ((other.storedMark ?? -1) > (storedMark ?? -1)) ({ storedMark } = other);
+    if (other.peerMark?.id === peerId && (other.peerMark?.mark ?? -1) > (peerMark?.mark ?? -1))
+      ({ peerMark } = other);
+  }
+  return { ...newest, mark, storedMark, peerMark };
+}
+
+/** Whether the other site remembers a mark that this checkpoint has not reached. */
+export function isRolledBack(
+  { mirrorId, mark = -1 }: Checkpoint,
+  { peerMark }: Checkpoint,
+): boolean {
+  return peerMark?.id === mirrorId && peerMark.mark > mark;
 }

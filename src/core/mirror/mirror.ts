@@ -81,6 +81,9 @@ export interface Mirror {
   readonly isPaused: boolean;
   /** This site has stopped keeping tombstones for the peer. */
   readonly isDetached: boolean;
+  /** This site, or its peer, was restored from older data directories, and has not been reseeded or promoted since. */
+  readonly isRestored?: boolean | undefined;
+  readonly isPeerRestored?: boolean | undefined;
   /** The size of the tombstones and expired values that a member keeps for the peer before it detaches. */
   readonly retainedBytesMax: number;
   /** Client writes get a higher timestamp. */

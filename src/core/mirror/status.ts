@@ -8,7 +8,7 @@ export interface MirrorStatus {
   readonly id?: string;
   readonly peerId?: string | null;
   readonly role: MirrorRole;
-  /** An `active` or `copying` mirror shows as `detached` or `paused` if either site is. */
+  /** An `active` or `copying` mirror shows as `detached` or `paused` if either site is, and as `detached` if the peer was restored. */
   readonly state: Exclude<MirrorPhase, "removed"> | "detached" | "paused";
   readonly writable: boolean;
   readonly peerUrls: readonly string[];
@@ -42,6 +42,8 @@ export interface MirrorStatus {
   readonly worker: string | null;
   /** Why the mirror makes no progress. */
   readonly problem: string | null;
+  /** The site that was restored from older data directories, until it is reseeded or promoted. Absent otherwise. */
+  readonly restoredSite?: "local" | "peer";
   /** The bucket properties that clients would notice after a failover. Releases up to 0.7.0 omit it. */
   readonly propertyDifferences?: readonly PropertyDifference[];
 }

@@ -70,6 +70,8 @@ function newEpoch(
     peerRevision: peer.revision,
     peerFence: NO_TIMESTAMP,
     isDetached: false,
+    isRestored: undefined,
+    isPeerRestored: undefined,
     startCursor: undefined,
     completeUpToMs: undefined,
     handoverMs: undefined,
@@ -194,6 +196,7 @@ export function forced(own: Mirror, checkpoint: Checkpoint, timestampFloor: HlcT
     // Above the epoch of a planned promotion that the peer may have completed.
     epoch: own.epoch + (own.phase === "active" || own.phase === "promoting" ? 1 : 2),
     isPaused: false,
+    isRestored: undefined,
     completeUpToMs:
       own.role === "target" ? (checkpoint.complete?.senderMs ?? own.completeUpToMs) : undefined,
     handoverMs: undefined,

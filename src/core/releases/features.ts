@@ -96,6 +96,8 @@ export const FEATURES = {
   "list-segments": { since: "0.8.0", sent: "final" },
   /** Several mirrors change in one version, and are promoted as one: `MirrorsChange` in `layout/bucket-change.ts`. */
   "site-promotions": { since: "0.8.0", sent: "final" },
+  /** A mirror's checkpoint has marks that reveal a restored site. An earlier member could lower them. */
+  "restore-marks": { since: "0.8.0", sent: "final" },
   /** Change feeds: `messages/changes.ts`. The bucket property that enables them is also persisted. */
   changes: { since: "0.4.0", sent: "final" },
   /** Coordinator-only nodes: `messages/coordinator-heartbeat.ts`. */

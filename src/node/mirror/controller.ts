@@ -162,6 +162,8 @@ export class Controller {
     const { collected } = frozen;
     // Without a common epoch the changes are already merged, or there is no way to distinguish them from stale keys.
     if (own.role !== "two-way" || collected === undefined || !arePaired(own, frozen)) return true;
+    // A restored site's old values would undo the deletes whose tombstones this site has collected.
+    if (frozen.isRestored === true) return true;
     // A site whose last reseed did not finish has had no writes since that merge.
     if (frozen.completeUpToMs === undefined && frozen.seededUpTo === undefined) return true;
     const { clock, local, peer, writer } = this.#modules;

@@ -200,8 +200,10 @@ export class MirrorMember {
     const { checkpoint, stored } = state;
     if (checkpoint?.mirrorId !== received.mirrorId || checkpoint.epoch !== received.epoch)
       return false;
-    const fields = ["mirrorId", "epoch", "cursor", "ceiling"] as const;
-    const isSame = fields.every((name) => stored?.checkpoint[name] === checkpoint[name]);
+    const fields = ["mirrorId", "epoch", "cursor", "ceiling", "mark"] as const;
+    const isSame =
+      fields.every((name) => stored?.checkpoint[name] === checkpoint[name]) &&
+      stored?.checkpoint.peerMark?.mark === checkpoint.peerMark?.mark;
     if (isSame && clock.now() - (stored?.at ?? 0) < IDLE_STORE_MS) return true;
     const key = storageKey(bucket);
     await store.put({ key, value: encodeMeta(key, checkpoint) });

@@ -3,6 +3,7 @@ import type { CompletePoint } from "../../core/mirror/checkpoint.ts";
 import { isWritable, type Mirror } from "../../core/mirror/mirror.ts";
 import { obstacleOf } from "../../core/mirror/obstacles.ts";
 import { propertyDifferences } from "../../core/mirror/properties.ts";
+import { needsOperator, restoreProblem } from "../../core/mirror/restore.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { arePaired } from "../../core/mirror/transitions.ts";
 import type { ActionModules } from "./action-modules.ts";
@@ -24,7 +25,8 @@ export function statusOf(
     report?.peer !== undefined && arePaired(mirror, report.peer) ? [mirror, report.peer] : [mirror];
   let state: MirrorStatus["state"] = phase === "removed" ? "waiting" : phase;
   if (phase === "active" || phase === "copying") {
-    if (sites.some(({ isDetached }) => isDetached)) state = "detached";
+    if (mirror.isPeerRestored === true || sites.some(({ isDetached }) => isDetached))
+      state = "detached";
     else if (sites.some(({ isPaused }) => isPaused)) state = "paused";
   }
   const wasReplaced = role === "source" && phase === "diverged";
@@ -54,7 +56,10 @@ export function statusOf(
     clockOffsetErrorMs: checkpoint.clockOffsetErrorMs,
     peerPromotedAtMs: wasReplaced ? mirror.peerPromotedAtMs : undefined,
     worker: report?.node ?? null,
+    ...(mirror.isPeerRestored === true && { restoredSite: "peer" }),
+    ...(needsOperator(mirror) && { restoredSite: "local" }),
     problem:
+      restoreProblem(bucket, mirror, current?.peer) ??
       obstacleOf(bucket, mirror, current?.peer) ??
       current?.problem ??
       current?.warning ??

@@ -5,7 +5,7 @@ import { newestCheckpoint } from "../../core/mirror/checkpoint.ts";
 import { isReceiving, type Mirror } from "../../core/mirror/mirror.ts";
 import { copiedProperties } from "../../core/mirror/properties.ts";
 import type { SiteState } from "../../core/mirror/site-messages.ts";
-import { arePaired, canReplicate, enter } from "../../core/mirror/transitions.ts";
+import { arePaired, canReplicate, enter, reactionTo } from "../../core/mirror/transitions.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { Worker } from "../background/worker.ts";
 import type { TombstoneGcOptions } from "../tombstone-gc/tombstone-gc.ts";
@@ -13,6 +13,7 @@ import { Controller, type ControllerModules } from "./controller.ts";
 import { TAKEOVER_MS } from "./mirror-member.ts";
 import type { PeerResponse } from "./peer-site.ts";
 import { Puller } from "./puller.ts";
+import { RestoreCheck } from "./restore-check.ts";
 import { msOfTimestamp } from "../../core/hlc.ts";
 
 const TICK_MS = 500;
@@ -40,6 +41,7 @@ export class MirrorWorker {
   readonly #bucket: BucketName;
   readonly #modules: MirrorWorkerModules;
   readonly #controller: Controller;
+  readonly #restoreCheck: RestoreCheck;
   /** The tasks run independently, so that an unresponsive peer or member delays only those that need it. */
   readonly #workers: readonly Worker[];
   readonly #startedAt: number;
@@ -56,6 +58,7 @@ export class MirrorWorker {
     this.#bucket = bucket;
     this.#modules = modules;
     this.#controller = new Controller(bucket, options, modules);
+    this.#restoreCheck = new RestoreCheck(bucket, modules);
     this.#workers = [
       this.#workerFor("poll", (own) => this.#poll(own)),
       this.#workerFor("pull", (own) => this.#pull(own)),
@@ -132,12 +135,18 @@ export class MirrorWorker {
     } finally {
       this.#polledRevision = own.revision;
     }
-    return this.#change(own, await this.#controller.react(own, this.#peer));
+    const state = this.#peer;
+    // Unlike the restore check, a divergence does not need every member.
+    const isReplaced = reactionTo(own, state.mirror) === "diverge";
+    let next = isReplaced ? own : await this.#restoreCheck.react(own, state);
+    if (next === own) next = await this.#controller.react(own, state);
+    if (next === own) await this.#restoreCheck.advance(own, state);
+    return this.#change(own, next);
   }
 
   #notePeer(
     own: Mirror,
-    { mirror, checkpoint: { complete }, clockOffset, timestamp }: PeerResponse,
+    { mirror, checkpoint: { complete, storedMark }, clockOffset, timestamp }: PeerResponse,
     requestedMs: number,
   ): void {
     if (mirror.id !== own.peerId) return;
@@ -145,6 +154,7 @@ export class MirrorWorker {
       clockOffsetMs: clockOffset.offsetMs,
       clockOffsetErrorMs: clockOffset.errorMs,
       timestampOffsetMs: msOfTimestamp(timestamp) - requestedMs,
+      ...(storedMark !== undefined && { peerMark: { id: mirror.id, mark: storedMark } }),
       // This site is the sender, so the point is already by its clock.
       ...(complete &&
         arePaired(own, mirror) && {

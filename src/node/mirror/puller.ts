@@ -3,8 +3,8 @@ import type { PeerPage, RecordWriter } from "../../coordinator/mirror/record-wri
 import { NO_TIMESTAMP, timestampOfMs } from "../../core/hlc.ts";
 import type { BucketName } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { newestCheckpoint, type Checkpoint } from "../../core/mirror/checkpoint.ts";
 import { handoverFrom, peerIdentityOf } from "../../core/changes/handover.ts";
+import { isRolledBack, newestCheckpoint, type Checkpoint } from "../../core/mirror/checkpoint.ts";
 import { promotedWith, type Mirror } from "../../core/mirror/mirror.ts";
 import type { SiteResponse } from "../../core/mirror/site-messages.ts";
 import {
@@ -39,6 +39,8 @@ export interface PullerModules {
 interface Pulled extends SiteResponse, PeerPage {
   /** When the request was sent, by the local wall clock. */
   readonly requestedMs: number;
+  /** This site's checkpoint at that time. */
+  readonly known: Checkpoint;
 }
 
 /** Copies the peer's changes within one revision of a mirror. After a failure, a new one resumes from the checkpoint. */
@@ -81,6 +83,11 @@ export class Puller {
     const own = local.mirror(this.#bucket);
     if (!this.isFor(own)) return 0;
     if (page.next === undefined || !canReplicate(page.mirror, own)) return POLL_MS;
+    // A restored sender must not overwrite the later writes, and a restored receiver may have missed deletes.
+    if (isRolledBack(page.checkpoint, page.known) || isRolledBack(this.#known, page.checkpoint)) {
+      this.warning = "replication waits until the sites have confirmed that neither was restored";
+      return POLL_MS;
+    }
     const hasMore = page.end === undefined && page.missingMembers === undefined;
     if (hasMore) {
       this.#prefetched = this.#request(page.next);
@@ -105,9 +112,13 @@ export class Puller {
     return begun + intervalMs - clock.now();
   }
 
+  get #known(): Checkpoint {
+    return newestCheckpoint(this.#mirror, [this.#modules.member.state(this.#bucket).checkpoint]);
+  }
+
   async #request(after: string | undefined): Promise<Pulled> {
     const { clock, local, peer } = this.#modules;
-    const [requestedAt, requestedMs] = [clock.now(), clock.wallMs()];
+    const [requestedAt, requestedMs, known] = [clock.now(), clock.wallMs(), this.#known];
     const page = await peer.request(this.#bucket, local.mirror(this.#bucket), {
       kind: this.#mirror.phase === "promoting" ? "drain" : "changes",
       after,
@@ -116,6 +127,7 @@ export class Puller {
       ...page,
       requestedAt,
       requestedMs,
+      known,
       unknownSince: this.#unknownSince,
       isComplete: true,
     };

@@ -53,6 +53,9 @@ export class Monitor {
     for (const site of SITES) {
       const statuses = world.statuses(site);
       this.#noteState(site, statuses);
+      // The nemesis loses at most one disk of a site.
+      if (statuses.some(({ restoredSite }) => restoredSite !== undefined))
+        throw new Violation("false-restore", `${site} reports a restore that did not happen`);
       for (const status of statuses.filter(({ epoch }) => epoch >= this.#epochMin)) {
         if (status.writable) writable.add(site);
         if (status.completeUpToMs !== null)

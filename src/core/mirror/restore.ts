@@ -1,0 +1,56 @@
+import type { BucketProperties } from "../buckets/bucket.ts";
+import type { Checkpoint } from "./checkpoint.ts";
+import { isReceiving, type Mirror } from "./mirror.ts";
+import type { SiteState } from "./site-messages.ts";
+import { arePaired, enter } from "./transitions.ts";
+
+// What follows when a site finds that it was restored from older data directories.
+
+/** Whether this is a target whose source still has every tombstone that the restored copy lacks. */
+export function canCatchUp(
+  own: Mirror,
+  { complete, watermark }: Checkpoint,
+  properties: BucketProperties | undefined,
+  peer: SiteState,
+): boolean {
+  if (own.role !== "target" || !isReceiving(own) || !arePaired(own, peer.mirror)) return false;
+  // A target that has lost a phase would have its next steps ignored as stale.
+  if (own.revision < peer.mirror.peerRevision || peer.mirror.role !== "source") return false;
+  if (watermark >= peer.mirror.peerFence) return true;
+  // The change feed keeps tombstones too, but not the entries of version vectors. Half of its time is left to catch up.
+  const keptSeconds = [properties, peer.properties].map((each) => each?.deletesKeptSeconds ?? 0);
+  const keptSinceMs = peer.wallMs - 500 * Math.min(...keptSeconds);
+  return peer.properties.mode !== "siblings" && (complete?.senderMs ?? 0) >= keptSinceMs;
+}
+
+/** Read-only, so that nothing overwrites the peer's only copy of the later writes, and no lock is granted twice. */
+export function restored(own: Mirror, peer: SiteState): Mirror {
+  // The peer ignores revisions that it has seen before.
+  const revision = Math.max(own.revision, peer.mirror.peerRevision);
+  return enter({ ...own, revision }, "diverged", {
+    isRestored: true,
+    peerRevision: 0,
+    ...(own.role === "source" && {
+      completeUpToMs: peer.checkpoint.complete?.senderMs ?? peer.mirror.completeUpToMs,
+    }),
+  });
+}
+
+/** Whether the site was restored, and its reseed has not begun. */
+export function needsOperator({ isRestored, phase }: Mirror): boolean {
+  return isRestored === true && phase === "diverged";
+}
+
+/** The problem that both sites report until the restored one is reseeded or promoted. */
+export function restoreProblem(own: Mirror, peer: Mirror | undefined): string | undefined {
+  const isHere = needsOperator(own);
+  if (!isHere && own.isPeerRestored !== true) return undefined;
+  const [site, atRestored, atOther, other] = isHere
+    ? ["this site", "here", "at the peer", peer]
+    : ["the peer", "at the peer", "here", own];
+  const promote = `'kv mirror promote --force' ${atOther} if that site is read-only, then `;
+  const advice = ["joining", "clearing", "copying"].includes(other?.phase ?? "")
+    ? `the copy ${atOther} is incomplete, so run 'kv mirror rm' at both sites, and add the mirror again with --replace ${atOther}`
+    : `run ${own.role === "two-way" ? "" : promote}'kv mirror reseed' ${atRestored}, and re-apply the unreplicated writes from its file`;
+  return `${site} was restored from older data directories, and lacks later writes; ${advice}. See 'Restored sites' in docs/operate/failover.md`;
+}

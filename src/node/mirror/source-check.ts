@@ -1,0 +1,152 @@
+import type { AdmissionRequest } from "../../coordinator/admission/admission.ts";
+import { KvError, type Outcome } from "../../core/errors.ts";
+import type { BucketName } from "../../core/ids.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { isRolledBack } from "../../core/mirror/checkpoint.ts";
+import type { Mirror } from "../../core/mirror/mirror.ts";
+import type { SiteState } from "../../core/mirror/site-messages.ts";
+import { diverged, reactionTo } from "../../core/mirror/transitions.ts";
+import type { Clock, Instant } from "../../ports/clock.ts";
+import { Worker } from "../background/worker.ts";
+import type { ActionModules } from "./action-modules.ts";
+
+/** The limit for all URLs of all mirrors, which are tried concurrently. */
+const ATTEMPT_MS = 3_000;
+const TICK_MS = 1_000;
+/** A longer gap between two ticks means that the process was frozen, or its machine suspended. */
+const FROZEN_MS = 5_000;
+const RETRY_MS = 100;
+const READS: ReadonlySet<AdmissionRequest["op"]> = new Set(["read", "list", "changes"]);
+
+interface SourceCheckModules {
+  readonly clock: Clock;
+  readonly clusterConfig: () => ClusterConfig;
+  readonly configLease: { readonly holds: boolean };
+  readonly configManager: { readonly hasClusterConfig: boolean; readonly isBehind: boolean };
+}
+
+type Sites = Pick<ActionModules, "local" | "peer">;
+
+/**
+ * The target of a one-way mirror may have been promoted while this node was down, frozen or without its configuration
+ * lease. So the node then polls the peer once, before it coordinates writes or `strong` reads of a source's bucket.
+ * Every node polls for itself, because it cannot tell whether the rest of its site was away too.
+ */
+export class SourceCheck extends Worker {
+  readonly #modules: SourceCheckModules;
+  readonly #pending = new Map<BucketName, Promise<unknown>>();
+  #sites: Sites | undefined;
+  #seen = { at: -Infinity, wallMs: -Infinity };
+  #isConfirmed = false;
+
+  constructor(modules: SourceCheckModules) {
+    super(modules.clock, {
+      run: async () => {
+        this.#observe();
+        return modules.clusterConfig().mirrors === undefined ? Infinity : TICK_MS;
+      },
+    });
+    this.#modules = modules;
+  }
+
+  open(sites: Sites): void {
+    this.#sites = sites;
+    this.wake();
+  }
+
+  /** Resolves when the current polls have ended, or have had their time. */
+  async polled(): Promise<void> {
+    this.#observe();
+    await this.#within(ATTEMPT_MS, Promise.all(this.#pending.values()));
+  }
+
+  /**
+   * @returns undefined if the request need not wait
+   * @throws KvError `starting-or-draining` with this outcome if the check has not ended by `until`
+   */
+  whenPassed(
+    { op, bucket }: AdmissionRequest,
+    outcome: Outcome,
+    until: Instant,
+  ): Promise<void> | undefined {
+    const { buckets, mirrors } = this.#modules.clusterConfig();
+    if (!isPairedSource(mirrors?.get(bucket))) return undefined;
+    if (READS.has(op) && buckets.get(bucket)?.mode !== "strong") return undefined;
+    this.#observe();
+    const pending = this.#pending.get(bucket);
+    if (pending === undefined) return undefined;
+    return this.#within(until - this.clock.now(), pending).then((hasEnded) => {
+      if (hasEnded) return this.whenPassed({ op, bucket }, outcome, until);
+      const detail = `this node is checking whether the mirror of '${bucket}' was promoted while it was away; retry`;
+      throw new KvError("starting-or-draining", detail, { reason: "starting", outcome });
+    });
+  }
+
+  /** Starts the polls if this node has been away since the last call. */
+  #observe(): void {
+    const { clock, clusterConfig, configLease, configManager } = this.#modules;
+    const [sites, before, wasConfirmed] = [this.#sites, this.#seen, this.#isConfirmed];
+    if (sites === undefined) return;
+    this.#seen = { at: clock.now(), wallMs: clock.wallMs() };
+    this.#isConfirmed =
+      configLease.holds &&
+      configManager.hasClusterConfig &&
+      (wasConfirmed || !configManager.isBehind);
+    const gapMs = Math.max(this.#seen.at - before.at, this.#seen.wallMs - before.wallMs);
+    if (gapMs < FROZEN_MS && (wasConfirmed || !this.#isConfirmed)) return;
+    for (const [bucket, mirror] of clusterConfig().mirrors ?? []) {
+      if (!isPairedSource(mirror)) continue;
+      // An earlier poll may have seen a promotion that this one cannot.
+      const checks = [
+        this.#pending.get(bucket) ?? Promise.resolve(),
+        this.#check(bucket, mirror, sites),
+      ];
+      const check: Promise<unknown> = Promise.all(checks).finally(() => {
+        if (this.#pending.get(bucket) === check) this.#pending.delete(bucket);
+      });
+      this.#pending.set(bucket, check);
+    }
+  }
+
+  async #check(bucket: BucketName, mirror: Mirror, { local, peer }: Sites): Promise<void> {
+    const current = (): Mirror | undefined => {
+      const own = this.#modules.clusterConfig().mirrors?.get(bucket);
+      return isPairedSource(own) && !this.isStopped ? own : undefined;
+    };
+    const until = this.clock.now() + ATTEMPT_MS;
+    const poll = (url: string): Promise<SiteState> => peer.request(bucket, { peerUrls: [url] });
+    // The peer may have closed an idle connection while this node was frozen.
+    const first = Promise.any(mirror.peerUrls.map((url) => poll(url).catch(() => poll(url))));
+    if (!(await this.#within(ATTEMPT_MS, first))) return;
+    const state = await first.catch(() => undefined);
+    if (state === undefined) return;
+    // Once a node knows of the promotion, it never serves the bucket as its source again.
+    for (let own = current(); own !== undefined; own = current()) {
+      if (reactionTo(own, state.mirror) === "diverge")
+        await local.change(bucket, own, diverged(own, state.mirror)).catch(() => {});
+      else {
+        // The worker decides whether this site was restored, which needs every member.
+        const known = await local.checkpoint(bucket, own).catch(() => undefined);
+        if (this.clock.now() >= until || !known || !isRolledBack(known, state.checkpoint)) return;
+      }
+      if (current() !== undefined) await this.pause(RETRY_MS);
+    }
+  }
+
+  /** @returns whether the work has ended in time, even if it failed */
+  #within(ms: number, work: Promise<unknown>): Promise<boolean> {
+    return new Promise((resolve) => {
+      const timer = this.clock.after(Math.max(0, ms), () => resolve(false));
+      const end = (): void => {
+        timer.cancel();
+        resolve(true);
+      };
+      work.then(end, end);
+    });
+  }
+}
+
+function isPairedSource(mirror: Mirror | undefined): boolean {
+  if (mirror?.role !== "source" || mirror.peerId === undefined) return false;
+  return mirror.phase === "active" || mirror.phase === "waiting";
+}

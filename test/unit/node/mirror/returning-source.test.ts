@@ -1,0 +1,111 @@
+// A source that was away polls its peer once before it serves writes or strong reads, because the peer may have been
+// promoted. Clusters a and b start as source and target.
+import { expect, test } from "vitest";
+import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
+import { utf8 } from "../../../../src/core/encoding/bytes.ts";
+import { parseKey } from "../../../../src/core/ids.ts";
+import type { BatchItem } from "../../../../src/ports/operations.ts";
+import { TwoSites } from "../../../support/virtual/two-sites.ts";
+import { valueOf } from "../../../support/virtual/virtual-cluster.ts";
+import { writeAt } from "./support.ts";
+
+const PATIENT = { timeoutMs: 10_000 };
+
+async function openSites(nodes = 1): Promise<TwoSites> {
+  const sites = await TwoSites.open({ bucket: { mode: "strong" }, a: { nodes }, b: { nodes: 1 } });
+  await sites.mirror();
+  sites.network.delayOf = () => 200;
+  return sites;
+}
+
+test("a source that restarts after a forced promotion diverges before its first write, batch or strong read", async () => {
+  const sites = await openSites();
+  const node = sites.a.node(1);
+  node.kill();
+  await sites.apply("b", { action: "promote", force: true });
+  await sites.a.run(node.start());
+  const content = { value: utf8("old"), contentType: undefined, contentEncoding: undefined };
+  const item = {
+    kind: "write",
+    bucket: DEFAULT_BUCKET,
+    key: parseKey(utf8("b")),
+    content,
+    attempt: 1,
+  };
+  const batch = node.operations.batch({ items: [item as BatchItem], timeoutMs: undefined });
+  const phaseAtRead = node
+    .get("k")
+    .then(() => node.clusterConfig.mirrors?.get(DEFAULT_BUCKET)?.phase);
+
+  expect((await sites.a.errorOf(node.put("k", "old"))).code).toBe("bucket-read-only");
+  expect(await sites.a.run(batch)).toMatchObject([{ error: { code: "bucket-read-only" } }]);
+  expect(await sites.a.run(phaseAtRead)).toBe("diverged");
+});
+
+test("a source that was frozen during a forced promotion accepts no write when it resumes", async () => {
+  const sites = await openSites();
+  const node = sites.a.node(1);
+  node.clock.pause();
+  await sites.apply("b", { action: "promote", force: true });
+  await sites.time.advance(6_000);
+  node.clock.resume();
+  expect((await sites.a.errorOf(node.put("k", "old"))).code).toBe("bucket-read-only");
+});
+
+test("a coordinator-only node that starts at a replaced source accepts no write", async () => {
+  const sites = await openSites();
+  sites.network.cut(["a"]);
+  await sites.apply("b", { action: "promote", force: true });
+  // The member's own poll is now waiting for its timeout.
+  await sites.time.advance(700);
+  sites.network.heal();
+  const coordinator = await sites.a.coordinator();
+  expect((await sites.a.errorOf(coordinator.put("k", "old", PATIENT))).code).toBe(
+    "bucket-read-only",
+  );
+});
+
+test("a source whose members were partitioned from each other accepts no write when they reconnect", async () => {
+  const sites = await openSites(3);
+  const { a, time } = sites;
+  for (const node of a.nodes) a.cut([node], a.nodes);
+  await sites.apply("b", { action: "promote", force: true });
+  await time.advance(10_000);
+  sites.network.delayOf = () => 1_200;
+  for (const node of a.nodes) a.heal([node], a.nodes);
+  await time.runUntil(() => a.node(1).mirrors.latest()[0]?.writable === true);
+  expect((await a.errorOf(a.node(1).put("k", "old", PATIENT))).code).toBe("bucket-read-only");
+});
+
+test("a black-holed peer with 16 URLs delays a restarted member's readiness by 3 s, and no request after it", async () => {
+  const sites = await openSites(3);
+  const { a, time } = sites;
+  const peerUrls = Array.from({ length: 16 }, (_, at) => `http://n${at}.b.invalid`);
+  await sites.apply("a", { action: "set", peerUrls });
+  await writeAt(sites, "a", { k: "1" });
+  sites.network.cut();
+  const node = a.node(2);
+  await a.run(node.stop());
+  await a.run(node.start());
+  const startedAt = time.now();
+  await a.run(node.node?.startupChecked() ?? Promise.resolve());
+  await a.run(node.node?.sourcesChecked() ?? Promise.resolve());
+  expect(time.now() - startedAt).toBeLessThan(3_500);
+  expect(valueOf(await a.run(node.get("k", { timeoutMs: 100 })))).toBe("1");
+  await a.run(node.put("k", "2", { timeoutMs: 100 }));
+});
+
+test("lww reads do not wait for the poll, and a write that cannot wait is not applied", async () => {
+  const sites = await TwoSites.open({ nodes: 1 });
+  await sites.mirror();
+  sites.network.cut();
+  const node = sites.a.node(1);
+  node.kill();
+  await sites.a.run(node.start());
+  await sites.a.run(node.get("k", { timeoutMs: 100 }));
+  expect(await sites.a.errorOf(node.put("k", "1", { timeoutMs: 100 }))).toMatchObject({
+    code: "starting-or-draining",
+    data: { outcome: "not-applied" },
+  });
+  await sites.a.run(node.put("k", "1", PATIENT));
+});
