@@ -9,7 +9,7 @@ import type { KvCommand } from "../kv-command.ts";
 import type { Shell } from "../shell.ts";
 import { servesAll } from "../../health/effects.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
-import { lagText, mirrorsOf } from "../../health/convergence/mirrors.ts";
+import { lagText, mirrorsOf, shownState } from "../../health/convergence/mirrors.ts";
 import { exceptionsText } from "../../health/limits/restrictions.ts";
 import { examine } from "../status/examine.ts";
 import { relayedStatuses } from "../status/peer-reports.ts";
@@ -124,11 +124,11 @@ async function printTable(
     await output.data("\n");
     await output.table(
       ["MIRROR", "ROLE", "STATE", "LAG"],
-      mirrors.map(({ bucket, role, state, lagSeconds }) => [
-        bucket,
-        role,
-        state,
-        lagText(lagSeconds),
+      mirrors.map((mirror) => [
+        mirror.bucket,
+        mirror.role,
+        shownState(mirror),
+        lagText(mirror.lagSeconds),
       ]),
     );
   }

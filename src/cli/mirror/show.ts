@@ -1,16 +1,17 @@
 import { differencesText } from "../../core/mirror/properties.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
+import { shownState } from "../../health/convergence/mirrors.ts";
 import { bytesText } from "../../health/usage-text.ts";
 import type { Output } from "../output/output.ts";
 import { namesByText } from "./context.ts";
 
 export async function showMirrors(output: Output, mirrors: readonly MirrorStatus[]): Promise<void> {
-  const rows = mirrors.map(({ bucket, role, state, lagSeconds, peerUrls }) => [
-    bucket,
-    role,
-    state,
-    lagText(lagSeconds),
-    peerUrls.join(","),
+  const rows = mirrors.map((mirror) => [
+    mirror.bucket,
+    mirror.role,
+    shownState(mirror),
+    lagText(mirror.lagSeconds),
+    mirror.peerUrls.join(","),
   ]);
   await output.table(["BUCKET", "ROLE", "STATE", "LAG", "PEER"], rows);
   const notes = mirrors.flatMap(({ bucket, problem, propertyDifferences = [] }) =>
@@ -27,7 +28,7 @@ export function showDetails(output: Output, status: MirrorStatus): Promise<void>
   const error = clockOffsetErrorMs === undefined ? "" : ` ± ${clockOffsetErrorMs} ms`;
   const rows = Object.entries({
     role: status.role,
-    state: status.state,
+    state: shownState(status),
     writable: status.writable ? "yes" : "no",
     peer: status.peerUrls.join(","),
     lag: lagText(status.lagSeconds),

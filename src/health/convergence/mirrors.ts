@@ -9,6 +9,8 @@ import { bytesText, durationText } from "../usage-text.ts";
 const LAG_SECONDS_MAX = 60;
 const RETAINED_RATIO_MAX = 0.8;
 
+/** A failure that is shorter than this leaves a mirror `active`. */
+const INTERRUPTED_SECONDS = 5;
 const NAMES_MAX = 10;
 
 /** Merges the members' views. An isolated member's lag keeps growing, so the view with the least lag counts. */
@@ -29,6 +31,17 @@ export function mirrorsOf(statuses: readonly ClusterStatus[]): readonly MirrorSt
     merged.set(view.bucket, { ...(isFresher ? view : other), retainedBytes, writable });
   }
   return [...merged.values()];
+}
+
+/** The state for people. The `state` of the JSON and the metrics is `active` even while nothing is replicated. */
+export function shownState(mirror: MirrorStatus): string {
+  const { lagSeconds, peerLagSeconds, problem, restoredSite, state } = mirror;
+  if (restoredSite === "local") return "restored";
+  if (restoredSite === "peer") return "peer-restored";
+  if (state !== "active") return state;
+  const lag = Math.max(lagSeconds ?? 0, peerLagSeconds ?? 0);
+  if (problem !== null && (lagSeconds === null || lag > INTERRUPTED_SECONDS)) return "interrupted";
+  return lag > LAG_SECONDS_MAX ? "behind" : state;
 }
 
 export function lagText(seconds: number | null): string {
@@ -87,11 +100,12 @@ function replicationProblem(mirror: MirrorStatus): Problem | undefined {
     what: `the mirror of '${bucket}' ${condition}${causeText(mirror)}`,
     advice,
   });
-  if (state === "paused" || state === "waiting") return undefined;
-  if (state === "detached" || state === "diverged") {
+  const isRestored = mirror.restoredSite !== undefined;
+  if (!isRestored && (state === "paused" || state === "waiting")) return undefined;
+  if (isRestored || state === "detached" || state === "diverged") {
     // The node's text already names the command and the site.
     return {
-      what: `the mirror of '${bucket}' is ${state}`,
+      what: `the mirror of '${bucket}' is ${shownState(mirror)}`,
       advice: `Replication has stopped${causeText(mirror)}.`,
     };
   }

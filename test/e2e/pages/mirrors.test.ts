@@ -94,6 +94,16 @@ describe("a mirror between the two clusters of kv dev --sites 2", () => {
     await expect
       .poll(() => get(`${targetUrl}/metrics`), WAIT)
       .toContain('kv_mirror_problem{bucket="default"} 1');
+    await expect
+      .poll(() => sh(`'${KV_PATH}' mirror ls -e ${targetUrl} || true`), WAIT)
+      .toMatch(/default\s+target\s+interrupted/);
+    if (needs("chromium")) {
+      const browser = await openBrowser();
+      onTestFinished(() => browser.close());
+      const page = await browser.newPage();
+      await page.goto(targetUrl);
+      await page.getByRole("row", { name: /default interrupted/ }).waitFor(WAIT);
+    }
     expect((await fetch(`${targetUrl}/readyz`)).status).toBe(200);
     await start(printedCommand(/Start it again: .* (dev --data .*)/));
     await sh(`'${KV_PATH}' put greeting again -e ${sourceUrl}`);

@@ -1,5 +1,5 @@
 import type { MirrorStatus } from "../../../core/mirror/status.ts";
-import { lagText, mirrorFindings } from "../../../health/convergence/mirrors.ts";
+import { lagText, mirrorFindings, shownState } from "../../../health/convergence/mirrors.ts";
 import { Badge } from "../../parts/badge.tsx";
 import { Card } from "../../parts/card.tsx";
 import { linkTo } from "../frame/place.ts";
@@ -35,7 +35,7 @@ export function Mirrors() {
 }
 
 function Row({ mirror }: { readonly mirror: MirrorStatus }) {
-  const { bucket, lagSeconds, peerUrls, role, state, writable } = mirror;
+  const { bucket, lagSeconds, peerUrls, role, writable } = mirror;
   const { notes, problems } = mirrorFindings([mirror]);
   const tone = problems.length > 0 ? "bad" : notes.length > 0 ? "warn" : "good";
   return (
@@ -44,7 +44,7 @@ function Row({ mirror }: { readonly mirror: MirrorStatus }) {
         <a href={linkTo("keys", bucket)}>{bucket}</a>
       </td>
       <td>
-        <Badge tone={tone}>{state}</Badge>
+        <Badge tone={tone}>{shownState(mirror)}</Badge>
       </td>
       <td>{lagText(lagSeconds)}</td>
       <td>{writable ? role : `${role}, read-only`}</td>

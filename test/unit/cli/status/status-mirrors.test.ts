@@ -5,7 +5,11 @@
 import { expect, onTestFinished, test } from "vitest";
 import type { ClusterStatus } from "../../../../src/client/client.ts";
 import type { MirrorStatus } from "../../../../src/core/mirror/status.ts";
-import { mirrorFindings, mirrorsOf } from "../../../../src/health/convergence/mirrors.ts";
+import {
+  mirrorFindings,
+  mirrorsOf,
+  shownState,
+} from "../../../../src/health/convergence/mirrors.ts";
 import { startStubNode } from "../../../support/fakes/stub-node.ts";
 import { mirrorStatusOf, statusOf } from "../../../support/processes/cluster-status.ts";
 import { kv } from "../../../support/processes/shell.ts";
@@ -22,6 +26,7 @@ test.each<Case>([
   [{ state: "copying", lagSeconds: null, problem: "no link" }, "has no complete copy: no link"],
   [{ state: "detached", retainedBytes: 101 }, "is detached"],
   [{ state: "diverged" }, "is diverged"],
+  [{ state: "waiting", restoredSite: "peer" }, "is peer-restored"],
   [{ state: "demoting", problem: "n3 is down" }, "cannot finish its promotion: n3 is down"],
   [{ state: "paused", retainedBytes: 81 }, "retains 81"],
   [{ role: "two-way", clockOffsetMs: -501 }, "differ by 501 ms"],
@@ -52,6 +57,19 @@ test.each<Case>([
   },
 );
 
+test.each<Case>([
+  [{}, "active"],
+  [{ problem: "no link", lagSeconds: 1.5 }, "active"],
+  [{ problem: "no link", lagSeconds: 6 }, "interrupted"],
+  [{ problem: "no link", role: "two-way", peerLagSeconds: 6 }, "interrupted"],
+  [{ problem: "the peer has diverged", lagSeconds: null }, "interrupted"],
+  [{ lagSeconds: 61 }, "behind"],
+  [{ state: "demoting", lagSeconds: 8 }, "demoting"],
+  [{ state: "diverged", restoredSite: "local" }, "restored"],
+])("tables and the console show a mirror with the status %j as %s", (fields, shown) => {
+  expect(shownState(mirrorStatusOf(fields))).toBe(shown);
+});
+
 test("if members report different figures for a mirror, kv status shows the lowest lag and the most retained bytes", () => {
   const statuses = [
     member("n1", { lagSeconds: 900, retainedBytes: 9 }),
@@ -78,7 +96,7 @@ test.each(["member", "coordinator"])(
     });
     onTestFinished(() => node.close());
     const { exitCode, stdout } = await kv(["status", "-e", node.address]);
-    expect(stdout.toString()).toMatch(/shop\s+target\s+active\s+2 min[^]*is 2 min behind/);
+    expect(stdout.toString()).toMatch(/shop\s+target\s+behind\s+2 min[^]*is 2 min behind/);
     expect(exitCode).toBe(9);
   },
 );
