@@ -2,6 +2,7 @@ import { randomUUID } from "node:crypto";
 import { basename } from "node:path";
 import type { Bucket, KvClient } from "../../client/client.ts";
 import { hasCode } from "../../core/errors.ts";
+import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { VERSION } from "../../core/releases/build.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { ROW_TIMEOUT_MS } from "../rows/row-client.ts";
@@ -16,6 +17,7 @@ import {
   type Needed,
   type TokenFloor,
 } from "./manifest.ts";
+import { mirrorPointOf, UNKNOWN_FROM } from "./mirror-points.ts";
 import type { NodeTime } from "./node-time.ts";
 
 export interface CreateModules {
@@ -23,6 +25,7 @@ export interface CreateModules {
   readonly sink: Pick<Sink, "append">;
   readonly time: Pick<NodeTime, "before" | "after">;
   readonly tokenFloor: () => Promise<TokenFloor>;
+  readonly mirrors: () => Promise<readonly MirrorStatus[]>;
   readonly signal: AbortSignal;
   readonly onRow: () => void;
   readonly onNote: (text: string) => Promise<void>;
@@ -47,12 +50,25 @@ export async function createBackup(
   const writer = new BackupWriter(sink);
   const copying = new Copying(earlier, { ...modules, writer });
   const listedMs = await copying.begin();
+  // A mirrored bucket has a change feed, which is read after this and so has everything that the mirror had stored.
+  const mirrors = new Map(
+    (await modules.mirrors()).map((each) => [each.bucket, mirrorPointOf(each)]),
+  );
   const copies = await copying.finish();
   for (const copy of earlier === undefined ? [] : copies) {
     const cursor = earlier && cursorIn(earlier, copy.properties.name);
     if (copy.copied.isWhole) await onNote(fullCopyReason(copy, cursor));
   }
-  const fromMs = Math.min(listedMs, ...copies.map(({ copied }) => copied.fromMs));
+  const fromMs = Math.min(
+    listedMs,
+    ...copies.map(({ properties, copied }) => {
+      const mirror = mirrors.get(properties.name);
+      return Math.min(
+        copied.fromMs,
+        mirror ? Date.parse(mirror.completeUpTo ?? UNKNOWN_FROM) : Infinity,
+      );
+    }),
+  );
   const hasTokens = copies.some(({ properties }) => properties.mode === "strong");
   const about = {
     format: FORMAT,
@@ -69,6 +85,7 @@ export async function createBackup(
       isWhole,
       cursor,
       rows,
+      mirror: mirrors.get(properties.name),
     })),
   };
   return { ...about, bytes: await writer.finish(about) };

@@ -49,6 +49,16 @@ export interface BucketCopy {
   readonly cursor?: string | undefined;
   /** Rows here, deletes included. */
   readonly rows: number;
+  /** Set if the bucket receives its writes from another site. Releases up to 0.7.0 omit it. */
+  readonly mirror?: MirrorPoint | undefined;
+}
+
+/** How old a mirrored copy was. The manifest's `from` is no later than this. */
+export interface MirrorPoint {
+  readonly role: string;
+  readonly peerUrls: readonly string[];
+  /** ISO 8601; null if it is unknown. */
+  readonly completeUpTo: string | null;
 }
 
 /** Rows of one bucket that are compressed together. */

@@ -5,14 +5,17 @@ import { Chain } from "../../backup/chain.ts";
 import { createBackup } from "../../backup/create.ts";
 import { checkNeighbours, newestOf, newPath, rowsBefore } from "../../backup/folder.ts";
 import type { ClusterName } from "../../backup/manifest.ts";
+import { fromText, mirrorWarning } from "../../backup/mirror-points.ts";
 import { NodeTime } from "../../backup/node-time.ts";
 import { removeOnExit } from "../../backup/remove-on-exit.ts";
 import { sizeText } from "../../backup/texts.ts";
 import { tokenFloorOf } from "../../backup/token-floor.ts";
 import { verifyShown } from "../../backup/verify.ts";
 import { hasCode } from "../../../core/errors.ts";
+import type { MirrorStatus } from "../../../core/mirror/status.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import type { KvCommand } from "../../kv-command.ts";
+import { MirrorClient } from "../../mirror/mirror-client.ts";
 import { openClient } from "../../open-client.ts";
 import type { Output } from "../../output/output.ts";
 import { Progress } from "../../rows/progress.ts";
@@ -60,7 +63,9 @@ existing file is never replaced.
 
 A backup reports two times. It contains every write acknowledged before the
 first, and no write begun after the second. For buckets with changes=on the
-first time is close to the end of the backup; for others it is the start.
+first time is close to the end of the backup; for others it is the start. If a
+bucket receives writes through a mirror, it is at most that mirror's "complete
+up to", and a warning names the mirror.
 
 With --since the backup is incremental: it has only the changes, deletes
 included, of buckets with changes=on, and full copies of the others. It depends
@@ -83,7 +88,8 @@ async function create(
     );
   }
   await using client = await openClient(flags, RETRY_OPTIONS);
-  const { clusterId, bucketsShown, upgrade } = await clusterOf(client, endpoints, signal);
+  const status = await clusterOf(client, endpoints, signal);
+  const { clusterId, bucketsShown, upgrade } = status;
   const cluster = { clusterId, identity: upgrade?.identity ?? undefined };
   if (bucketsShown === "own") {
     await output.warn("this user can access only some buckets, and the backup contains only those");
@@ -106,7 +112,8 @@ async function create(
   const onNote = (text: string) => progress.print(() => output.note(text));
   try {
     const tokenFloor = () => tokenFloorOf({ client, endpoints, signal });
-    const modules = { client, sink, time, tokenFloor, signal, onRow, onNote };
+    const mirrors = () => mirrorsOf(client, status, signal);
+    const modules = { client, sink, time, tokenFloor, mirrors, signal, onRow, onNote };
     const made = await createBackup({ ...cluster, earlier }, modules);
     signal.throwIfAborted();
     await sink.commit();
@@ -132,13 +139,30 @@ async function report(
   const rows = made.buckets.reduce((sum, bucket) => sum + bucket.rows, 0);
   const files = made.needs.length + 1;
   const toStdout = file === "-";
+  const warning = mirrorWarning(made.buckets);
+  if (warning !== undefined) await output.warn(warning);
   if (output.forPrograms && !toStdout) return output.json({ file, bytes, rows, from, to, files });
   if (!toStdout) await output.data(`${file}\n`);
   await output.note(
-    `rows ${rows}, ${sizeText(bytes)}, ${rowsPerSecond} rows/s; contains every write acknowledged before ${from}, and ` +
+    `rows ${rows}, ${sizeText(bytes)}, ${rowsPerSecond} rows/s; contains every write acknowledged before ${fromText(from)}, and ` +
       `nothing begun after ${to}`,
   );
   if (files > 1) await output.note(`a restore reads ${files} files${advice(files)}`);
+}
+
+/** A member's earlier view suffices if the list fails, because a copy only gets newer. */
+async function mirrorsOf(
+  client: KvClient,
+  { mirrors = [], role }: ClusterStatus,
+  signal: AbortSignal,
+): Promise<readonly MirrorStatus[]> {
+  try {
+    return (await new MirrorClient(client, { timeoutMs: REACH_TIMEOUT_MS, signal }).list()).mirrors;
+  } catch (error) {
+    // A CliError: the nodes run a release without mirrors.
+    if (error instanceof CliError || role !== "coordinator") return mirrors;
+    throw error;
+  }
 }
 
 function advice(files: number): string {

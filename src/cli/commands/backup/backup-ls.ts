@@ -2,6 +2,7 @@ import type { Command } from "commander";
 import type { BackupFile } from "../../backup/backup-file.ts";
 import { backupsIn, type Listed } from "../../backup/folder.ts";
 import { identityOf } from "../../backup/manifest.ts";
+import { UNKNOWN_FROM } from "../../backup/mirror-points.ts";
 import { sizeText } from "../../backup/texts.ts";
 import { verifyChain } from "../../backup/verify.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
@@ -38,9 +39,9 @@ export function addBackupList(group: KvCommand, shell: Shell): void {
           ...(hasSeveral ? ["CLUSTER IDENTITY"] : []),
           "STATE",
         ],
-        items.map(({ file, from, rows, bytes, files, identity, problem }) => [
+        items.map(({ file, from, rows, bytes, files, identity, mirrors = [], problem }) => [
           file,
-          from ?? "-",
+          `${from === UNKNOWN_FROM ? "unknown" : (from ?? "-")}${mirrors.length > 0 ? " (mirror)" : ""}`,
           String(rows ?? "-"),
           bytes === 0 ? "-" : sizeText(bytes),
           String(files ?? "-"),
@@ -61,6 +62,9 @@ function itemOf({ path, bytes, manifest }: Listed, ids: ReadonlyMap<string, stri
   const file = basename(path);
   if (manifest instanceof CliError) return { file, bytes, problem: manifest.message };
   const missing = manifest.needs.find((needed) => ids.get(needed.file) !== needed.id);
+  const mirrors = manifest.buckets.flatMap(({ properties, mirror }) =>
+    mirror === undefined ? [] : [{ bucket: properties.name, ...mirror }],
+  );
   return {
     file,
     bytes,
@@ -70,6 +74,7 @@ function itemOf({ path, bytes, manifest }: Listed, ids: ReadonlyMap<string, stri
     rows: manifest.buckets.reduce((sum, bucket) => sum + bucket.rows, 0),
     files: manifest.needs.length + 1,
     needs: manifest.needs.map((needed) => needed.file),
+    mirrors: mirrors.length > 0 ? mirrors : undefined,
     problem:
       missing && `it needs '${missing.file}', which is missing, damaged or a different backup`,
   };

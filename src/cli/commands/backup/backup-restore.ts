@@ -11,6 +11,7 @@ import { previewDeletes, restoreKeys, type KeysFlags } from "../../backup/restor
 import { SourceHistory } from "../../backup/restore/source-history.ts";
 import { useOf } from "../../backup/folder.ts";
 import { clusterOf, type BucketCopy } from "../../backup/manifest.ts";
+import { mirrorWarning } from "../../backup/mirror-points.ts";
 import { awaitTokenFloor } from "../../backup/token-floor.ts";
 import { verifyShown } from "../../backup/verify.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
@@ -153,6 +154,8 @@ async function restore(
   checkExisting(plans, flags);
   await output.note(`restoring '${chain.last.path}'`);
   const onWarning = (text: string): Promise<void> => output.warn(text);
+  const ofMirror = mirrorWarning(copies);
+  if (ofMirror !== undefined) await onWarning(ofMirror);
   await prepareBuckets(plans, client, { signal, onWarning });
   const fewer = plans.filter(({ hasFewerCopies }) => hasFewerCopies).map(({ name }) => `'${name}'`);
   if (fewer.length > 0) {

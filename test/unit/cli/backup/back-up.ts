@@ -2,6 +2,7 @@ import { rm } from "node:fs/promises";
 import { Chain } from "../../../../src/cli/backup/chain.ts";
 import { createBackup } from "../../../../src/cli/backup/create.ts";
 import { openSink } from "../../../../src/cli/rows/sink.ts";
+import type { MirrorStatus } from "../../../../src/core/mirror/status.ts";
 import { clientOf, type FakeBucket } from "./fake-bucket.ts";
 
 interface Options {
@@ -10,13 +11,14 @@ interface Options {
   readonly since?: string | undefined;
   /** When it was taken, in milliseconds since 1970. */
   readonly atMs?: number;
+  readonly mirrors?: readonly MirrorStatus[];
 }
 
 /** Writes a backup of these buckets, replacing any existing file. @returns the path */
 export async function backUpTo(
   path: string,
   buckets: readonly FakeBucket[],
-  { clusterId = "c", since, atMs = 0 }: Options = {},
+  { clusterId = "c", since, atMs = 0, mirrors = [] }: Options = {},
 ): Promise<string> {
   await rm(path, { force: true });
   const sink = await openSink(path, process, { isNew: true });
@@ -26,6 +28,7 @@ export async function backUpTo(
     sink,
     time: { before: async () => atMs, after: async () => atMs + 1 },
     tokenFloor: async () => ({ floor: 0, aheadMs: 0 }),
+    mirrors: async () => mirrors,
     signal: new AbortController().signal,
     onRow: () => undefined,
     onNote: async () => undefined,
