@@ -42,15 +42,20 @@ export function needsOperator({ isRestored, phase }: Mirror): boolean {
 }
 
 /** The problem that both sites report until the restored one is reseeded or promoted. */
-export function restoreProblem(own: Mirror, peer: Mirror | undefined): string | undefined {
+export function restoreProblem(
+  bucket: string,
+  own: Mirror,
+  peer: Mirror | undefined,
+): string | undefined {
   const isHere = needsOperator(own);
   if (!isHere && own.isPeerRestored !== true) return undefined;
+  if (peer !== undefined && peer.id !== own.peerId) return undefined;
   const [site, atRestored, atOther, other] = isHere
     ? ["this site", "here", "at the peer", peer]
     : ["the peer", "at the peer", "here", own];
-  const promote = `'kv mirror promote --force' ${atOther} if that site is read-only, then `;
+  const promote = `'kv mirror promote ${bucket} --force --yes' ${atOther} if that site is read-only, then `;
   const advice = ["joining", "clearing", "copying"].includes(other?.phase ?? "")
-    ? `the copy ${atOther} is incomplete, so run 'kv mirror rm' at both sites, and add the mirror again with --replace ${atOther}`
-    : `run ${own.role === "two-way" ? "" : promote}'kv mirror reseed' ${atRestored}, and re-apply the unreplicated writes from its file`;
+    ? `the copy ${atOther} is incomplete, so run 'kv mirror rm ${bucket} --yes' at both sites, and add the mirror again with --replace ${atOther}`
+    : `run ${own.role === "two-way" ? "" : promote}'kv mirror reseed ${bucket} --save FILE --yes' ${atRestored}, and re-apply the unreplicated writes from its file`;
   return `${site} was restored from older data directories, and lacks later writes; ${advice}. See 'Restored sites' in docs/operate/failover.md`;
 }

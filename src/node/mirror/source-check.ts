@@ -10,8 +10,10 @@ import type { Clock, Instant } from "../../ports/clock.ts";
 import { Worker } from "../background/worker.ts";
 import type { ActionModules } from "./action-modules.ts";
 
-/** The limit for all URLs of all mirrors, which are tried concurrently. */
-const ATTEMPT_MS = 3_000;
+/** The limit for all URLs of all mirrors, which are tried concurrently. A starting node is not ready meanwhile. */
+const START_ATTEMPT_MS = 3_000;
+/** A running node has clients waiting, so its limit is below their default timeout. */
+const ATTEMPT_MS = 1_500;
 const TICK_MS = 1_000;
 /** A longer gap between two ticks means that the process was frozen, or its machine suspended. */
 const FROZEN_MS = 5_000;
@@ -38,6 +40,7 @@ export class SourceCheck extends Worker {
   #sites: Sites | undefined;
   #seen = { at: -Infinity, wallMs: -Infinity };
   #isConfirmed = false;
+  #attemptMs = START_ATTEMPT_MS;
 
   constructor(modules: SourceCheckModules) {
     super(modules.clock, {
@@ -57,7 +60,7 @@ export class SourceCheck extends Worker {
   /** Resolves when the current polls have ended, or have had their time. */
   async polled(): Promise<void> {
     this.#observe();
-    await this.#within(ATTEMPT_MS, Promise.all(this.#pending.values()));
+    await this.#within(START_ATTEMPT_MS, Promise.all(this.#pending.values()));
   }
 
   /**
@@ -106,6 +109,7 @@ export class SourceCheck extends Worker {
       });
       this.#pending.set(bucket, check);
     }
+    if (this.#isConfirmed) this.#attemptMs = ATTEMPT_MS;
   }
 
   async #check(bucket: BucketName, mirror: Mirror, { local, peer }: Sites): Promise<void> {
@@ -113,11 +117,11 @@ export class SourceCheck extends Worker {
       const own = this.#modules.clusterConfig().mirrors?.get(bucket);
       return isPairedSource(own) && !this.isStopped ? own : undefined;
     };
-    const until = this.clock.now() + ATTEMPT_MS;
+    const until = this.clock.now() + this.#attemptMs;
     const poll = (url: string): Promise<SiteState> => peer.request(bucket, { peerUrls: [url] });
     // The peer may have closed an idle connection while this node was frozen.
     const first = Promise.any(mirror.peerUrls.map((url) => poll(url).catch(() => poll(url))));
-    if (!(await this.#within(ATTEMPT_MS, first))) return;
+    if (!(await this.#within(this.#attemptMs, first))) return;
     const state = await first.catch(() => undefined);
     if (state === undefined) return;
     // Once a node knows of the promotion, it never serves the bucket as its source again.

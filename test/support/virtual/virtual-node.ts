@@ -148,6 +148,11 @@ export class VirtualNode extends Machine {
   }
 
   /** Resolves when this node has no client operation in flight. */
+  /** A real node serves no client before this has resolved. */
+  sourcesChecked(): Promise<void> {
+    return this.#running.sourcesChecked();
+  }
+
   idle(): Promise<void> {
     return this.#running.idle();
   }

@@ -64,6 +64,7 @@ async function returnOldDisk({ mode, twoWay, before, late }: LateWrite): Promise
   for (const node of a.nodes) await a.run(node.start());
   await a.untilConnected();
   await a.untilInSync();
+  await a.run(n2.sourcesChecked());
   await a.run(n2.put("other", "v"));
   // Only b pulls, which holds back the bucket's watermark at a two-way site a.
   sites.network.heal();

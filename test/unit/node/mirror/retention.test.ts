@@ -183,6 +183,7 @@ test.each([false, true])(
     sites.network.cut();
     a.kill();
     await sites.a.run(a.start());
+    await sites.a.run(a.sourcesChecked());
     await writeAt(sites, "a", { k: "2", deleted: undefined });
     await passRetention(sites);
     await writeAt(sites, "a", { k: "3" });

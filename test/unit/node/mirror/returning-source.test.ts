@@ -71,7 +71,7 @@ test("a source whose members were partitioned from each other accepts no write w
   for (const node of a.nodes) a.cut([node], a.nodes);
   await sites.apply("b", { action: "promote", force: true });
   await time.advance(10_000);
-  sites.network.delayOf = () => 1_200;
+  sites.network.delayOf = () => 600;
   for (const node of a.nodes) a.heal([node], a.nodes);
   await time.runUntil(() => a.node(1).mirrors.latest()[0]?.writable === true);
   expect((await a.errorOf(a.node(1).put("k", "old", PATIENT))).code).toBe("bucket-read-only");
@@ -89,10 +89,17 @@ test("a black-holed peer with 16 URLs delays a restarted member's readiness by 3
   await a.run(node.start());
   const startedAt = time.now();
   await a.run(node.node?.startupChecked() ?? Promise.resolve());
-  await a.run(node.node?.sourcesChecked() ?? Promise.resolve());
+  await a.run(node.sourcesChecked());
   expect(time.now() - startedAt).toBeLessThan(3_500);
   expect(valueOf(await a.run(node.get("k", { timeoutMs: 100 })))).toBe("1");
   await a.run(node.put("k", "2", { timeoutMs: 100 }));
+});
+
+test("a clock step while the peer is unreachable fails no write", async () => {
+  const sites = await openSites();
+  sites.network.cut();
+  sites.a.node(1).wallOffsetMs += 60_000;
+  await expect(writeAt(sites, "a", { k: "1" })).resolves.toBeUndefined();
 });
 
 test("lww reads do not wait for the poll, and a write that cannot wait is not applied", async () => {
