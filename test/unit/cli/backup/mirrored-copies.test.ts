@@ -25,7 +25,7 @@ test.each<readonly [Partial<MirrorStatus>, number]>([
   [{ role: "source", state: "diverged", restoredSite: "local" }, 0],
   [{ role: "source" }, NOW_MS],
 ])("a backup of a mirror with the status %j is complete up to %i ms", async (fields, fromMs) => {
-  const path = join(await temporaryFolder(), "1.backup.gz");
+  const path = join(temporaryFolder(), "1.backup.gz");
   await backUpTo(path, [new FakeBucket("shop")], { atMs: NOW_MS, mirrors: mirrorsWith(fields) });
   await using chain = await Chain.open(path);
   const { from, buckets } = chain.last.manifest;
@@ -34,7 +34,7 @@ test.each<readonly [Partial<MirrorStatus>, number]>([
 });
 
 test("kv backup ls shows the mirror's time for an increment that was taken later", async () => {
-  const folder = await temporaryFolder();
+  const folder = temporaryFolder();
   const [buckets, mirrors] = [[new FakeBucket("shop")], mirrorsWith({})];
   const since = await backUpTo(join(folder, "1.backup.gz"), buckets, { atMs: NOW_MS, mirrors });
   await backUpTo(join(folder, "2.backup.gz"), buckets, { atMs: 2 * NOW_MS, mirrors, since });
