@@ -1538,7 +1538,9 @@ paths:
       operationId: compareMirror
       tags: [mirrors]
       summary: Compare one page of keys with the other site
-      description: Requires the role `operator`. Writes that are still being replicated appear as differences.
+      description: |
+        Requires the role `operator`. Writes that are still being replicated appear as differences. Like `freeze`, the first
+        page fails with `mirror-refused` if this site has keys, and the writable peer is not the site that they came from.
       responses:
         "200": { $ref: "#/components/responses/MirrorDifferences" }
         "400": { $ref: "#/components/responses/Problem400" }

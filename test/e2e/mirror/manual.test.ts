@@ -1,4 +1,5 @@
 // Runs the commands of mirrors.md, failover.md and the mirror runbooks on two sites with TLS and users.
+import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { copyFile, rm, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -53,7 +54,7 @@ class ManualSites {
     );
     const options = { command: "sh", cwd: this.#cwd, env: this.#env };
     const { exitCode, stdout, stderr } = await kv(["-ec", text], options);
-    expect({ exitCode, script, stderr }).toEqual({ exitCode: 0, script, stderr });
+    assert.equal(exitCode, 0, `${script}\n${stderr}`);
     return stdout.toString();
   }
 
@@ -62,7 +63,7 @@ class ManualSites {
   }
 
   async until(site: Name, line: string, output: RegExp): Promise<void> {
-    await vi.waitFor(async () => expect(await this.kv(site, line)).toMatch(output), EVENTUALLY);
+    await vi.waitFor(async () => assert.match(await this.kv(site, line), output), EVENTUALLY);
   }
 
   async start(site: Name): Promise<void> {
