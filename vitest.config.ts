@@ -12,7 +12,7 @@ import { compiledSources } from "./test/support/compiled-sources.ts";
 const UNIT_CI = [
   "test/unit/{bench,checker,cli,deploy,harness,jepsen,pages,scripts,simulation,support}/**/*.test.ts",
   "test/unit/client/{calls/auto-batch,model/model,sending/routing}.test.ts",
-  "test/unit/coordinator/{admission,attempts,batching,changes,listing,strong,waiting}/*.test.ts",
+  "test/unit/coordinator/{admission,attempts,batching,changes,listing,mirror,strong,waiting}/*.test.ts",
   "test/unit/coordinator/{sequencing/hot-keys,siblings/siblings,write-ids}.test.ts",
   "test/unit/core/layout/{placement,replica-set,weights}.test.ts",
   "test/unit/core/{messages/request,version/record,version/siblings}.test.ts",

@@ -72,7 +72,8 @@ export async function deliveredRecords(
       if (pages > 0 && ended.length >= one.needed) delivered.add(one.each);
     }
     open = open.filter((one) => one.witnesses.length >= one.needed && !delivered.has(one.each));
-    const isWorthwhile = open.length > (pages === 0 ? 0 : records.length / 2);
+    const isWorthwhile =
+      open.length > 0 && (pages === 0 || open.length + delivered.size > records.length / 2);
     if (!isWorthwhile || pages === LOOKAHEAD_PAGES_MAX || clock.now() > until) return delivered;
     logs = await readLogs(positions);
   }

@@ -1,5 +1,10 @@
-import type { ClockOffset } from "../membership/peer-clock.ts";
 import type { MirrorStatus } from "./status.ts";
+
+/** How far the peer's wall clock is ahead. The true offset is within `errorMs` of `offsetMs`. */
+export interface SiteOffset {
+  readonly offsetMs: number;
+  readonly errorMs: number;
+}
 
 /** A larger offset between two sites is reported. The alert rule has the same threshold. */
 export const SITE_OFFSET_MS_MAX = 500;
@@ -7,7 +12,7 @@ export const SITE_OFFSET_MS_MAX = 500;
 const UNKNOWN_ERROR_MS = 1_500;
 
 /** Whether the true offset is above the limit, however the round trip was divided between request and response. */
-export function exceeds({ offsetMs, errorMs }: ClockOffset, limitMs: number): boolean {
+export function exceeds({ offsetMs, errorMs }: SiteOffset, limitMs: number): boolean {
   return Math.abs(offsetMs) - errorMs > limitMs;
 }
 

@@ -6,8 +6,7 @@ import { KvError } from "../../core/errors.ts";
 import { timestampOfMs, type HlcTimestamp } from "../../core/hlc.ts";
 import type { BucketName, Key } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import type { ClockOffset } from "../../core/membership/peer-clock.ts";
-import { exceeds, SITE_OFFSET_MS_MAX } from "../../core/mirror/clock-offset.ts";
+import { exceeds, SITE_OFFSET_MS_MAX, type SiteOffset } from "../../core/mirror/clock-offset.ts";
 import {
   haveSameValues,
   liveVersions,
@@ -39,7 +38,7 @@ interface PeerSiteModules {
 
 export interface PeerResponse extends SiteResponse {
   /** The peer read its clock at some time during the request. */
-  readonly clockOffset: ClockOffset;
+  readonly clockOffset: SiteOffset;
 }
 
 interface ComparedPage {

@@ -203,7 +203,7 @@ function addChecks(define: Define): void {
     .description(
       "Compares all keys while clients keep writing. Keys that differ are compared again once the mirror has caught " +
         "up, for which it waits up to --timeout (60 s). Those that have changed by then count as changing, and the " +
-        "others are listed; -o json lists the first 1,000. Exit code 9: keys differ.",
+        "others are listed; -o json lists the first 1,000. Exit code 9: keys differ, or one site's clock hides values.",
     )
     .examples("kv mirror verify orders", "kv mirror verify --all");
 }

@@ -8,7 +8,7 @@ import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
 import { LATENCY_MS, type VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import { differingKeys, MODES, valuesAt, writeAt } from "./support.ts";
+import { differingKeys, MODES, valuesAt, writeAt } from "../../node/mirror/support.ts";
 
 const KEYS = Array.from({ length: 200 }, (_, at) => `key${at}`);
 
