@@ -86,6 +86,9 @@ test.each([1, 3])(
     const { sites, restore } = await historyOf("a", { nodes });
     await restore();
     await writeAt(sites, "a", { later: "after the restore", k1: "1", k2: "1", k3: "1" });
+    // The target can pull before the source has learned anything.
+    sites.network.heal(["b"]);
+    await sites.until("b", ({ problem }) => problem?.includes("neither was restored") === true);
     await expectReported(sites, "a");
     expect(await valuesAt(sites, "b", "later", "k3")).toEqual(["1", undefined]);
 
