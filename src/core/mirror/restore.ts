@@ -31,7 +31,8 @@ export function restored(own: Mirror, peer: SiteState): Mirror {
     isRestored: true,
     peerRevision: 0,
     ...(own.role === "source" && {
-      completeUpToMs: peer.checkpoint.complete?.senderMs ?? peer.mirror.completeUpToMs,
+      completeUpToMs:
+        peer.checkpoint.complete?.senderMs ?? peer.mirror.handoverMs ?? peer.mirror.completeUpToMs,
     }),
   });
 }
