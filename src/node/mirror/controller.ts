@@ -97,10 +97,10 @@ export class Controller {
         if (!(await this.#mergeFrom(own, peer.mirror))) return own;
         return accepted(own, peer, (await local.quorum(own, { bucket })).timestamp);
       case "clear":
-        return clearing(own, peer, (await local.barrier(bucket, own, "check")).isEmpty !== true);
+        return clearing(own, peer, !(await local.isEmpty(bucket, own, "check")));
       case "demote": {
         // Writes continue until the target has shown that it can read every replica's log, so that the drain is short.
-        const { timestamp } = await local.barrier(bucket, own, "check");
+        const { timestamp } = await local.barrier(bucket, own, "settled");
         const isReady = peer.checkpoint.drainedRevision === peer.mirror.revision;
         return isReady ? demoting(own, peer.mirror, timestamp) : own;
       }
@@ -136,8 +136,7 @@ export class Controller {
   async #clear(own: Mirror): Promise<Mirror> {
     const { clock, local, peer } = this.#modules;
     if (isPurging(own)) {
-      const { isEmpty } = await local.barrier(this.#bucket, own, "purge");
-      return isEmpty === true ? enter(own, "copying") : own;
+      return (await local.isEmpty(this.#bucket, own, "purge")) ? enter(own, "copying") : own;
     }
     const { forgetAfterMs, requestTimeoutMaxMs } = this.#options;
     const id = `${own.id} ${own.revision}`;

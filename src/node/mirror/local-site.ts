@@ -24,7 +24,7 @@ import { decodeMeta } from "../store/meta.ts";
 import { NO_TIMESTAMP, timestampOfMs } from "../../core/hlc.ts";
 
 const TIMEOUT_MS = 4_000;
-const PURGE_TIMEOUT_MS = 30_000;
+const SCAN_TIMEOUT_MS = 30_000;
 
 interface LocalSiteModules extends PeerRequestModules {
   readonly self: NodeId;
@@ -105,12 +105,21 @@ export class LocalSite {
     bucket: BucketName,
     mirror: Mirror,
     records?: MemberRequest["records"],
+    timeoutMs = TIMEOUT_MS,
   ): Promise<SiteSummary> {
     const { version, layout } = this.#modules.clusterConfig();
     return summaryOf(
       mirror,
-      await this.#query({ bucket, barrier: version, records }, layout.members.length),
+      await this.#query({ bucket, barrier: version, records }, layout.members.length, timeoutMs),
     );
+  }
+
+  /**
+   * A barrier for a worker's scan of the bucket. Its timeout is long, because all workers may scan at once, and a retry
+   * would only compete with the scan that timed out.
+   */
+  async isEmpty(bucket: BucketName, mirror: Mirror, records: "check" | "purge"): Promise<boolean> {
+    return (await this.barrier(bucket, mirror, records, SCAN_TIMEOUT_MS)).isEmpty === true;
   }
 
   /** Which of the values that this site lacks count as deleted here. */
@@ -133,9 +142,12 @@ export class LocalSite {
     return { upTo, directories: [...(voters?.values() ?? []), ...gone] };
   }
 
-  #query(query: MemberRequest, needed: number): Promise<readonly MemberState[]> {
+  #query(
+    query: MemberRequest,
+    needed: number,
+    timeoutMs = TIMEOUT_MS,
+  ): Promise<readonly MemberState[]> {
     const { clock, clusterConfig, member, self } = this.#modules;
-    const timeoutMs = query.records === "purge" ? PURGE_TIMEOUT_MS : TIMEOUT_MS;
     const request = { kind: "mirror", json: utf8(JSON.stringify(query)) } as const;
     const pending = new Set(clusterConfig().layout.members.map(({ id }) => id));
     const who = needed === pending.size ? "every member" : "a majority of the members";

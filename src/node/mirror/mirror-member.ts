@@ -46,8 +46,11 @@ export interface MemberRequest {
   readonly bucket: BucketName;
   /** Refused unless the member has this configuration. It responds once no earlier write can still be committed. */
   readonly barrier?: number | undefined;
-  /** `check` sets `isEmpty` in the response. `purge` first deletes some records. */
-  readonly records?: "check" | "purge" | undefined;
+  /**
+   * Refused while records are being copied to the member. `check` also sets `isEmpty` in the response, which takes a scan
+   * of every partition, and `purge` first deletes some records. Release 0.7.0 takes `settled` for `check`.
+   */
+  readonly records?: "settled" | "check" | "purge" | undefined;
   /** To be stored. */
   readonly checkpoint?: Checkpoint | undefined;
   readonly report?: WorkerReport | undefined;
@@ -182,10 +185,9 @@ export class MirrorMember {
     const wasQuiescent = isQuiescent();
     if (records === "purge") await this.#renewActor(bucket);
     const isEmpty =
-      records &&
-      (records === "purge"
+      records === "purge"
         ? await this.#purge(bucket)
-        : (await this.#keys(bucket, 1)).length === 0);
+        : records === "check" && (await this.#keys(bucket, 1)).length === 0;
     // Checked after the purge, because a resync or a rebalance cannot store the bucket's records and waits until they are gone.
     if (records !== undefined && !(wasQuiescent && isQuiescent()))
       return { kind: "refused", reason: "resynchronising" };

@@ -135,7 +135,7 @@ export class MirrorService implements Mirrors {
     // Without all members the mirror continues as usual, and the worker reports why the promotion waits.
     const all =
       request.kind === "drain"
-        ? await local.barrier(bucket, mirror, "check").catch(() => undefined)
+        ? await local.barrier(bucket, mirror, "settled").catch(() => undefined)
         : undefined;
     const { checkpoint, report, timestamp } =
       all ?? local.cached(bucket, mirror) ?? (await local.quorum(mirror, { bucket }));

@@ -1,8 +1,9 @@
 // What clients carry from one site of a mirror to the other: session tokens, feed cursors and leases.
 // Clusters a and b start as source and target.
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { utf8Text } from "../../../../src/core/encoding/bytes.ts";
+import { MemoryStorage } from "../../../../src/testing/memory-storage.ts";
 import type { SiteName } from "../../../support/virtual/site-network.ts";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
@@ -32,6 +33,14 @@ async function follow(cluster: VirtualCluster, since?: string) {
     if (page.isCurrent) return { keys, cursor };
   }
 }
+
+test("a planned promotion scans no partition, which would prolong the clients' pause", async () => {
+  const sites = await mirrored();
+  const scans = vi.spyOn(MemoryStorage.prototype, "scanKeys");
+  onTestFinished(() => scans.mockRestore());
+  await promote(sites, "b");
+  expect(scans.mock.calls.length).toBe(0);
+});
 
 describe("a session", () => {
   test.each(MODES)("continues through a planned failover and back (%s)", async (mode) => {
