@@ -124,7 +124,12 @@ export class Admission {
     until: Instant,
     wanted: AdmissionRequest,
   ): Promise<void> | undefined {
-    return this.#counted(this.#modules.awaitLease(outcome, until), wanted);
+    const { awaitLease, caughtUp, clusterConfig } = this.#modules;
+    // A regained lease makes a mirror's source check its peer, and the requests that waited for it must not skip that.
+    const wait = awaitLease(outcome, until)?.then(() =>
+      clusterConfig().mirrors?.has(wanted.bucket) ? caughtUp(outcome, until, wanted) : undefined,
+    );
+    return this.#counted(wait, wanted);
   }
 
   /** Counts a failed wait in the request metrics, like any other failed operation. */

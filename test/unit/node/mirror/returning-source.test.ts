@@ -3,6 +3,7 @@
 import { expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
+import type { KvError } from "../../../../src/core/errors.ts";
 import { parseKey } from "../../../../src/core/ids.ts";
 import type { BatchItem } from "../../../../src/ports/operations.ts";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
@@ -75,6 +76,29 @@ test("a source whose members were partitioned from each other accepts no write w
   for (const node of a.nodes) a.heal([node], a.nodes);
   await time.runUntil(() => a.node(1).mirrors.latest()[0]?.writable === true);
   expect((await a.errorOf(a.node(1).put("k", "old", PATIENT))).code).toBe("bucket-read-only");
+});
+
+test("writes that are waiting for the configuration lease when it is regained are not accepted either", async () => {
+  const sites = await openSites(3);
+  const { a, time } = sites;
+  const node = a.node(1);
+  a.silence(a.nodes);
+  await sites.apply("b", { action: "promote", force: true });
+  await time.advance(9_000);
+  sites.network.delayOf = () => 600;
+  a.unsilence(a.nodes);
+  const writes: Promise<unknown>[] = [];
+  await time.runUntil(() => {
+    if (node.mirrors.latest()[0]?.writable === true) return true;
+    writes.push(
+      node.put(`k${writes.length}`, "old", PATIENT).catch((error: KvError) => error.code),
+    );
+    return false;
+  });
+  const codes = (await a.run(Promise.all(writes))).filter(
+    (code) => code !== "starting-or-draining",
+  );
+  expect(new Set(codes)).toEqual(new Set(["bucket-read-only"]));
 });
 
 test("a black-holed peer with 16 URLs delays a restarted member's readiness by 3 s, and no request after it", async () => {
