@@ -115,14 +115,22 @@ function replicationProblem(mirror: MirrorStatus): Problem | undefined {
       `The bucket may be read-only at both sites. Restore the link and every member of the source, or run \`kv mirror promote ${bucket} --cancel\` at the target.`,
     );
   }
-  const remedy =
-    problem?.includes("has no disk space") === true
-      ? "Free some disk space on that member"
-      : "Check the link, and run `kv status` at the other site";
-  const check = `${remedy}. The mirror catches up automatically.`;
+  const check = remedyOf(problem);
   const lag = Math.max(lagSeconds ?? 0, peerLagSeconds ?? 0);
   if (lag > LAG_SECONDS_MAX) return found(`is ${lagText(lag)} behind`, check);
   return lagSeconds === null && problem !== null ? found("has no complete copy", check) : undefined;
+}
+
+/** Many problems last until an operator acts, so only the known causes get the assurance. */
+function remedyOf(problem: string | null): string {
+  const check = "Check the link, and run `kv status` at the other site.";
+  const assurance = "The mirror catches up automatically.";
+  if (problem === null) return `${check} ${assurance}`;
+  if (problem.includes("has no disk space"))
+    return `Free some disk space on that member. ${assurance}`;
+  return problem.includes("'kv mirror ")
+    ? "Run `kv status` at the other site before you follow these steps."
+    : check;
 }
 
 function limitProblems(mirror: MirrorStatus): readonly Problem[] {

@@ -70,6 +70,17 @@ test.each<Case>([
   expect(shownState(mirrorStatusOf(fields))).toBe(shown);
 });
 
+test.each([
+  [null, true],
+  ["n1 has no disk space", true],
+  ["the peer's address is this cluster's own", false],
+  ["replication waits until the sites have confirmed that neither was restored", false],
+  ["the peer's mirror no longer follows this site; run 'kv mirror rm shop --yes' here", false],
+])("kv status says that a mirror with the problem %j catches up: %s", (problem, catchesUp) => {
+  const [found] = mirrorFindings([mirrorStatusOf({ lagSeconds: 120, problem })]).problems;
+  expect(found?.advice.includes("catches up automatically")).toBe(catchesUp);
+});
+
 test("if members report different figures for a mirror, kv status shows the lowest lag and the most retained bytes", () => {
   const statuses = [
     member("n1", { lagSeconds: 900, retainedBytes: 9 }),
