@@ -60,7 +60,7 @@ export interface Handover {
 export interface Mirror {
   /** Random, so that a rebuilt cluster or a mirror that was added again is not mistaken for the peer. */
   readonly id: string;
-  /** The cluster's identity and the bucket's generation, which outlast this half. Absent if release 0.7.0 added it. */
+  /** The cluster's identity and the bucket's generation, which outlast this half. Release 0.7.0 does not record it. */
   readonly site?: string | undefined;
   readonly role: MirrorRole;
   readonly phase: MirrorPhase;

@@ -26,6 +26,7 @@ import {
 } from "../../core/mirror/transitions.ts";
 import { awakeNow } from "../../ports/clock.ts";
 import type { TombstoneGcOptions } from "../tombstone-gc/tombstone-gc.ts";
+import { siteOf } from "./add-mirror.ts";
 import type { PullerModules } from "./puller.ts";
 
 /** Each step of a fence is a configuration change, which clears the proposers' caches. */
@@ -62,7 +63,10 @@ export class Controller {
   async advance(own: Mirror): Promise<Mirror | undefined> {
     if (own.phase === "clearing") return this.#clear(own);
     if (this.#isPromotionStuck(own)) return enter(own, "active");
-    const { clusterWatermark, local, member } = this.#modules;
+    const { clusterConfig, clusterWatermark, local, member } = this.#modules;
+    // Release 0.7.0 adds a half without its site.
+    const site = siteOf(clusterConfig(), this.#bucket);
+    if (own.site !== site && own.phase !== "removed") return { ...own, site };
     const { inbound } = own;
     if (inbound === undefined)
       return own.phase === "removed" && clusterWatermark() >= own.timestampFloor ? undefined : own;
@@ -114,6 +118,9 @@ export class Controller {
       case "diverge":
         return diverged(own, peer.mirror);
       case undefined: {
+        // The peer may have recorded its site later, or a member of release 0.7.0 may have moved only `peerId`.
+        const { id, site = own.peerSite } = peer.mirror;
+        if (id === own.peerId && site !== own.peerSite) return { ...own, peerSite: site };
         const { watermark } = peer.checkpoint;
         const isDue = arePaired(own, peer.mirror) && watermark > own.peerFence + this.#fenceStep;
         return isDue && isSending(own) ? { ...own, peerFence: watermark } : own;

@@ -138,6 +138,22 @@ test("a target can be reseeded after its source's half was removed and added aga
   expect(await valuesAt(sites, "b", "k")).toEqual(["v"]);
 });
 
+test("halves that release 0.7.0 added record their sites, so the source's can be added again", async () => {
+  const sites = await mirrored();
+  sites.network.cut();
+  for (const node of [sites.a.node(1), sites.b.node(1)]) {
+    const expected = node.clusterConfig.mirrors?.get(DEFAULT_BUCKET);
+    const next = expected && { ...expected, site: undefined, peerSite: undefined };
+    await sites.time.settled(node.change({ kind: "mirror", name: DEFAULT_BUCKET, expected, next }));
+  }
+  sites.network.heal();
+  await sites.time.advance(5_000);
+  await remove(sites, "a");
+  await sites.apply("a", { action: "add", direction: "to", peerUrls: sites.urls("b") });
+  await reseed(sites, "b");
+  expect(await valuesAt(sites, "b", "k")).toEqual(["v"]);
+});
+
 test("a target cannot be reseeded from a bucket that was removed and created again", async () => {
   const sites = await TwoSites.open({ nodes: 1 });
   const name = parseBucketName("orders");
