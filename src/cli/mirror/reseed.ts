@@ -29,7 +29,9 @@ interface Frozen {
 
 /** With `--all`, a site's healthy mirrors are left alone. */
 export function needsReseed(status: MirrorStatus): boolean {
-  const { role, state } = status;
+  const { restoredSite, role, state } = status;
+  // This site has the only copy of the later writes.
+  if (restoredSite === "peer") return false;
   return state === "diverged" || (state === "detached" && role !== "source") || isCopying(status);
 }
 

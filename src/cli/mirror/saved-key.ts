@@ -38,11 +38,13 @@ export function savedLine(bucket: string, kind: SavedKind, difference: Differenc
 
 /**
  * This site has seen the peer's versions with timestamps up to this time. An old source has seen none of its successor's
- * writes, whose timestamps can be below "complete up to" if the successor's clock is behind.
+ * writes, whose timestamps can be below "complete up to" if the successor's clock is behind. A restored source has
+ * lost its own versions since an unknown time.
  */
 function knownUpToMs(frozen: MirrorStatus): number {
   const { role, completeUpToMs, clockOffsetMs, peerPromotedAtMs } = frozen;
   if (completeUpToMs === null || role !== "source") return completeUpToMs ?? 0;
+  if (frozen.restoredSite === "local") return 0;
   return Math.min(completeUpToMs, (peerPromotedAtMs ?? completeUpToMs + (clockOffsetMs ?? 0)) - 1);
 }
 

@@ -1,4 +1,5 @@
 import { isWritable, type Mirror } from "./mirror.ts";
+import { restoreProblem } from "./restore.ts";
 
 // What keeps two sites from replicating, and the commands that end it. A reseed is advised only where the peer is the
 // origin of the copy that it would replace.
@@ -18,6 +19,8 @@ export function obstacleOf(
   own: Mirror,
   peer: Mirror | undefined,
 ): string | undefined {
+  const restore = restoreProblem(bucket, own, peer);
+  if (restore !== undefined) return restore;
   if (peer?.id === own.id) return "the peer's address is this cluster's own";
   if (peer !== undefined && peer.peerId !== own.id && !isOrigin(own, peer))
     return isOrigin(peer, own) ? readdedText(bucket, peer, "there") : strangerText(bucket, own);

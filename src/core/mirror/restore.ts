@@ -17,6 +17,8 @@ export function canCatchUp(
   // A target that has lost a phase would have its next steps ignored as stale.
   if (own.revision < peer.mirror.peerRevision || peer.mirror.role !== "source") return false;
   if (watermark >= peer.mirror.peerFence) return true;
+  // A pause can outlast any time limit.
+  if (own.isPaused || peer.mirror.isPaused) return false;
   // The change feed keeps tombstones too, but not the entries of version vectors. Half of its time is left to catch up.
   const keptSeconds = [properties, peer.properties].map((each) => each?.deletesKeptSeconds ?? 0);
   const keptSinceMs = peer.wallMs - 500 * Math.min(...keptSeconds);
@@ -55,8 +57,9 @@ export function restoreProblem(
     ? ["this site", "here", "at the peer", peer]
     : ["the peer", "at the peer", "here", own];
   const promote = `'kv mirror promote ${bucket} --force --yes' ${atOther} if that site is read-only, then `;
+  // Until its purge, a site that is being reseeded still has the later writes.
   const advice = ["joining", "clearing", "copying"].includes(other?.phase ?? "")
-    ? `the copy ${atOther} is incomplete, so run 'kv mirror rm ${bucket} --yes' at both sites, and add the mirror again with --replace ${atOther}`
+    ? `the copy ${atOther} was being made or replaced, so either site may lack keys. Run 'kv mirror rm ${bucket} --yes' at both sites, which keeps their keys, compare them, and add the mirror again with --replace at the one that should follow`
     : `run ${own.role === "two-way" ? "" : promote}'kv mirror reseed ${bucket} --save FILE --yes' ${atRestored}, and re-apply the unreplicated writes from its file`;
   return `${site} was restored from older data directories, and lacks later writes; ${advice}. See 'Restored sites' in docs/operate/failover.md`;
 }

@@ -3,7 +3,7 @@ import type { CompletePoint } from "../../core/mirror/checkpoint.ts";
 import { isWritable, type Mirror } from "../../core/mirror/mirror.ts";
 import { obstacleOf } from "../../core/mirror/obstacles.ts";
 import { propertyDifferences } from "../../core/mirror/properties.ts";
-import { needsOperator, restoreProblem } from "../../core/mirror/restore.ts";
+import { needsOperator } from "../../core/mirror/restore.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { arePaired } from "../../core/mirror/transitions.ts";
 import type { ActionModules } from "./action-modules.ts";
@@ -59,7 +59,6 @@ export function statusOf(
     ...(mirror.isPeerRestored === true && { restoredSite: "peer" }),
     ...(needsOperator(mirror) && { restoredSite: "local" }),
     problem:
-      restoreProblem(bucket, mirror, current?.peer) ??
       obstacleOf(bucket, mirror, current?.peer) ??
       current?.problem ??
       current?.warning ??

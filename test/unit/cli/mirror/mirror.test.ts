@@ -7,6 +7,7 @@ import { dirname, join } from "node:path";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { Interrupted } from "../../../../src/cli/exit-code.ts";
 import type { ComparedVersion, Difference } from "../../../../src/cli/mirror/mirror-client.ts";
+import { needsReseed } from "../../../../src/cli/mirror/reseed.ts";
 import { savedKindOf } from "../../../../src/cli/mirror/saved-key.ts";
 import { SOURCE_IS_TAKEN } from "../../../../src/core/mirror/obstacles.ts";
 import type { MirrorStatus } from "../../../../src/core/mirror/status.ts";
@@ -373,6 +374,16 @@ describe("kv mirror reseed (replaces the local bucket with a copy of the other c
       ).toBe(kind);
     },
   );
+
+  test("a restored source may not have seen the version that its write would overwrite", () => {
+    const restored = { ...TARGET, role: "source", restoredSite: "local" } as const;
+    expect(savedKindOf(difference("k", [110], [50]), restored)).toBe("conflict");
+    expect(savedKindOf(difference("k", [110], []), restored)).toBe("unreplicated");
+  });
+
+  test("--all leaves out the site whose peer was restored", () => {
+    expect(needsReseed({ ...TARGET, state: "detached", restoredSite: "peer" })).toBe(false);
+  });
 
   test("without the time of the promotion, allows for the current clock offset", () => {
     const old = { ...TARGET, role: "source", clockOffsetMs: -60_000 } as const;

@@ -112,6 +112,37 @@ test("the operator can keep a restored source, and the target's later writes are
   await expectHealthy(sites);
 });
 
+test("a planned promotion that a restored source prevents names the commands that work", async () => {
+  const { sites, restore } = await historyOf("a");
+  await restore();
+  await expectReported(sites, "a");
+  await expect(sites.apply("b", { action: "promote" })).rejects.toThrow(
+    /peer was restored.*--force --yes' here/,
+  );
+});
+
+test("a target that awaits a reseed when its source is restored is not advised to discard its later writes", async () => {
+  const { sites, restore } = await historyOf("a");
+  const { revision } = await sites.apply("b", { action: "freeze" });
+  await restore();
+  await sites.apply("b", { action: "reseed", revision });
+  sites.network.heal();
+  await sites.until("b", ({ restoredSite }) => restoredSite === "peer");
+  expect((await sites.status("b")).problem).toMatch(/at both sites, which keeps.*should follow/);
+  await sites.time.settled(sites.b.node(1).mirrors.remove(DEFAULT_BUCKET));
+  expect(await valuesAt(sites, "b", "later")).toEqual(["1"]);
+});
+
+test("a restored target that is paused does not count on tombstones that expire meanwhile", async () => {
+  const { sites, restore } = await historyOf("b");
+  await sites.time.advance(30_000);
+  await sites.apply("a", { action: "pause" });
+  await restore();
+  sites.network.heal();
+  await sites.time.advance(3 * CONTACT_MS);
+  expect((await sites.status("b")).restoredSite).toBe("local");
+});
+
 test("a restored source that reaches its peer accepts no write after its start", async () => {
   const { sites, restore } = await historyOf("a");
   await restore();
