@@ -1,5 +1,6 @@
+import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
-import { expect } from "vitest";
+import { vi } from "vitest";
 import { hasCode, KvClient, KvError, Session, type Lease } from "../../../src/client/client.ts";
 import type { Sites } from "../../support/processes/sites.ts";
 import { startLoad } from "./support.ts";
@@ -106,9 +107,10 @@ export class Application implements AsyncDisposable {
   async progress(): Promise<void> {
     for (const [name, before] of new Map(this.#rounds)) {
       const goal = before + (name === "append" ? LOG_BUCKETS.length : 3);
-      await expect
-        .poll(() => this.#rounds.get(name), { ...POLL, message: name })
-        .toBeGreaterThan(goal);
+      await vi.waitFor(
+        () => assert((this.#rounds.get(name) ?? 0) > goal, `${name} is stuck`),
+        POLL,
+      );
     }
   }
 
