@@ -1568,7 +1568,7 @@ paths:
       description: |
         Requires read access to the bucket, and no quorum. The supplied proxies forward it. A request with the header
         `Quorate-Mirror: BUCKET ID EPOCH`, even a read, gets `bucket-read-only` unless the bucket is writable at this
-        site, with this mirror id and at least this epoch.
+        site, with this mirror id and at least this epoch. The id `-` requires only that the bucket is writable.
       responses:
         "200": { $ref: "#/components/responses/MirrorSite" }
         "400": { $ref: "#/components/responses/Problem400" }
@@ -3585,6 +3585,12 @@ components:
       properties:
         cluster:
           { type: string, description: "The cluster's identity, or its name until it has one." }
+        site:
+          type: string
+          description: Without a mirror, the cluster's identity and the bucket's generation. Compare it with the peer's `peerSite`.
+        local:
+          type: boolean
+          description: Whether the bucket exists and has no mirror, although another bucket has one.
         mirror:
           description: Absent if the bucket has no mirror, or does not exist.
           type: object
@@ -3593,6 +3599,7 @@ components:
           properties:
             id: { type: string }
             peerId: { type: string }
+            peerSite: { type: string }
             role: { enum: [source, target, two-way] }
             epoch: { type: integer }
             writable: { type: boolean }

@@ -94,7 +94,7 @@ export type SiteSettings =
 
 /** The settings of a client that follows a failover between the two sites of a mirror. */
 export interface TwoSiteSettings extends Omit<ClientOptions, "endpoints"> {
-  /** Each bucket's calls go to the site that accepts its writes. Buckets without a mirror and `admin` use the first. */
+  /** Each bucket's calls go to the site that accepts its writes. Buckets without a mirror and `admin`, except `admin.bucket`, use the first. */
   readonly sites: readonly SiteSettings[];
 }
 

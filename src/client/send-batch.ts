@@ -36,7 +36,8 @@ export function sendBatch(
   return increments.track(
     async (beginIncrement) => {
       all = pendingOf(operations, { mintWriteId, beginIncrement });
-      if (runner.hasSites && all.length > 0) return sendByBucket(all, options, runner);
+      if (runner.hasSites && all.length > 0)
+        return runner.operation(() => sendByBucket(all, options, runner));
       return (await send(all, options, runner)).results;
     },
     (results) => results.filter((_, at) => all[at]?.item.op === "increment"),

@@ -55,6 +55,8 @@ export function showBucketCall(name: string): ConfigCall<Bucket> {
   return {
     method: "GET",
     target: bucketTarget(name),
+    // `deletePrefix`, `leaders` and `discover` begin with this call, and must work without the first site.
+    bucket: name,
     headers: {},
     body: undefined,
     interpret: (response) => interpretObject(response, "mode"),

@@ -4,7 +4,7 @@ import type { Call } from "../sending/call.ts";
 /** A call that reads or changes the cluster configuration. Such changes are idempotent. */
 export type ConfigCall<T> = Pick<
   Call<T>,
-  "method" | "target" | "headers" | "body" | "changes" | "interpret"
+  "method" | "target" | "bucket" | "headers" | "body" | "changes" | "interpret"
 >;
 
 /** @param field a required field, which distinguishes a node's response from another server's JSON */

@@ -218,6 +218,10 @@ export class EndpointSet {
     return cooldownUntil > 0 && cooldownUntil > this.#now();
   }
 
+  get coolingDown(): readonly Endpoint[] {
+    return this.#endpoints.filter((endpoint) => this.#isCoolingDown(endpoint));
+  }
+
   /** How many this call has not tried yet. */
   untried(tried: ReadonlySet<Endpoint>): number {
     return this.#endpoints.filter((endpoint) => !tried.has(endpoint)).length;

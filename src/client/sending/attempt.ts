@@ -21,7 +21,7 @@ export interface CallContext {
   /** Present with the option `discoverNodes`. */
   readonly discovery: Discovery | undefined;
   readonly modules: ClientModules;
-  /** For one mirrored bucket of a client with `sites`: the header that makes any other site refuse the request. */
+  /** For one bucket of a client with `sites`: the header that makes a read-only or unexpected site refuse the request. */
   readonly condition?: Readonly<Record<string, string>>;
 }
 
@@ -47,7 +47,7 @@ export interface Failed extends Refusal {
   readonly unsent: boolean;
 }
 
-const ATTEMPT_TIMEOUT_MIN_MS = 1_000;
+export const ATTEMPT_TIMEOUT_MIN_MS = 1_000;
 /** The default of a node's `requestTimeoutMaxMs`. */
 const NODE_TIMEOUT_MAX_MS = 30_000;
 /** The node's timeout is this much shorter than the client's, because its error is more informative than a timeout. */

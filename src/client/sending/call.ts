@@ -14,7 +14,7 @@ export interface Call<T> {
   readonly method: HttpRequest["method"];
   /** Path and query, without `timeout`. */
   readonly target: string;
-  /** For a batch of a client with `sites`: the bucket of all its operations. */
+  /** With the option `sites`: the bucket whose site gets the call, if `target` names none of its keys. */
   readonly bucket?: string | undefined;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array | string | undefined;

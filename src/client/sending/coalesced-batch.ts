@@ -11,7 +11,13 @@ import {
   type HttpResponse,
 } from "../responses/response.ts";
 import { SignalGroups } from "../shared-signal.ts";
-import { attemptAt, attemptMs, type CallContext, type Failed } from "./attempt.ts";
+import {
+  ATTEMPT_TIMEOUT_MIN_MS,
+  attemptAt,
+  attemptMs,
+  type CallContext,
+  type Failed,
+} from "./attempt.ts";
 import { attemptSignal, type Call } from "./call.ts";
 import type { BatchMember, BatchReservation, CoalescedAttempt, Reservation } from "./call-queue.ts";
 import type { Endpoint } from "../endpoints/endpoints.ts";
@@ -26,15 +32,17 @@ type Result = CoalescedAttempt<unknown>["result"];
 /**
  * Makes the first attempt of a call and of its followers in one batch request. Each call gets what its own request
  * would have got, and decides about retries itself.
+ * @param waitedMs how much of its timeout the call has spent waiting for a site
  */
 export function leadBatch<T>(
   call: Call<T>,
   { reservation, followers }: BatchReservation,
   callContext: CallContext,
+  waitedMs: number,
 ): Promise<CoalescedAttempt<T>> {
   const attempt = new Promise<CoalescedAttempt<unknown>>((resolve, reject) => {
     const members: readonly BatchMember[] = [{ call, resolve, reject }, ...followers];
-    send(members, reservation, callContext).catch((error: unknown) => {
+    send(members, reservation, callContext, waitedMs).catch((error: unknown) => {
       for (const member of members) member.reject(error);
     });
   });
@@ -45,6 +53,7 @@ async function send(
   admitted: readonly BatchMember[],
   reservation: Reservation,
   callContext: CallContext,
+  waitedMs: number,
 ): Promise<void> {
   const { members, signal, release } = watchSignals(admitted);
   const calls = members.map(({ call }) => call);
@@ -52,7 +61,9 @@ async function send(
   if (first === undefined) return reservation.end();
   const { endpoint } = reservation;
   const sentAt = callContext.modules.now();
-  const remainingMs = first.timeoutMs;
+  // The followers may have waited less, so the leader cannot shorten their attempt to nothing.
+  const { timeoutMs } = first;
+  const remainingMs = Math.max(timeoutMs - waitedMs, Math.min(timeoutMs, ATTEMPT_TIMEOUT_MIN_MS));
   const untried = callContext.endpoints.untried(new Set());
   const limitMs = attemptMs(first, { remainingMs, attempt: 1, untried }, callContext.limits);
   const plan = { timeoutMs: Math.min(remainingMs, limitMs), nth: 1, errorsIn };
@@ -162,7 +173,8 @@ function withoutResults(
   const { status } = response;
   const problem = problemOf(response);
   const isTemporary = status === 408 || status === 429 || (status >= 500 && status !== 501);
-  if (problem !== undefined && (isTemporary || problem.get("outcome") === "unknown")) {
+  const hasMoved = problem?.get("code") === "bucket-read-only";
+  if (problem !== undefined && (isTemporary || hasMoved || problem.get("outcome") === "unknown")) {
     return calls.map((call) => failureOf(call, response));
   }
   // A proxy or gateway does not pass batches, or not those of this user.

@@ -6,8 +6,8 @@ import { leadBatch } from "./coalesced-batch.ts";
 import { Retries } from "./retries.ts";
 
 /**
- * Makes attempts until one succeeds or {@link Retries} gives up. The timeout starts with the first attempt. Only that
- * attempt may be coalesced with other calls, so the calls of a batch have the same deadline, and none of them is a retry.
+ * Makes attempts until one succeeds or {@link Retries} gives up. The timeout starts with the first attempt, less any
+ * wait for a site. Only that attempt may be coalesced with other calls, so none of the calls of a batch is a retry.
  * @param bucketSite replaces `first` with the site of the call's bucket
  */
 export async function perform<T>(
@@ -32,10 +32,10 @@ export async function perform<T>(
     if (bucketSite && bucketSite.current !== callContext && withdraw(admission, modules.now()))
       continue;
     if (typeof admission !== "string" && admission.kind === "batch") {
-      admission = await leadBatch(call, admission, callContext);
+      admission = await leadBatch(call, admission, callContext, retries.waitedMs);
     }
     const sentAt = sentAtOf(admission) ?? modules.now();
-    sharedStart.begunAt ??= sentAt;
+    sharedStart.begunAt ??= sentAt - retries.waitedMs;
     const remainingMs = sharedStart.begunAt + call.timeoutMs - sentAt;
     const isLate = remainingMs <= retries.marginMs;
     if (typeof admission === "string" || (admission.kind === "single" && isLate)) {
@@ -70,8 +70,7 @@ export async function perform<T>(
 
 /** Gives up the capacity at a site that the bucket has left meanwhile. @returns false if there is a result already */
 function withdraw<T>(admission: Admission<T>, sentAt: number): boolean {
-  if (typeof admission === "string") return admission === "silence";
-  if (admission.kind === "coalesced") return false;
+  if (typeof admission === "string" || admission.kind === "coalesced") return false;
   const { endpoint, end } = admission.kind === "batch" ? admission.reservation : admission;
   for (const follower of admission.kind === "batch" ? admission.followers : []) {
     follower.resolve({ kind: "coalesced", endpoint, sentAt, result: undefined });

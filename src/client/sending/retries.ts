@@ -34,6 +34,8 @@ export class Retries {
   lastError: KvError | undefined;
   /** The next attempt needs more time left than this. */
   marginMs = 0;
+  /** How long the call has waited for a site. Unlike the wait in the queue, this counts before the first attempt too. */
+  waitedMs = 0;
   readonly #call: Call<unknown>;
   readonly #start: SharedStart;
   readonly #bucketSite: BucketSite | undefined;
@@ -88,7 +90,11 @@ export class Retries {
 
   /** @throws KvError if no site accepts the bucket's writes in time */
   async awaitSite(bucketSite: BucketSite): Promise<CallContext> {
+    const { now } = this.#context.modules;
+    const from = now();
+    this.marginMs = marginMs(this.#call, { error: undefined, isOutage: true });
     const site = await bucketSite.wait(this.#leftMs(true), this.#call.signal);
+    this.waitedMs += now() - from;
     if (site instanceof KvError) throw this.failure(site);
     return site;
   }
@@ -108,8 +114,8 @@ export class Retries {
     const { endpoints, outage, modules } = this.#context;
     const { isLongPoll = false, signal } = this.#call;
     const error = this.#record(failed);
+    if (failed.error.code === "bucket-read-only") return this.#afterReadOnly(failed);
     const hasUntried = endpoints.untried(this.tried) > 0;
-    if (failed.error.code === "bucket-read-only") return this.#afterReadOnly(failed, hasUntried);
     if (failed.retry === "no") throw this.failure(error);
     if (failed.error.code !== "rate-limited") this.#bucketSite?.missed();
     // Failing over is free if nothing was sent.
@@ -136,10 +142,13 @@ export class Retries {
    * With `sites`, the call waits for a site that accepts writes. Otherwise another endpoint may be at that site, or a
    * new connection may lead there.
    */
-  #afterReadOnly(failed: FailedAttempt, hasUntried: boolean): void {
+  #afterReadOnly(failed: FailedAttempt): void {
     const { endpoints, limits } = this.#context;
     endpoints.reconnect(failed.endpoint);
     if (this.#bucketSite === undefined) {
+      // An endpoint that hangs would turn a prompt refusal into an unknown outcome.
+      this.tried = new Set([...this.tried, ...endpoints.coolingDown]);
+      const hasUntried = endpoints.untried(this.tried) > 0;
       const isLimited = limits.isAttemptsMaxSet && this.attempt >= limits.attemptsMax;
       const mayReconnect = !this.#hasReconnected && failed.endpoint.connectedAt > failed.sentAt;
       if (isLimited || !(hasUntried || mayReconnect)) throw this.failure(failed.error);
@@ -240,7 +249,7 @@ export class Retries {
   #leftMs(isOutage: boolean): number {
     const { timeoutMs, isLongPoll } = this.#call;
     const now = this.#context.modules.now();
-    const deadline = (this.#start.begunAt ?? now) + timeoutMs;
+    const deadline = (this.#start.begunAt ?? now - this.waitedMs) + timeoutMs;
     if (!isOutage && this.#heldUntil === undefined) return deadline - now;
     const horizon = isLongPoll === true ? Infinity : this.#unknownSince + RETRY_HORIZON_MS;
     return Math.min(deadline - (isOutage ? this.marginMs : 0), horizon) - now;
@@ -266,10 +275,10 @@ export class Retries {
 
 function marginMs(
   { timeoutMs }: Call<unknown>,
-  { error, isOutage }: { readonly error: KvError; readonly isOutage: boolean },
+  { error, isOutage }: { readonly error: KvError | undefined; readonly isOutage: boolean },
 ): number {
   const outageMs = isOutage ? MARGIN.outageMsMax : 0;
-  const maxMs = error.code === "rate-limited" ? MARGIN.limitedMsMax : outageMs;
+  const maxMs = error?.code === "rate-limited" ? MARGIN.limitedMsMax : outageMs;
   return Math.min(timeoutMs * MARGIN.share, maxMs);
 }
 

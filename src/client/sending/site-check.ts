@@ -42,12 +42,12 @@ export async function checkSite(site: CallContext, bucket: string): Promise<Site
 function reportIn({ status, body }: HttpResponse): SiteReport | undefined {
   const json = status === 200 ? jsonOf(body) : undefined;
   if (!isJsonObject(json) || typeof json["cluster"] !== "string") return undefined;
-  const { cluster, mirror } = json;
-  if (mirror === undefined) return { cluster };
+  const { mirror } = json;
   const isValid =
-    isJsonObject(mirror) &&
-    /^[!-~]+$/.test(String(mirror["id"])) &&
-    Number.isInteger(mirror["epoch"]);
+    mirror === undefined ||
+    (isJsonObject(mirror) &&
+      /^[!-~]+$/.test(String(mirror["id"])) &&
+      Number.isInteger(mirror["epoch"]));
   return isValid ? (json as unknown as SiteReport) : undefined;
 }
 

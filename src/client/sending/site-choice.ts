@@ -22,14 +22,24 @@ export interface SiteView {
 export class SiteChoice {
   /** The half with the highest epoch. */
   #known: MirrorHalf | undefined;
-  /** Where the calls went last while the mirror existed. */
+  /** Where the calls went last. */
   #home: { readonly site: number; readonly cluster: string } | undefined;
 
   /** @returns the index of the site; undefined if calls must wait */
   choose(views: readonly SiteView[], now: number): number | undefined {
     const halves = views.map(({ report }) => report?.mirror);
-    // If only one site has a mirror, the other may have been rebuilt, and be empty.
-    this.#known ??= halves.find((half) => half?.peerId !== undefined) ?? halves[0];
+    const [first, second] = views.map(({ report }) => report);
+    if (this.#known === undefined && first && !first.mirror && !isPeerOf(first, second?.mirror)) {
+      // A first site without the mirror may have been rebuilt, and be empty. That is ruled out only if the second has
+      // no mirror either, and is unlikely if the first mirrors other buckets.
+      const isSafe = second === undefined ? first.local === true : second.mirror === undefined;
+      if (isSafe) this.#home = { site: 0, cluster: first.cluster };
+      if (this.#home?.cluster === first.cluster) return 0;
+      // Either the first site is only partly rebuilt, or the second mirrors an unrelated bucket of the same name.
+      if (second === undefined || first.local === true) return undefined;
+    }
+    this.#known ??= halves.find((half) => half?.peerId !== undefined) ?? halves[0] ?? halves[1];
+    // Neither site has a mirror, as far as they report. The first one's errors say more than a wait would.
     if (this.#known === undefined) return 0;
     // Twice, because the second site's half may name a new peer at the first.
     for (const half of [...halves, ...halves]) {
@@ -38,7 +48,9 @@ export class SiteChoice {
     const writable = halves.flatMap((half, at) =>
       this.#isCurrent(half) && half.writable ? at : [],
     );
-    const site = writable.length > 1 ? this.#oneOfBoth(views, now) : writable[0];
+    const site =
+      this.#afterRemoval(views) ??
+      (writable.length > 1 ? this.#oneOfBoth(views, now) : writable[0]);
     const report = views[site ?? this.#home?.site ?? -1]?.report;
     if (report === undefined) return undefined;
     if (site !== undefined) {
@@ -50,6 +62,16 @@ export class SiteChoice {
     if (report.mirror === undefined) return this.#home?.site;
     this.#known = report.mirror;
     return this.choose(views, now);
+  }
+
+  /** The site that had the calls, if only its own half of the mirror has been removed. The other gets no more records. */
+  #afterRemoval(views: readonly SiteView[]): number | undefined {
+    return [0, 1].find((at) => {
+      const [own, other] = [views[at]?.report, views[1 - at]];
+      const half = other?.problem === undefined ? other?.report?.mirror : undefined;
+      if (!this.#isCurrent(half) || own === undefined || !isPeerOf(own, half)) return false;
+      return half.role === "target" || (half.role === "two-way" && at === 0);
+    });
   }
 
   #oneOfBoth([first, second]: readonly SiteView[], now: number): number {
@@ -69,4 +91,9 @@ export class SiteChoice {
     const { id, peerId } = this.#known;
     return half.id === id || (peerId === undefined ? half.peerId === id : half.id === peerId);
   }
+}
+
+/** Whether this site has no mirror of the bucket, but is the one that the other's half was paired with. */
+function isPeerOf({ site }: SiteReport, half: MirrorHalf | undefined): boolean {
+  return site !== undefined && half?.peerSite === site;
 }

@@ -13,6 +13,8 @@ const FIRST_CHECK_MS = 1_000;
 const TICK_MS = 50;
 /** Above this number, the buckets without a mirror are forgotten. */
 const BUCKETS_MAX = 1_024;
+const WITHOUT_MIRROR =
+  "; site 1 may have been rebuilt, so it is not used; if it has the bucket's data, give a client its address in endpoints";
 const BUCKET_TARGET = /^\/v1\/(?:kv64|kv|changes)\/([^/?]+)/;
 
 /** What the buckets of one client share. */
@@ -27,6 +29,8 @@ type View = { -readonly [Field in keyof SiteView]: SiteView[Field] } & {
   readonly site: CallContext;
   /** When the latest check ended; Infinity during one. */
   checkedAt: number;
+  /** The other site has lost its mirror since that check. If this one had been promoted before, the calls belong here. */
+  isOutdated: boolean;
 };
 
 /** With the option `sites`: finds the site of each call's bucket. Calls drive it, so an idle client has no timer. */
@@ -73,7 +77,12 @@ class FollowedBucket implements BucketSite {
     this.#shared = shared;
     this.#first = shared.sites[0] as CallContext;
     this.#createdAt = this.#first.modules.now();
-    const unknown = { report: undefined, problem: undefined, failedAt: -Infinity };
+    const unknown = {
+      report: undefined,
+      problem: undefined,
+      failedAt: -Infinity,
+      isOutdated: false,
+    };
     this.#views = shared.sites.map((site) => ({ ...unknown, site, checkedAt: -Infinity }));
   }
 
@@ -137,6 +146,7 @@ class FollowedBucket implements BucketSite {
     view.checkedAt = Infinity;
     const result = await checkSite(view.site, this.#name);
     view.checkedAt = this.#first.modules.now();
+    view.isOutdated = false;
     if (typeof result === "string") {
       view.problem = result;
       view.failedAt = view.checkedAt;
@@ -145,6 +155,8 @@ class FollowedBucket implements BucketSite {
       // A node may respond from an older configuration.
       const isOld = known !== undefined && mirror?.id === known.id && mirror.epoch < known.epoch;
       if (!isOld) view.report = result;
+      if (known !== undefined && mirror?.id !== known.id)
+        for (const other of this.#views) other.isOutdated = other !== view;
       view.problem = undefined;
       this.#shared.silent.delete(view.site);
     }
@@ -165,23 +177,20 @@ class FollowedBucket implements BucketSite {
     const hasReport = views.some(({ report }) => report !== undefined);
     const { silent } = this.#shared;
     if (views.some((view) => isUnheard(view) && !(hasReport && silent.has(view.site)))) return;
+    if (views.some(({ isOutdated }) => isOutdated)) return;
     this.hasMirror ||= views.some(({ report }) => report?.mirror !== undefined);
     const view = views[this.#choice.choose(views, this.#first.modules.now()) ?? -1];
     if (view === undefined) {
       this.current = undefined;
       return;
     }
-    const half = view.report?.mirror;
-    const condition = half && mirrorCondition(this.#name, half);
+    const condition = mirrorCondition(this.#name, view.report?.mirror);
     const latest = this.#latest;
     if (
       latest?.endpoints !== view.site.endpoints ||
       latest.condition?.[MIRROR_HEADER] !== condition
     ) {
-      this.#latest = {
-        ...view.site,
-        ...(condition && { condition: { [MIRROR_HEADER]: condition } }),
-      };
+      this.#latest = { ...view.site, condition: { [MIRROR_HEADER]: condition } };
       latest?.outage.releaseAll();
     }
     this.current = this.#latest;
@@ -191,7 +200,10 @@ class FollowedBucket implements BucketSite {
   #noSite(): KvError {
     const states = this.#views.map((view, at) => `site ${at + 1}: ${stateOf(view)}`).join("; ");
     const code = this.hasMirror ? "bucket-read-only" : "unreachable";
-    return new KvError(code, `found no site for the calls of bucket '${this.#name}' (${states})`);
+    const first = this.#views[0]?.report;
+    const advice = first && !first.mirror ? WITHOUT_MIRROR : "";
+    const detail = `found no site for the calls of bucket '${this.#name}' (${states})${advice}`;
+    return new KvError(code, detail);
   }
 }
 

@@ -1,5 +1,7 @@
 import { KvError } from "../errors.ts";
 import type { BucketName } from "../ids.ts";
+import type { ClusterConfig } from "../layout/cluster-config.ts";
+import { generationOf } from "../buckets/removals.ts";
 import { isWritable, mirrorOf, type Mirror, type MirrorConfig } from "./mirror.ts";
 
 // How a client with several sites finds the one that accepts a bucket's writes, and keeps its requests from the other.
@@ -7,7 +9,10 @@ import { isWritable, mirrorOf, type Mirror, type MirrorConfig } from "./mirror.t
 /** A request header with a value from {@link mirrorCondition}. Not `KV-*`, which a node of 0.7.0 would reject. */
 export const MIRROR_HEADER = "quorate-mirror";
 
-export type MirrorHalf = Pick<Mirror, "id" | "peerId" | "role" | "epoch"> & {
+/** In place of a mirror's id, from a client that knows of no mirror. */
+const ANY_MIRROR = "-";
+
+export type MirrorHalf = Pick<Mirror, "id" | "peerId" | "peerSite" | "role" | "epoch"> & {
   readonly writable: boolean;
 };
 
@@ -15,36 +20,52 @@ export type MirrorHalf = Pick<Mirror, "id" | "peerId" | "role" | "epoch"> & {
 export interface SiteReport {
   /** The cluster's identity, or its name until it has one. */
   readonly cluster: string;
+  /** See {@link siteOf}. */
+  readonly site?: string | undefined;
+  /** The bucket exists and has no mirror, although others have one. So this is no newly rebuilt cluster. */
+  readonly local?: boolean | undefined;
   /** Absent if the bucket has no mirror, or does not exist. */
   readonly mirror?: MirrorHalf | undefined;
 }
 
-export function halfOf(config: MirrorConfig, bucket: BucketName): MirrorHalf | undefined {
-  const mirror = mirrorOf(config, bucket);
-  if (mirror === undefined) return undefined;
-  const { id, peerId, role, epoch } = mirror;
-  return { id, peerId, role, epoch, writable: isWritable(mirror) };
+/** The `site` of a mirror that is added to this bucket. */
+export function siteOf(config: ClusterConfig, bucket: BucketName): string | undefined {
+  const generation = generationOf(config, bucket) ?? config.removals?.released ?? 0;
+  return config.finality && `${config.finality.identity}/${generation}`;
 }
 
-export function mirrorCondition(bucket: string, { id, epoch }: MirrorHalf): string {
-  return `${bucket} ${id} ${epoch}`;
+export function siteReport(config: ClusterConfig, bucket: BucketName, name: string): SiteReport {
+  const cluster = config.finality?.identity ?? name;
+  const mirror = mirrorOf(config, bucket);
+  if (mirror !== undefined) {
+    const { id, peerId, peerSite, role, epoch } = mirror;
+    return { cluster, mirror: { id, peerId, peerSite, role, epoch, writable: isWritable(mirror) } };
+  }
+  const hasMirrors = [...(config.mirrors?.values() ?? [])].some(({ phase }) => phase !== "removed");
+  return { cluster, site: siteOf(config, bucket), local: hasMirrors && config.buckets.has(bucket) };
+}
+
+export function mirrorCondition(bucket: string, half: MirrorHalf | undefined): string {
+  return `${bucket} ${half?.id ?? ANY_MIRROR} ${half?.epoch ?? 0}`;
 }
 
 /**
  * A planned promotion starts only after every member of the source is read-only. So a read that passes this check began
- * before the other site accepted its first write.
+ * before the other site accepted its first write. But the promotion does not wait for coordinator-only nodes, which may
+ * learn of it only while they renew their configuration lease for the read. So a read is checked again when it ends.
  *
- * @throws KvError `bucket-read-only` unless the bucket is writable, with this mirror and at least this epoch
+ * @returns `bucket-read-only` unless the bucket is writable, with this mirror and at least this epoch
  */
-export function checkMirrorCondition(config: MirrorConfig, condition: string): void {
+export function mirrorRefusal(config: MirrorConfig, condition: string): KvError | undefined {
   const [, bucket, id, epoch] = /^(\S+) (\S+) (\d+)$/.exec(condition) ?? [];
   if (bucket === undefined) {
     const detail =
       "Quorate-Mirror must be a bucket, a mirror's id and an epoch, with single spaces";
-    throw new KvError("header-invalid", detail);
+    return new KvError("header-invalid", detail);
   }
-  const half = halfOf(config, bucket as BucketName);
-  if (half?.writable === true && half.id === id && half.epoch >= Number(epoch)) return;
+  const mirror = mirrorOf(config, bucket as BucketName);
+  const isNamed = id === ANY_MIRROR || (mirror?.id === id && (mirror?.epoch ?? 0) >= Number(epoch));
+  if (isNamed && isWritable(mirror)) return undefined;
   const detail = "this site does not accept the writes of the mirror that Quorate-Mirror names";
-  throw new KvError("bucket-read-only", detail);
+  return new KvError("bucket-read-only", detail);
 }

@@ -1,5 +1,5 @@
 import { propertiesOf } from "../../coordinator/target.ts";
-import { generationOf } from "../../core/buckets/removals.ts";
+import { siteOf } from "../../core/mirror/site-report.ts";
 import { EMPTY_BYTES, fromBase64url, hex } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP, timestampOfMs } from "../../core/hlc.ts";

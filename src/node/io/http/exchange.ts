@@ -47,6 +47,8 @@ export class Exchange {
   user: string | undefined;
   /** The security headers for a response with a body. */
   securityHeaders = VALUE_SECURITY_HEADERS;
+  /** For a request with `Quorate-Mirror`: why this site may not serve it now. */
+  siteRefusal: (() => KvError | undefined) | undefined;
   /** The request is no longer waiting for earlier requests on its connection. */
   hasBegun = false;
   /** Undefined for a `BufferedRequest`. */
@@ -259,6 +261,12 @@ export class Exchange {
     this.onceSent(() => this.#clientBytes.releaseResponse(socket, bytes, this.user));
   }
 
+  /** @throws KvError from {@link siteRefusal} */
+  checkSite(): void {
+    const refusal = this.siteRefusal?.();
+    if (refusal !== undefined) throw refusal;
+  }
+
   /** Closes the connection after this response, for example because the input after this request is invalid. */
   closeAfterwards(): void {
     this.#closes = true;
@@ -272,7 +280,10 @@ export class Exchange {
     // The request was already rejected as malformed or too slow, without the handler's knowledge.
     if (this.#refused) return;
     // Any read may have waited. A write has taken effect by now, so its client must get the result.
-    if (status < 400 && this.#isRead) this.access.recheck();
+    if (status < 400 && this.#isRead) {
+      this.access.recheck();
+      this.checkSite();
+    }
     const counts = body !== undefined && (body.length > UNCOUNTED_BYTES_MAX || this.#isQueued);
     if (counts && this.#needsBudget && this.request.method === "GET") this.checkCapacity();
     if (!this.#isRequestComplete) this.#discardBody();
@@ -394,7 +405,10 @@ export class Exchange {
 
   #problem(raised: KvError): void {
     this.respondOverBudget();
-    const error = this.#isRepeated ? inDoubt(raised) : raised;
+    // That a key has no value is the result of a read too.
+    const cause =
+      (raised.code === "key-not-found" && this.#isRead && this.siteRefusal?.()) || raised;
+    const error = this.#isRepeated ? inDoubt(cause) : cause;
     this.#errorCode = error.code;
     const headers = [...problemHeaders(error), "Content-Type", PROBLEM_TYPE];
     const body = problemBody(error, this.requestId);

@@ -5,7 +5,7 @@ import type { Duplex } from "node:stream";
 import type { Address } from "../../../core/address.ts";
 import type { Config } from "../../../core/config/config.ts";
 import { KvError } from "../../../core/errors.ts";
-import { checkMirrorCondition, MIRROR_HEADER } from "../../../core/mirror/site-report.ts";
+import { MIRROR_HEADER, mirrorRefusal } from "../../../core/mirror/site-report.ts";
 import { CLUSTER_HEADER } from "../../../core/node-routes.ts";
 import type { DevNodes } from "../../../ports/dev-nodes.ts";
 import type { NodeView } from "../../../ports/node-view.ts";
@@ -375,8 +375,11 @@ export class HttpApi {
     if (route.isOpen !== true) this.#checkOrigin(exchange, route.path);
     checkBody(request);
     const condition = request.headers[MIRROR_HEADER];
-    if (condition !== undefined && route.isOpen !== true)
-      checkMirrorCondition(this.#modules.view.clusterConfig, String(condition));
+    if (condition !== undefined && route.isOpen !== true) {
+      const { view } = this.#modules;
+      exchange.siteRefusal = () => mirrorRefusal(view.clusterConfig, String(condition));
+      exchange.checkSite();
+    }
     return route.handle(exchange, this.#modules);
   }
 

@@ -2,8 +2,9 @@
 import { expect, test } from "vitest";
 import { KvClient, type TwoSiteSettings } from "../../../../src/client/client.ts";
 import type { BucketName } from "../../../../src/core/ids.ts";
+import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import type { Mirror } from "../../../../src/core/mirror/mirror.ts";
-import { checkMirrorCondition, halfOf } from "../../../../src/core/mirror/site-report.ts";
+import { mirrorRefusal, siteReport } from "../../../../src/core/mirror/site-report.ts";
 import { found, problem, WRITTEN, type Reply } from "../../../support/fakes/fake-node.ts";
 import { errorOf } from "../support.ts";
 import { VirtualEndpoints, type Arrival } from "./virtual-endpoints.ts";
@@ -12,10 +13,11 @@ const [EAST, WEST] = [1, 2];
 const BUCKET = "default" as BucketName;
 const QUORUM = { needed: 2, acked: 2, epoch: 1 };
 
-type Half = Pick<Mirror, "id" | "peerId" | "role" | "epoch" | "phase">;
+type Half = Pick<Mirror, "id" | "peerId" | "peerSite" | "role" | "epoch" | "phase">;
 const east = (role: Half["role"], epoch: number, phase: Half["phase"] = "active"): Half => ({
   id: "e",
   peerId: "w",
+  peerSite: "west/0",
   role,
   epoch,
   phase,
@@ -24,30 +26,35 @@ const west = (...args: Parameters<typeof east>): Half => ({
   ...east(...args),
   id: "w",
   peerId: "e",
+  peerSite: "east/0",
 });
-const UNRELATED: Half = { ...east("source", 9), id: "x", peerId: "y" };
+const UNRELATED: Half = { ...east("source", 9), id: "x", peerId: "y", peerSite: "north/0" };
 
 interface Site {
   cluster: string;
   mirror: Half | undefined;
   hangs?: boolean;
+  /** Another bucket has a mirror. */
+  hasOthers?: boolean;
 }
 
 const isCheck = ({ url }: Arrival): boolean => url.pathname.endsWith("/replication");
 
-function respond({ cluster, mirror, hangs }: Site, request: Arrival): Reply | "hang" {
+function respond({ cluster, mirror, hangs, hasOthers }: Site, request: Arrival): Reply | "hang" {
   if (hangs === true) return "hang";
-  const config = { mirrors: new Map(mirror && [[BUCKET, mirror as Mirror]]) };
+  const mirrors = new Map(mirror && [[BUCKET, mirror as Mirror]]);
+  if (hasOthers === true) mirrors.set("other" as BucketName, east("source", 1) as Mirror);
+  const buckets = new Map([BUCKET, "plain"].map((name) => [name, {}]));
+  const config = { mirrors, buckets, finality: { identity: cluster } } as unknown as ClusterConfig;
   if (isCheck(request)) {
-    const half = halfOf(config, request.url.pathname.split("/")[3] as BucketName);
-    return { status: 200, body: JSON.stringify({ cluster, mirror: half }) };
+    const bucket = request.url.pathname.split("/")[3] as BucketName;
+    return { status: 200, body: JSON.stringify(siteReport(config, bucket, cluster)) };
   }
   const condition = request.headers.get("quorate-mirror");
-  try {
-    if (condition !== undefined) checkMirrorCondition(config, condition);
-  } catch {
+  if (condition !== undefined && mirrorRefusal(config, condition))
     return problem("bucket-read-only");
-  }
+  if (request.url.pathname.startsWith("/v1/buckets/"))
+    return { status: 200, body: '{"mode":"strong"}' };
   if (request.method !== "POST") return request.method === "GET" ? found(cluster) : WRITTEN;
   const { operations } = JSON.parse(request.body) as { operations: { writeId: string }[] };
   const results = operations.map(({ writeId }) => ({
@@ -166,7 +173,8 @@ test("of two writable sites the client uses the higher epoch, and does not retur
 test.each([undefined, UNRELATED])(
   "a client does not move to a cluster whose mirror is %j",
   async (mirror) => {
-    const { a, net, kv, read } = await open(east("source", 1), mirror);
+    const { a, b, net, kv, read } = await open(east("source", 1), mirror);
+    b.cluster = "unrelated";
     await read();
     a.mirror = east("target", 2);
     expect((await net.run(errorOf(kv.put("k", "v")))).code).toBe("bucket-read-only");
@@ -176,10 +184,11 @@ test.each([undefined, UNRELATED])(
 
 test("a new client avoids a rebuilt first site, and follows a failback once that is the peer", async () => {
   const { a, b, read } = await open(undefined, west("source", 2, "waiting"));
+  a.cluster = "rebuilt";
   expect(await read()).toBe("west");
   a.mirror = { ...east("source", 4), id: "new" };
   b.mirror = { ...west("target", 4), peerId: "new" };
-  expect(await read()).toBe("east");
+  expect(await read()).toBe("rebuilt");
 });
 
 test("a client stays at its site when the mirror is removed there, or added again", async () => {
@@ -190,6 +199,102 @@ test("a client stays at its site when the mirror is removed there, or added agai
   b.mirror = { ...west("source", 0, "waiting"), id: "new", peerId: undefined };
   expect(await read()).toBe("west");
 });
+
+test("a new client does not use a first site without any mirror until the second has responded", async () => {
+  const { a, net, kv, read } = await open(undefined, west("source", 2, "waiting"));
+  a.cluster = "rebuilt";
+  net.stop(WEST);
+  const error = await net.run(errorOf(kv.put("k", "v")));
+  expect([error.outcome, error.message]).toEqual([
+    "not-applied",
+    expect.stringContaining("rebuilt"),
+  ]);
+  net.start(WEST);
+  expect(await read()).toBe("west");
+});
+
+test("a new client avoids a rebuilt first site while the second waits for a new peer", async () => {
+  const waiting = { ...west("source", 0, "waiting"), peerId: undefined, peerSite: undefined };
+  const { read } = await open(undefined, waiting);
+  expect(await read()).toBe("west");
+});
+
+test("a new client uses neither site if only the second mirrors their bucket, with a third cluster", async () => {
+  const { a, net, kv } = await open(undefined, UNRELATED);
+  a.hasOthers = true;
+  expect((await net.run(errorOf(kv.put("k", "v")))).code).toBe("bucket-read-only");
+  expect(net.requests.filter((each) => !isCheck(each))).toEqual([]);
+});
+
+test("a running client stays at the first site when the second starts to mirror with a third cluster", async () => {
+  const { b, read, settled } = await open(undefined, undefined);
+  await read();
+  b.mirror = UNRELATED;
+  expect(await settled()).toBe("east");
+});
+
+test.each([
+  [undefined, west("target", 1), "east"],
+  [east("target", 2), undefined, "west"],
+  [undefined, west("two-way", 1), "east"],
+  [undefined, west("source", 2), "west"],
+])(
+  "with one half removed, and %j and %j left, a new client uses %s",
+  async (first, second, site) => {
+    const { read } = await open(first, second);
+    expect(await read()).toBe(site);
+  },
+);
+
+test("a client that was idle while the old source was replaced and left the mirror does not use it", async () => {
+  const { a, b, net, read } = await open(east("source", 1), west("target", 1));
+  net.delayMs = ({ port }) => (port === WEST ? 80 : 1);
+  await read();
+  await net.pass(60_000);
+  [a.mirror, b.mirror] = [undefined, west("source", 2)];
+  expect(await read()).toBe("west");
+});
+
+test("a client that was idle while the bucket got a mirror and moved does not read at the target", async () => {
+  const { a, b, net, read } = await open(undefined, undefined);
+  await read();
+  await net.pass(60_000);
+  [a.mirror, b.mirror] = [east("target", 2), west("source", 2)];
+  expect(await read()).toBe("west");
+});
+
+test("leaders starts while the first site is down", async () => {
+  const { net, kv } = await open(east("source", 1), west("source", 2, "waiting"));
+  net.stop(EAST);
+  const leaders = kv.leaders("election");
+  expect((await net.run(leaders.next())).done).toBe(false);
+});
+
+test("calls share batches again after a cancelled promotion", async () => {
+  const { a, net, kv, read } = await open(east("source", 1), west("target", 1));
+  const burst = () => Promise.all(Array.from({ length: 100 }, (_, at) => kv.put(`k${at}`, "v")));
+  await read();
+  a.mirror = east("source", 1, "demoting");
+  const waiting = burst();
+  await net.pass(1_000);
+  a.mirror = east("source", 1);
+  await net.run(waiting);
+  net.requests = [];
+  await net.run(burst());
+  expect(net.requests.length).toBeLessThan(20);
+});
+
+test.each([1, 20])(
+  "the wait for a site counts towards the timeout of 5 s (%i calls)",
+  async (length) => {
+    const { b, net, kv } = await open(east("source", 1, "demoting"), west("target", 1));
+    const { serve } = net;
+    net.serve = (request) => (isCheck(request) ? serve(request) : "hang");
+    setTimeout(() => (b.mirror = west("source", 2)), 3_500);
+    const puts = Array.from({ length }, (_, at) => errorOf(kv.put(`k${at}`, "v")));
+    expect((await net.timed(Promise.all(puts)))[1]).toBeLessThan(5_100);
+  },
+);
 
 test.each([
   [EAST, "west"],
@@ -234,7 +339,7 @@ test("a batch goes to the site of each bucket, and a site's failure fails only i
   await expect(batch()).rejects.toMatchObject({ name: "KvError" });
 });
 
-test("only the operations that a demotion interrupts are sent again", async () => {
+test("only the operations that a demotion interrupts are sent again, and closing waits for them", async () => {
   const { a, b, net, kv, read } = await open(east("source", 1), west("target", 1));
   await read();
   const { serve } = net;
@@ -245,7 +350,8 @@ test("only the operations that a demotion interrupts are sent again", async () =
     const results = [{ status: 204, writeId: "1", etag: "east", quorum: QUORUM }, refused];
     return { status: 207, body: JSON.stringify({ results }) };
   };
-  const results = await net.run(kv.batch(["1", "2"].map((key) => ({ op: "delete", key }))));
+  const batch = kv.batch(["1", "2"].map((key) => ({ op: "delete", key })));
+  const [results] = await net.run(Promise.all([batch, kv.close()]));
   expect(results).toMatchObject([{ etag: "east" }, { etag: "west" }]);
 });
 
@@ -286,6 +392,16 @@ test("without sites, a refused write tries each endpoint and one new connection,
     [1, 0],
   ]);
   expect((await refused(both))[0]).toBe(3);
+});
+
+test("without sites, a refused write does not try an endpoint that has just hung", async () => {
+  const net = await VirtualEndpoints.open(({ port }) =>
+    port === WEST ? "hang" : problem("bucket-read-only"),
+  );
+  const kv = net.client([EAST, WEST]);
+  await net.run(errorOf(kv.put("k", "v")));
+  const [error, ms] = await net.timed(errorOf(kv.put("k", "v")));
+  expect([error.code, error.outcome, ms < 100]).toEqual(["bucket-read-only", "not-applied", true]);
 });
 
 test("a busy connection is replaced after connectionAgeMaxMs", async () => {

@@ -156,10 +156,11 @@ function itemOf(
 }
 
 /** Withholds the result of a read if its user has lost access while the batch ran. */
-function readDenial({ kind, bucket, key }: BatchItem, { access }: Exchange): KvError | undefined {
+function readDenial({ kind, bucket, key }: BatchItem, exchange: Exchange): KvError | undefined {
+  if (kind !== "read") return undefined;
   try {
-    if (kind === "read") access.recheck({ role: "reader", bucket, key });
-    return undefined;
+    exchange.access.recheck({ role: "reader", bucket, key });
+    return exchange.siteRefusal?.();
   } catch (error) {
     if (error instanceof KvError) return error;
     throw error;

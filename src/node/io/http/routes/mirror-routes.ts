@@ -3,7 +3,7 @@ import { base64, base64url, fromBase64url } from "../../../../core/encoding/byte
 import { KvError } from "../../../../core/errors.ts";
 import { msOfTimestamp } from "../../../../core/hlc.ts";
 import { parseBucketName, parseKey, type BucketName, type Key } from "../../../../core/ids.ts";
-import { halfOf, type SiteReport } from "../../../../core/mirror/site-report.ts";
+import { siteReport } from "../../../../core/mirror/site-report.ts";
 import { traceFields } from "../../../../core/trace-context.ts";
 import type { KvRecord } from "../../../../core/version/record.ts";
 import {
@@ -119,12 +119,7 @@ export async function handleReplication(
   parseQuery(query, "plain");
   if (exchange.request.method === "GET") {
     await operations.caughtUp("not-applied");
-    const { clusterConfig, clusterId } = view;
-    const cluster = clusterConfig.finality?.identity ?? clusterId;
-    return respondJson(exchange, {
-      cluster,
-      mirror: halfOf(clusterConfig, bucket),
-    } satisfies SiteReport);
+    return respondJson(exchange, siteReport(view.clusterConfig, bucket, view.clusterId));
   }
   const request = await readBody(exchange, { bytesMax: MIRROR_REQUEST_BYTES_MAX });
   checkDigests(exchange.request, request);

@@ -6,17 +6,25 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { ClusterSecret } from "../../../../../src/core/access/cluster-secret.ts";
 import { utf8 } from "../../../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../../../src/core/errors.ts";
-import { parseKey } from "../../../../../src/core/ids.ts";
+import { parseBucketName, parseKey } from "../../../../../src/core/ids.ts";
+import type { Mirror } from "../../../../../src/core/mirror/mirror.ts";
 import type { MirrorStatus } from "../../../../../src/core/mirror/status.ts";
 import type { KvRecord } from "../../../../../src/core/version/record.ts";
 import { KnownUsers } from "../../../../../src/node/io/http/known-users.ts";
 import { systemClock } from "../../../../../src/node/io/system-clock.ts";
 import type { Mirrors } from "../../../../../src/ports/mirrors.ts";
+import type { ReadResult } from "../../../../../src/ports/operations.ts";
 import { RecordingTelemetry } from "../../../../../src/testing/recording-telemetry.ts";
 import { send } from "../../../../support/http/raw-http.ts";
 import { temporaryFolder } from "../../../../support/temporary-folder.ts";
-import { fetchFrom, startApi } from "../api.ts";
+import { fetchFrom, INITIAL_CONFIG, startApi } from "../api.ts";
 
+const VERSION = {
+  timestamp: 5,
+  writeId: "w",
+  actor: "a".repeat(24),
+  content: { value: utf8("v") },
+};
 const statusOf = (bucket: string) => ({ bucket }) as MirrorStatus;
 
 /** Each role has a user, whose name and token are the role. Only the operator has a bucket other than `carts`. */
@@ -75,8 +83,33 @@ test("a mirror's request for records to replicate needs only the reader role, an
 test("a reader can check only its own buckets for a mirror", async () => {
   const { call } = await open();
   const own = await call("reader", "GET", "/carts/replication");
-  expect(JSON.parse(own.body)).toEqual({ cluster: expect.any(String) });
+  expect(JSON.parse(own.body)).toEqual({ cluster: expect.any(String), local: false });
   expect((await call("reader", "GET", "/orders/replication")).status).toBe(403);
+});
+
+test.each([
+  ["a value", { version: VERSION }],
+  ["no value", { version: undefined }],
+])("a read of %s is refused if the node learns of the failover meanwhile", async (_, found) => {
+  let config = INITIAL_CONFIG;
+  const read = async () => {
+    const target = { id: "0123", role: "target", phase: "active", epoch: 2 } as Mirror;
+    config = { ...config, mirrors: new Map([[parseBucketName("default"), target]]) };
+    const quorum = { needed: 2, acked: 2, epoch: 1 };
+    return { ...found, expired: false, siblings: [], quorum } as unknown as ReadResult;
+  };
+  const batch = async () => [{ kind: "read", result: await read() }] as never;
+  const api = await startApi({ clusterConfig: () => config, operations: { read, batch } });
+  onTestFinished(() => api.drain());
+  const headers = { "quorate-mirror": "default - 0", "content-type": "application/json" };
+  const single = await fetchFrom(api, "/v1/kv/default/k", { headers });
+  expect(await single.json()).toMatchObject({ code: "bucket-read-only" });
+  config = INITIAL_CONFIG;
+  const body = JSON.stringify({ operations: [{ op: "get", key: "k" }] });
+  const batched = await fetchFrom(api, "/v1/batch", { method: "POST", headers, body });
+  expect(await batched.json()).toMatchObject({
+    results: [{ error: { code: "bucket-read-only" } }],
+  });
 });
 
 test.each([
