@@ -1,6 +1,5 @@
 import { KvError } from "../errors.ts";
 import type { BucketName } from "../ids.ts";
-import type { ClusterConfig } from "../layout/cluster-config.ts";
 import { generationOf } from "../buckets/removals.ts";
 import { isWritable, mirrorOf, type Mirror, type MirrorConfig } from "./mirror.ts";
 
@@ -11,6 +10,11 @@ export const MIRROR_HEADER = "quorate-mirror";
 
 /** In place of a mirror's id, from a client that knows of no mirror. */
 const ANY_MIRROR = "-";
+
+type SiteConfig = MirrorConfig &
+  Parameters<typeof generationOf>[0] & {
+    readonly finality?: { readonly identity: string } | undefined;
+  };
 
 export type MirrorHalf = Pick<Mirror, "id" | "peerId" | "peerSite" | "role" | "epoch"> & {
   readonly writable: boolean;
@@ -29,12 +33,12 @@ export interface SiteReport {
 }
 
 /** The `site` of a mirror that is added to this bucket. */
-export function siteOf(config: ClusterConfig, bucket: BucketName): string | undefined {
+export function siteOf(config: SiteConfig, bucket: BucketName): string | undefined {
   const generation = generationOf(config, bucket) ?? config.removals?.released ?? 0;
   return config.finality && `${config.finality.identity}/${generation}`;
 }
 
-export function siteReport(config: ClusterConfig, bucket: BucketName, name: string): SiteReport {
+export function siteReport(config: SiteConfig, bucket: BucketName, name: string): SiteReport {
   const cluster = config.finality?.identity ?? name;
   const mirror = mirrorOf(config, bucket);
   if (mirror !== undefined) {
