@@ -32,7 +32,7 @@ export interface SiteReport {
   readonly mirror?: MirrorHalf | undefined;
 }
 
-/** The `site` of a mirror that is added to this bucket. */
+/** The `site` of this cluster's half. A bucket that does not exist yet gets the generation of the next creation. */
 export function siteOf(config: SiteConfig, bucket: BucketName): string | undefined {
   const generation = generationOf(config, bucket) ?? config.removals?.released ?? 0;
   return config.finality && `${config.finality.identity}/${generation}`;

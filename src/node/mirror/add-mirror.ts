@@ -4,7 +4,6 @@ import { EMPTY_BYTES, fromBase64url, hex } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP, timestampOfMs } from "../../core/hlc.ts";
 import type { BucketName, Key } from "../../core/ids.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { liveVersions } from "../../core/mirror/differences.ts";
 import { isWritable, mirrorOf, refused, type Mirror } from "../../core/mirror/mirror.ts";
 import {
@@ -88,12 +87,6 @@ export async function add(bucket: BucketName, action: Add, modules: ActionModule
   await local.barrier(bucket, mirror);
   await local.change(bucket, before, enter(paired, "diverged"), { adopt: properties });
   await joinIfEmpty(bucket, modules);
-}
-
-/** The `site` of this cluster's half. A bucket that does not exist yet gets the generation of the next creation. */
-export function siteOf(config: ClusterConfig, bucket: BucketName): string | undefined {
-  const generation = generationOf(config, bucket) ?? config.removals?.released ?? 0;
-  return config.finality && `${config.finality.identity}/${generation}`;
 }
 
 /**

@@ -26,7 +26,7 @@ import {
 } from "../../core/mirror/transitions.ts";
 import { awakeNow } from "../../ports/clock.ts";
 import type { TombstoneGcOptions } from "../tombstone-gc/tombstone-gc.ts";
-import { siteOf } from "./add-mirror.ts";
+import { siteOf } from "../../core/mirror/site-report.ts";
 import type { PullerModules } from "./puller.ts";
 
 /** Each step of a fence is a configuration change, which clears the proposers' caches. */
