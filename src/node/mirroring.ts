@@ -100,6 +100,7 @@ export class Mirroring {
         const arePrompt = layout.others(self).every((peer) => membership.isAtLeast(peer, "prompt"));
         return arePrompt && layout.transfer === undefined && ownership.resync.isFullyInSync;
       },
+      areCoordinatorsLagging: () => membership.propagation.areCoordinatorsLagging,
       retainedBytes: (bucket) => maintenance.retainedBytes(bucket),
       store,
     });

@@ -55,8 +55,8 @@ export function mirrorCondition(bucket: string, half: MirrorHalf | undefined): s
 
 /**
  * A planned promotion starts only after every member of the source is read-only. So a read that passes this check began
- * before the other site accepted its first write. But the promotion does not wait for coordinator-only nodes, which may
- * learn of it only while they renew their configuration lease for the read. So a read is checked again when it ends.
+ * before the other site accepted its first write. But a coordinator-only node whose configuration lease has expired may
+ * learn of the promotion only while it renews the lease for the read. So a read is checked again when it ends.
  *
  * @returns `bucket-read-only` unless the bucket is writable, with this mirror and at least this epoch
  */

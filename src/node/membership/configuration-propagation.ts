@@ -56,6 +56,11 @@ export class ConfigurationPropagation {
     this.#versionInEffect = Math.max(this.#versionInEffect, version);
   }
 
+  /** A coordinator-only node may still hold a lease on an earlier configuration that this node confirmed. */
+  get areCoordinatorsLagging(): boolean {
+    return this.#modules.coordinators?.areLagging === true;
+  }
+
   /** No rebalance is in progress, and all other members are responsive and know that. */
   get isSteady(): boolean {
     return (
@@ -80,13 +85,13 @@ export class ConfigurationPropagation {
 
   /** Every member has reported the current version, and none of them knows a coordinator-only node that lags behind. */
   #hasReachedAllNodes(): boolean {
-    const { coordinators, clusterConfig, members, self } = this.#modules;
+    const { clusterConfig, members, self } = this.#modules;
     const { layout, version } = clusterConfig();
     const hasVersion = (peer: NodeId): boolean => {
       const { configVersion = 0, lagging } = members.get(peer)?.response ?? {};
       return configVersion >= version && lagging !== true;
     };
-    return layout.others(self).every(hasVersion) && coordinators?.areLagging !== true;
+    return layout.others(self).every(hasVersion) && !this.areCoordinatorsLagging;
   }
 
   /** Every other member is responsive and has the current version or a newer one. */

@@ -74,6 +74,7 @@ interface MirrorMemberModules {
   readonly timestamp: () => HlcTimestamp;
   /** No resync or rebalance is copying records to this member, and no message to a peer is overdue. */
   readonly isQuiescent: () => boolean;
+  readonly areCoordinatorsLagging: () => boolean;
   readonly retainedBytes: (bucket: BucketName) => number;
   readonly store: Pick<Store, "commits" | "put" | "renewActor" | "storage">;
   readonly telemetry: Telemetry;
@@ -169,6 +170,10 @@ export class MirrorMember {
     // Not validated further: the peer is authenticated.
     const { bucket, barrier, records, checkpoint, report } = parseJson(bytes) as MemberRequest;
     if (clusterConfig().version < (barrier ?? 0)) return OUTDATED;
+    // A lagging coordinator-only node still takes this site for the source, and would serve stale `strong` reads after the promotion.
+    const isDraining =
+      records === "settled" && clusterConfig().mirrors?.get(bucket)?.phase === "demoting";
+    if (isDraining && this.#modules.areCoordinatorsLagging()) return OUTDATED;
     if (barrier !== undefined) await store.commits.betweenCommits(async () => {});
     const state = this.#bucket(bucket);
     if (report !== undefined) {
