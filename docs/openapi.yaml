@@ -1423,7 +1423,7 @@ paths:
     post:
       operationId: changeMirrors
       tags: [mirrors]
-      summary: Promote several mirrors together, or list the mirrors of another site
+      summary: Promote several mirrors together, or list the buckets of another site
       description: Requires the role `operator`. Repeating an action has no further effect.
       requestBody:
         required: true
@@ -2452,7 +2452,7 @@ components:
         application/json:
           schema: { $ref: "#/components/schemas/Mirrors" }
     SiteResult:
-      description: The mirrors of the given buckets, or for `list-peer` those of the other site
+      description: The mirrors of the given buckets, or for `list-peer` the buckets of the other site
       headers:
         KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
         Server-Timing: { $ref: "#/components/headers/Server-Timing" }
@@ -3553,7 +3553,7 @@ components:
             additionalProperties: false
             properties:
               bucket: { type: string }
-              role: { enum: [source, target, two-way] }
+              role: { enum: [source, target, two-way, null], description: null without a mirror. }
     SiteAction:
       oneOf:
         - description: Applies to all of the buckets, or to none. Without `force`, this only starts the promotion.

@@ -61,7 +61,7 @@ export interface Mirrors {
     buckets: readonly BucketName[],
     action: PromotionAction,
   ): Promise<readonly MirrorStatus[]>;
-  /** The mirrors of the site at these URLs. @throws KvError `mirror-peer-failed`, `parameter-invalid` */
+  /** The buckets of the site at these URLs. @throws KvError `mirror-peer-failed`, `parameter-invalid` */
   peerBuckets(peerUrls: readonly string[]): Promise<readonly PeerBucket[]>;
   /** Removes this site's half. The bucket keeps its keys, and becomes writable. */
   remove(bucket: BucketName): Promise<void>;

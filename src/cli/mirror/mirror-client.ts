@@ -11,8 +11,10 @@ import type {
   PromotionAction,
   SiteAction,
 } from "../../core/mirror/status.ts";
+import type { ClusterUsage } from "../../core/usage/cluster-usage.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { sentChange } from "../interrupted-change.ts";
+import { usageIfAvailable } from "../status/usage.ts";
 
 export interface ComparedVersion {
   readonly timestamp: number;
@@ -80,6 +82,10 @@ export class MirrorClient {
 
   async bucketNames(): Promise<readonly string[]> {
     return (await this.#client.buckets(this.#options)).buckets.map(({ name }) => name);
+  }
+
+  usage(): Promise<ClusterUsage | undefined> {
+    return usageIfAvailable(this.#client, this.#options);
   }
 
   async peerBuckets(peerUrls: readonly string[]): Promise<readonly PeerBucket[]> {

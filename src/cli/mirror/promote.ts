@@ -1,6 +1,8 @@
 import { hasCode, messageOf } from "../../core/errors.ts";
 import { excessiveOffsetMs, promotionRiskText } from "../../core/mirror/clock-offset.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
+import { unmirroredNotes } from "../../health/convergence/mirrors.ts";
+import { fullBucketNotes, fullBuckets } from "../../health/limits/restrictions.ts";
 import { CliError, EXIT, exitCodeOf, isTransient } from "../exit-code.ts";
 import { withConsequence } from "../interrupted-change.ts";
 import { errorLine } from "../output/output.ts";
@@ -8,6 +10,7 @@ import type { MirrorContext } from "./context.ts";
 import { isAfter, waitFor } from "./wait.ts";
 
 const CANCELLED = "The promotion is cancelled. The source accepts writes as soon as it sees that.";
+const ALREADY_SOURCE = "nothing to promote: this site already accepts the writes";
 const SPLIT_BRAIN =
   "A forced promotion cannot stop a source that is merely partitioned: until that site can reach this one, both " +
   "accept writes and may grant the same lock. Stop that site or its clients.";
@@ -18,12 +21,14 @@ const SPLIT_BRAIN =
  */
 export async function promote(context: MirrorContext): Promise<readonly MirrorStatus[]> {
   const { buckets, selection } = context;
+  if (selection === "--all") await warnOfSite(context, { asksPeer: true });
   // An aborted request could take effect after its cancellation.
   const client = context.client.uninterruptible();
   let hasStarted = false;
   try {
     const started = await client.applyTogether(buckets, { action: "promote" });
     hasStarted = true;
+    if (started.every(({ writable }) => writable)) await context.output.note(ALREADY_SOURCE);
     const statuses = await waitFor(context, {
       what: "the promotion",
       isReached: (now) => isAfter(now, started) && now.state !== "promoting",
@@ -36,7 +41,8 @@ export async function promote(context: MirrorContext): Promise<readonly MirrorSt
     );
   } catch (error) {
     if (hasCode(error, "mirror-peer-failed") && error.outcome === "not-applied") {
-      const advice = "A planned promotion needs the source. If that site is lost, add --force.";
+      const advice =
+        "A planned promotion needs the source, so remove that cause and repeat it. Only if that site is lost, add --force, which can lose its latest writes.";
       throw new CliError(EXIT.unavailable, errorLine(error), advice);
     }
     if (!hasStarted && exitCodeOf(error) !== EXIT.unknown) throw error;
@@ -72,9 +78,11 @@ export async function cancelPromotion({
 }
 
 export async function forcePromotion(
-  { buckets, client, output, selection }: MirrorContext,
+  context: MirrorContext,
   isConfirmed: boolean,
 ): Promise<readonly MirrorStatus[]> {
+  const { buckets, client, output, selection } = context;
+  if (selection === "--all") await warnOfSite(context, { asksPeer: false });
   // The promotion starts an epoch, which has no clock offset until the peer responds.
   const before = await client.statuses(buckets);
   const offsetMs = before.map(excessiveOffsetMs).find((ms) => ms !== undefined);
@@ -83,15 +91,35 @@ export async function forcePromotion(
   if (!isConfirmed)
     throw new CliError(EXIT.usage, riskText(before) + skew, "To confirm, add --yes.");
   const statuses = await client.applyTogether(buckets, { action: "promote", force: true });
-  // This site already was the source of the others.
-  const forced = statuses.filter(({ state }) => state === "waiting");
-  if (forced.length === 0) return statuses;
+  // The others are sources whose peer follows them, or that no peer has followed yet.
+  const forced = statuses.filter(({ state, epoch }) => state === "waiting" && epoch > 0);
+  if (forced.length === 0) {
+    await output.note(ALREADY_SOURCE);
+    return statuses;
+  }
   await output.warn(riskText(forced) + skew);
   await output.note(
     `when the other site is back, run there: kv mirror reseed ${selection} --save FILE --yes\n` +
       `if it has lost its data, run there instead: kv mirror add ${selection} --from URLS`,
   );
   return statuses;
+}
+
+/** Names what the application will lack here. A failover may be urgent, so no failure of these checks stops it. */
+async function warnOfSite(
+  { client, output }: MirrorContext,
+  { asksPeer }: { readonly asksPeer: boolean },
+): Promise<void> {
+  const { mirrors } = await client.list();
+  const peerUrls = asksPeer ? mirrors[0]?.peerUrls : undefined;
+  const [local, peer, usage] = await Promise.all([
+    client.bucketNames().catch(() => []),
+    peerUrls && client.peerBuckets(peerUrls).catch(() => undefined),
+    client.usage(),
+  ]);
+  const names = [...new Set([...local, ...(peer ?? []).map(({ bucket }) => bucket)])];
+  for (const note of [...unmirroredNotes(names, mirrors), ...fullBucketNotes(fullBuckets(usage))])
+    await output.warn(note);
 }
 
 function riskText(statuses: readonly MirrorStatus[]): string {

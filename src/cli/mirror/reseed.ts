@@ -132,7 +132,14 @@ async function compare(
   { write, until = Infinity }: { write?: (line: string) => Promise<void>; until?: number },
 ): Promise<Frozen> {
   const { bucket } = status;
-  const saved = { unreplicated: 0, conflict: 0, superseded: 0, "local-only": 0, "peer-only": 0 };
+  const saved = {
+    unreplicated: 0,
+    conflict: 0,
+    superseded: 0,
+    "local-only": 0,
+    "peer-only": 0,
+    lease: 0,
+  };
   const found = { status, saved, compared: 0 };
   let after: string | null = null;
   do {

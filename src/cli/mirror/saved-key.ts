@@ -1,9 +1,17 @@
 import type { MirrorStatus } from "../../core/mirror/status.ts";
+import { isLabelled } from "../../core/version/strong/lease-label.ts";
 import { rowText, type Content } from "../rows/row.ts";
 import { differenceKey, type ComparedVersion, type Difference } from "./mirror-client.ts";
 
 /** See "Reseed" in docs/operate/failover.md. */
-export const KINDS = ["unreplicated", "conflict", "superseded", "local-only", "peer-only"] as const;
+export const KINDS = [
+  "unreplicated",
+  "conflict",
+  "superseded",
+  "local-only",
+  "peer-only",
+  "lease",
+] as const;
 
 export type SavedKind = (typeof KINDS)[number];
 
@@ -16,6 +24,8 @@ export function savedKindOf(
   frozen: MirrorStatus,
 ): SavedKind | undefined {
   if (local.length === 0) return frozen.role === "two-way" ? "peer-only" : undefined;
+  // Importing it would bring back a lock or a registration without its holder.
+  if (local.some(({ contentType }) => isLabelled(contentType))) return "lease";
   const [ours, theirs] = [newestMissing(local, peer), newestMissing(peer, local)];
   if (ours === undefined) return theirs === undefined ? "conflict" : "superseded";
   const isNewer = theirs !== undefined && ours.timestamp > theirs.timestamp;

@@ -10,7 +10,7 @@ import type { Mirror, MirrorRole } from "./mirror.ts";
 export interface SiteRequest {
   /**
    * `changes` reads the change feed from a cursor, and `drain` does so from every replica if all are available. `scan`
-   * reads all keys in order, after a key in base64url. `buckets`, which releases up to 0.7.0 reject, lists all mirrors
+   * reads all keys in order, after a key in base64url. `buckets`, which releases up to 0.7.0 reject, lists all buckets
    * whichever bucket it is sent for.
    */
   readonly kind: "state" | "changes" | "drain" | "scan" | "buckets";
@@ -19,10 +19,11 @@ export interface SiteRequest {
   readonly prunes?: boolean | undefined;
 }
 
-/** A mirror of the other site. */
+/** A bucket of the other site. */
 export interface PeerBucket {
   readonly bucket: string;
-  readonly role: MirrorRole;
+  /** null: it has no mirror. */
+  readonly role: MirrorRole | null;
 }
 
 export interface KeyedRecord {

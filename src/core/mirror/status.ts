@@ -57,7 +57,7 @@ export type PromotionAction =
 export type SiteAction =
   /** Applies to all of the buckets, or to none. */
   | (PromotionAction & { readonly buckets: readonly string[] })
-  /** Lists the buckets that have a mirror at the other site. */
+  /** Lists the buckets of the other site. */
   | { readonly action: "list-peer"; readonly peerUrls: readonly string[] };
 
 /** An operator's request. Repeating one has no further effect. */

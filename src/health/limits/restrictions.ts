@@ -94,11 +94,11 @@ export function quotaNotes(
   return [...fullBucketNotes(fullBuckets(usage)), ...(unknown.length === 0 ? [] : [unchecked])];
 }
 
-function fullBuckets(usage: ClusterUsage | undefined): readonly BucketUsage[] {
+export function fullBuckets(usage: ClusterUsage | undefined): readonly BucketUsage[] {
   return usage?.buckets.filter(({ quota }) => quota && quota.usedBytes >= quota.bytes) ?? [];
 }
 
-function fullBucketNotes(full: readonly BucketUsage[]): readonly string[] {
+export function fullBucketNotes(full: readonly BucketUsage[]): readonly string[] {
   const [first] = full;
   if (first?.quota === undefined) return [];
   const { bytes, usedBytes } = first.quota;

@@ -10,6 +10,7 @@ import {
   checkReadable,
   isSending,
   isWritable,
+  mirrorOf,
   promotedWith,
   type Mirror,
 } from "../../core/mirror/mirror.ts";
@@ -126,8 +127,11 @@ export class MirrorService implements Mirrors {
     const request = decodeSiteRequest(bytes);
     await this.#awaitConfig();
     if (request.kind === "buckets") {
-      const readable = this.#all().filter(([name]) => mayRead(name));
-      return encodePeerBuckets(readable.map(([name, { role }]) => ({ bucket: name, role })));
+      const config = clusterConfig();
+      const names = [...config.buckets.keys()].filter(mayRead).toSorted();
+      return encodePeerBuckets(
+        names.map((name) => ({ bucket: name, role: mirrorOf(config, name)?.role ?? null })),
+      );
     }
     const mirror = local.mirror(bucket);
     // The peer takes its timestamp floor and its recovery point from this node's clock.

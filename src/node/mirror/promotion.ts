@@ -94,7 +94,9 @@ function needsPromotion(own: Mirror): boolean {
   if (isWritable(own)) return false;
   const hasCopy = own.role === "source" || own.completeUpToMs !== undefined;
   if (hasCopy && own.phase !== "joining") return true;
-  throw refused("this site has no complete copy; 'kv mirror rm' makes what it has writable");
+  throw refused(
+    "this site has no complete copy; wait until its mirror is active, or if the peer is lost, make what it has writable with 'kv mirror rm'",
+  );
 }
 
 async function checkCaughtUp(
@@ -106,7 +108,9 @@ async function checkCaughtUp(
   const { mirror: source, clockOffset } = await peer.request(bucket, own);
   if (!canReplicate(source, own)) {
     const why =
-      own.isPaused || source.isPaused ? "the mirror is paused" : "another promotion is in progress";
+      own.isPaused || source.isPaused
+        ? `the mirror is paused; run 'kv mirror resume' ${own.isPaused ? "here" : "at the source"}`
+        : "another promotion is in progress";
     throw refused(
       `a planned promotion needs a running mirror, but ${obstacleOf(bucket, own, source) ?? why}`,
     );

@@ -211,9 +211,8 @@ function addChecks(define: Define): void {
 function addFailover(define: Define): void {
   define(
     "promote",
-    async (context, { all, cancel, force, yes }) => {
+    (context, { cancel, force, yes }) => {
       if (cancel === true) return cancelPromotion(context);
-      if (all === true) await warnOfUnmirrored(context);
       return force === true ? forcePromotion(context, yes === true) : promote(context);
     },
     mirrorsWhere("one-way mirror", ({ role }) => role !== "two-way"),
@@ -245,7 +244,7 @@ function addFailover(define: Define): void {
     .description(
       "For a diverged or detached mirror. Makes the bucket read-only here, saves every key that could be lost, and " +
         "then deletes this copy and copies the peer's. Each line of the file has a kind (unreplicated, conflict, " +
-        "superseded, local-only or peer-only), a row for `kv import`, and the versions of both sites. Without --yes, it only counts what it would discard.",
+        "superseded, local-only, peer-only or lease), a row for `kv import`, and the versions of both sites. Without --yes, it only counts what it would discard.",
     )
     .requiredOption("--save <FILE>", "new file for the keys that differ")
     .option("--yes", "confirm: the bucket is unavailable here until it is copied")
@@ -260,11 +259,6 @@ async function list({ client, output }: MirrorContext): Promise<number> {
     for (const note of unmirroredNotes(names, mirrors)) await output.note(note);
   });
   return EXIT.ok;
-}
-
-async function warnOfUnmirrored({ client, output }: MirrorContext): Promise<void> {
-  const [{ mirrors }, names] = await Promise.all([client.list(), client.bucketNames()]);
-  for (const note of unmirroredNotes(names, mirrors)) await output.warn(note);
 }
 
 function applyToEach(

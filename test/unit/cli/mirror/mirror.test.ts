@@ -214,17 +214,29 @@ describe("several buckets", () => {
     (request) =>
       (table[`${request.method} ${request.path}`] ?? (() => problem("forbidden")))(request);
 
-  test("kv mirror promote --all sends one request for the one-way mirrors, and names the buckets without one", async () => {
+  test("kv mirror promote --all sends one request for the one-way mirrors, and names full buckets and those without a mirror at either site", async () => {
     const both = list(
       { bucket: "a", ...SOURCE },
       { bucket: "b", ...SOURCE },
       { bucket: "c", role: "two-way" },
     );
+    const atPeer = json({ buckets: [{ bucket: "fresh", role: null }] });
+    const usage = json({
+      partial: false,
+      members: [],
+      buckets: [{ name: "a", quota: { bytes: 1, usedBytes: 2 } }],
+    });
     const result = await mirror("promote --all -o json", [
-      routes({ "GET /v1/mirrors": both, "POST /v1/mirrors": both, "GET /v1/buckets": names }),
+      routes({
+        "GET /v1/mirrors": both,
+        "POST /v1/mirrors": (request) =>
+          (request.body.includes("list-peer") ? atPeer : both)(request),
+        "GET /v1/buckets": names,
+        "GET /v1/usage": usage,
+      }),
     ]);
-    expect(result.actions).toEqual([{ action: "promote", buckets: ["a", "b"] }]);
-    expect(result.stderr).toContain("a failover does not move: d");
+    expect(result.actions.slice(1)).toEqual([{ action: "promote", buckets: ["a", "b"] }]);
+    expect(result.stderr).toMatch(/does not move: d, fresh\n.*'a' is full/);
     expect(JSON.parse(result.stdout)).toMatchObject({
       mirrors: [{ bucket: "a" }, { bucket: "b" }],
     });
@@ -389,6 +401,12 @@ describe("kv mirror reseed (replaces the local bucket with a copy of the other c
     const old = { ...TARGET, role: "source", clockOffsetMs: -60_000 } as const;
     expect(savedKindOf(difference("k", [110], [50]), old)).toBe("conflict");
     expect(savedKindOf(difference("k", [110], [30]), old)).toBe("unreplicated");
+  });
+
+  test("a lock is not among the unreplicated writes, which the operator imports", () => {
+    const lock = { ...version(110), contentType: "text/plain; lease=300" };
+    const found = { keyBase64: btoa("job"), local: [lock], peer: [] };
+    expect(savedKindOf(found, { ...TARGET, role: "source" })).toBe("lease");
   });
 
   test("writes all differing values and deletes to the --save file before it starts copying", async () => {

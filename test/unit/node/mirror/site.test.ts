@@ -80,7 +80,7 @@ describe("a planned promotion of several buckets", () => {
     const sites = await openSites();
     await sites.apply("a", { action: "pause" }, SECOND);
     await expect(act(sites, PROMOTE)).rejects.toThrow(
-      /no bucket was promoted\. 'siblings': .* paused$/,
+      /no bucket was promoted\. 'siblings': .* paused; .* at the source$/,
     );
     expect(phasesAt(sites, "b")).toEqual(["active", "active", "active"]);
   });
@@ -190,9 +190,10 @@ test("a coordinator-only node forwards changes of mirrors, with the properties t
   expect(status).toMatchObject({ state: "paused", propertyDifferences: [] });
 });
 
-test("a site lists the mirrors of its peer", async () => {
+test("a site lists the buckets of its peer", async () => {
   const sites = await openSites([FIRST]);
   expect(await sites.time.settled(sites.b.node(1).mirrors.peerBuckets(sites.urls("a")))).toEqual([
+    { bucket: "default", role: null },
     { bucket: FIRST, role: "source" },
   ]);
 });
