@@ -149,7 +149,11 @@ export function requiredStates({
   if (workload === "increment") return [...REQUIRED_OF_COORDINATION, ...REQUIRED_OF_COUNTERS];
   if (workload === "lock") return [...REQUIRED_OF_COORDINATION, ...REQUIRED_OF_LOCKS];
   // Only the retries workload has long pauses and lost responses. A seed chooses it unless another one is named.
-  const common = [...REQUIRED_STATES, ...(workload === undefined ? REQUIRED_OF_RETRIES : [])];
+  const all = [...REQUIRED_STATES, ...(workload === undefined ? REQUIRED_OF_RETRIES : [])];
+  // The clients of the forgetting workload never reuse a write id.
+  const common = all.filter(
+    (state) => workload !== "forgetting" || state !== "error write-id-reused",
+  );
   switch (mode) {
     case "lww":
       return common;
