@@ -150,10 +150,9 @@ export function requiredStates({
   if (workload === "lock") return [...REQUIRED_OF_COORDINATION, ...REQUIRED_OF_LOCKS];
   // Only the retries workload has long pauses and lost responses. A seed chooses it unless another one is named.
   const all = [...REQUIRED_STATES, ...(workload === undefined ? REQUIRED_OF_RETRIES : [])];
-  // The clients of the forgetting workload never reuse a write id.
-  const common = all.filter(
-    (state) => workload !== "forgetting" || state !== "error write-id-reused",
-  );
+  // Siblings expire in this workload, and so its clients reuse no write id.
+  const hasNoReuse = workload === "forgetting" && mode === "siblings";
+  const common = hasNoReuse ? all.filter((state) => state !== "error write-id-reused") : all;
   switch (mode) {
     case "lww":
       return common;
