@@ -1,6 +1,6 @@
 import { DEFAULT_BUCKET, type BucketProperties } from "../../../src/core/buckets/bucket.ts";
 import { latin1Text } from "../../../src/core/encoding/bytes.ts";
-import { messageOf } from "../../../src/core/errors.ts";
+import { hasCode, messageOf } from "../../../src/core/errors.ts";
 import { parseBucketName, type BucketName, type Key } from "../../../src/core/ids.ts";
 import type { MirrorAction, MirrorStatus } from "../../../src/core/mirror/status.ts";
 import type { MirrorDifference } from "../../../src/ports/mirrors.ts";
@@ -160,7 +160,9 @@ export class Operator {
       try {
         await mirrors.apply(world.bucket, { action: "promote" });
       } catch (error) {
-        if (!messageOf(error).includes("clocks differ")) throw error;
+        // A node whose clock disagrees with its own site fails with another code, and similar words.
+        if (!hasCode(error, "mirror-refused") || !error.message.includes("clocks differ"))
+          throw error;
         if (Math.abs(aheadMs) <= OFFSET_MS_MAX - MEMBER_SKEW_MS_MAX)
           throw new Violation("clock-offset", `at an offset of ${aheadMs} ms: ${messageOf(error)}`);
         world.reached("a promotion was refused until the clocks agreed");
