@@ -1,7 +1,9 @@
-import { parseBucketName } from "../../../../src/core/ids.ts";
+import { parseBucketName, parseKey } from "../../../../src/core/ids.ts";
 import { valueOf } from "../../../support/virtual/virtual-cluster.ts";
 import type { Schedule } from "../schedule.ts";
 import { Stage } from "../stage.ts";
+import { utf8 } from "../../../../src/core/encoding/bytes.ts";
+import { recordKey } from "../../../../src/core/record-key.ts";
 
 const bucket = parseBucketName("reused");
 
@@ -54,11 +56,15 @@ export const REUSED_NAMES: readonly Schedule[] = [
       const { cluster, a, c } = stage;
       await cluster.run(a.put("k", "old", { bucket, w: 3 }));
       const snapshot = c.disk.copy();
-      await recreate(stage);
+      const { version } = await recreate(stage);
       await cluster.run(a.put("kept", "new", { bucket, w: 3 }));
       c.kill();
       c.disk = snapshot;
       await cluster.run(c.start());
+      // Checked at once, because the resync that follows would also drop the record.
+      await cluster.time.runUntil(() => c.clusterConfig.version >= version, { withinMs: 5_000 });
+      const old = c.disk.get(recordKey(bucket, parseKey(utf8("k"))));
+      stage.expect(old === undefined, "The member purges the old key before it adopts the bucket.");
       await stage.advance(5_000);
       await cluster.untilInSync();
       const kept = await cluster.run(c.get("kept", { bucket, r: "all" }));
