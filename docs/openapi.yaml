@@ -3680,6 +3680,11 @@ components:
         contentType: { type: string }
         contentEncoding: { type: string }
         expiresAtMs: { type: number }
+        seenHere:
+          {
+            type: boolean,
+            description: This site's record lists the peer's version among its recent writes.,
+          }
     UsageFigures:
       description: Estimates; null if nothing could be counted.
       type: object

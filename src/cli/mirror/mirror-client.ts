@@ -25,6 +25,8 @@ export interface ComparedVersion {
   readonly contentType?: string;
   readonly contentEncoding?: string;
   readonly expiresAtMs?: number;
+  /** Of a version at the peer: this site has had it. */
+  readonly seenHere?: boolean;
 }
 
 /** All versions of a key at both sites. */

@@ -35,7 +35,8 @@ export function savedKindOf(
   if (frozen.role === "target" && frozen.epoch > 0) return isNewer ? "conflict" : replicated;
   if (!isNewer && ours.writtenAtMs < sentUpToMs(frozen) - IN_FLIGHT_MS) return replicated;
   if (theirs === undefined) return "unreplicated";
-  return isNewer && theirs.writtenAtMs <= knownUpToMs(frozen) ? "unreplicated" : "conflict";
+  const isKnown = theirs.seenHere === true || theirs.writtenAtMs <= knownUpToMs(frozen);
+  return isNewer && isKnown ? "unreplicated" : "conflict";
 }
 
 /** One line of the file. Its `row` is in the format of `kv import`. */

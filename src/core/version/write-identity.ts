@@ -38,7 +38,7 @@ export function writeIdentity(write: Write): WriteIdentity {
   const seed = seedOf(write);
   return {
     writeId,
-    idHash: hash64(writeId) as WriteIdHash,
+    idHash: writeIdHash(writeId),
     contentHash: content === undefined ? seed : hash32(content.value, seed),
   };
 }
@@ -76,4 +76,8 @@ export function unlistedHashOf(write: Pick<Version, "writeId" | "content">): num
 function operandsOf(update: Update): readonly unknown[] {
   const { kind } = update;
   return kind === "touch" ? [kind] : [kind, update.delta, update.min, update.max];
+}
+
+export function writeIdHash(writeId: Version["writeId"]): WriteIdHash {
+  return hash64(writeId) as WriteIdHash;
 }

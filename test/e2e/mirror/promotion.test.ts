@@ -1,13 +1,18 @@
 // Site a mirrors its buckets to the read-only site b. A promotion makes the target the writable source. After a forced
 // one, `kv mirror reseed` saves the old source's unreplicated writes and makes it a target.
-import { readFile } from "node:fs/promises";
+import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { describe, expect, test } from "vitest";
 import { hasCode } from "../../../src/client/client.ts";
 import type { MirrorStatus } from "../../../src/core/mirror/status.ts";
 import { waitFor } from "../../support/processes/real-kv.ts";
-import { startSites, type Site, type Sites } from "../../support/processes/sites.ts";
+import {
+  startSites,
+  type Site,
+  type SiteOptions,
+  type Sites,
+} from "../../support/processes/sites.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { contentsOf, expectNoBugs, startLoad } from "./support.ts";
 
@@ -17,15 +22,6 @@ const PAUSE_MS = 10;
 const WRITES_PER_PHASE = 40;
 /** A reseed waits this long for messages in flight. */
 const SITE = { nodeOptions: { requestTimeoutMaxMs: "5000" } };
-/** With equal clocks, timestamps and fencing tokens would grow across a promotion by themselves. */
-const SITE_WITH_CLOCKS_BEHIND = {
-  ...SITE,
-  execArgv: [
-    "--import",
-    "data:text/javascript,const { now } = Date; Date.now = () => now() - 600000;",
-  ],
-};
-
 interface Write {
   readonly key: string;
   /** undefined: a delete. */
@@ -82,9 +78,11 @@ class Writer {
 
 describe("failover to a mirror cluster whose clocks are ten minutes behind", () => {
   test("a planned failover and failback under load lose no acknowledged write, and fencing tokens grow", async () => {
-    await using sites = await startSites(SITE, SITE_WITH_CLOCKS_BEHIND);
+    const corrected = join(temporaryFolder(), "corrected");
+    await using sites = await startSites(SITE, withClocksBehind(corrected));
     const { a, b } = sites;
     const writers = await mirrorBuckets(sites);
+    await correctClocks(sites, b, corrected);
     const stopLoad = await startWriting(writers);
 
     for (const [from, to] of [
@@ -104,7 +102,8 @@ describe("failover to a mirror cluster whose clocks are ten minutes behind", () 
   });
 
   test("a forced failover loses only writes after the reported recovery point, which failback saves to a file", async () => {
-    await using sites = await startSites(SITE, SITE_WITH_CLOCKS_BEHIND);
+    const corrected = join(temporaryFolder(), "corrected");
+    await using sites = await startSites(SITE, withClocksBehind(corrected));
     const { a, b, relay } = sites;
     const writers = await mirrorBuckets(sites);
     const stopLoad = await startWriting(writers);
@@ -156,9 +155,10 @@ describe("failover to a mirror cluster whose clocks are ten minutes behind", () 
       await a.kv("mirror", "reseed", bucket, "--save", join(folder, bucket), "--yes");
       await expectSaved(join(folder, bucket), missing);
     }
+    for (const bucket of MODES) await a.until(bucket, ({ state }) => state === "active");
+    await correctClocks(sites, a, corrected);
     // Fail back to a under load.
     const stopFailbackLoad = await startWriting(writers);
-    for (const bucket of MODES) await a.until(bucket, ({ state }) => state === "active");
     await promote(a);
     await Promise.all(writers.map((writer) => writer.untilMoreWrites()));
 
@@ -167,6 +167,31 @@ describe("failover to a mirror cluster whose clocks are ten minutes behind", () 
     await expectComplete(sites, writers);
   });
 });
+
+/**
+ * The clocks are behind until the file exists. With equal clocks, timestamps and fencing tokens would grow across a
+ * forced promotion by themselves.
+ */
+function withClocksBehind(file: string): SiteOptions {
+  const code = `import { existsSync } from "node:fs"; const { now } = Date; let behind = 600000;
+    setInterval(() => { if (existsSync(${JSON.stringify(file)})) behind = 0; }, 50).unref();
+    Date.now = () => now() - behind;`;
+  return { ...SITE, execArgv: ["--import", `data:text/javascript,${encodeURIComponent(code)}`] };
+}
+
+/** A planned promotion is refused until the clocks agree. */
+async function correctClocks({ a, b }: Sites, target: Site, file: string): Promise<void> {
+  await expect(target.kv("mirror", "promote", "lww")).rejects.toThrow("clocks differ by 600 s");
+  await writeFile(file, "");
+  for (const site of [a, b])
+    await site.until("lww", ({ clockOffsetMs }) => Math.abs(clockOffsetMs ?? Infinity) < 500);
+  for (const url of b.cluster.urls) {
+    await waitFor("the node to trust its clock again", async () =>
+      (await b.client.admin.cluster(url)).clockProblem === null ? true : undefined,
+    );
+  }
+  for (const bucket of MODES) await target.caughtUp(bucket);
+}
 
 async function mirrorBuckets(sites: Sites): Promise<readonly Writer[]> {
   for (const mode of MODES) {

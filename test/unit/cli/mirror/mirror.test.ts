@@ -403,6 +403,14 @@ describe("kv mirror reseed (replaces the local bucket with a copy of the other c
     expect(savedKindOf(difference("k", [110], [30]), old)).toBe("unreplicated");
   });
 
+  test("a write over a version that this site had is unreplicated, also if the peer's clock is behind", () => {
+    const frozen = { ...TARGET, role: "source", peerPromotedAtMs: 10_000 } as const;
+    const kindOver = (peer: ComparedVersion): string | undefined =>
+      savedKindOf({ keyBase64: btoa("k"), local: [version(110)], peer: [peer] }, frozen);
+    expect(kindOver({ ...version(50), seenHere: true })).toBe("unreplicated");
+    expect(kindOver(version(50))).toBe("conflict");
+  });
+
   test("a lock is not among the unreplicated writes, which the operator imports", () => {
     const lock = { ...version(110), contentType: "text/plain; lease=300" };
     const found = { keyBase64: btoa("job"), local: [lock], peer: [] };

@@ -5,7 +5,9 @@ import { msOfTimestamp } from "../../../../core/hlc.ts";
 import { parseBucketName, parseKey, type BucketName, type Key } from "../../../../core/ids.ts";
 import { siteReport } from "../../../../core/mirror/site-report.ts";
 import { traceFields } from "../../../../core/trace-context.ts";
+import { findRecent } from "../../../../core/version/recent-writes.ts";
 import type { KvRecord } from "../../../../core/version/record.ts";
+import { writeIdHash } from "../../../../core/version/write-identity.ts";
 import {
   MIRROR_CONTENT_TYPE,
   MIRROR_REQUEST_BYTES_MAX,
@@ -161,10 +163,11 @@ function logChange(
 }
 
 function differenceJson({ key, local, peer }: MirrorDifference): object {
-  return { keyBase64: base64(key), local: versionsJson(local), peer: versionsJson(peer) };
+  return { keyBase64: base64(key), local: versionsJson(local), peer: versionsJson(peer, local) };
 }
 
-function versionsJson(record: KvRecord | undefined): readonly object[] {
+/** @param local marks those of the peer's versions that this record lists among its recent writes */
+function versionsJson(record: KvRecord | undefined, local?: KvRecord): readonly object[] {
   return (record?.versions ?? []).map(({ timestamp, writeId, content, expiresAt }) => ({
     timestamp,
     writtenAtMs: msOfTimestamp(timestamp),
@@ -174,5 +177,9 @@ function versionsJson(record: KvRecord | undefined): readonly object[] {
     contentType: content?.contentType,
     contentEncoding: content?.contentEncoding,
     expiresAtMs: expiresAt,
+    ...(local?.recent &&
+      findRecent(local.recent, writeIdHash(writeId))?.timestamp === timestamp && {
+        seenHere: true,
+      }),
   }));
 }
