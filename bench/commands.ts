@@ -8,41 +8,37 @@ export interface BenchCommand {
   readonly options: readonly string[];
   /** The program to run, relative to the project's root. Default: dist/bench/NAME/main.js. */
   readonly program?: string;
+  /** Arguments that precede those of the user. */
+  readonly args?: readonly string[];
   readonly nodeFlags?: readonly string[];
 }
 
 const OUT = "--out bench-results";
 const PORT = "--port 17080";
 
+const RELEASE_OPTIONS = [
+  "--part etcd,clients,single,lone,previous,txn",
+  "--rounds 5",
+  "--before COMMIT",
+  "--quick",
+  "--write",
+  OUT,
+];
+
 const DEFAULT_COMMAND: BenchCommand = {
   name: "cost",
-  summary: "CPU time per GET and PUT on three nodes, relative to a bare HTTP server (default)",
-  options: ["--seconds 1", "--rounds 15", PORT],
-  program: "dist/bench/run.js",
+  summary: "CPU time per GET and PUT beside a bare HTTP server: `release --part single` (default)",
+  options: RELEASE_OPTIONS,
+  program: "dist/bench/release/main.js",
+  args: ["--part", "single"],
 };
 
 export const COMMANDS: readonly BenchCommand[] = [
   DEFAULT_COMMAND,
   {
-    name: "compare",
-    summary: "throughput and latency compared with Redis, etcd and NATS KV",
-    options: [
-      "--matrix small|basic|full|clients",
-      "--rounds 3",
-      "--seconds 3",
-      "--rate 1000",
-      "--only NAME",
-      "--before COMMIT",
-      "--part calls|ycsb|strong|lone|batch",
-      PORT,
-      OUT,
-    ],
-  },
-  {
     name: "release",
-    summary: "CPU time per PUT in each mode, relative to the previous release",
-    options: ["--before COMMIT", "--rounds 11", "--only TEXT"],
-    nodeFlags: ["--max-semi-space-size=32"],
+    summary: "the run behind the performance page: etcd, NATS KV, Redis and the previous release",
+    options: RELEASE_OPTIONS,
   },
   {
     name: "large",
@@ -220,8 +216,8 @@ export function parseCommand(argv: readonly string[]): BenchRequest {
 
 /** The arguments for `node` that start the command. */
 export function commandLine(command: BenchCommand, root: string): readonly string[] {
-  const { name, program = `dist/bench/${name}/main.js`, nodeFlags = [] } = command;
-  return [...nodeFlags, join(root, program)];
+  const { name, program = `dist/bench/${name}/main.js`, nodeFlags = [], args = [] } = command;
+  return [...nodeFlags, join(root, program), ...args];
 }
 
 /** The help of one command, or the list of all commands. */

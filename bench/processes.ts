@@ -70,6 +70,13 @@ export function exitedChildrenCpuSeconds(): number {
   return (Number(stat[CHILD_USER_TICKS]) + Number(stat[CHILD_SYSTEM_TICKS])) / TICKS_PER_SECOND;
 }
 
+/** Seconds of CPU time that all programs on this machine have used, plus what the hypervisor has stolen. */
+export function machineCpuSeconds(): number {
+  const [user = 0, nice = 0, system = 0, , , , , steal = 0] =
+    textOf("/proc/stat").match(/\d+/g)?.map(Number) ?? [];
+  return (user + nice + system + steal) / TICKS_PER_SECOND;
+}
+
 function secondsIn(stat: readonly string[]): number {
   return (Number(stat[USER_TICKS] ?? 0) + Number(stat[SYSTEM_TICKS] ?? 0)) / TICKS_PER_SECOND;
 }

@@ -1,7 +1,10 @@
+import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { readFile, writeFile } from "node:fs/promises";
-import { join } from "node:path";
+import { delimiter, join } from "node:path";
 import { KEY_MARK, VALUE_MARK, type HttpTarget } from "../load/template.ts";
+import { ROOT } from "../root.ts";
+import { needsConda } from "../../test/support/conda-tools.ts";
 import { freePorts } from "../../test/support/processes/free-ports.ts";
 import { launchEtcd } from "../../test/support/stores/etcd.ts";
 import { Servers } from "../../test/support/stores/servers.ts";
@@ -25,7 +28,7 @@ interface TlsFiles {
 export async function startEtcd(
   tls?: TlsFiles,
   directory?: string,
-): Promise<Contender & { readonly url: string }> {
+): Promise<Contender & { readonly url: string; readonly urls: readonly string[] }> {
   const ports = await (directory === undefined ? freePorts(2 * MEMBERS) : portsOf(directory));
   const scheme = tls === undefined ? "http" : "https";
   const members = Array.from({ length: MEMBERS }, (_, index) => ({
@@ -43,9 +46,39 @@ export async function startEtcd(
       folders: members.map(({ name }) => servers.directory(name)),
       ownStorage: true,
       url,
+      urls: members.map(({ clientUrl }) => clientUrl),
       target: (service: Service) => etcdTarget(url, service),
     };
   });
+}
+
+/**
+ * Makes sure that `etcd` is on `PATH`. If it is not, installs the newest that this machine can get into `.tools`.
+ *
+ * @returns its version
+ */
+export function provideEtcd(): string {
+  if (spawnSync("etcd", ["--version"]).error !== undefined) {
+    const prefix = join(ROOT, ".tools", "etcd-debian");
+    const isUnpacked = (): boolean => existsSync(join(prefix, "bin", "etcd"));
+    if (!isUnpacked()) spawnSync(join(ROOT, ".ci", "newest-etcd"), [prefix]);
+    if (isUnpacked()) process.env["PATH"] += delimiter + join(prefix, "bin");
+    else if (!needsConda("etcd")) {
+      throw new Error(
+        "this benchmark needs 'etcd' on PATH. Download it from https://github.com/etcd-io/etcd/releases, or " +
+          "install micromamba, with which the benchmark gets it from conda-forge",
+      );
+    }
+  }
+  const output = execFileSync("etcd", ["--version"], { encoding: "utf8" });
+  return /\d+\.\d+\.\d+/.exec(output)?.[0] ?? "of an unknown version";
+}
+
+/** The revision of the store, which each write and each writing transaction increases by one. */
+export async function revisionOf(url: string): Promise<number> {
+  const response = await fetch(`${url}/v3/kv/range`, { method: "POST", body: '{"key":"AA=="}' });
+  const { header } = (await response.json()) as { readonly header: { readonly revision: string } };
+  return Number(header.revision);
 }
 
 /** Members store each other's addresses, so they must restart on the same ports. */

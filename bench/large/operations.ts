@@ -4,7 +4,7 @@ import { KvClient } from "../../src/client/client.ts";
 import { kvMain } from "../../test/support/build-of.ts";
 import { peerAddressOf } from "../../test/support/processes/cluster.ts";
 import { metricsOf } from "../../test/support/processes/scrape.ts";
-import { valueOf } from "../compare/clients/store.ts";
+import { valueOf } from "../clients/store.ts";
 import { bytesIn } from "../folders.ts";
 import { keyName, type KeySet } from "../load/keys.ts";
 import type { LoadResult } from "../load/load.ts";

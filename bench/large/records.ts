@@ -1,5 +1,5 @@
 /** YCSB's records. The load generators name a record `VERSION:NUMBER`: the number selects the key, and both the value. */
-import { verifyingSession, type Store } from "../compare/clients/store.ts";
+import { verifyingSession, type Store } from "../clients/store.ts";
 import type { KeySet } from "../load/keys.ts";
 import type { LoadResult } from "../load/load.ts";
 import { putWithRetries, saturate } from "../load/loops.ts";

@@ -4,7 +4,7 @@ import { setImmediate } from "node:timers/promises";
 import { LevelStorage } from "../../src/node/io/level/level-storage.ts";
 import type { StorageWrite } from "../../src/ports/storage.ts";
 import { startCluster, type Cluster } from "../../test/support/processes/cluster.ts";
-import { openStore } from "../compare/clients/libraries.ts";
+import { openStore } from "../clients/libraries.ts";
 import { startEtcd } from "../contenders/etcd.ts";
 import { KV_FLAGS, NODES } from "../contenders/quorate.ts";
 import type { Session } from "../load/session.ts";

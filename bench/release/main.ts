@@ -1,116 +1,40 @@
-/**
- * `npm run bench -- release`: server CPU time of a PUT, relative to an earlier commit. The two clusters take short
- * turns, so that a change in the machine's speed affects them alike.
- */
-import { execFileSync } from "node:child_process";
-import { parseArgs } from "node:util";
-import { KvClient } from "../../src/client/client.ts";
-import { kvOfCommit, PREVIOUS_COMMIT } from "../../test/support/previous-release/release.ts";
-import { startCluster, type Cluster } from "../../test/support/processes/cluster.ts";
-import { PROJECT } from "../../test/support/project.ts";
-import { KV_FLAGS, NODES } from "../contenders/quorate.ts";
-import { randomValue } from "../load/values.ts";
-import { median } from "../median.ts";
-import { atLeastOne } from "../options.ts";
-import { usageOf } from "../processes.ts";
+/** `npm run bench -- release`: the one run behind the performance page. bench/README.md explains the method. */
+import { mkdir, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { Lineup } from "./lineup.ts";
+import { parseOptions } from "./options.ts";
+import { writePage } from "./page.ts";
+import { run } from "./run.ts";
+import { blocksOf, warningsOf } from "./tables.ts";
 
-const { values } = parseArgs({
-  options: {
-    before: { type: "string", default: PREVIOUS_COMMIT },
-    rounds: { type: "string", default: "11" },
-    only: { type: "string", default: "" },
-  },
-});
-const rounds = atLeastOne("rounds", values.rounds);
-// Both are built in the same way, so that only their sources differ.
-const BEFORE = buildOf(values.before);
-const CURRENT = buildOf("HEAD");
-/** V8 spends a sixth of the CPU time on compilation for about this long. */
-const WARM_UP_ROUNDS = 10;
-/** Even, because the cluster that goes first alternates. */
-const TURNS_PER_ROUND = 6;
-/** Long, so that a loaded machine causes no retries. */
-const TIMEOUT_MS = 30_000;
-const MODES = ["lww", "siblings", "strong"] as const;
+const EXIT_DISTURBED = 3;
 
-interface Load {
-  readonly autoBatch: boolean;
-  readonly inFlight: number;
-  readonly putsPerTurn: number;
+let lineup = new Lineup();
+
+async function main(): Promise<void> {
+  const options = parseOptions(process.argv.slice(2));
+  const results = await run(options, () => (lineup = new Lineup()));
+  const blocks = Object.values(blocksOf(results)).filter((block) => block !== "");
+  console.log(`\n${blocks.join("\n\n")}\n`);
+  await mkdir(options.out, { recursive: true });
+  await writeFile(join(options.out, "release.json"), `${JSON.stringify(results, null, 1)}\n`);
+  console.error(`in ${options.out}: release.json, after ${process.uptime().toFixed(0)} s`);
+  if (!options.write) return;
+  await writePage(results);
+  if (warningsOf(results).length > 0) process.exitCode = EXIT_DISTURBED;
 }
 
-const LOADS: Readonly<Record<string, Load>> = {
-  single: { autoBatch: false, inFlight: 64, putsPerTurn: 500 },
-  batched: { autoBatch: true, inFlight: 256, putsPerTurn: 2_000 },
-};
-
-function buildOf(commit: string): string {
-  const options = { cwd: PROJECT, encoding: "utf8" } as const;
-  return kvOfCommit(execFileSync("git", ["rev-parse", "--verify", commit], options).trim());
+// Every server process adds a listener for "exit".
+process.setMaxListeners(64);
+for (const [signal, code] of [
+  ["SIGINT", 130],
+  ["SIGTERM", 143],
+] as const) {
+  process.once(signal, () => void lineup[Symbol.asyncDispose]().finally(() => process.exit(code)));
 }
-
-interface Side {
-  readonly cluster: Cluster;
-  readonly kv: KvClient;
-}
-
-/** Creates new keys, and overwrites each once. */
-async function takeTurn(kv: KvClient, load: Load, bucket: string, prefix: string): Promise<void> {
-  const { inFlight, putsPerTurn } = load;
-  let sent = 0;
-  const loop = async (): Promise<void> => {
-    while (sent < putsPerTurn)
-      await kv.put(`${prefix}/${sent++ % (putsPerTurn / 2)}`, randomValue(100), { bucket });
-  };
-  await Promise.all(Array.from({ length: inFlight }, loop));
-}
-
-/** @returns each side's CPU time per PUT in µs, including what it did in the background during the other's turns */
-async function runRound(
-  sides: readonly Side[],
-  load: Load,
-  { bucket, round }: { readonly bucket: string; readonly round: number },
-): Promise<number[]> {
-  const cpuSeconds = (): number[] =>
-    sides.map(
-      ({ cluster }) => usageOf(Object.values(cluster.nodes).map(({ pid }) => pid)).cpuSeconds,
-    );
-  const before = cpuSeconds();
-  for (let turn = 0; turn < TURNS_PER_ROUND; turn++) {
-    for (const { kv } of turn % 2 === 0 ? sides : sides.toReversed())
-      await takeTurn(kv, load, bucket, `${round}.${turn}`);
-  }
-  const puts = TURNS_PER_ROUND * load.putsPerTurn;
-  return cpuSeconds().map((after, at) => ((after - (before[at] ?? NaN)) * 1e6) / puts);
-}
-
-async function compare(mode: (typeof MODES)[number], load: Load): Promise<string> {
-  const options = { nodes: NODES, execArgv: KV_FLAGS };
-  await using before = await startCluster({ ...options, main: () => BEFORE });
-  await using current = await startCluster({ ...options, main: () => CURRENT });
-  const { autoBatch } = load;
-  const sides = [before, current].map((cluster) => ({
-    cluster,
-    kv: new KvClient({ endpoints: cluster.urls, autoBatch, timeoutMs: TIMEOUT_MS }),
-  }));
-  for (const { kv } of sides) await kv.admin.putBucket(mode, { mode });
-  const samples: { readonly before: number; readonly current: number }[] = [];
-  for (let round = -WARM_UP_ROUNDS; round < rounds; round++) {
-    const [a = NaN, b = NaN] = await runRound(sides, load, { bucket: mode, round });
-    if (round >= 0) samples.push({ before: a, current: b });
-  }
-  for (const { kv } of sides) await kv.close();
-  const ratios = samples.map((sample) => sample.current / sample.before);
-  const us = (side: "before" | "current"): string =>
-    `${median(samples.map((sample) => sample[side])).toFixed(0)} µs`;
-  const range = `${Math.min(...ratios).toFixed(2)} to ${Math.max(...ratios).toFixed(2)}`;
-  return `${us("current")} against ${us("before")}, ratio ${median(ratios).toFixed(2)} (${range})`;
-}
-
-console.log(`CPU time per PUT, against ${values.before}: medians of ${rounds} rounds`);
-for (const [name, load] of Object.entries(LOADS)) {
-  for (const mode of MODES) {
-    const row = `${mode}, ${name}`;
-    if (row.includes(values.only)) console.log(`${row}: ${await compare(mode, load)}`);
-  }
+try {
+  await main();
+} catch (error) {
+  console.error(error instanceof Error ? error.message : error);
+  process.exitCode = 1;
 }

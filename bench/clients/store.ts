@@ -1,5 +1,5 @@
-import type { Session } from "../../load/session.ts";
-import { seededText } from "../../load/values.ts";
+import type { Session } from "../load/session.ts";
+import { seededText } from "../load/values.ts";
 
 export const VALUE_BYTES = 100;
 

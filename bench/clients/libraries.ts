@@ -1,8 +1,9 @@
-/** Each store's usual Node client. A process imports only the library that it measures. */
+/** Each store's usual Node client, and a gRPC generator for etcd. A process imports only the library that it measures. */
 import { pathToFileURL } from "node:url";
-import type { Etcd3 } from "etcd3";
-import type * as Quorate from "../../../src/client/client.ts";
-import type { Store } from "./store.ts";
+import type * as Quorate from "../../src/client/client.ts";
+import { keyName, type KeySet } from "../load/keys.ts";
+import { EtcdGrpc } from "./etcd-grpc.ts";
+import { valueOf, type Store } from "./store.ts";
 
 interface QuorateConnection {
   readonly library: "KvClient";
@@ -12,22 +13,25 @@ interface QuorateConnection {
   readonly bucket: string;
 }
 
-interface EtcdConnection {
-  readonly library: "etcd3";
-  readonly url: string;
-  readonly ca?: string;
-  readonly auth?: { readonly username: string; readonly password: string };
+interface GrpcGenerator {
+  readonly library: "gRPC";
+  /** One connection each. */
+  readonly urls: readonly string[];
+  /** Turns each write into a `Txn` that compares and puts its key and two others of this set. */
+  readonly transactions?: KeySet;
 }
 
 export type Connection =
   | QuorateConnection
-  | EtcdConnection
+  | GrpcGenerator
+  | { readonly library: "etcd3"; readonly url: string }
   | { readonly library: "nats"; readonly port: number; readonly bucket: string }
   | { readonly library: "ioredis"; readonly port: number };
 
 export function openStore(connection: Connection): Promise<Store> {
   if (connection.library === "KvClient") return openQuorate(connection);
-  if (connection.library === "etcd3") return openEtcd(connection);
+  if (connection.library === "etcd3") return openEtcd(connection.url);
+  if (connection.library === "gRPC") return openGrpc(connection);
   if (connection.library === "nats") return openNats(connection.port, connection.bucket);
   return openRedis(connection.port);
 }
@@ -46,19 +50,29 @@ async function openQuorate({ module, options, bucket }: QuorateConnection): Prom
   };
 }
 
-export async function etcdClient({ url, ca, auth }: EtcdConnection): Promise<Etcd3> {
-  // gRPC would send even loopback traffic to the proxy in `https_proxy`.
-  process.env["no_grpc_proxy"] = new URL(url).hostname;
-  const etcd3 = await import("etcd3");
-  return new etcd3.Etcd3({
-    hosts: url,
-    ...(ca !== undefined && { credentials: { rootCertificate: Buffer.from(ca) } }),
-    ...(auth && { auth }),
-  });
+async function openGrpc({ urls, transactions: keySet }: GrpcGenerator): Promise<Store> {
+  const etcd = await EtcdGrpc.open(urls);
+  if (keySet === undefined) return etcd;
+  const stride = Math.floor(keySet.count / 3);
+  return {
+    get: (key) => etcd.get(key),
+    async put(first) {
+      const index = Number(first.slice(keySet.prefix.length));
+      const swaps = [0, 1, 2].map((nth) => {
+        const key = keyName(keySet, (index + nth * stride) % keySet.count);
+        const value = valueOf(key);
+        return { key, expected: value, value };
+      });
+      if (!(await etcd.compareAndPut(swaps))) throw new Error("a comparison of the Txn failed");
+    },
+    close: () => etcd.close(),
+  };
 }
 
-async function openEtcd(connection: EtcdConnection): Promise<Store> {
-  const client = await etcdClient(connection);
+async function openEtcd(url: string): Promise<Store> {
+  // gRPC would send even loopback traffic to the proxy in `https_proxy`.
+  process.env["no_grpc_proxy"] = new URL(url).hostname;
+  const client = new (await import("etcd3")).Etcd3({ hosts: url });
   return {
     get: (key) => client.get(key).string(),
     put: (key, value) => client.put(key).value(value).exec(),

@@ -1,6 +1,6 @@
 import { fork, type ChildProcess } from "node:child_process";
-import type { KeySet } from "../../load/keys.ts";
-import type { Load, LoadResult } from "../../load/load.ts";
+import type { KeySet } from "../load/keys.ts";
+import type { Load, LoadResult } from "../load/load.ts";
 import type { Connection } from "./libraries.ts";
 
 export type Job =

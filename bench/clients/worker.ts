@@ -1,6 +1,6 @@
 /** The process of one client library. It responds to each job from `client-process.ts` with one message. */
 import { on } from "node:events";
-import { fillOver, saturate } from "../../load/loops.ts";
+import { fillOver, saturate } from "../load/loops.ts";
 import type { Job } from "./client-process.ts";
 import { openStore, type Connection } from "./libraries.ts";
 import { verifyingSession } from "./store.ts";
