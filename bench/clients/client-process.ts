@@ -1,7 +1,10 @@
 import { fork, type ChildProcess } from "node:child_process";
 import type { KeySet } from "../load/keys.ts";
 import type { Load, LoadResult } from "../load/load.ts";
+import type { EtcdGrpcOptions } from "./etcd-grpc.ts";
 import type { Connection } from "./libraries.ts";
+
+export type Client = Connection | (EtcdGrpcOptions & { readonly library: "gRPC" });
 
 export type Job =
   | { readonly kind: "fill"; readonly keySet: KeySet }
@@ -15,9 +18,9 @@ export class ClientProcess {
   readonly #name: string;
   readonly #child: ChildProcess;
 
-  constructor(name: string, connection: Connection) {
+  constructor(name: string, client: Client) {
     this.#name = name;
-    const env = { ...process.env, BENCH_CONNECTION: JSON.stringify(connection) };
+    const env = { ...process.env, BENCH_CLIENT: JSON.stringify(client) };
     this.#child = fork(new URL("worker.js", import.meta.url), { env, execArgv: [] });
   }
 

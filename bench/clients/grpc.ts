@@ -24,6 +24,8 @@ const REQUEST_BYTES_MAX = 16_384 - PREFIX_BYTES;
 const INITIAL_WINDOW_BYTES = 65_535;
 const RECEIVE_WINDOW_BYTES = 2 ** 30;
 const SETTING_INITIAL_WINDOW = 4;
+const READ_BYTES = 65_536;
+const EMPTY = Buffer.alloc(0);
 
 /** The index of the newest entry in an HPACK dynamic table (RFC 7541). */
 const NEWEST_INDEX = 62;
@@ -32,12 +34,21 @@ const TABLE_ENTRIES_MAX = 128;
 /** Nothing is Huffman-decoded: the one name that matters is recognised in both of its forms. */
 const GRPC_STATUS = new Set(["grpc-status", "\x9a\xca\xc8\xb2\x12\x34\xda\x8f"]);
 
-interface Call {
+/** One kind of call, which can be sent any number of times. */
+export interface Request {
   readonly method: string;
-  readonly request: Buffer;
-  readonly response: Buffer[];
-  readonly resolve: (response: Buffer) => void;
-  readonly reject: (error: Error) => void;
+  readonly message: Buffer;
+  /** Checks the response message, which lies in `bytes` from `start` to `end`. */
+  readonly accepts: (bytes: Buffer, start: number, end: number) => boolean;
+}
+
+/** `failure` is undefined if the response was accepted and had `grpc-status` 0. `now` is from `performance.now()`. */
+type OnEnd = (failure: string | undefined, now: number) => void;
+
+interface Call {
+  readonly request: Request;
+  readonly onEnd: OnEnd;
+  isAccepted: boolean;
 }
 
 export class GrpcConnection {
@@ -50,38 +61,40 @@ export class GrpcConnection {
   #nextStream = 1;
   #sendWindow = INITIAL_WINDOW_BYTES;
   #receivedBytes = 0;
+  /** The start of a frame whose rest has not arrived. */
   #partial: Buffer = Buffer.alloc(0);
-  #failure: Error | undefined;
+  /** When the bytes that are being parsed arrived. */
+  #receivedAt: number | undefined;
 
-  private constructor(socket: Socket, authority: string) {
-    this.#socket = socket;
-    this.#requestHeaders = new HeaderEncoder(authority);
-    socket.on("data", (chunk: Buffer) => this.#receive(chunk));
-    socket.on("error", (error) => this.#fail(error));
-    socket.on("close", () => this.#fail(new Error(`the connection to ${authority} has closed`)));
-    socket.write(PREFACE);
+  private constructor({ hostname, port, host }: URL) {
+    this.#requestHeaders = new HeaderEncoder(host);
+    const buffer = Buffer.alloc(READ_BYTES);
+    const onread = { buffer, callback: (length: number) => this.#receive(buffer.subarray(0, length)) };
+    this.#socket = connect({ host: hostname, port: Number(port), noDelay: true, onread });
+    this.#socket.on("error", (error) => this.#fail(error.message));
+    this.#socket.on("close", () => this.#fail(`the connection to ${host} has closed`));
+    this.#socket.write(PREFACE);
     const setting = Buffer.from([0, SETTING_INITIAL_WINDOW, ...uint32(RECEIVE_WINDOW_BYTES)]);
     this.#sendControl(FRAME.settings, 0, setting);
     this.#sendControl(FRAME.window, 0, uint32(RECEIVE_WINDOW_BYTES));
   }
 
   static async open(url: string): Promise<GrpcConnection> {
-    const { hostname, port, host } = new URL(url);
-    const socket = connect({ host: hostname, port: Number(port), noDelay: true });
-    await once(socket, "connect");
-    return new GrpcConnection(socket, host);
+    const connection = new GrpcConnection(new URL(url));
+    await once(connection.#socket, "connect");
+    return connection;
   }
 
-  /** Takes and returns encoded messages. Rejects unless the response ends with `grpc-status` 0. */
-  call(method: string, request: Buffer): Promise<Buffer> {
-    return new Promise((resolve, reject) => {
-      if (this.#failure !== undefined) throw this.#failure;
-      if (request.length > REQUEST_BYTES_MAX)
-        throw new Error(`a request has at most ${REQUEST_BYTES_MAX} bytes, not ${request.length}`);
-      const waiting = this.#unsent.push({ method, request, response: [], resolve, reject });
-      // The calls of one turn of the event loop share a write.
-      if (waiting === 1) setImmediate(() => this.#flush());
-    });
+  get isOpen(): boolean {
+    return !this.#socket.destroyed;
+  }
+
+  /** The connection must be open. Calls that are made together share a write. */
+  call(request: Request, onEnd: OnEnd): void {
+    if (request.message.length > REQUEST_BYTES_MAX)
+      throw new Error(`a request has at most ${REQUEST_BYTES_MAX} bytes`);
+    const waiting = this.#unsent.push({ request, onEnd, isAccepted: false });
+    if (waiting === 1 && this.#receivedAt === undefined) queueMicrotask(() => this.#flush());
   }
 
   close(): void {
@@ -89,24 +102,34 @@ export class GrpcConnection {
   }
 
   #flush(): void {
-    const frames: Buffer[] = [];
-    for (const call of this.#unsent) {
-      const bytes = PREFIX_BYTES + call.request.length;
+    const blocks: Buffer[] = [];
+    let total = 0;
+    for (const { request } of this.#unsent) {
+      const bytes = PREFIX_BYTES + request.message.length;
       if (bytes > this.#sendWindow) break;
       this.#sendWindow -= bytes;
+      const block = this.#requestHeaders.encode(request.method);
+      blocks.push(block);
+      total += 2 * FRAME_HEADER_BYTES + block.length + bytes;
+    }
+    if (total === 0) return;
+    const out = Buffer.allocUnsafe(total);
+    let at = 0;
+    for (const [nth, call] of this.#unsent.splice(0, blocks.length).entries()) {
+      const { message } = call.request;
+      const block = blocks[nth] ?? EMPTY;
       const stream = this.#nextStream;
       this.#nextStream += 2;
       this.#streams.set(stream, call);
-      const block = this.#requestHeaders.encode(call.method);
-      const both = Buffer.allocUnsafe(2 * FRAME_HEADER_BYTES + block.length + bytes);
-      let at = writeFrameHeader(both, 0, [block.length, FRAME.headers, FLAG.endHeaders, stream]);
-      both.set(block, at);
-      at = writeFrameHeader(both, at + block.length, [bytes, FRAME.data, FLAG.endStream, stream]);
-      both.set(call.request, both.writeUInt32BE(call.request.length, both.writeUInt8(0, at)));
-      frames.push(both);
+      at = writeFrameHeader(out, at, [block.length, FRAME.headers, FLAG.endHeaders, stream]);
+      out.set(block, at);
+      const bytes = PREFIX_BYTES + message.length;
+      at = writeFrameHeader(out, at + block.length, [bytes, FRAME.data, FLAG.endStream, stream]);
+      out[at] = 0;
+      out.set(message, out.writeUInt32BE(message.length, at + 1));
+      at += bytes;
     }
-    this.#unsent.splice(0, frames.length);
-    if (frames.length > 0) this.#socket.write(Buffer.concat(frames));
+    this.#socket.write(out);
   }
 
   #sendControl(type: number, flags: number, payload: Buffer): void {
@@ -115,58 +138,67 @@ export class GrpcConnection {
     this.#socket.write(Buffer.concat([header, payload]));
   }
 
-  #receive(chunk: Buffer): void {
+  /** The socket reuses `chunk`. @returns true, so that it keeps reading */
+  #receive(chunk: Buffer): boolean {
+    this.#receivedAt = performance.now();
     const bytes = this.#partial.length === 0 ? chunk : Buffer.concat([this.#partial, chunk]);
     let at = 0;
     while (at + FRAME_HEADER_BYTES <= bytes.length) {
-      const end = at + FRAME_HEADER_BYTES + bytes.readUIntBE(at, 3);
+      const end = at + FRAME_HEADER_BYTES + (bytes.readUInt32BE(at) >>> 8);
       if (end > bytes.length) break;
-      const payload = bytes.subarray(at + FRAME_HEADER_BYTES, end);
-      const stream = bytes.readUInt32BE(at + 5);
-      const type = bytes.readUInt8(at + 3);
-      const flags = bytes.readUInt8(at + 4);
-      if (stream === 0) this.#onConnectionFrame(type, flags, payload);
-      else this.#onStreamFrame(stream, type, flags, payload);
+      this.#onFrame(bytes, at, end);
       at = end;
     }
-    this.#partial = bytes.subarray(at);
+    this.#partial = at === bytes.length ? EMPTY : Buffer.from(bytes.subarray(at));
     if (this.#receivedBytes > RECEIVE_WINDOW_BYTES / 2) {
       this.#sendControl(FRAME.window, 0, uint32(this.#receivedBytes));
       this.#receivedBytes = 0;
     }
+    this.#receivedAt = undefined;
+    this.#flush();
+    return true;
   }
 
-  #onConnectionFrame(type: number, flags: number, payload: Buffer): void {
-    const needsAck = (flags & FLAG.ack) === 0;
-    if (type === FRAME.window) {
-      this.#sendWindow += payload.readUInt32BE(0);
-      this.#flush();
-    } else if (type === FRAME.ping && needsAck) this.#sendControl(type, FLAG.ack, payload);
-    else if (type === FRAME.settings && needsAck)
-      this.#sendControl(type, FLAG.ack, Buffer.alloc(0));
-    else if (type === FRAME.goAway)
-      this.#fail(new Error(`the server sent GOAWAY ${payload.readUInt32BE(4)}`));
-  }
-
-  #onStreamFrame(stream: number, type: number, flags: number, payload: Buffer): void {
+  #onFrame(bytes: Buffer, at: number, end: number): void {
+    const type = bytes[at + 3];
+    const flags = bytes[at + 4] ?? 0;
+    const stream = bytes.readUInt32BE(at + 5);
+    const start = at + FRAME_HEADER_BYTES;
+    if (stream === 0) return this.#onConnectionFrame(type, flags, bytes.subarray(start, end));
     // Every header block is decoded, because each may add to the dynamic table.
-    const status = type === FRAME.headers ? this.#responseHeaders.statusIn(payload) : undefined;
-    if (type === FRAME.data) this.#receivedBytes += payload.length;
+    const status = type === FRAME.headers ? this.#responseHeaders.statusIn(bytes, start, end) : undefined;
+    if (type === FRAME.data) this.#receivedBytes += end - start;
+    if (type !== FRAME.data && type !== FRAME.reset && (flags & FLAG.endStream) === 0) return;
     const call = this.#streams.get(stream);
     if (call === undefined) return;
-    if (type === FRAME.data) call.response.push(payload);
-    if (type !== FRAME.reset && (flags & FLAG.endStream) === 0) return;
+    if (type === FRAME.data) {
+      // A server sends a small message in one frame. A part of one would not be accepted.
+      call.isAccepted = call.request.accepts(bytes, start + PREFIX_BYTES, end);
+      return;
+    }
     this.#streams.delete(stream);
-    if (status === "0") call.resolve(Buffer.concat(call.response).subarray(PREFIX_BYTES));
-    else call.reject(new Error(`${call.method} failed with grpc-status ${status ?? "(none)"}`));
+    call.onEnd(failureOf(call, status), this.#receivedAt ?? 0);
   }
 
-  #fail(error: Error): void {
-    this.#failure ??= error;
-    for (const call of [...this.#unsent.splice(0), ...this.#streams.values()]) call.reject(error);
-    this.#streams.clear();
-    this.#socket.destroy();
+  #onConnectionFrame(type: number | undefined, flags: number, payload: Buffer): void {
+    const needsAck = (flags & FLAG.ack) === 0;
+    if (type === FRAME.window) this.#sendWindow += payload.readUInt32BE(0);
+    else if (type === FRAME.ping && needsAck) this.#sendControl(type, FLAG.ack, payload);
+    else if (type === FRAME.settings && needsAck) this.#sendControl(type, FLAG.ack, EMPTY);
+    else if (type === FRAME.goAway) this.#fail(`the server sent GOAWAY ${payload.readUInt32BE(4)}`);
   }
+
+  #fail(why: string): void {
+    this.#socket.destroy();
+    const calls = [...this.#unsent.splice(0), ...this.#streams.values()];
+    this.#streams.clear();
+    for (const { onEnd } of calls) onEnd(why, performance.now());
+  }
+}
+
+function failureOf({ request, isAccepted }: Call, status: string | undefined): string | undefined {
+  if (status !== "0") return `${request.method} failed with grpc-status ${status ?? "(none)"}`;
+  return isAccepted ? undefined : `${request.method} returned an unexpected response`;
 }
 
 /** Sends each header once and then its index, as gRPC libraries do. A few methods never fill the dynamic table. */
@@ -212,9 +244,9 @@ class StatusDecoder {
   readonly #table: (string | undefined)[] = [];
   #at = 0;
 
-  statusIn(block: Buffer): string | undefined {
+  statusIn(block: Buffer, start: number, end: number): string | undefined {
     let status: string | undefined;
-    for (this.#at = 0; this.#at < block.length;) {
+    for (this.#at = start; this.#at < end;) {
       const kind = block.readUInt8(this.#at);
       if (kind >= 0x80) status = this.#entry(this.#integer(block, 7)) ?? status;
       else if (kind >= 0x40) {
@@ -245,7 +277,7 @@ class StatusDecoder {
   }
 
   #integer(block: Buffer, bits: number): number {
-    const prefixMax = 2 ** bits - 1;
+    const prefixMax = (1 << bits) - 1;
     let value = block.readUInt8(this.#at++) & prefixMax;
     for (let shift = 0, more = value === prefixMax; more; shift += 7) {
       const byte = block.readUInt8(this.#at++);
@@ -262,8 +294,7 @@ function writeFrameHeader(
   at: number,
   header: readonly [length: number, type: number, flags: number, stream: number],
 ): number {
-  target.writeUIntBE(header[0], at, 3);
-  target[at + 3] = header[1];
+  target.writeUInt32BE((header[0] << 8) | header[1], at);
   target[at + 4] = header[2];
   return target.writeUInt32BE(header[3], at + 5);
 }

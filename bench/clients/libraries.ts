@@ -1,9 +1,7 @@
-/** Each store's usual Node client, and a gRPC generator for etcd. A process imports only the library that it measures. */
+/** Each store's usual Node client. A process imports only the library that it measures. */
 import { pathToFileURL } from "node:url";
 import type * as Quorate from "../../src/client/client.ts";
-import { keyName, type KeySet } from "../load/keys.ts";
-import { EtcdGrpc } from "./etcd-grpc.ts";
-import { valueOf, type Store } from "./store.ts";
+import type { Store } from "./store.ts";
 
 interface QuorateConnection {
   readonly library: "KvClient";
@@ -13,17 +11,8 @@ interface QuorateConnection {
   readonly bucket: string;
 }
 
-interface GrpcGenerator {
-  readonly library: "gRPC";
-  /** One connection each. */
-  readonly urls: readonly string[];
-  /** Turns each write into a `Txn` that compares and puts its key and two others of this set. */
-  readonly transactions?: KeySet;
-}
-
 export type Connection =
   | QuorateConnection
-  | GrpcGenerator
   | { readonly library: "etcd3"; readonly url: string }
   | { readonly library: "nats"; readonly port: number; readonly bucket: string }
   | { readonly library: "ioredis"; readonly port: number };
@@ -31,7 +20,6 @@ export type Connection =
 export function openStore(connection: Connection): Promise<Store> {
   if (connection.library === "KvClient") return openQuorate(connection);
   if (connection.library === "etcd3") return openEtcd(connection.url);
-  if (connection.library === "gRPC") return openGrpc(connection);
   if (connection.library === "nats") return openNats(connection.port, connection.bucket);
   return openRedis(connection.port);
 }
@@ -47,25 +35,6 @@ async function openQuorate({ module, options, bucket }: QuorateConnection): Prom
     },
     put: (key, value) => client.put(key, value, inBucket),
     close: () => client.close(),
-  };
-}
-
-async function openGrpc({ urls, transactions: keySet }: GrpcGenerator): Promise<Store> {
-  const etcd = await EtcdGrpc.open(urls);
-  if (keySet === undefined) return etcd;
-  const stride = Math.floor(keySet.count / 3);
-  return {
-    get: (key) => etcd.get(key),
-    async put(first) {
-      const index = Number(first.slice(keySet.prefix.length));
-      const swaps = [0, 1, 2].map((nth) => {
-        const key = keyName(keySet, (index + nth * stride) % keySet.count);
-        const value = valueOf(key);
-        return { key, expected: value, value };
-      });
-      if (!(await etcd.compareAndPut(swaps))) throw new Error("a comparison of the Txn failed");
-    },
-    close: () => etcd.close(),
   };
 }
 

@@ -91,7 +91,7 @@ export async function saturate(session: Session, load: SessionLoad): Promise<Loa
   const { user, system } = process.cpuUsage(cpuBefore);
   return {
     driver: "own closed loop",
-    ...results(histogram, { requests, seconds, errors }),
+    ...resultOf(histogram, { requests, seconds, errors }),
     clientCpuSeconds: (user + system) / 1e6,
   };
 }
@@ -147,7 +147,7 @@ export async function offer(
   delay.disable();
   return {
     driver: "own open loop",
-    ...results(histogram, { requests: requests - dropped, seconds, errors: errors + dropped }),
+    ...resultOf(histogram, { requests: requests - dropped, seconds, errors: errors + dropped }),
     offeredPerSecond,
     dropped,
     driverP99Ms: delay.percentile(99) / 1e6,
@@ -178,7 +178,7 @@ function sender({ keys, keySet, getShare }: Omit<Load, "target">): Sender {
   };
 }
 
-function results(
+export function resultOf(
   histogram: RecordableHistogram,
   { requests, seconds, errors }: { requests: number; seconds: number; errors: number },
 ): Omit<LoadResult, "driver"> {

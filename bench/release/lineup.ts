@@ -6,8 +6,7 @@ import { needsConda } from "../../test/support/conda-tools.ts";
 import { kvAndClientOfCommit } from "../../test/support/previous-release/release.ts";
 import { startCluster, type ClusterOptions } from "../../test/support/processes/cluster.ts";
 import { folderPrefix } from "../../test/support/processes/leftovers.ts";
-import { ClientProcess } from "../clients/client-process.ts";
-import type { Connection } from "../clients/libraries.ts";
+import { ClientProcess, type Client } from "../clients/client-process.ts";
 import { VALUE_BYTES } from "../clients/store.ts";
 import { startBareServer } from "../contenders/bare.ts";
 import { setUpCredentials } from "../contenders/credentials.ts";
@@ -92,14 +91,13 @@ export class Lineup implements AsyncDisposable {
   /** Starts etcd and stores the keys. */
   async etcd(): Promise<Etcd> {
     const etcd = this.#own(await startEtcd());
-    await this.#filled("etcd", etcd.pids, { library: "gRPC", urls: [etcd.url] });
+    await this.#filled("etcd", etcd.pids, { library: "gRPC", urls: [etcd.url], keySet: KEY_SET, write: "Put" });
     return etcd;
   }
 
   /** One connection for each entry of `urls`. After each turn of writes, checks that etcd has applied them all. */
   grpc(name: string, etcd: Etcd, urls: readonly string[], write: "Put" | "Txn" = "Put"): Driven {
-    const transactions = write === "Txn" && { transactions: KEY_SET };
-    const connection = { library: "gRPC", urls, ...transactions } as const;
+    const connection = { library: "gRPC", urls, keySet: KEY_SET, write } as const;
     const client = this.#own(new ClientProcess(name, connection));
     const driven = drivenBy(client, name, etcd.pids);
     return {
@@ -150,7 +148,7 @@ export class Lineup implements AsyncDisposable {
     for (let stop = this.#stops.pop(); stop !== undefined; stop = this.#stops.pop()) await stop();
   }
 
-  async #filled(name: string, pids: readonly number[], connection: Connection): Promise<Driven> {
+  async #filled(name: string, pids: readonly number[], connection: Client): Promise<Driven> {
     const client = this.#own(new ClientProcess(name, connection));
     await client.fill(KEY_SET);
     return drivenBy(client, name, pids);
