@@ -82,17 +82,6 @@ export const COMMANDS: readonly BenchCommand[] = [
     nodeFlags: ["--max-semi-space-size=32"],
   },
   {
-    name: "growth",
-    summary: "how the cost of a request grows with keys, nodes and connections",
-    options: [
-      "--keys 10000,1000000",
-      "--nodes 3,5,9",
-      "--connections 1,10,100,1000",
-      "--seconds 5",
-      OUT,
-    ],
-  },
-  {
     name: "soak",
     summary: "steady load with restarts; fails on lost requests or resource leaks",
     options: [

@@ -2,7 +2,7 @@ import { rm } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { startCluster } from "../../test/support/processes/cluster.ts";
 import type { ClusterNode } from "../../test/support/processes/cluster-node.ts";
-import { storeKeys } from "../growth/store-keys.ts";
+import { storeKeys } from "../store-keys.ts";
 import { usageOf } from "../processes.ts";
 import { duringLoad, VALUE_BYTES } from "./clients.ts";
 import { programOf, type BackgroundOptions } from "./options.ts";

@@ -42,7 +42,9 @@ export class EtcdGrpc {
     const keys = Array.from({ length: keySet.count }, (_, index) => keyName(keySet, index));
     const stride = Math.floor(keySet.count / TXN_KEYS);
     const spreadFrom = (first: number): readonly string[] =>
-      Array.from({ length: TXN_KEYS }, (_, nth) => keyName(keySet, (first + nth * stride) % keySet.count));
+      Array.from({ length: TXN_KEYS }, (_, nth) =>
+        keyName(keySet, (first + nth * stride) % keySet.count),
+      );
     this.#reads = keys.map(range);
     this.#writes = keys.map((key, index) => (write === "Put" ? put(key) : txn(spreadFrom(index))));
   }
@@ -73,7 +75,10 @@ export class EtcdGrpc {
     for (const connection of this.#connections) connection.close();
   }
 
-  async #closedLoop(inFlight: number, next: (now: number) => Request | undefined): Promise<LoadResult> {
+  async #closedLoop(
+    inFlight: number,
+    next: (now: number) => Request | undefined,
+  ): Promise<LoadResult> {
     const histogram = createHistogram();
     let [requests, errors] = [0, 0];
     const cpuBefore = process.cpuUsage();
@@ -97,7 +102,10 @@ export class EtcdGrpc {
     const all = this.#connections;
     if (!all.every(({ isOpen }) => isOpen)) throw new Error("etcd has closed a connection");
     await Promise.all(
-      Array.from({ length: inFlight }, (_, nth) => new Promise<void>((done) => loop(all[nth % all.length], done))),
+      Array.from(
+        { length: inFlight },
+        (_, nth) => new Promise<void>((done) => loop(all[nth % all.length], done)),
+      ),
     );
     const seconds = (performance.now() - began) / 1_000;
     const { user, system } = process.cpuUsage(cpuBefore);
@@ -112,7 +120,8 @@ function range(key: string): Request {
   // The response ends with the value and the two bytes of `count: 1`.
   const accepts = (bytes: Buffer, _: number, end: number): boolean => {
     const start = end - 2 - expected.length;
-    for (let at = 0; at < expected.length; at++) if (bytes[start + at] !== expected[at]) return false;
+    for (let at = 0; at < expected.length; at++)
+      if (bytes[start + at] !== expected[at]) return false;
     return true;
   };
   return { method: RANGE, message: Buffer.from(field(1, key), "latin1"), accepts };
@@ -123,7 +132,9 @@ function put(key: string): Request {
 }
 
 function txn(keys: readonly string[]): Request {
-  const compares = keys.map((key) => field(1, COMPARES_VALUE + field(3, key) + field(7, valueOf(key))));
+  const compares = keys.map((key) =>
+    field(1, COMPARES_VALUE + field(3, key) + field(7, valueOf(key))),
+  );
   const puts = keys.map((key) => field(2, field(2, pairOf(key))));
   return {
     method: TXN,

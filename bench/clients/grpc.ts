@@ -69,7 +69,10 @@ export class GrpcConnection {
   private constructor({ hostname, port, host }: URL) {
     this.#requestHeaders = new HeaderEncoder(host);
     const buffer = Buffer.alloc(READ_BYTES);
-    const onread = { buffer, callback: (length: number) => this.#receive(buffer.subarray(0, length)) };
+    const onread = {
+      buffer,
+      callback: (length: number) => this.#receive(buffer.subarray(0, length)),
+    };
     this.#socket = connect({ host: hostname, port: Number(port), noDelay: true, onread });
     this.#socket.on("error", (error) => this.#fail(error.message));
     this.#socket.on("close", () => this.#fail(`the connection to ${host} has closed`));
@@ -166,7 +169,8 @@ export class GrpcConnection {
     const start = at + FRAME_HEADER_BYTES;
     if (stream === 0) return this.#onConnectionFrame(type, flags, bytes.subarray(start, end));
     // Every header block is decoded, because each may add to the dynamic table.
-    const status = type === FRAME.headers ? this.#responseHeaders.statusIn(bytes, start, end) : undefined;
+    const status =
+      type === FRAME.headers ? this.#responseHeaders.statusIn(bytes, start, end) : undefined;
     if (type === FRAME.data) this.#receivedBytes += end - start;
     if (type !== FRAME.data && type !== FRAME.reset && (flags & FLAG.endStream) === 0) return;
     const call = this.#streams.get(stream);

@@ -25,5 +25,6 @@ async function open(onFailure: (why: string) => void): Promise<(job: Job) => Pro
     return (job) => (job.kind === "fill" ? etcd.fill() : etcd.drive(job.load));
   }
   const session = verifyingSession(await openStore(client), onFailure);
-  return (job) => (job.kind === "fill" ? fillOver(session, job.keySet) : saturate(session, job.load));
+  return (job) =>
+    job.kind === "fill" ? fillOver(session, job.keySet) : saturate(session, job.load);
 }

@@ -9,7 +9,7 @@ import { KV_FLAGS } from "./quorate.ts";
 /** One process that stores nothing: the limit of the platform. */
 export async function startBareServer(
   valueBytes: number,
-): Promise<Pick<Contender, "pids" | "stop"> & { readonly target: HttpTarget }> {
+): Promise<Contender & { readonly target: HttpTarget }> {
   const file = fileURLToPath(new URL("../bare-server.js", import.meta.url));
   const child = spawn(process.execPath, [...KV_FLAGS, file], {
     stdio: ["ignore", "pipe", "inherit"],
@@ -21,11 +21,9 @@ export async function startBareServer(
   return {
     pids: [pid],
     target: {
-      kind: "http",
       url: `http://127.0.0.1:${String(port)}`,
       get: { method: "GET", path, headers: {}, body: undefined },
       put: { method: "PUT", path, headers: {}, body: VALUE_MARK, valueChars: valueBytes },
-      encodeKey: (key) => key,
     },
     async stop() {
       const ended = once(child, "exit");

@@ -2,53 +2,38 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { readFile, writeFile } from "node:fs/promises";
 import { delimiter, join } from "node:path";
-import { KEY_MARK, VALUE_MARK, type HttpTarget } from "../load/template.ts";
 import { ROOT } from "../root.ts";
 import { needsConda } from "../../test/support/conda-tools.ts";
 import { freePorts } from "../../test/support/processes/free-ports.ts";
 import { launchEtcd } from "../../test/support/stores/etcd.ts";
 import { Servers } from "../../test/support/stores/servers.ts";
-import type { Contender, Refusal, Service } from "./contender.ts";
+import type { Contender } from "./contender.ts";
 
 const MEMBERS = 3;
 /** Quota of each member's database. The default of 2 GB would stop a long run with large values. */
 const QUOTA_BYTES = 8 * 2 ** 30;
 
-/** Paths of PEM files. */
-interface TlsFiles {
-  readonly ca: string;
-  readonly cert: string;
-  readonly key: string;
+export interface Etcd extends Contender {
+  /** The client URL of the leader. */
+  readonly url: string;
+  readonly urls: readonly string[];
 }
 
-/**
- * Three members of etcd through its JSON gateway; the load goes to the leader, which is its best case. With `tls`, this
- * process's `fetch` must trust the CA. The data in `directory` is reused and kept.
- */
-export async function startEtcd(
-  tls?: TlsFiles,
-  directory?: string,
-): Promise<Contender & { readonly url: string; readonly urls: readonly string[] }> {
+/** Three members of etcd. The data in `directory` is reused and kept. */
+export async function startEtcd(directory?: string): Promise<Etcd> {
   const ports = await (directory === undefined ? freePorts(2 * MEMBERS) : portsOf(directory));
-  const scheme = tls === undefined ? "http" : "https";
   const members = Array.from({ length: MEMBERS }, (_, index) => ({
     name: `m${index}`,
-    clientUrl: `${scheme}://127.0.0.1:${ports[index]}`,
-    peerUrl: `${scheme}://127.0.0.1:${ports[MEMBERS + index]}`,
+    clientUrl: `http://127.0.0.1:${ports[index]}`,
+    peerUrl: `http://127.0.0.1:${ports[MEMBERS + index]}`,
   }));
   return Servers.launch({ data: directory }, async (servers) => {
-    await launchEtcd(servers, members, flagsOf(tls));
-    const url = await leaderOf(members.map(({ clientUrl }) => clientUrl));
-    return {
-      name: "etcd",
-      promise: "3 members, fsync on a majority; reads linearizable (r=one: serializable)",
-      pids: servers.pids,
-      folders: members.map(({ name }) => servers.directory(name)),
-      ownStorage: true,
-      url,
-      urls: members.map(({ clientUrl }) => clientUrl),
-      target: (service: Service) => etcdTarget(url, service),
-    };
+    await launchEtcd(servers, members, [
+      `--quota-backend-bytes=${QUOTA_BYTES}`,
+      "--log-level=error",
+    ]);
+    const urls = members.map(({ clientUrl }) => clientUrl);
+    return { pids: servers.pids, url: await leaderOf(urls), urls };
   });
 }
 
@@ -86,49 +71,6 @@ async function portsOf(data: string): Promise<readonly number[]> {
   const file = join(data, "ports.json");
   if (!existsSync(file)) await writeFile(file, JSON.stringify(await freePorts(2 * MEMBERS)));
   return JSON.parse(await readFile(file, "utf8")) as number[];
-}
-
-function flagsOf(tls: TlsFiles | undefined): readonly string[] {
-  const options = {
-    "quota-backend-bytes": String(QUOTA_BYTES),
-    "log-level": "error",
-    ...(tls && {
-      "cert-file": tls.cert,
-      "key-file": tls.key,
-      "peer-cert-file": tls.cert,
-      "peer-key-file": tls.key,
-      "peer-trusted-ca-file": tls.ca,
-      "peer-client-cert-auth": "true",
-    }),
-  };
-  return Object.entries(options).map(([name, value]) => `--${name}=${value}`);
-}
-
-export function etcdTarget(url: string, { quorum, valueBytes }: Service): HttpTarget | Refusal {
-  if (quorum === "all") return { why: "etcd acknowledges by majority: it has no 'all'" };
-  // The gateway decodes base64, so etcd stores `valueBytes` random bytes.
-  const valueChars = Math.ceil((valueBytes * 4) / 3);
-  const padding = "=".repeat((4 - (valueChars % 4)) % 4);
-  const serializable = quorum === "one" ? ',"serializable":true' : "";
-  const headers = { "Content-Type": "application/json" };
-  return {
-    kind: "http",
-    url,
-    get: {
-      method: "POST",
-      path: "/v3/kv/range",
-      headers,
-      body: `{"key":"${KEY_MARK}"${serializable}}`,
-    },
-    put: {
-      method: "POST",
-      path: "/v3/kv/put",
-      headers,
-      body: `{"key":"${KEY_MARK}","value":"${VALUE_MARK}${padding}"}`,
-      valueChars,
-    },
-    encodeKey: (key) => Buffer.from(key).toString("base64"),
-  };
 }
 
 interface MemberStatus {

@@ -4,28 +4,7 @@ import { nginxConfig } from "../../src/cli/proxy/nginx.ts";
 import { settingsOf } from "../../src/cli/proxy/flags.ts";
 import { parseAddress } from "../../src/core/address.ts";
 import { isOk, Started } from "../started.ts";
-import { freePorts } from "../../test/support/processes/free-ports.ts";
 import { folderPrefix } from "../../test/support/processes/leftovers.ts";
-import type { Contender } from "./contender.ts";
-import { quorateTarget, type Cluster } from "./quorate.ts";
-
-/** nginx with the configuration of `kv proxy-config`, in front of all nodes of a cluster that runs already. */
-export async function startFronted(cluster: Cluster): Promise<Contender> {
-  const [port = 0] = await freePorts(1);
-  const hosts = cluster.urls.map((url) => new URL(url).host);
-  const url = `http://127.0.0.1:${port}`;
-  const nginx = await startNginx(frontedConf({ port, hosts }), url);
-  return {
-    name: "Quorate, nginx",
-    promise:
-      "the same three nodes, each asked in turn by nginx, which adds a write id and a log line",
-    pids: [...cluster.pids, nginx.pid],
-    folders: cluster.folders,
-    ownStorage: false,
-    target: (service) => quorateTarget(url, service),
-    stop: nginx.stop,
-  };
-}
 
 export interface RunningNginx {
   readonly pid: number;

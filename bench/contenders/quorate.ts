@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { KEY_MARK, VALUE_MARK, type HttpTarget } from "../load/template.ts";
 import { ROOT } from "../root.ts";
 import { isOk, Started } from "../started.ts";
-import type { Contender, Service } from "./contender.ts";
+import type { Contender } from "./contender.ts";
 
 export const NODES = 3;
 /** The Node flags that the `kv` script sets; the script explains them. */
@@ -16,10 +16,9 @@ export const KV_FLAGS = [
 /** The unbundled build, so that a profile shows module names. */
 export const KV_MODULES = join(ROOT, "dist", "src", "cli", "main.js");
 
-const STRONG_BUCKET = "strong";
-const ASYNC_BUCKET = "async";
-
 export interface Cluster extends Contender {
+  /** Holds the data directories of all nodes. */
+  readonly folder: string;
   /** The client URL of each node, n1 first. */
   readonly urls: readonly string[];
 }
@@ -50,59 +49,7 @@ export async function startCluster(
     await stop();
     throw error;
   }
-  return {
-    name: "Quorate",
-    promise:
-      "3 nodes, fsync on W replicas before the answer; the coordinator is one of the replicas",
-    pids: [kv.pid],
-    folders: [data],
-    ownStorage: true,
-    urls,
-    target: (service) => quorateTarget(urls[0] ?? "", service),
-    stop,
-  };
-}
-
-/** The same cluster with clients spread over all nodes, as behind a load balancer. */
-export function everyNodeOf(cluster: Cluster): Contender {
-  const [url = "", ...otherUrls] = cluster.urls;
-  return {
-    ...cluster,
-    name: "Quorate, all nodes",
-    promise: "the same three nodes, each of which is asked by a third of the clients",
-    ownStorage: false,
-    target: (service) => ({ ...quorateTarget(url, service), otherUrls }),
-    stop: () => Promise.resolve(),
-  };
-}
-
-/** A bucket of the same cluster in which each key is linearizable, as all keys of etcd are. */
-export async function startStrong(cluster: Cluster): Promise<Contender> {
-  const [url = ""] = cluster.urls;
-  await createBucket(url, STRONG_BUCKET, { mode: "strong" });
-  return {
-    ...cluster,
-    name: "Quorate, strong",
-    promise: "the same three nodes, a bucket of linearizable keys: fsync on a majority",
-    target: (service) =>
-      service.quorum === "quorum"
-        ? quorateTarget(url, service, STRONG_BUCKET)
-        : { why: "in a strong bucket majorities decide" },
-    stop: () => Promise.resolve(),
-  };
-}
-
-/** A bucket of the same cluster whose writes are acknowledged before the fsync, as in NATS. */
-export async function startAsync(cluster: Cluster): Promise<Contender> {
-  const [url = ""] = cluster.urls;
-  await createBucket(url, ASYNC_BUCKET, { durability: "async" });
-  return {
-    ...cluster,
-    name: "Quorate, async",
-    promise: "the same three nodes: W replicas have handed a write to the operating system",
-    target: (service) => quorateTarget(url, service, ASYNC_BUCKET),
-    stop: () => Promise.resolve(),
-  };
+  return { pids: [kv.pid], folder: data, urls, stop };
 }
 
 export async function createBucket(url: string, name: string, properties: object): Promise<void> {
@@ -113,7 +60,10 @@ export async function createBucket(url: string, name: string, properties: object
 
 export function quorateTarget(
   url: string,
-  { quorum, valueBytes }: Service,
+  {
+    quorum,
+    valueBytes,
+  }: { readonly quorum: "one" | "quorum" | "all"; readonly valueBytes: number },
   bucket = "default",
 ): HttpTarget {
   // Quorum is the bucket's default, so the request omits the parameter, as most users do.
@@ -121,7 +71,6 @@ export function quorateTarget(
     quorum === "quorum" ? "" : `?${parameter}=${quorum}`;
   const path = `/v1/kv/${bucket}/${KEY_MARK}`;
   return {
-    kind: "http",
     url,
     get: { method: "GET", path: path + query("r"), headers: {}, body: undefined },
     put: {
@@ -131,6 +80,5 @@ export function quorateTarget(
       body: VALUE_MARK,
       valueChars: valueBytes,
     },
-    encodeKey: (key) => key,
   };
 }

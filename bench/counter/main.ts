@@ -84,8 +84,7 @@ async function withCluster<T>(method: Method, use: (cluster: Cluster) => Promise
 async function etcdLoops(): Promise<readonly Run[]> {
   if (!needsConda("etcd")) return [];
   const etcd = await startEtcd();
-  const target = etcd.target({ quorum: "quorum", valueBytes: 0 });
-  const pool = new Pool("url" in target ? target.url : "", { connections: clients });
+  const pool = new Pool(etcd.url, { connections: clients });
   try {
     const runs: Run[] = [];
     for (const count of LOOP_CLIENTS) {

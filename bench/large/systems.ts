@@ -60,7 +60,7 @@ export async function openQuorate(directory: string, main: string): Promise<Quor
 }
 
 export async function openEtcd(directory: string): Promise<System> {
-  const etcd = await startEtcd(undefined, directory);
+  const etcd = await startEtcd(directory);
   const store = await openStore({ library: "etcd3", url: etcd.url });
   return {
     session: recordSession(store),

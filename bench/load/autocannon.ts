@@ -8,7 +8,7 @@ export async function driveWithAutocannon(load: Load, target: HttpTarget): Promi
   const draws = drawnKeys(load.keys, load.keySet);
   const randomKey = (): string => {
     const index = draws[Math.floor(Math.random() * draws.length)] ?? 0;
-    return target.encodeKey(keyName(load.keySet, index));
+    return keyName(load.keySet, index);
   };
   const setupRequest = (request: autocannon.Request): autocannon.Request => {
     const op: Op = Math.random() < load.getShare ? "get" : "put";

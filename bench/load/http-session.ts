@@ -11,16 +11,15 @@ export function openHttpSession(target: HttpTarget, connections: number): Sessio
   return {
     send: (op, key) => {
       const { method, path, headers } = target[op];
-      const encoded = target.encodeKey(key);
       return new Promise((resolve) => {
         let status = 0;
         const pool = pools[sent++ % pools.length];
         pool?.dispatch(
           {
             method,
-            path: path.replace(KEY_MARK, encoded),
+            path: path.replace(KEY_MARK, key),
             headers: { ...headers },
-            body: bodyOf(target[op], encoded) ?? null,
+            body: bodyOf(target[op], key) ?? null,
           },
           {
             onRequestStart: () => {},

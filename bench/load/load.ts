@@ -1,12 +1,12 @@
 import type { KeyChoice, KeySet } from "./keys.ts";
-import type { Target } from "./template.ts";
+import type { HttpTarget } from "./template.ts";
 
 /** Connections of a closed loop, each with one request at a time. */
 export const CONNECTIONS = 64;
 
 /** The load to apply to a target. */
 export interface Load {
-  readonly target: Target;
+  readonly target: HttpTarget;
   /** It must have been filled. */
   readonly keySet: KeySet;
   readonly keys: KeyChoice;

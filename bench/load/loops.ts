@@ -6,9 +6,9 @@ import {
 } from "node:perf_hooks";
 import { drawnKeys, keyName, type KeySet } from "./keys.ts";
 import { CONNECTIONS, type Load, type LoadResult } from "./load.ts";
-import { openSession } from "./open-session.ts";
+import { openHttpSession } from "./http-session.ts";
 import type { Session } from "./session.ts";
-import type { Target } from "./template.ts";
+import type { HttpTarget } from "./template.ts";
 
 /** An open loop gives up on a target that is this many requests behind. */
 const BEHIND_MAX = 10_000;
@@ -31,8 +31,8 @@ export interface OpenLoadResult extends LoadResult {
 }
 
 /** Stores every key of the set once. */
-export async function fill(target: Target, keySet: KeySet): Promise<void> {
-  const session = await openSession(target, CONNECTIONS);
+export async function fill(target: HttpTarget, keySet: KeySet): Promise<void> {
+  const session = openHttpSession(target, CONNECTIONS);
   try {
     await fillOver(session, keySet);
   } finally {
@@ -63,7 +63,7 @@ export async function putWithRetries(session: Session, key: string): Promise<voi
 
 /** Runs {@link saturate} over new connections. */
 export async function closedLoop(load: Load): Promise<LoadResult> {
-  const session = await openSession(load.target, load.connections ?? CONNECTIONS);
+  const session = openHttpSession(load.target, load.connections ?? CONNECTIONS);
   try {
     return await saturate(session, load);
   } finally {
@@ -94,16 +94,6 @@ export async function saturate(session: Session, load: SessionLoad): Promise<Loa
     ...resultOf(histogram, { requests, seconds, errors }),
     clientCpuSeconds: (user + system) / 1e6,
   };
-}
-
-/** Runs {@link offer} over new connections. */
-export async function openLoop(load: Load, offeredPerSecond: number): Promise<OpenLoadResult> {
-  const session = await openSession(load.target, OPEN_CONNECTIONS);
-  try {
-    return await offer(session, load, offeredPerSecond);
-  } finally {
-    await session.close();
-  }
 }
 
 /**

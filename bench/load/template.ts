@@ -16,43 +16,14 @@ export interface Template {
   readonly valueChars?: number;
 }
 
-/** An HTTP contender as the load sees it. Encoded keys have a fixed length, so bodies do too. */
+/** An HTTP contender as the load sees it. Keys have a fixed length, so bodies do too. */
 export interface HttpTarget {
-  readonly kind: "http";
   readonly url: string;
-  /** Other servers of the same contender. Each gets an equal share of the load. */
+  /** Other servers of the same contender. A session gives each an equal share of the load; wrk drives only `url`. */
   readonly otherUrls?: readonly string[];
   readonly get: Template;
   readonly put: Template;
-  readonly encodeKey: (key: string) => string;
 }
-
-/** A contender that speaks Redis' protocol: the commands of one request, sent together. */
-export interface RespTarget {
-  readonly kind: "resp";
-  readonly port: number;
-  readonly get: (key: string) => readonly (readonly string[])[];
-  readonly put: (key: string) => readonly (readonly string[])[];
-  /** Whether these responses indicate success. */
-  readonly succeeded: (op: Op, answers: readonly unknown[]) => boolean;
-}
-
-interface NatsMessage {
-  readonly subject: string;
-  readonly payload: string;
-}
-
-/** A contender that speaks the protocol of NATS: the message of one request, which has one response. */
-export interface NatsTarget {
-  readonly kind: "nats";
-  readonly port: number;
-  readonly get: (key: string) => NatsMessage;
-  readonly put: (key: string) => NatsMessage;
-  /** Whether this response indicates success. */
-  readonly succeeded: (op: Op, answer: { readonly payload: Buffer }) => boolean;
-}
-
-export type Target = HttpTarget | RespTarget | NatsTarget;
 
 /** The body of one request, with a new value. */
 export function bodyOf({ body, valueChars = 0 }: Template, key: string): string | undefined {

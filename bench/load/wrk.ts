@@ -16,10 +16,9 @@ const VALUE_OFFSETS = 2 ** 18;
 const PRINTS_RESULT = [
   `done = function(summary, latency)`,
   `  local e = summary.errors`,
-  `  local others = otherErrors and otherErrors() or 0`,
   `  io.write(string.format("RESULT %d %d %d %d %d %d\\n", summary.requests, summary.duration,`,
   `    latency:percentile(50), latency:percentile(99), latency:percentile(99.9),`,
-  `    e.connect + e.read + e.write + e.status + e.timeout + others))`,
+  `    e.connect + e.read + e.write + e.status + e.timeout))`,
   `end`,
   ``,
 ];
@@ -28,58 +27,24 @@ export function hasWrk(): boolean {
   return spawnSync("wrk", ["-v"]).error === undefined;
 }
 
-/** One thread per server. More would take CPU from the servers, which run on the same machine. */
+/** One thread. More would take CPU from the servers, which run on the same machine. */
 export function driveWithWrk(load: Load, target: HttpTarget): Promise<LoadResult> {
   const { connections = CONNECTIONS, seconds } = load;
-  const { otherUrls = [], url } = target;
-  const threads = 1 + otherUrls.length;
-  return runScript(wrkScript(load, target), { url, threads, connections, seconds });
+  return runScript(wrkScript(load, target), { url: target.url, threads: 1, connections, seconds });
 }
 
 /** A closed loop of PUTs, each with the causal context that the last response about its key carried, if any. */
-export function driveWithContexts(
+export async function driveWithContexts(
   put: { readonly url: string; readonly bucket: string; readonly valueBytes: number },
   seconds: number,
 ): Promise<LoadResult> {
   // A thread with one connection knows which request a response is to.
   const threads = CONNECTIONS;
   const { url } = put;
-  return runScript(contextScript(put), { url, threads, connections: threads, seconds });
-}
-
-/**
- * A closed loop of `POST /v1/batch` that sends the bodies in turn. The result counts operations, not requests. A batch
- * in which any operation fails counts as `size` errors.
- */
-export async function driveWithBatches(
-  batches: { readonly url: string; readonly bodies: readonly string[]; readonly size: number },
-  { connections = CONNECTIONS, seconds }: Pick<Load, "connections" | "seconds">,
-): Promise<LoadResult> {
-  const { url, bodies, size } = batches;
-  const script = [
-    `local bodies, requests, turn = {${bodies.map(luaText).join(",")}}, {}, 0`,
-    `failed = 0`,
-    `function setup(thread) otherErrors = function() return thread:get("failed") end end`,
-    `function init()`,
-    `  local headers = {["Content-Type"] = "application/json", Host = wrk.headers.Host}`,
-    `  for i, body in ipairs(bodies) do requests[i] = wrk.format("POST", "/v1/batch", headers, body) end`,
-    `end`,
-    `request = function() turn = turn % #requests + 1; return requests[turn] end`,
-    `response = function(status, headers, body)`,
-    `  local succeeded, at = 0, body:find('"status":2', 1, true)`,
-    `  while at do succeeded, at = succeeded + 1, body:find('"status":2', at + 1, true) end`,
-    `  if status < 400 and succeeded ~= ${size} then failed = failed + 1 end`,
-    `end`,
-    ...PRINTS_RESULT,
-  ].join("\n");
-  const result = await runScript(script, { url, threads: 1, connections, seconds });
-  const { requests, perSecond, errors } = result;
-  return {
-    ...result,
-    requests: requests * size,
-    perSecond: perSecond * size,
-    errors: errors * size,
-  };
+  const began = performance.now();
+  const result = await runScript(contextScript(put), { url, threads, connections: threads, seconds });
+  // wrk starts its clock after its last thread, when the first ones have long been sending.
+  return { ...result, perSecond: (result.requests * 1_000) / (performance.now() - began) };
 }
 
 async function runScript(
@@ -105,16 +70,13 @@ async function runScript(
  * contender.
  */
 export function wrkScript({ keys, keySet, getShare }: Load, target: HttpTarget): string {
-  const names = Array.from(drawnKeys(keys, keySet), (index) =>
-    target.encodeKey(keyName(keySet, index)),
-  );
+  const names = Array.from(drawnKeys(keys, keySet), (index) => keyName(keySet, index));
   const host = new URL(target.url).host;
   const around = (op: "get" | "put"): string =>
     rawAround(target[op], host, names[0]?.length ?? 0)
       .map(luaText)
       .join(", ");
   return [
-    ...eachItsOwn([target.url, ...(target.otherUrls ?? [])]),
     `local keys = {${names.map(luaText).join(",")}}`,
     `local getBefore, getAfter = ${around("get")}`,
     `local putBefore, putBetween, putAfter = ${around("put")}`,
@@ -133,22 +95,6 @@ function valueFunction(chars: number): readonly string[] {
   return [
     `local pool = "${randomText(VALUE_OFFSETS + chars)}"`,
     `local function value() local at = math.random(${VALUE_OFFSETS}); return pool:sub(at, at + ${chars} - 1) end`,
-  ];
-}
-
-/** The first thread targets the first server, and so on. */
-function eachItsOwn(urls: readonly string[]): readonly string[] {
-  if (urls.length === 1) return [];
-  const addresses = urls.map((url) => {
-    const { hostname, port } = new URL(url);
-    return `{${luaText(hostname)}, ${luaText(port)}}`;
-  });
-  return [
-    `local servers, threads = {${addresses.join(", ")}}, 0`,
-    `function setup(thread)`,
-    `  threads = threads + 1`,
-    `  thread.addr = wrk.lookup(servers[threads][1], servers[threads][2])[1]`,
-    `end`,
   ];
 }
 

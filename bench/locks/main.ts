@@ -8,7 +8,6 @@ import { KvClient } from "../../src/client/client.ts";
 import { needsConda } from "../../test/support/conda-tools.ts";
 import { startCluster, type Cluster } from "../../test/support/processes/cluster.ts";
 import { exitOnSignals } from "../../test/support/processes/leftovers.ts";
-import { isRefusal } from "../contenders/contender.ts";
 import { startEtcd } from "../contenders/etcd.ts";
 import { machineText, thisMachine } from "../machine.ts";
 import { median } from "../median.ts";
@@ -65,11 +64,8 @@ async function compareCommands(
 ): Promise<void> {
   const etcd = needsConda("etcd") ? await startEtcd() : undefined;
   try {
-    const leader = etcd?.target({ quorum: "quorum", valueBytes: 0 });
     const tools = new Map([["kv lock", kvLock(urls, "timed")]]);
-    if (leader !== undefined && !isRefusal(leader) && leader.kind === "http") {
-      tools.set("etcdctl lock", etcdctlLock(leader.url));
-    }
+    if (etcd !== undefined) tools.set("etcdctl lock", etcdctlLock(etcd.url));
     const times = new Map([...tools.keys()].map((name): [string, number[]] => [name, []]));
     for (let round = 0; round < rounds; round += 1) {
       for (const [name, tool] of tools) {

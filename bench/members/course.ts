@@ -7,22 +7,10 @@ import { KV_FLAGS } from "../contenders/quorate.ts";
 import { ClientApplication } from "../steady/client-application.ts";
 import { CountedKey } from "../steady/key.ts";
 import { Operator } from "../steady/operator.ts";
-import { SteadyLoad, type Tally } from "../steady/steady-load.ts";
+import { SteadyLoad } from "../steady/steady-load.ts";
 import type { MembersOptions } from "./options.ts";
 import { linesOf } from "./page.ts";
-
-/** One operator action, with the clients' results until all keys had been read after it. */
-export interface Step extends Tally {
-  readonly name: string;
-  /** The time until the operator's command exited. */
-  readonly tookSeconds: number;
-  /** The time from then until `kv status` exited with 0; null if a node was dead. */
-  readonly healthySeconds: number | null;
-  /** What nodes copied from each other meanwhile. */
-  readonly copiedBytes: number;
-  /** Keys that hold neither the last write that was acknowledged nor a later one. */
-  readonly missing: number;
-}
+import type { Step } from "./results.ts";
 
 export interface Size {
   readonly nodes: number;

@@ -1,6 +1,7 @@
 import { rm } from "node:fs/promises";
-import { Course, type Step } from "./course.ts";
+import { Course } from "./course.ts";
 import type { MembersOptions } from "./options.ts";
+import type { Step } from "./results.ts";
 
 /** A five-node cluster loses a disk, then a node permanently, and keeps changing without it. */
 export async function changeWithoutDead(options: MembersOptions): Promise<readonly Step[]> {

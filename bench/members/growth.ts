@@ -1,5 +1,6 @@
-import { Course, type Step } from "./course.ts";
+import { Course } from "./course.ts";
 import type { MembersOptions } from "./options.ts";
+import type { Step } from "./results.ts";
 
 /** A cluster grows from one node to five, then decommissions two, including its first. */
 export async function grow(options: MembersOptions): Promise<readonly Step[]> {

@@ -1,7 +1,6 @@
 import { htmlPage, paragraph, shortNumber, table } from "../../src/harness/report/markup.ts";
 import { machineText } from "../machine.ts";
-import type { Step } from "./course.ts";
-import type { Members } from "./run.ts";
+import type { Members, Step } from "./results.ts";
 
 const HEAD = [
   "step",

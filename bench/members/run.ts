@@ -1,8 +1,8 @@
-import { thisMachine, type Machine } from "../machine.ts";
-import type { Step } from "./course.ts";
+import { thisMachine } from "../machine.ts";
 import { changeWithoutDead } from "./dead.ts";
 import { grow } from "./growth.ts";
 import { SCENARIOS, type MembersOptions, type ScenarioName } from "./options.ts";
+import type { Members, Scenario } from "./results.ts";
 import { timeChanges } from "./times.ts";
 
 const PLAY = {
@@ -10,18 +10,6 @@ const PLAY = {
   growth: grow,
   times: timeChanges,
 } as const satisfies Record<ScenarioName, unknown>;
-
-export interface Scenario {
-  readonly name: ScenarioName;
-  readonly steps: readonly Step[];
-}
-
-export interface Members {
-  readonly format: 1;
-  readonly machine: Machine;
-  readonly options: MembersOptions;
-  readonly scenarios: readonly Scenario[];
-}
 
 /** Changes clusters while clients read and write. */
 export async function changeMembers(options: MembersOptions): Promise<Members> {

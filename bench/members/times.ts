@@ -1,5 +1,6 @@
-import { Course, type Step } from "./course.ts";
+import { Course } from "./course.ts";
 import type { MembersOptions } from "./options.ts";
+import type { Step } from "./results.ts";
 
 /** Times `kv member add` and `kv member rm` on a healthy cluster. New nodes are started beforehand. */
 export async function timeChanges(options: MembersOptions): Promise<readonly Step[]> {

@@ -39,7 +39,7 @@ interface Driven {
 
 async function driveCluster(cluster: Cluster): Promise<Driven> {
   const [url = ""] = cluster.urls;
-  const [folder = ""] = cluster.folders;
+  const { folder } = cluster;
   const target = quorateTarget(url, { quorum: "quorum", valueBytes: VALUE_BYTES });
   const keySet = keySetOf(VALUE_BYTES);
   await fill(target, keySet);

@@ -10,7 +10,7 @@ import { ClientProcess, type Client } from "../clients/client-process.ts";
 import { VALUE_BYTES } from "../clients/store.ts";
 import { startBareServer } from "../contenders/bare.ts";
 import { setUpCredentials } from "../contenders/credentials.ts";
-import { revisionOf, startEtcd } from "../contenders/etcd.ts";
+import { revisionOf, startEtcd, type Etcd } from "../contenders/etcd.ts";
 import { BUCKET, startNats } from "../contenders/nats.ts";
 import { createBucket, KV_FLAGS, NODES, quorateTarget } from "../contenders/quorate.ts";
 import { startRedis } from "../contenders/redis.ts";
@@ -40,13 +40,6 @@ export interface Nodes {
   /** The path of the client of the same build. */
   readonly client: string;
   readonly credentials?: Readonly<Record<string, string>>;
-}
-
-export interface Etcd {
-  readonly pids: readonly number[];
-  /** The leader. */
-  readonly url: string;
-  readonly urls: readonly string[];
 }
 
 export class Lineup implements AsyncDisposable {
@@ -91,7 +84,12 @@ export class Lineup implements AsyncDisposable {
   /** Starts etcd and stores the keys. */
   async etcd(): Promise<Etcd> {
     const etcd = this.#own(await startEtcd());
-    await this.#filled("etcd", etcd.pids, { library: "gRPC", urls: [etcd.url], keySet: KEY_SET, write: "Put" });
+    await this.#filled("etcd", etcd.pids, {
+      library: "gRPC",
+      urls: [etcd.url],
+      keySet: KEY_SET,
+      write: "Put",
+    });
     return etcd;
   }
 
@@ -130,7 +128,7 @@ export class Lineup implements AsyncDisposable {
 
   async wrkOnBareServer(name: string): Promise<Driven> {
     const { pids, target } = this.#own(await startBareServer(VALUE_BYTES));
-    return drivenByWrk({ name, pids }, target, "none");
+    return drivenByWrk({ name, pids }, target);
   }
 
   /** Drives the first node. Reads are left out where the bucket's setting does not affect them. */
@@ -140,7 +138,7 @@ export class Lineup implements AsyncDisposable {
     const target = quorateTarget(url, { quorum: "quorum", valueBytes: VALUE_BYTES }, bucket);
     const writesOnly = kind !== "lww" && kind !== "strong";
     if (!writesOnly) await fill(target, KEY_SET);
-    return drivenByWrk({ name, pids, writesOnly }, target, bucket);
+    return drivenByWrk({ name, pids, writesOnly }, target, kind === "siblings" ? bucket : undefined);
   }
 
   /** In reverse order, so that clients stop before their servers. */
@@ -169,11 +167,12 @@ function drivenBy(client: ClientProcess, name: string, pids: readonly number[]):
   };
 }
 
-function drivenByWrk(who: Omit<Driven, "drive">, target: HttpTarget, bucket: string): Driven {
+/** @param bucket a `siblings` bucket, whose writes need a causal context */
+function drivenByWrk(who: Omit<Driven, "drive">, target: HttpTarget, bucket?: string): Driven {
   return {
     ...who,
     drive: ({ mix: { keys, getShare }, seconds }) =>
-      getShare === 0
+      bucket !== undefined
         ? driveWithContexts({ url: target.url, bucket, valueBytes: VALUE_BYTES }, seconds)
         : driveWithWrk({ target, keys, getShare, seconds, keySet: KEY_SET }, target),
   };

@@ -1,8 +1,8 @@
 /** What `npm run bench -- release` measures, and for how long. The whole run takes under eight minutes on two cores. */
-import { provideEtcd } from "../contenders/etcd.ts";
+import { provideEtcd, type Etcd } from "../contenders/etcd.ts";
 import { CONNECTIONS } from "../load/load.ts";
 import { thisMachine } from "../machine.ts";
-import { provide, type Etcd, type Lineup } from "./lineup.ts";
+import { provide, type Lineup } from "./lineup.ts";
 import type { Part, ReleaseOptions } from "./options.ts";
 import { NAMES, type Results } from "./results.ts";
 import { GET, measure, PUT, seriesOf, YCSB_A } from "./rounds.ts";
@@ -14,7 +14,7 @@ const QUICK_TURN_SECONDS = 0.2;
 /** On two cores, three new nodes spend much of their first seconds under load on compilation. */
 const NODE_WARM_UP_SECONDS = 7;
 const CLIENT_WARM_UP_SECONDS = 1;
-const TUNING = { rounds: 2, seconds: 0.6 } as const;
+const TUNING = { rounds: 3, seconds: 0.5 } as const;
 /** The difference between two releases is small, so it takes many short rounds to tell it from the machine's drift. */
 const LONE = { roundsFactor: 3, seconds: 0.2, warmUpSeconds: 2 } as const;
 

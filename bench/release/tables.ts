@@ -7,7 +7,7 @@ import { disturbanceOf, GET, PUT, seriesOf, YCSB_A, type Mix, type Sample } from
 /** Above this share of a core, the gRPC generator may limit etcd. */
 const GENERATOR_SHARE_MAX = 0.5;
 
-type Figure = "perSecond" | "serverMicros" | "p50Ms" | "p99Ms";
+type Figure = "perSecond" | "serverMicros" | "p50Ms";
 type Column = readonly [head: string, cell: (contender: string) => string];
 
 /** By the name of the marker on the performance page. The block of a part that did not run is empty. */
@@ -89,7 +89,6 @@ function clientsTable(samples: readonly Sample[]): string {
 function singleTable(samples: readonly Sample[]): string {
   const columns = [PUT, GET].flatMap((mix): readonly Column[] => [
     [`${mix.name}/s`, cell(samples, mix, "perSecond")],
-    ["p99 ms", cell(samples, mix, "p99Ms")],
     [`CPU µs per ${mix.name}`, cell(samples, mix, "serverMicros")],
   ]);
   const { bare, lww, strong, siblings, feed } = NAMES;

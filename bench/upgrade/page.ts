@@ -1,6 +1,6 @@
 import { machineText } from "../machine.ts";
 import { htmlPage, paragraph, table } from "../../src/harness/report/markup.ts";
-import type { Stage, Upgrade } from "./run.ts";
+import type { Stage, Upgrade } from "./results.ts";
 
 const HEAD = [
   "stage",

@@ -4,14 +4,15 @@ import { kvMain } from "../../test/support/build-of.ts";
 import type { ClusterNode } from "../../test/support/processes/cluster-node.ts";
 import { PREVIOUS_COMMIT, previousRelease } from "../../test/support/previous-release/release.ts";
 import { KV_PATH } from "../../test/support/processes/real-kv.ts";
-import { thisMachine, type Machine } from "../machine.ts";
+import { thisMachine } from "../machine.ts";
 import { ROOT } from "../root.ts";
 import { CountedKey } from "../steady/key.ts";
 import { Operator } from "../steady/operator.ts";
-import { SteadyLoad, type Tally } from "../steady/steady-load.ts";
+import { SteadyLoad } from "../steady/steady-load.ts";
 import { startOperatedCluster } from "./operated-cluster.ts";
 import type { UpgradeOptions } from "./options.ts";
 import { linesOf } from "./page.ts";
+import type { Healthy, Stage, Upgrade } from "./results.ts";
 
 const BUCKETS: readonly (readonly [name: string, mode: Mode, keys: number])[] = [
   ["carts", "siblings", 300],
@@ -22,28 +23,6 @@ const SMALL_BYTES = 100;
 const LARGE_BYTES = 65_536;
 /** One key in so many holds a large value. */
 const LARGE_EVERY = 50;
-
-/** Seconds until `kv status` of each release exited with 0. */
-export interface Healthy {
-  readonly former: number;
-  readonly present: number;
-}
-
-/** One stage of the upgrade, with the clients' results during it. */
-export interface Stage extends Tally {
-  readonly name: string;
-  /** After each step of the operator. */
-  readonly healthy: readonly Healthy[];
-  /** Keys that hold neither the last write that was acknowledged nor a later one. */
-  readonly missing: number;
-}
-
-export interface Upgrade {
-  readonly format: 1;
-  readonly machine: Machine;
-  readonly options: UpgradeOptions;
-  readonly stages: readonly Stage[];
-}
 
 /** Upgrades a cluster node by node, rolls it back, then upgrades and finalises it, while clients read and write. */
 export async function upgrade(options: UpgradeOptions): Promise<Upgrade> {

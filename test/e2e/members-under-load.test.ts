@@ -2,7 +2,7 @@
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import type { Members } from "../../bench/members/run.ts";
+import type { Members } from "../../bench/members/results.ts";
 import { PROJECT } from "../support/project.ts";
 import { kv } from "../support/processes/real-kv.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";

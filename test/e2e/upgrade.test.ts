@@ -3,7 +3,7 @@
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import type { Upgrade } from "../../bench/upgrade/run.ts";
+import type { Upgrade } from "../../bench/upgrade/results.ts";
 import { needsPreviousReleases } from "../support/previous-release/release.ts";
 import { needs } from "../support/needs.ts";
 import { PROJECT } from "../support/project.ts";

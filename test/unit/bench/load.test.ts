@@ -5,12 +5,16 @@ import { once } from "node:events";
 import { text } from "node:stream/consumers";
 import { gzipSync } from "node:zlib";
 import { describe, expect, onTestFinished, test } from "vitest";
-import { etcdTarget } from "../../../bench/contenders/etcd.ts";
+import { quorateTarget } from "../../../bench/contenders/quorate.ts";
+import { openHttpSession } from "../../../bench/load/http-session.ts";
 import { drawnKeys, keyName } from "../../../bench/load/keys.ts";
-import { closedLoop, openLoop } from "../../../bench/load/loops.ts";
+import {
+  closedLoop,
+  offer,
+  OPEN_CONNECTIONS,
+  type OpenLoadResult,
+} from "../../../bench/load/loops.ts";
 import type { Load } from "../../../bench/load/load.ts";
-import { NatsReader } from "../../../bench/load/nats-reader.ts";
-import { RespError, RespReader } from "../../../bench/load/resp-reader.ts";
 import { rawAround, type HttpTarget, type Template } from "../../../bench/load/template.ts";
 import { seededText } from "../../../bench/load/values.ts";
 import { driveWithWrk, hasWrk, parseWrk, wrkScript } from "../../../bench/load/wrk.ts";
@@ -20,7 +24,12 @@ const PUT: Template = { method: "POST", path: "/put", headers: {}, body: '{"key"
 const GET: Template = { method: "GET", path: "/{key}", headers: {}, body: undefined };
 
 function targetAt(url: string): HttpTarget {
-  return { kind: "http", url, get: GET, put: PUT, encodeKey: (key) => key };
+  return { url, get: GET, put: PUT };
+}
+
+async function openLoop(load: Load, perSecond: number): Promise<OpenLoadResult> {
+  const session = openHttpSession(load.target, OPEN_CONNECTIONS);
+  return offer(session, load, perSecond).finally(() => session.close());
 }
 
 describe("generated keys", () => {
@@ -56,17 +65,15 @@ describe("generated values", () => {
       await once(server, "listening");
       onTestFinished(() => void server.close());
       const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-      const target = etcdTarget(url, { quorum: "quorum", valueBytes: 100 }) as HttpTarget;
+      const target = quorateTarget(url, { quorum: "quorum", valueBytes: 100 });
       const load = { target, keySet: KEY_SET, keys: "uniform", getShare: 0 } as const;
       // The second argument is requests per second.
       await openLoop({ ...load, seconds: 0.1 }, 200);
       await driveWithWrk({ ...load, seconds: 1 }, target);
-      const values = (await Promise.all(bodies)).map((body) =>
-        Buffer.from((JSON.parse(body) as { value: string }).value, "base64"),
-      );
-      expect(new Set(values.map(({ length }) => length))).toEqual(new Set([100]));
-      // Each value of 100 bytes still takes over 90 after compression.
-      expect(gzipSync(Buffer.concat(values)).length).toBeGreaterThan(90 * values.length);
+      const values = (await Promise.all(bodies)).map((body) => Buffer.from(body, "base64"));
+      expect(new Set(values.map(({ length }) => length))).toEqual(new Set([75]));
+      // 100 base64 characters carry 75 bytes, which still take over 68 after compression.
+      expect(gzipSync(Buffer.concat(values)).length).toBeGreaterThan(68 * values.length);
     },
   );
 });
@@ -105,62 +112,25 @@ describe("wrk", () => {
   });
 });
 
-test("RespReader parses Redis replies that are split at any byte", () => {
-  const bytes = Buffer.from("+OK\r\n:2\r\n$4\r\na\r\nb\r\n$-1\r\n-ERR no\r\n");
-  for (let splitAt = 0; splitAt <= bytes.byteLength; splitAt += 1) {
-    const reader = new RespReader();
-    const replies = [bytes.subarray(0, splitAt), bytes.subarray(splitAt)].flatMap((part) => [
-      ...reader.push(part),
-    ]);
-    expect(replies).toEqual(["OK", 2, Buffer.from("a\r\nb"), null, new RespError("ERR no")]);
-  }
+test("a session spreads requests equally over all servers", async () => {
+  const requestCounts = [0, 0, 0];
+  const servers = requestCounts.map((_, index) =>
+    createServer((request, response) => {
+      requestCounts[index] = (requestCounts[index] ?? 0) + 1;
+      request.resume();
+      response.end("ok");
+    }).listen(0, "127.0.0.1"),
+  );
+  onTestFinished(() => servers.forEach((server) => server.close()));
+  await Promise.all(servers.map((server) => once(server, "listening")));
+  const [url = "", ...otherUrls] = servers.map(
+    (server) => `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+  );
+  const target = { ...targetAt(url), otherUrls };
+  const load = { target, keySet: KEY_SET, keys: "uniform", getShare: 1, seconds: 1 } as const;
+  expect(await openLoop(load, 60)).toMatchObject({ requests: 60, errors: 0 });
+  expect(requestCounts).toEqual([20, 20, 20]);
 });
-
-test("NatsReader parses NATS frames that are split at any byte", () => {
-  const stream =
-    "PING\r\nMSG in 1 5\r\na\r\nbc\r\nHMSG in 1 12 14\r\nNATS/1.0\r\n\r\nhi\r\n-ERR 'no'\r\n";
-  const bytes = Buffer.from(stream);
-  for (let splitAt = 0; splitAt <= bytes.byteLength; splitAt += 1) {
-    const reader = new NatsReader();
-    const parts = [bytes.subarray(0, splitAt), bytes.subarray(splitAt)];
-    const frames = parts.flatMap((part) => [...reader.push(part)]);
-    expect(frames.map(({ kind, payload }) => [kind, payload.toString()])).toEqual([
-      ["PING", ""],
-      ["MSG", "a\r\nbc"],
-      ["HMSG", "NATS/1.0\r\n\r\nhi"],
-      ["-ERR", ""],
-    ]);
-  }
-});
-
-test.skipIf(!hasWrk())(
-  "both wrk and the open-loop generator spread requests over all servers",
-  async () => {
-    const requestCounts = [0, 0, 0];
-    const servers = requestCounts.map((_, index) =>
-      createServer((request, response) => {
-        requestCounts[index] = (requestCounts[index] ?? 0) + 1;
-        request.resume();
-        response.end("ok");
-      }).listen(0, "127.0.0.1"),
-    );
-    await Promise.all(servers.map((server) => once(server, "listening")));
-    const [url = "", ...otherUrls] = servers.map(
-      (server) => `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
-    );
-    const target = { ...targetAt(url), otherUrls };
-    const load = { target, keySet: KEY_SET, keys: "uniform", getShare: 1, seconds: 1 } as const;
-    try {
-      expect((await driveWithWrk(load, target)).errors).toBe(0);
-      expect(Math.min(...requestCounts)).toBeGreaterThan(0);
-      requestCounts.fill(0);
-      expect(await openLoop(load, 60)).toMatchObject({ requests: 60, errors: 0 });
-      expect(requestCounts).toEqual([20, 20, 20]);
-    } finally {
-      for (const server of servers) server.close();
-    }
-  },
-);
 
 describe("load generators", () => {
   // Starts a server that holds each response until `gate` resolves, and returns a 1 s load against it.

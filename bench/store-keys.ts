@@ -1,17 +1,17 @@
 import { cp, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { DEFAULT_BUCKET } from "../../src/core/buckets/bucket.ts";
-import { utf8 } from "../../src/core/encoding/bytes.ts";
-import { timestampOfMs } from "../../src/core/hlc.ts";
-import { parseActorId, parseKey, parseWriteId } from "../../src/core/ids.ts";
-import { partitionOfRecordKey, recordKey, type RecordKey } from "../../src/core/record-key.ts";
-import { recentOf } from "../../src/core/version/recent-writes.ts";
-import { encodeRecord } from "../../src/core/version/lww/lww-record.ts";
-import { writeIdentity } from "../../src/core/version/write-identity.ts";
-import { LevelStorage } from "../../src/node/io/level/level-storage.ts";
-import type { StorageWrite } from "../../src/ports/storage.ts";
-import { keyName, type KeySet } from "../load/keys.ts";
-import { seededText } from "../load/values.ts";
+import { DEFAULT_BUCKET } from "../src/core/buckets/bucket.ts";
+import { utf8 } from "../src/core/encoding/bytes.ts";
+import { timestampOfMs } from "../src/core/hlc.ts";
+import { parseActorId, parseKey, parseWriteId } from "../src/core/ids.ts";
+import { partitionOfRecordKey, recordKey, type RecordKey } from "../src/core/record-key.ts";
+import { recentOf } from "../src/core/version/recent-writes.ts";
+import { encodeRecord } from "../src/core/version/lww/lww-record.ts";
+import { writeIdentity } from "../src/core/version/write-identity.ts";
+import { LevelStorage } from "../src/node/io/level/level-storage.ts";
+import type { StorageWrite } from "../src/ports/storage.ts";
+import { keyName, type KeySet } from "./load/keys.ts";
+import { seededText } from "./load/values.ts";
 
 const KEYS_PER_BATCH = 5_000;
 /** A node's own metadata, which must not be copied to other nodes. */

@@ -1,8 +1,6 @@
-// The benchmarks `growth` (cost by data and cluster size) and `tail` (latency during faults).
+// The benchmark `tail` (latency during faults).
 // HTML_INJECTION is a <script> tag, which the reports must escape.
 import { describe, expect, test } from "vitest";
-import * as growthOptions from "../../../bench/growth/options.ts";
-import { pageOf as growthPage } from "../../../bench/growth/page.ts";
 import { drawnKeys } from "../../../bench/load/keys.ts";
 import * as tailOptions from "../../../bench/tail/options.ts";
 import { pageOf as tailPage } from "../../../bench/tail/page.ts";
@@ -23,22 +21,8 @@ describe("the key distribution 'apart', which scatters consecutive requests", ()
   });
 });
 
-describe("options of the growth and tail benchmarks", () => {
-  test("accept comma-separated lists, including empty ones", () => {
-    expect(growthOptions.parseOptions(["--keys", "5,10", "--nodes", ""])).toMatchObject({
-      keys: [5, 10],
-      nodes: [],
-      connections: [1, 10, 100, 1_000],
-    });
-  });
-
-  test.each(["0", "1.5", "x", "1,,2", "-3"])("reject --keys=%j and name the flag", (text) => {
-    expect(() => growthOptions.parseOptions([`--keys=${text}`])).toThrow("--keys");
-  });
-
-  test.each(["seconds", "rate"])("reject --%s=0", (name) => {
-    expect(() => tailOptions.parseOptions([`--${name}=0`])).toThrow(`--${name}`);
-  });
+test.each(["seconds", "rate"])("the tail benchmark rejects --%s=0", (name) => {
+  expect(() => tailOptions.parseOptions([`--${name}=0`])).toThrow(`--${name}`);
 });
 
 /** `p99s` has the p99 latency of each second before, during and after the fault. */
@@ -91,22 +75,4 @@ describe("the tail latency report", () => {
     expect(page.match(/<svg/g)).toHaveLength(1);
     expect(page.match(/class="line"/g)).toHaveLength(2);
   });
-});
-
-test("the growth benchmark's report has charts only for the parameter that was varied (the key count)", () => {
-  const row = { size: 1_000, perSecond: 1, p99Ms: 1, errors: 0, residentBytes: 1 } as const;
-  const page = growthPage({
-    format: 1,
-    machine: MACHINE,
-    options: growthOptions.parseOptions([]),
-    rows: [
-      { ...row, of: "keys", op: "get", cpuMicrosPerRequest: 50 },
-      { ...row, of: "keys", op: "put", cpuMicrosPerRequest: 100 },
-    ],
-    starts: [{ keys: 1_000, folderBytes: 1, startMs: 300 }],
-  });
-  expect(page).not.toContain("<script");
-  // One chart for gets and one for puts.
-  expect(page.match(/<svg/g)).toHaveLength(2);
-  expect(page).toContain("1,000 keys");
 });
