@@ -42,7 +42,12 @@ export async function driveWithContexts(
   const threads = CONNECTIONS;
   const { url } = put;
   const began = performance.now();
-  const result = await runScript(contextScript(put), { url, threads, connections: threads, seconds });
+  const result = await runScript(contextScript(put), {
+    url,
+    threads,
+    connections: threads,
+    seconds,
+  });
   // wrk starts its clock after its last thread, when the first ones have long been sending.
   return { ...result, perSecond: (result.requests * 1_000) / (performance.now() - began) };
 }

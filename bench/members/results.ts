@@ -26,4 +26,3 @@ export interface Members {
   readonly options: MembersOptions;
   readonly scenarios: readonly Scenario[];
 }
-

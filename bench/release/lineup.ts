@@ -138,7 +138,11 @@ export class Lineup implements AsyncDisposable {
     const target = quorateTarget(url, { quorum: "quorum", valueBytes: VALUE_BYTES }, bucket);
     const writesOnly = kind !== "lww" && kind !== "strong";
     if (!writesOnly) await fill(target, KEY_SET);
-    return drivenByWrk({ name, pids, writesOnly }, target, kind === "siblings" ? bucket : undefined);
+    return drivenByWrk(
+      { name, pids, writesOnly },
+      target,
+      kind === "siblings" ? bucket : undefined,
+    );
   }
 
   /** In reverse order, so that clients stop before their servers. */

@@ -5,8 +5,17 @@ import { thisMachine } from "../machine.ts";
 import { provide, type Lineup } from "./lineup.ts";
 import type { Part, ReleaseOptions } from "./options.ts";
 import { NAMES, type Results } from "./results.ts";
-import { GET, measure, PUT, seriesOf, YCSB_A } from "./rounds.ts";
-import type { Driven, Mix, Sample, Schedule } from "./rounds.ts";
+import {
+  GET,
+  measure,
+  PUT,
+  seriesOf,
+  YCSB_A,
+  type Driven,
+  type Mix,
+  type Sample,
+  type Schedule,
+} from "./rounds.ts";
 
 const CALLS_IN_FLIGHT = 256;
 const TURN_SECONDS = 1.5;

@@ -23,4 +23,3 @@ export interface Upgrade {
   readonly options: UpgradeOptions;
   readonly stages: readonly Stage[];
 }
-

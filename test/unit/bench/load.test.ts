@@ -29,7 +29,8 @@ function targetAt(url: string): HttpTarget {
 
 async function openLoop(load: Load, perSecond: number): Promise<OpenLoadResult> {
   const session = openHttpSession(load.target, OPEN_CONNECTIONS);
-  return offer(session, load, perSecond).finally(() => session.close());
+  onTestFinished(() => session.close());
+  return offer(session, load, perSecond);
 }
 
 describe("generated keys", () => {
