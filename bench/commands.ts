@@ -162,6 +162,11 @@ export const COMMANDS: readonly BenchCommand[] = [
     options: ["--coordinators 2", "--seconds 5", "--rounds 3", "--port 17380"],
   },
   {
+    name: "workers",
+    summary: "single GETs and PUTs with and without workers, every process limited to a fraction of a core",
+    options: ["--workers 3", "--cores 0.1", "--seconds 4", "--rounds 3", "--mode lww"],
+  },
+  {
     name: "operations",
     summary: "CPU time per operation of three nodes in one process, without HTTP or disk",
     options: ["--seconds 3", "--only TEXT", "--leveldb"],

@@ -164,6 +164,11 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
     return { releases, finalAtMs: undefined };
   }
 
+  /** Whether it has the newest cluster configuration, and a lease on it. */
+  get canCoordinate(): boolean {
+    return this.hasClusterConfig && this.#parts.cluster.membership.configLease.holds;
+  }
+
   showState(): void {
     const { metrics } = this.#parts.environment.telemetry;
     metrics.layoutEpoch.with().set(this.clusterConfig.layout.epoch.number);

@@ -7,12 +7,13 @@ import { KvError } from "../core/errors.ts";
 import { firstClusterConfig } from "../core/layout/cluster-config.ts";
 import { payloadBytesMax } from "../core/messages/request.ts";
 import { MERGED_SIBLINGS_BYTES_MAX } from "../core/version/siblings/successor.ts";
-import type { Clock } from "../ports/clock.ts";
+import { sleep, type Clock } from "../ports/clock.ts";
 import { NO_DEV, type DevNodes } from "../ports/dev-nodes.ts";
 import type { AccessView, NodeView, ProcessView } from "../ports/node-view.ts";
 import type { Rng } from "../ports/rng.ts";
 import { storageErrorKind, type StorageReader } from "../ports/storage.ts";
 import type { Transport } from "../ports/transport.ts";
+import { assert } from "../core/assert.ts";
 import { CoordinatorNode, passingId } from "./coordinator-node.ts";
 import { drain } from "./drain.ts";
 import { suspendAwareClock } from "./io/suspend-aware-clock.ts";
@@ -38,12 +39,17 @@ import type { OtelTracer } from "./io/tracing/otel-tracer.ts";
 import { TrafficLog } from "./io/traffic/traffic-log.ts";
 import { showMirrorMetrics } from "./io/mirror-metrics.ts";
 import { showUsageMetrics } from "./io/usage-metrics.ts";
+import { MemberChannel } from "./io/workers/member-channel.ts";
+import type { WorkerPool } from "./io/workers/worker-pool.ts";
+import { createWorkers } from "./workers.ts";
 import { liveView } from "./live-view.ts";
 import { Node } from "./node.ts";
 import type { ServedNode } from "./served-node.ts";
 import { Directory } from "./store/directory.ts";
 import { salvageDatabase } from "./resync/salvage.ts";
 import { PEER_REPORTS_MS_MAX } from "./resync/resync.ts";
+
+const READY_POLL_MS = 20;
 
 export interface RunningNode {
   readonly clientAddress: Address;
@@ -64,6 +70,10 @@ interface Outside {
   readonly users: KnownUsers | undefined;
   readonly mirrorLink: HttpMirrorLink;
   readonly dev: DevNodes;
+  /** Set on a member that has workers. */
+  readonly workers?: WorkerPool | undefined;
+  /** Set in a worker. */
+  readonly member?: Parameters<typeof HttpApi.open>[1]["member"];
 }
 
 /** A node and its storage. */
@@ -76,12 +86,15 @@ interface OpenedNode {
 /**
  * Starts a node with the real disk, clock and network.
  * @param dev the controls of `kv dev`, if that started this process
+ * @param mainFile the entry point of `kv`, which workers run
  * @throws KvError when the node must not start
  */
-export async function startNode(input: Config, dev: DevNodes = NO_DEV): Promise<RunningNode> {
+export async function startNode(input: Config, dev: DevNodes = NO_DEV, mainFile = ""): Promise<RunningNode> {
   const isCoordinator = input.role === "coordinator";
   const config = isCoordinator ? { ...input, id: passingId(input.id, systemRng()) } : input;
-  const outside = { ...(await outsideOf(config)), dev };
+  const own = await outsideOf(config);
+  const workers = createWorkers(config, { ...own, mainFile, member: () => asMember(node) });
+  const outside: Outside = { ...own, dev, workers };
   const { certificates, mirrorLink, telemetry, traffic, users } = outside;
   const ended = deferred();
   // The storage may fail while the node opens, before anything awaits this.
@@ -117,7 +130,7 @@ export async function startNode(input: Config, dev: DevNodes = NO_DEV): Promise<
     await storage?.close();
     throw error;
   });
-  node.reports.open(() => ownReport(view, traffic.recent, processOf(config, node)));
+  node.reports.open(() => ownReport(view, traffic.recent, processOf(config, node, outside)));
   certificates?.watch();
   users?.watch();
   mirrorLink.watch();
@@ -125,6 +138,7 @@ export async function startNode(input: Config, dev: DevNodes = NO_DEV): Promise<
   telemetry.log.info({ listen: api.address, usersFile: config.users }, "node is ready");
   const stop = async (): Promise<void> => {
     draining = true;
+    workers?.announceStop();
     telemetry.log.info({}, "node is draining");
     await drained(config, { api, node }, telemetry);
     for (const followed of [certificates, users, mirrorLink]) followed?.close();
@@ -145,6 +159,50 @@ export async function startNode(input: Config, dev: DevNodes = NO_DEV): Promise<
   };
 }
 
+function asMember(node: ServedNode): Node {
+  assert(node instanceof Node, "only a member has workers");
+  return node;
+}
+
+/**
+ * Runs this process as a worker of the member that started it: a coordinator-only node without a port of its own.
+ * Resolves when the member has stopped it. See docs/design/018-workers.md.
+ */
+export async function runWorker(): Promise<void> {
+  const channel = await MemberChannel.open();
+  const { config: ofMember, id, relay } = channel.start;
+  const config = { ...ofMember, id, ownMember: ofMember.id };
+  const own = { ...(await outsideOf(ofMember, channel)), dev: NO_DEV };
+  const { certificates, diagnostics, mirrorLink, telemetry, users } = own;
+  const { node } = await openCoordinator(config, own);
+  let draining = false;
+  const view = liveView(config, {
+    access: () => ({ clients: config.tlsClients, users: users?.mark }),
+    isDamaged: () => false,
+    isDraining: () => draining,
+    node,
+  });
+  const member = { relay, canCoordinate: () => node.canCoordinate };
+  const api = await openApi(config, { node, view }, { ...own, member });
+  for (const followed of [certificates, users, mirrorLink]) followed?.watch();
+  const stopRequested = channel.serve({
+    api,
+    hotKeys: diagnostics.hotKeys,
+    segmentsOf: (bucket) => view.bucket(bucket)?.partitionSegments,
+    telemetry,
+    onStopAnnounced: () => (draining = true),
+  });
+  while (!node.canCoordinate) await sleep(systemClock, READY_POLL_MS);
+  await node.sourcesChecked();
+  await channel.send({ kind: "ready" });
+  await stopRequested;
+  draining = true;
+  await drained(config, { api, node }, telemetry);
+  await node.close();
+  await telemetry.tracer?.close();
+  await channel.send({ kind: "response", totals: telemetry.totals() });
+}
+
 function showState(node: ServedNode, telemetry: SystemTelemetry): void {
   node.showState();
   const { buckets } = node.clusterConfig;
@@ -152,22 +210,28 @@ function showState(node: ServedNode, telemetry: SystemTelemetry): void {
   showMirrorMetrics(telemetry, node.mirrors.latest());
 }
 
-function processOf({ listen }: Config, node: ServedNode): ProcessView {
-  return processView(listen, node.memberStatus?.space);
+function processOf({ listen }: Config, node: ServedNode, { telemetry, workers }: Pick<Outside, "telemetry" | "workers">): ProcessView {
+  const memoryBytes = telemetry.usage().residentBytes;
+  const processes = { memoryBytes, ...(workers && { workers: workers.pids }) };
+  return processView(listen, node.memberStatus?.space, processes);
 }
 
-async function outsideOf(config: Config): Promise<Omit<Outside, "dev">> {
+/** @param channel set in a worker */
+async function outsideOf(config: Config, channel?: MemberChannel): Promise<Omit<Outside, "dev">> {
   const secret = await openSecret(config);
   const diagnostics = new Diagnostics(config);
   const untraced = systemTelemetry({
     onLine: (line) => diagnostics.events.add(line),
     level: config.logLevel,
-    base: { service: "quorate", version: VERSION, cluster: config.clusterId, node: config.id },
+    base: { service: "quorate", version: VERSION, cluster: config.clusterId, node: config.id, ...(channel && { worker: channel.start.id }) },
+    destination: channel && { write: (line) => channel.log(line) },
   });
   const telemetry = { ...untraced, tracer: await openTracer(config, untraced) };
   const certificates = await certificatesOf(config, telemetry);
-  warnOfTransition(config, { secret, telemetry });
-  warnOfSharedAddresses(config, telemetry);
+  if (channel === undefined) {
+    warnOfTransition(config, { secret, telemetry });
+    warnOfSharedAddresses(config, telemetry);
+  }
   const following = { clock: systemClock, telemetry, secret };
   const users =
     config.users === undefined ? undefined : await KnownUsers.open(config.users, following);
@@ -207,10 +271,10 @@ function warnOfSharedAddresses({ peers }: Config, { log }: SystemTelemetry): voi
 async function openApi(
   config: Config,
   { node, view }: { readonly node: ServedNode; readonly view: NodeView },
-  { certificates, dev, diagnostics, telemetry, traffic, users }: Outside,
+  { certificates, dev, diagnostics, member, telemetry, traffic, users, workers }: Outside,
 ): Promise<HttpApi> {
   const clientConnectionsMax = connectionsWithin(config.clientConnectionsMax);
-  if (clientConnectionsMax < config.clientConnectionsMax) {
+  if (clientConnectionsMax < config.clientConnectionsMax && member === undefined) {
     telemetry.log.warn(
       { clientConnectionsMax },
       "the open-file limit reduces the maximum number of client connections: raise `ulimit -n`",
@@ -225,11 +289,13 @@ async function openApi(
       telemetry,
       traffic,
       users,
+      member,
+      workers,
       console: config.console === "on" ? await Console.open(telemetry.log) : undefined,
       clock: node.clock,
       mirrors: node.mirrors,
       operations: node.operations,
-      process: () => processOf(config, node),
+      process: () => processOf(config, node, { telemetry, workers }),
       change: (change, timeoutMs) => node.change(change, timeoutMs),
       view,
     },
@@ -260,7 +326,7 @@ async function mark({ data }: Config, error: unknown): Promise<void> {
   if (storageErrorKind(error) === "corruption") await markForSalvage(data);
 }
 
-async function openCoordinator(config: Config, outside: Outside): Promise<OpenedNode> {
+async function openCoordinator(config: Config, outside: Outside): Promise<OpenedNode & { readonly node: CoordinatorNode }> {
   const { secret, telemetry } = outside;
   const rng = systemRng();
   const clock = suspendAwareClock(systemClock);
@@ -283,11 +349,13 @@ async function openMember(
   onStorageError: (error: unknown) => void,
 ): Promise<OpenedNode> {
   const { clusterId, data, id: nodeId } = config;
-  const { telemetry } = outside;
+  const { telemetry, workers } = outside;
+  const operationsLeft = workers && (() => workers.remainderOf("operationsMax", config.operationsMax));
+  const options = { ...config, operationsLeft };
   const rng = systemRng();
   const owner = `${clusterId}/${nodeId}\n`;
   const openOn = async (storage: CheckedStorage): Promise<Node> => {
-    const node = await Node.open(config, {
+    const node = await Node.open(options, {
       clock: systemClock,
       rng,
       storage,

@@ -23,6 +23,7 @@ import { ConfigChanges } from "./cluster-config/config-changes.ts";
 import { MajorityChanges } from "./cluster-config/majority-changes.ts";
 import { Ownership, type OwnershipOptions } from "./ownership.ts";
 import { Coordinators } from "./membership/coordinators.ts";
+import { announceLeave } from "./membership/coordinator-heartbeat.ts";
 import type { MembershipOptions } from "./membership/membership.ts";
 import { Peering, type PeeringOptions } from "./peering.ts";
 import { Handshakes } from "./peers/handshakes.ts";
@@ -228,6 +229,13 @@ export class Node extends BaseNode implements ServedNode {
 
   usage(timeoutMs?: number): Promise<readonly UsageResponse[]> {
     return this.#parts.control.usage.all(timeoutMs);
+  }
+
+  /** Ends the configuration lease of a worker whose process has exited, on all members. */
+  release(worker: NodeId): Promise<void> {
+    const { cluster, environment, persistent } = this.#parts;
+    persistent.coordinators.recordRequest({ from: worker, configVersion: 0, isLeaving: true });
+    return announceLeave(worker, { ...environment, membership: cluster.membership });
   }
 
   showState(): void {

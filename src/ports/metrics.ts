@@ -61,6 +61,18 @@ export const METRICS = {
     help: "Open connections on the client port",
     labels: [],
   },
+  workers: {
+    kind: "gauge",
+    name: "kv_workers",
+    help: "Worker processes of this member that are ready for client connections",
+    labels: [],
+  },
+  workerFailures: {
+    kind: "counter",
+    name: "kv_worker_failures_total",
+    help: "Worker processes that crashed, hung or failed to start; the log gives the reason",
+    labels: [],
+  },
   retriedWrites: {
     kind: "counter",
     name: "kv_retried_writes_total",

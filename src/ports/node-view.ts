@@ -80,8 +80,10 @@ export interface ProcessView {
   /** Where it listens for clients. */
   readonly address: string;
   readonly uptimeSeconds: number;
-  /** The resident set size. */
+  /** The resident set size, including that of the workers. */
   readonly memoryBytes: number;
+  /** The process ids of the workers that are ready. Absent on a node without workers. */
+  readonly workers?: readonly number[];
   /** null on a coordinator-only node. */
   readonly diskFreeBytes: number | null;
   readonly diskSizeBytes: number | null;

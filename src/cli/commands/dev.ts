@@ -1,6 +1,7 @@
 import { join } from "node:path";
 import { InvalidArgumentError } from "commander";
 import { variableOf } from "../../core/config/config.ts";
+import { parseWorkers, WORKERS_MAX } from "../../core/config/workers.ts";
 import { PEER_PORT_OFFSET } from "../dev/dev-node.ts";
 import {
   PORT_MAX,
@@ -40,6 +41,7 @@ export function addDev(program: KvCommand, shell: Shell): void {
       nodeCount,
       0,
     )
+    .option("--workers <COUNT|auto>", "worker processes of each member, as for kv serve", workerCount)
     .option(
       "--sites <COUNT>",
       `2 runs two independent clusters for mirrors, in DIR/a and DIR/b; the ports of b are ${SITE_PORT_OFFSET} higher`,
@@ -86,6 +88,14 @@ function siteOptions(flags: DevFlags): readonly SiteOptions[] {
     { ...flags, name: "a", data: join(flags.data, "a") },
     { ...flags, name: "b", data: join(flags.data, "b"), port: flags.port + SITE_PORT_OFFSET },
   ];
+}
+
+function workerCount(text: string): string {
+  try {
+    return String(parseWorkers(text));
+  } catch {
+    throw new InvalidArgumentError(`It must be auto, or from 0 to ${WORKERS_MAX}.`);
+  }
 }
 
 function siteCount(text: string): number {

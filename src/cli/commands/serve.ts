@@ -1,5 +1,6 @@
 import { readFile, rm, writeFile } from "node:fs/promises";
 import process from "node:process";
+import { Option } from "commander";
 import { fileText } from "../../core/encoding/file-text.ts";
 import type { OptionTexts } from "../../core/config/parse-config.ts";
 import type { RunningNode } from "../../node/main.ts";
@@ -20,13 +21,15 @@ export function addServe(program: KvCommand, shell: Shell): void {
         'Each option can be set in a JSON file (--config, with keys such as "peerListen"), in a variable ' +
         "or on the command line. The command line overrides the variable, and the variable overrides the file.",
     )
-    .option("--config <FILE>", "JSON file of options (KV_CONFIG)");
+    .option("--config <FILE>", "JSON file of options (KV_CONFIG)")
+    .addOption(new Option("--as-worker").hideHelp());
   addOptionTable(command);
   command
     .examples(`kv serve --id n1 --listen 127.0.0.1:7080 --peer-listen 127.0.0.1:7180 --data data/n1 \\
   --peers n1=127.0.0.1:7180,n2=127.0.0.1:7181,n3=127.0.0.1:7182`)
     .run(async (_output, flags: Record<string, unknown>) => {
       const entries = new Map(Object.entries(flags));
+      if (entries.has("asWorker")) return serveAsWorker(shell);
       const configFile = entries.get("config") ?? shell.env["KV_CONFIG"];
       const file = typeof configFile === "string" ? await readConfigFile(configFile) : new Map();
       const config = parseServeOptions({ flags: entries, env: shell.env, file });
@@ -34,7 +37,7 @@ export function addServe(program: KvCommand, shell: Shell): void {
       const { startNode } = await import("../../node/main.ts");
       // An IPC channel means that a parent started this process: `kv dev`, or an unrelated program.
       const dev = process.channel === undefined ? undefined : new DevParent();
-      const node = await startNode(config, dev);
+      const node = await startNode(config, dev, shell.mainFile);
       const { pidFile } = config;
       // Written only after a successful start: until then, the file might belong to another process.
       if (pidFile !== undefined) await writePidFile(pidFile, node);
@@ -46,6 +49,14 @@ export function addServe(program: KvCommand, shell: Shell): void {
       }
       return EXIT.ok;
     });
+}
+
+/** A signal to the process group reaches the workers too, but only their member stops them, in the order of its drain. */
+async function serveAsWorker(shell: Shell): Promise<number> {
+  using _ = shell.takeSignals(() => {});
+  const { runWorker } = await import("../../node/main.ts");
+  await runWorker();
+  return EXIT.ok;
 }
 
 async function readConfigFile(file: string): Promise<OptionTexts> {

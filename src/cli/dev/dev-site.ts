@@ -16,6 +16,7 @@ export interface SiteOptions {
   readonly name?: string;
   readonly nodes?: number;
   readonly coordinators: number;
+  readonly workers?: string;
   readonly port: number;
   readonly data: string;
   readonly verbose?: boolean;
@@ -37,7 +38,7 @@ export async function startSite(
   output: Output,
   { mainFile, signal }: Shell,
 ): Promise<DevSite> {
-  const { coordinators, name, port, verbose = false } = options;
+  const { coordinators, name, port, verbose = false, workers } = options;
   const directory = new DevDirectory(options.data);
   await directory.create();
   const nodes = await directory.nodeCount(options.nodes);
@@ -45,7 +46,7 @@ export async function startSite(
     const what = name === undefined ? `${port} is too high` : `is too high for site ${name}`;
     throw new CliError(EXIT.usage, `--port ${what}: the peer ports would exceed ${PORT_MAX}`);
   }
-  const planned = planNodes(directory, { coordinators, nodes, port });
+  const planned = planNodes(directory, { coordinators, nodes, port, workers });
   const lock = await DevLock.acquire(directory.lockFile, planned.map(({ url }) => url).join(", "));
   try {
     await refuseOccupied(planned, { output, signal });

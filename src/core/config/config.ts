@@ -13,6 +13,7 @@ import { TRANSFER_LIMITS } from "../limits/transfer-limit.ts";
 import { hasPassword, redactUrl } from "../redact-url.ts";
 import { byteRate, byteSize } from "./byte-size.ts";
 import { flag, integer, nonEmpty, oneOf, orZero, type Limits } from "./option-values.ts";
+import { parseWorkers } from "./workers.ts";
 import { parseHostNames, parseOrigins } from "../access/origins.ts";
 
 /** One entry of the static peer list. */
@@ -50,6 +51,7 @@ export const OPTIONS = {
     parse: oneOf("member", "coordinator"),
     placeholder: "member|coordinator",
   }),
+  workers: option<number | "auto">({ default: 0, parse: parseWorkers, placeholder: "COUNT|auto" }),
   listen: option<Address>({
     default: { host: "127.0.0.1", port: 7080 },
     parse: parseAddress,

@@ -4,6 +4,8 @@ import type { OptionName } from "./config.ts";
 export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   id: "this node's id in --peers",
   role: "coordinator: run a coordinator-only node, which serves requests but stores no data; it needs neither --id nor --data, and --peers lists only the members",
+  workers:
+    "processes that serve this member's client requests, so that it uses more cores; auto: up to 4, as the CPU and memory limits allow",
   listen: "address of the client port: HTTP, or only HTTPS with --tls-cert",
   peerListen:
     "address of the peer port; a secret is required if it is not loopback, or with --users or --tls-clients verified",

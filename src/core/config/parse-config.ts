@@ -101,10 +101,11 @@ const NEEDED = [
   ["tlsCa", "tlsCert"],
 ] as const;
 
-/** Options for storage and the peer port, neither of which a coordinator-only node has. */
+/** Options for storage, workers and the peer port, none of which a coordinator-only node has. */
 export const UNUSED_BY_COORDINATORS: readonly OptionName[] = [
   "data",
   "peerListen",
+  "workers",
   "acceptDataLoss",
   "salvage",
   "commitQueueBytesMax",
@@ -119,6 +120,8 @@ export const UNUSED_BY_COORDINATORS: readonly OptionName[] = [
 ];
 
 function unusedOption(name: OptionName): string {
+  if (name === "workers")
+    return `${flagOf(name)} is only for members: start more coordinator-only nodes instead`;
   return `${flagOf(name)} is not for a node of ${flagOf("role")} coordinator, which stores no data and accepts no peer connections`;
 }
 
@@ -193,10 +196,14 @@ function checkWithoutSecret(
   );
 }
 
-function checkWithoutCa({ peers, role, tlsCert, tlsClients }: Config): void {
+function checkWithoutCa({ peers, role, tlsCert, tlsClients, workers }: Config): void {
   const ca = flagOf("tlsCa");
   if (tlsClients === "verified") {
     throw new KvError("option-invalid", `${flagOf("tlsClients")} verified needs ${ca}`);
+  }
+  if (tlsCert !== undefined && workers !== 0 && workers !== "auto") {
+    const why = "the member and its workers verify each other's certificates";
+    throw new KvError("option-invalid", `${flagOf("workers")} with TLS needs ${ca}: ${why}`);
   }
   if (tlsCert !== undefined && (peers.length > 1 || role === "coordinator")) {
     const why = "the members verify each other's certificates";

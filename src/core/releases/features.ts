@@ -102,6 +102,8 @@ export const FEATURES = {
   changes: { since: "0.4.0", sent: "final" },
   /** Coordinator-only nodes: `messages/coordinator-heartbeat.ts`. */
   coordinators: { since: "0.5.0", sent: "final" },
+  /** A member's workers. Earlier releases would report them as coordinator-only nodes: `config/workers.ts`. */
+  workers: { since: "0.8.0", sent: "final" },
   /** Cursors, sessions and causal contexts carry the cluster's identity. Clients store them, and send them to any node. */
   "bound-tokens": { since: "0.6.0", sent: "final" },
   /** Writes that wait in a queue for their key to have no value: `messages/turn.ts`. */

@@ -64,7 +64,8 @@ export function clusterControl(actions: FaultActions): ClusterControl {
       const failures: string[] = [];
       for (const injected of active.toReversed()) {
         try {
-          await actions.perform(INVERSES[injected.fault], injected.node);
+          const inverse = INVERSES[injected.fault];
+          if (inverse !== undefined) await actions.perform(inverse, injected.node);
           active = active.filter((other) => other !== injected);
         } catch (error) {
           failures.push(messageOf(error));

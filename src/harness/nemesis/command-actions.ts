@@ -15,7 +15,7 @@ import { runShellCommand, type CommandOptions } from "./shell-command.ts";
 
 const TIMEOUT_SECONDS = 30;
 const TIMEOUT_SECONDS_MAX = 3_600;
-const ACTIONS = FAULT_KINDS.flatMap((fault): Action[] => [fault, INVERSES[fault]]);
+const ACTIONS = FAULT_KINDS.flatMap((fault): (Action | undefined)[] => [fault, INVERSES[fault]]).filter((action) => action !== undefined);
 const FIELDS: readonly string[] = ["description", "nodes", "timeoutSeconds", ...ACTIONS];
 
 type Fields = ReadonlyMap<string, unknown>;
@@ -91,6 +91,7 @@ function* commandProblems(fields: Fields): Iterable<string> {
   }
   for (const fault of FAULT_KINDS) {
     const inverse = INVERSES[fault];
+    if (inverse === undefined) continue;
     if (fields.has(fault) && !fields.has(inverse)) yield `"${fault}" needs "${inverse}" to undo it`;
     if (!fields.has(fault) && fields.has(inverse)) yield `"${inverse}" is given without "${fault}"`;
   }

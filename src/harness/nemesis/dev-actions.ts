@@ -17,17 +17,18 @@ interface Status {
   /** The endpoint that responded. */
   readonly endpoint: string;
   readonly nodes: readonly DevNode[] | null;
+  readonly hasWorkers: boolean;
 }
 
 type Headers = Readonly<Record<string, string>>;
 
-/** Kills and pauses the nodes of `kv dev`. @throws InvalidNemesis if the endpoints are not its nodes */
+/** Kills and pauses the nodes of `kv dev`, and kills their workers. @throws InvalidNemesis if the endpoints are not its nodes */
 export async function devActions(
   input: readonly string[],
   token: string | undefined,
 ): Promise<FaultActions> {
   const headers: Headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
-  const { nodes } = await statusOf(input, headers).catch((cause: unknown) => {
+  const { nodes, hasWorkers } = await statusOf(input, headers).catch((cause: unknown) => {
     throw new InvalidNemesis(`--nemesis dev needs a running \`kv dev\`: ${messageOf(cause)}`);
   });
   if (nodes === null) {
@@ -40,12 +41,13 @@ export async function devActions(
   return {
     nodes: nodes.map(({ node }) => node),
     endpoints,
-    faults: ["kill", "pause"],
+    faults: hasWorkers ? ["kill", "pause", "kill-worker"] : ["kill", "pause"],
     async perform(action, node) {
       try {
         // Another node takes the request, because a node defers its own kill until it has responded.
-        const others = nodes.filter((other) => other.node !== node).map(({ url }) => url);
-        const status = await statusOf(others, headers).catch(() => statusOf(endpoints, headers));
+        // Only the node itself can kill its workers.
+        const takers = nodes.filter((other) => (other.node === node) === (action === "kill-worker"));
+        const status = await statusOf(takers.map(({ url }) => url), headers).catch(() => statusOf(endpoints, headers));
         const state = status.nodes?.find((one) => one.node === node)?.state;
         // `kv dev` refuses to resume a dead node, which is not paused anyway.
         if (action === "resume" && state === "ended") return;
@@ -68,8 +70,11 @@ async function statusOf(endpoints: readonly string[], headers: Headers): Promise
   const query = async (input: string): Promise<Status> => {
     const endpoint = input.includes("://") ? input : `http://${input}`;
     const body = await request(new URL("/v1/nodes", endpoint), STATUS_TIMEOUT_MS, { headers });
-    const { dev = null } = JSON.parse(body) as { dev?: Status["nodes"] };
-    return { endpoint, nodes: dev };
+    const { dev = null, nodes = [] } = JSON.parse(body) as {
+      dev?: Status["nodes"];
+      nodes?: readonly { readonly process?: { readonly workers?: unknown } }[];
+    };
+    return { endpoint, nodes: dev, hasWorkers: nodes.some((one) => one.process?.workers !== undefined) };
   };
   return Promise.any(endpoints.map(query)).catch(({ errors }: AggregateError) => {
     throw new Error(errors.map(messageOf).join("; "));

@@ -1,9 +1,9 @@
-export const FAULT_KINDS = ["partition", "kill", "pause"] as const;
+export const FAULT_KINDS = ["partition", "kill", "pause", "kill-worker"] as const;
 export type FaultKind = (typeof FAULT_KINDS)[number];
 
-/** The action that undoes each fault. */
-export const INVERSES = { partition: "heal", kill: "start", pause: "resume" } as const;
-export type Action = FaultKind | (typeof INVERSES)[FaultKind];
+/** The action that undoes each fault. A node replaces its workers by itself. */
+export const INVERSES = { partition: "heal", kill: "start", pause: "resume", "kill-worker": undefined } as const;
+export type Action = FaultKind | NonNullable<(typeof INVERSES)[FaultKind]>;
 
 /** How faults reach one kind of cluster. */
 export interface FaultActions {

@@ -21,6 +21,8 @@ interface Topology extends Pick<Store, "bucket" | "connections"> {
 /** The name of the connection whose clients must notice this fault; undefined if the store may hide it. */
 export function witnessOf(fault: FaultKind, node: string, topology: Topology): string | undefined {
   const { bucket, connections, endpoints, nodes } = topology;
+  // The node's other workers keep responding.
+  if (fault === "kill-worker") return undefined;
   // The only endpoint of a cluster may be a proxy, which is named after whichever node responded first.
   if (connections.length === 1 && nodes.length > 1) return undefined;
   // A partition must fail writes only if they need a peer, and the nemesis knows every peer.

@@ -4,7 +4,6 @@ import { KvError } from "../../core/errors.ts";
 import { hasErrno } from "./files/has-errno.ts";
 
 const CONNECT_TIMEOUT_MS = 1_000;
-/** A wildcard address is probed through loopback. */
 const LOOPBACK = new Map([
   ["0.0.0.0", "127.0.0.1"],
   ["::", "::1"],
@@ -32,9 +31,9 @@ export async function listen(server: Server, address: Address): Promise<void> {
  * Describes what is using the port. It may be the ephemeral port of an outgoing connection, which no list of listening
  * sockets shows.
  */
-export function holderOf({ host, port }: Address): Promise<string> {
+export function holderOf(address: Address): Promise<string> {
   return new Promise((resolve) => {
-    const socket = connect({ host: LOOPBACK.get(host) ?? host, port });
+    const socket = connect(reachableAddress(address));
     const report = (listens: boolean) => (): void => {
       socket.destroy();
       resolve(
@@ -47,6 +46,11 @@ export function holderOf({ host, port }: Address): Promise<string> {
     socket.once("connect", report(true));
     socket.once("error", report(false));
   });
+}
+
+/** Where this machine reaches one of its own listeners. A wildcard address is reached through loopback. */
+export function reachableAddress({ host, port }: Address): Address {
+  return { host: LOOPBACK.get(host) ?? host, port };
 }
 
 /** Resolves when the server's last connection has closed. The caller ends those that would stay open. */

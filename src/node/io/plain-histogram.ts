@@ -10,6 +10,10 @@ interface Series {
   /** The number of observations in each histogram bucket, with a last entry for those above all bounds. */
   readonly counts: ArrayLike<number>;
   observe(value: number): void;
+  /** The counts, followed by the sum. */
+  values(): readonly number[];
+  /** Adds observations from elsewhere, in the form of `values`. */
+  merge(values: readonly number[]): void;
 }
 
 /** prom-client's types ask for an enum here that the package does not have. */
@@ -78,5 +82,14 @@ class Bins implements Series {
     while (bin < bounds.length && value > (bounds[bin] ?? Infinity)) bin += 1;
     this.counts[bin] = (this.counts[bin] ?? 0) + 1;
     this.sum += value;
+  }
+
+  values(): readonly number[] {
+    return [...this.counts, this.sum];
+  }
+
+  merge(values: readonly number[]): void {
+    this.counts.set(this.counts.map((count, bin) => count + (values[bin] ?? 0)));
+    this.sum += values[this.counts.length] ?? 0;
   }
 }

@@ -4,11 +4,15 @@ import type { ProcessView } from "../../ports/node-view.ts";
 import type { StorageSpace } from "../../ports/storage.ts";
 
 /** @param space undefined on a node without a data directory, or if the disk could not be measured */
-export function processView(listen: Address, space: StorageSpace | undefined): ProcessView {
+export function processView(
+  listen: Address,
+  space: StorageSpace | undefined,
+  processes: Pick<ProcessView, "memoryBytes" | "workers">,
+): ProcessView {
   return {
     address: addressText(listen),
     uptimeSeconds: Math.floor(process.uptime()),
-    memoryBytes: process.memoryUsage.rss(),
+    ...processes,
     diskFreeBytes: space?.freeBytes ?? null,
     diskSizeBytes: space?.totalBytes ?? null,
   };

@@ -14,8 +14,40 @@ export interface SystemTelemetry extends Telemetry {
   onScrape(updateGauges: () => void): void;
   /** Replaces all series of a gauge, for gauges whose series can disappear. Its instrument is then ignored. */
   replaceSeries(gauge: MetricName, series: readonly GaugeSeries[]): void;
+  /** Awaits `collect` before every scrape. */
+  beforeScrape(collect: () => Promise<void>): void;
   scrape(): Promise<Scrape>;
+  /** The CPU time and memory of this process and its workers. */
+  usage(): ProcessUsage;
+  /** The current values of all metrics, which a worker reports to its member. */
+  totals(): { readonly series: readonly SeriesValues[]; readonly usage: ProcessUsage };
+  /** These three add a worker's figures and log lines to this process's. */
+  addSeries(increase: SeriesValues): void;
+  addUsage(increase: ProcessUsage): void;
+  writeLine(line: string): void;
 }
+
+export interface SeriesValues {
+  readonly name: MetricName;
+  readonly labels: readonly string[];
+  /** One value, or the counts of a histogram followed by its sum. */
+  readonly values: readonly number[];
+}
+
+export type ProcessUsage = Readonly<Record<"userMicros" | "systemMicros" | "residentBytes", number>>;
+
+/** What every instrument has, so that the series of several processes can be summed. */
+interface Summable {
+  values(): readonly number[];
+  merge(values: readonly number[]): void;
+}
+
+interface Family<I> {
+  with(first?: string, second?: string, third?: string): I;
+  readonly all: readonly { readonly labels: readonly string[]; readonly instrument: I }[];
+}
+
+type Families = Readonly<Record<MetricName, Family<Summable>>>;
 
 interface GaugeSeries {
   readonly labels: readonly string[];
@@ -36,9 +68,12 @@ export function systemTelemetry(opts: {
   file?: string;
   /** Receives each log line as it is written, after redaction. */
   onLine?: (line: string) => void;
+  /** Takes the log lines instead of a file. */
+  destination?: { write(line: string): void } | undefined;
 }): SystemTelemetry {
   const registry = new Registry();
   collectDefaultMetrics({ register: registry });
+  const destination = opts.destination ?? new LogFile(opts.file, opts.onLine);
   const log = pino(
     {
       level: opts.level,
@@ -52,15 +87,19 @@ export function systemTelemetry(opts: {
       },
       redact: UNLOGGED.flatMap((name) => [name, `*.${name}`, `*.*.${name}`]),
     },
-    new LogFile(opts.file, opts.onLine),
+    destination,
   );
   const requests = new RequestCounts();
   const replaced = new Map<string, readonly GaugeSeries[]>();
   const metrics = instruments(registry, requests, replaced);
   metrics.buildInfo.with(opts.base["version"] ?? "unknown", process.version).set(1);
   const gaugeUpdaters: (() => void)[] = [];
+  const collectors: (() => Promise<void>)[] = [];
+  const { addUsage, usage } = sumOfProcesses(registry);
+  const families: Families = metrics;
   let inFlight: Promise<Scrape> | undefined;
   const render = async (): Promise<Scrape> => {
+    for (const collect of collectors) await collect();
     for (const update of gaugeUpdaters) update();
     return { body: await registry.metrics(), contentType: registry.contentType };
   };
@@ -69,6 +108,12 @@ export function systemTelemetry(opts: {
     metrics,
     requests,
     onScrape: (updateGauges) => void gaugeUpdaters.push(updateGauges),
+    beforeScrape: (collect) => void collectors.push(collect),
+    usage,
+    totals: () => ({ series: seriesOf(families), usage: usage() }),
+    addSeries: ({ name, labels, values }) => families[name].with(...labels).merge(values),
+    addUsage,
+    writeLine: (line) => destination.write(line),
     replaceSeries: (name, series) => void replaced.set(name, series),
     // Concurrent scrapes share one result, because rendering blocks the event loop for milliseconds.
     scrape: () =>
@@ -76,6 +121,50 @@ export function systemTelemetry(opts: {
         inFlight = undefined;
       })),
   };
+}
+
+function seriesOf(families: Families): readonly SeriesValues[] {
+  return (Object.keys(families) as MetricName[]).flatMap((name) =>
+    families[name].all.map(({ labels, instrument }) => ({
+      name,
+      labels,
+      values: instrument.values(),
+    })),
+  );
+}
+
+/** Makes the standard metrics of CPU time and resident memory include the workers. */
+function sumOfProcesses(registry: Registry): Pick<SystemTelemetry, "addUsage" | "usage"> {
+  const workers = { userMicros: 0, systemMicros: 0, residentBytes: 0 };
+  const usage = (): ProcessUsage => {
+    const { user, system } = process.cpuUsage();
+    return {
+      userMicros: user + workers.userMicros,
+      systemMicros: system + workers.systemMicros,
+      residentBytes: process.memoryUsage.rss() + workers.residentBytes,
+    };
+  };
+  const addSeconds = (name: string, micros: number): void => {
+    const counter = registry.getSingleMetric(`process_cpu_${name}_total`);
+    if (counter instanceof Counter) counter.inc(Math.max(0, micros) / 1e6);
+  };
+  const resident = registry.getSingleMetric("process_resident_memory_bytes");
+  if (resident instanceof Gauge && "collect" in resident && resident.collect instanceof Function) {
+    const { collect: collectOwn } = resident;
+    resident.collect = (): void => {
+      collectOwn.call(resident);
+      resident.inc(workers.residentBytes);
+    };
+  }
+  const addUsage = ({ userMicros, systemMicros, residentBytes }: ProcessUsage): void => {
+    workers.userMicros += userMicros;
+    workers.systemMicros += systemMicros;
+    workers.residentBytes += residentBytes;
+    addSeconds("user_seconds", userMicros);
+    addSeconds("system_seconds", systemMicros);
+    addSeconds("seconds", userMicros + systemMicros);
+  };
+  return { addUsage, usage };
 }
 
 /**
@@ -98,7 +187,7 @@ function instruments(
   registry: Registry,
   requests: RequestCounts,
   replaced: ReadonlyMap<string, readonly GaugeSeries[]>,
-): Metrics {
+): Metrics & Families {
   const families = Object.entries(METRICS).map(([name, spec]) => {
     const { name: promName, help, labels } = spec;
     const config = { name: promName, help, labelNames: [...labels], registers: [registry] };
@@ -116,7 +205,11 @@ function instruments(
             published = count;
           });
           requests.add(name, values, () => [count]);
-          return { add: (amount = 1) => (count += amount) };
+          return {
+ add: (amount = 1) => (count += amount),
+ values: () => [count],
+ merge: ([amount = 0]: readonly number[]) => void (count += amount),
+ };
         };
         return [name, family(labels, make)];
       }
@@ -134,8 +227,13 @@ function instruments(
         const make = (values: readonly string[]) => {
           const child = gauge.labels(...values);
           let current = 0;
-          publishers.push(() => child.set(current));
-          return { set: (value: number) => (current = value) };
+          let ofWorkers = 0;
+          publishers.push(() => child.set(current + ofWorkers));
+          return {
+            set: (value: number) => (current = value),
+            values: () => [current],
+            merge: ([amount = 0]: readonly number[]) => void (ofWorkers += amount),
+          };
         };
         return [name, family(labels, make)];
       }
@@ -151,7 +249,7 @@ function instruments(
     }
   });
   // There is one entry for each of METRICS, so the object has exactly its names.
-  return Object.fromEntries(families) as Metrics & Record<MetricName, unknown>;
+  return Object.fromEntries(families) as Metrics & Families;
 }
 
 /** A tree of instruments, with one level for each label. */
@@ -165,8 +263,14 @@ function branch<I>(): Branch<I> {
 }
 
 /** Remembers the instrument of each combination of labels, so that the hot path costs one Map look-up per label. */
-function family<I>(labels: readonly string[], make: (values: readonly string[]) => I) {
+function family<I>(labels: readonly string[], create: (values: readonly string[]) => I): Family<I> {
   const root = branch<I>();
+  const all: Family<I>["all"][number][] = [];
+  const make = (values: readonly string[]): I => {
+    const instrument = create(values);
+    all.push({ labels: values, instrument });
+    return instrument;
+  };
   if (labels.length === 0) root.instrument = make([]);
   // To find an existing instrument, no array of labels is made and no labels are joined.
   const at = (parent: Branch<I>, label: string | undefined): Branch<I> => {
@@ -179,6 +283,7 @@ function family<I>(labels: readonly string[], make: (values: readonly string[]) 
     return child;
   };
   return {
+    all,
     with(first?: string, second?: string, third?: string): I {
       const leaf = at(at(at(root, first), second), third);
       leaf.instrument ??= make([first, second, third].filter((label) => label !== undefined));

@@ -1,6 +1,5 @@
 import type { RunningOperations } from "../../coordinator/admission/running-operations.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { CoordinatorHeartbeatMessage } from "../../core/messages/coordinator-heartbeat.ts";
 import type { PeerRequest } from "../../core/messages/request.ts";
 import { isKnownTo } from "../../core/releases/features.ts";
 import { requestPeer } from "../request-peer.ts";
@@ -30,7 +29,9 @@ export class CoordinatorHeartbeat {
       question: (peer) => {
         const isKnown = isKnownTo(modules.membership.nodeInfoOf(peer), "drain-reports");
         const oldestEpoch = isKnown ? modules.running.oldestEpoch : undefined;
-        return this.#buildRequest({ isLeaving: false, oldestEpoch });
+        const configVersion = modules.clusterConfig().version;
+        const heartbeat = { from: options.id, configVersion, isLeaving: false, oldestEpoch };
+        return { kind: "coordinator-heartbeat", heartbeat };
       },
     });
   }
@@ -52,27 +53,31 @@ export class CoordinatorHeartbeat {
   }
 
   /** Announces that this node has stopped coordinating. Resolves when all connected members respond, or on timeout. */
-  async close(): Promise<void> {
-    const { clock, clusterConfig, membership } = this.#modules;
+  close(): Promise<void> {
     this.#sender.close();
-    const { transport } = membership;
-    const request = this.#buildRequest({ isLeaving: true });
-    const deadline = clock.now() + LEAVE_MS_MAX;
-    const requests = membership.peers
-      .filter((peer) => membership.isAtLeast(peer, "met"))
-      .map((peer) =>
-        requestPeer({ peer, request, deadline }, () => KNOWN, { clock, clusterConfig, transport }),
-      );
-    await Promise.all(requests);
+    return announceLeave(this.#self, this.#modules);
   }
+}
 
-  #buildRequest(
-    state: Pick<CoordinatorHeartbeatMessage, "isLeaving" | "oldestEpoch">,
-  ): PeerRequest {
-    const configVersion = this.#modules.clusterConfig().version;
-    const heartbeat = { from: this.#self, configVersion, ...state };
-    return { kind: "coordinator-heartbeat", heartbeat };
-  }
+/**
+ * Tells the connected members that a coordinator-only node coordinates nothing more, so that no change waits for its
+ * lease. That must be certain: either the node says so itself, or its parent has seen the process exit. A node that is
+ * merely silent may resume, and acknowledge a write under a configuration that the members have replaced meanwhile.
+ */
+export async function announceLeave(
+  from: NodeId,
+  { clock, clusterConfig, membership }: Pick<HeartbeatSenderModules, "clock" | "clusterConfig" | "membership">,
+): Promise<void> {
+  const { transport } = membership;
+  const heartbeat = { from, configVersion: clusterConfig().version, isLeaving: true };
+  const request: PeerRequest = { kind: "coordinator-heartbeat", heartbeat };
+  const deadline = clock.now() + LEAVE_MS_MAX;
+  const requests = membership.peers
+    .filter((peer) => membership.isAtLeast(peer, "met"))
+    .map((peer) =>
+      requestPeer({ peer, request, deadline }, () => KNOWN, { clock, clusterConfig, transport }),
+    );
+  await Promise.all(requests);
 }
 
 const KNOWN = { kind: "ok", value: undefined } as const;

@@ -1,3 +1,4 @@
+import { isWorkerId } from "../../core/config/workers.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { CoordinatorHeartbeatMessage } from "../../core/messages/coordinator-heartbeat.ts";
@@ -81,11 +82,11 @@ export class Coordinators {
     return new Coordinators(options, modules, noted !== undefined);
   }
 
-  /** The coordinator-only nodes that have sent a heartbeat recently. */
+  /** The coordinator-only nodes that have sent a heartbeat recently. Workers are part of their member. */
   get present(): readonly NodeId[] {
     const since = this.#modules.clock.now() - GONE_MS;
     return [...this.#known]
-      .filter(([, { lastHeartbeatAt }]) => lastHeartbeatAt >= since)
+      .filter(([id, { lastHeartbeatAt }]) => lastHeartbeatAt >= since && !isWorkerId(id))
       .map(([id]) => id);
   }
 

@@ -25,6 +25,8 @@ import { WatchedTransport } from "./watched-transport.ts";
 export interface MembershipOptions extends LivenessMonitorOptions, PeerConnectionsOptions {
   readonly peerSuspectInFlightMax: number;
   readonly clockOffsetMaxMs: number;
+  /** Set for a worker. */
+  readonly ownMember?: NodeId | undefined;
 }
 
 export interface MembershipModules {
@@ -96,7 +98,7 @@ export class Membership {
       telemetry,
       transport,
     });
-    this.#ranking = new PeerRanking({ monitor, members });
+    this.#ranking = new PeerRanking({ monitor, members, ownMember: options.ownMember });
     const isConnected = (peer: NodeId): boolean => monitor.isAtLeast(peer, "connected");
     this.configLease = new ConfigLease({ self, clock, clusterConfig, isConnected, members, voter });
     this.propagation = new ConfigurationPropagation({

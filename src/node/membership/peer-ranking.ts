@@ -6,6 +6,8 @@ import type { KnownMember } from "./known-member.ts";
 
 /** The peer with the lowest cost is queried first. */
 const COST = {
+  /** Like a member's local replica. */
+  ownMember: -1,
   healthy: 0,
   distantOrRebalancing: 1,
   slow: 2,
@@ -20,6 +22,8 @@ const DISTANT_FACTOR = 4;
 const DISTANT_MS_MIN = 20;
 
 interface PeerRankingModules {
+  /** For a worker, its member, which is on the same machine. */
+  readonly ownMember?: NodeId | undefined;
   readonly monitor: Pick<LivenessMonitor, "liveness">;
   readonly members: ReadonlyMap<NodeId, KnownMember>;
 }
@@ -41,7 +45,8 @@ export class PeerRanking {
     if (liveness !== "prompt") return liveness === "late" ? COST.slow : COST.unresponsive;
     // A peer that is still copying partitions may need a read repair first.
     const isSecondChoice = this.#isDistant(peer) || response?.transferring === true;
-    return isSecondChoice ? COST.distantOrRebalancing : COST.healthy;
+    if (isSecondChoice) return COST.distantOrRebalancing;
+    return peer === this.#modules.ownMember ? COST.ownMember : COST.healthy;
   }
 
   /** By its own report, the peer has the disk space to store a new version, and is not shutting down. */

@@ -19,7 +19,10 @@ export interface KeyCount {
 }
 
 /** Looks up a bucket's `partitionSegments`. */
-type SegmentsOf = (bucket: BucketName) => number | undefined;
+export type SegmentsOf = (bucket: BucketName) => number | undefined;
+
+/** The most requested first. */
+export type HotKeyCounts = Readonly<Record<"keys" | "partitionKeys", readonly KeyCount[]>>;
 
 interface Measurement {
   readonly keys: Sketch;
@@ -52,20 +55,33 @@ export class HotKeys {
     }
   }
 
-  /** Counts until `wait` resolves. @returns the most requested first */
-  async measure(
-    wait: () => Promise<void>,
-    segmentsOf: SegmentsOf = () => undefined,
-  ): Promise<Record<"keys" | "partitionKeys", readonly KeyCount[]>> {
+  /** Starts to count. @returns a function that ends the count */
+  begin(segmentsOf: SegmentsOf = () => undefined): () => HotKeyCounts {
     const measurement = { keys: new Sketch(), partitionKeys: new Sketch(), segmentsOf };
     this.#measurements.add(measurement);
-    try {
-      await wait();
-      return { keys: measurement.keys.counts, partitionKeys: measurement.partitionKeys.counts };
-    } finally {
+    return () => {
       this.#measurements.delete(measurement);
-    }
+      return { keys: measurement.keys.counts, partitionKeys: measurement.partitionKeys.counts };
+    };
   }
+
+  /** Counts until `wait` resolves. */
+  async measure(wait: () => Promise<void>, segmentsOf?: SegmentsOf): Promise<HotKeyCounts> {
+    const end = this.begin(segmentsOf);
+    await wait().finally(end);
+    return end();
+  }
+}
+
+/** Adds up the counts of several processes. @returns the most requested first */
+export function sumOfCounts(counts: readonly KeyCount[]): readonly KeyCount[] {
+  const sums = new Map<string, KeyCount>();
+  for (const { bucket, key, reads, writes } of counts) {
+    const id = `${bucket}/${latin1Text(key)}`;
+    const sum = sums.get(id) ?? { bucket, key, reads: 0, writes: 0 };
+    sums.set(id, { ...sum, reads: sum.reads + reads, writes: sum.writes + writes });
+  }
+  return [...sums.values()].sort((a, b) => b.reads + b.writes - a.reads - a.writes);
 }
 
 /** The frequent items summary of Misra and Gries, "Finding repeated elements" (1982): amortised constant time. */

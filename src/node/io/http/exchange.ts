@@ -1,4 +1,5 @@
-import { ServerResponse, type IncomingMessage } from "node:http";
+import { IncomingMessage, ServerResponse } from "node:http";
+import { pipeline } from "node:stream";
 import { latin1Text } from "../../../core/encoding/bytes.ts";
 import { KvError, type Outcome } from "../../../core/errors.ts";
 import { inDoubt } from "../../../core/in-doubt.ts";
@@ -16,7 +17,7 @@ import { closeLingering } from "./lingering-close.ts";
 import type { RequestHead } from "./request/request-head.ts";
 import { BufferedRequest } from "./direct/buffered-request.ts";
 import type { Instant } from "../../../ports/clock.ts";
-import type { SendTimes } from "./request/send-times.ts";
+import { receivedArrival, type SendTimes, type SharedArrival } from "./request/send-times.ts";
 
 const SINGLE_WRITE_BYTES_MAX = 16 * 1024;
 /**
@@ -83,6 +84,8 @@ export class Exchange {
     dates: HttpDates;
     /** The CORS headers for the response. */
     corsHeaders: readonly string[];
+    /** How the request reached the worker that has relayed it. */
+    arrival?: SharedArrival | undefined;
   }) {
     const { request } = opts;
     this.request = request;
@@ -97,9 +100,10 @@ export class Exchange {
     this.#lastOnConnection = opts.lastOnConnection;
     this.#clientBytes = opts.clientBytes;
     this.#sendTimes = opts.sendTimes;
-    this.sentAfter = opts.sendTimes.sentAfter(request.socket);
     this.receivedAt = opts.sendTimes.now();
-    this.#isAfterPause = opts.sendTimes.isAfterPause(this.receivedAt);
+    const relayed = opts.arrival && receivedArrival(opts.arrival, this.receivedAt);
+    this.sentAfter = relayed?.sentAfter ?? opts.sendTimes.sentAfter(request.socket);
+    this.#isAfterPause = relayed?.showsDelay ?? opts.sendTimes.isAfterPause(this.receivedAt);
     this.#dates = opts.dates;
     this.#corsHeaders = opts.corsHeaders;
   }
@@ -290,6 +294,23 @@ export class Exchange {
     this.#writeHead(status, headers, body);
     if (body === undefined || this.request.method === "HEAD") this.#response.end();
     else this.#end(body);
+  }
+
+  /** Sends the member's response to a relayed request. Only a request that node:http has parsed can get a stream. */
+  respondRelayed(status: number, headers: string[], body: Uint8Array | IncomingMessage): void {
+    const isStream = body instanceof IncomingMessage;
+    if (this.#refused) return isStream ? void body.destroy() : undefined;
+    if (!isStream && body.length > UNCOUNTED_BYTES_MAX && this.#isRead) this.checkCapacity();
+    if (!this.#isRequestComplete) this.#closes = true;
+    this.#incoming?.unpipe().resume();
+    if (!this.#isRequestComplete) this.#discardBody();
+    this.#sendTimes.responding(this.request.socket);
+    if (this.#closes || this.#lastOnConnection()) headers.push("Connection", "close");
+    this.#response.writeHead(status, headers);
+    if (!isStream) return this.#end(body);
+    if (!body.complete) this.#ofNodeHttp.flushHeaders();
+    // After a failure on either side, both are destroyed.
+    pipeline(body, this.#ofNodeHttp, () => {});
   }
 
   /**

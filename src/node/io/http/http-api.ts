@@ -32,7 +32,10 @@ import { checkBody, checkHost, hasBody } from "./request/shape.ts";
 import { originForm } from "./request/target.ts";
 import { Unparsed } from "./request/unparsed.ts";
 import { UserRates } from "./access/user-rates.ts";
-import { SendTimes } from "./request/send-times.ts";
+import { SendTimes, type SharedArrival } from "./request/send-times.ts";
+import { createClientListener, type Workers } from "./client-listener.ts";
+import { openRelayServer, RelayClient, type RelayAddress } from "./relay.ts";
+import { RELAYED_CLIENTS } from "./request/relayed-client.ts";
 import type { Clock } from "../../../ports/clock.ts";
 
 const HEADER_BYTES_MAX = 16 * 1024;
@@ -45,6 +48,8 @@ const PIPELINED_MAX = 128;
  * have the same limit.
  */
 const TARGET_LENGTH_MAX = 8 * 1024;
+/** Reads that need the member: it sees a change as it commits it, and `explain` shows its view of the replicas. */
+const MEMBER_QUERY = /[?&](?:wait|explain)\b/;
 
 export interface HttpApiOptions extends Pick<
   Config,
@@ -77,6 +82,12 @@ interface HttpApiModules {
   readonly certificates?: Certificates | undefined;
   /** Undefined if authentication is off. */
   readonly users?: Pick<KnownUsers, "isCurrent" | "userOf"> | undefined;
+  /** Set on a member that has workers. */
+  readonly workers?: Workers | undefined;
+  /** Set in a worker, which gets its connections from its member, and relays some requests to it. */
+  readonly member?:
+    | { readonly relay: RelayAddress; readonly canCoordinate: () => boolean }
+    | undefined;
 }
 
 /** The client port: serves API v1 over HTTP or HTTPS, or over both with --tls-optional. */
@@ -84,6 +95,14 @@ export class HttpApi {
   readonly #options: HttpApiOptions;
   readonly #modules: RouteModules & HttpApiModules;
   readonly #server: Server;
+  /** The same as `#server`, unless the member has workers. */
+  readonly #listener: NetServer;
+  readonly #relay: RelayClient | undefined;
+  #relayServer: Server | undefined;
+  /** The connections on which workers relay requests. */
+  readonly #fromWorkers = new Set<Duplex>();
+  /** How many connections a worker still has to give up. */
+  #excess = 0;
   /** Undefined without TLS. */
   readonly #handshakes: Handshakes | undefined;
   readonly #clientBytes: ClientBytes;
@@ -119,6 +138,8 @@ export class HttpApi {
         view.clusterConfig.layout.members.some(({ address }) => address.host === host),
     });
     this.#server = this.#createServer(modules.certificates);
+    this.#listener = this.#createListener();
+    this.#relay = modules.member && new RelayClient(modules.member.relay, this.#sendTimes);
     const serve = (request: IncomingMessage | BufferedRequest, response: HttpResponder): void =>
       this.#serve(request, response);
     this.#server.on("request", serve);
@@ -166,6 +187,16 @@ export class HttpApi {
     );
   }
 
+  #createListener(): NetServer {
+    const { workers } = this.#modules;
+    if (workers === undefined) return this.#server;
+    return createClientListener(this.#options.clientConnectionsMax, {
+      workers,
+      arrival: () => this.#sendTimes.share(),
+      serve: (socket) => void this.#server.emit("connection", socket),
+    });
+  }
+
   get #allowPlaintext(): boolean {
     return this.#options.tlsOptional !== "none";
   }
@@ -179,17 +210,18 @@ export class HttpApi {
     socket.once("end", () => this.#connections.get(socket)?.endOpenStream());
     socket.once("close", () => {
       this.#connections.delete(socket);
+      this.#fromWorkers.delete(socket);
       this.#clientBytes.connectionClosed(socket);
       this.#showConnections();
     });
-    const rejection =
-      this.#options.tlsClients === "verified" ? certificateRejection(socket) : undefined;
+    const isVerified = this.#options.tlsClients === "verified" && !this.#fromWorkers.has(socket);
+    const rejection = isVerified ? certificateRejection(socket) : undefined;
     if (rejection !== undefined) this.#certificateRejections.set(socket, rejection);
   }
 
   #enforceLimits(options: HttpApiOptions): void {
     const { refused } = this.#modules.telemetry.metrics;
-    this.#server.on("drop", () => refused.with("clientConnectionsMax").add());
+    this.#listener.on("drop", () => refused.with("clientConnectionsMax").add());
     this.#server.setTimeout(stuckMsOf(options), (socket) => {
       // An idle connection ends here, too.
       if (this.#connections.get(socket)?.isSent === false) {
@@ -224,13 +256,43 @@ export class HttpApi {
 
   static async open(options: HttpApiOptions, modules: HttpApiModules): Promise<HttpApi> {
     const api = new HttpApi(options, modules);
-    await listen(api.#server, options.address);
+    if (modules.member === undefined) await listen(api.#listener, options.address);
+    // node:http starts to check request timeouts at this event.
+    if (!api.#server.listening) api.#server.emit("listening");
     api.#sendTimes.start();
+    if (modules.workers !== undefined) await api.#startWorkers(modules.workers);
     return api;
   }
 
+  async #startWorkers(workers: Workers): Promise<void> {
+    const { server, address } = await openRelayServer((request, response) => {
+      const { socket } = request;
+      if (!this.#fromWorkers.has(socket)) {
+        this.#fromWorkers.add(socket);
+        this.#connected(socket);
+      }
+      this.#serve(request, response);
+    });
+    this.#relayServer = server;
+    const onChange = (): void =>
+      this.#clientBytes.resize(workers.remainderOf("clientBytesMax", this.#options.clientBytesMax));
+    workers.start({ relay: address, onChange });
+  }
+
+  /** Serves a connection that the member has accepted. */
+  adopt(socket: Socket, arrival: SharedArrival): void {
+    if (this.#draining) return void socket.destroy();
+    this.#sendTimes.inherit(arrival);
+    this.#server.emit("connection", Object.assign(socket, { allowHalfOpen: true }));
+  }
+
+  /** Closes the next `count` connections that get a response. */
+  shed(count: number): void {
+    this.#excess = count;
+  }
+
   get address(): Address {
-    const bound = this.#server.address();
+    const bound = this.#listener.address();
     if (bound === null || typeof bound === "string") return this.#options.address;
     return { host: bound.address, port: bound.port };
   }
@@ -241,50 +303,61 @@ export class HttpApi {
     this.#sendTimes.stop();
     // Avoids the HTTP server's `close` and `closeIdleConnections`. They treat a connection as idle once its response is
     // complete in memory, and would truncate what a slow client has not read yet.
-    const closed = this.#server.listening ? once(this.#server, "close") : undefined;
-    NetServer.prototype.close.call(this.#server);
+    const closed = this.#listener.listening ? once(this.#listener, "close") : undefined;
+    NetServer.prototype.close.call(this.#listener);
+    const workersDrained = this.#modules.workers?.drain();
     this.#handshakes?.end();
     for (const [socket, newest] of this.#connections) {
-      if (newest === undefined || newest.isSent) socket.destroy();
+      if (this.#fromWorkers.has(socket)) newest?.endStream();
+      else if (newest === undefined || newest.isSent) socket.destroy();
       else {
         this.#endAfter(newest);
         newest.endStream();
       }
     }
-    await closed;
+    // A worker has no listener that would wait for its connections.
+    const adopted = this.#relay === undefined ? [] : [...this.#connections.keys()];
+    const ends = adopted.map((socket) => new Promise((resolve) => socket.once("close", resolve)));
+    await Promise.all([closed, workersDrained, ...ends]);
+    this.#relayServer?.close().closeAllConnections();
     this.#server.close(); // stops node:http's timer
     this.#audit.flush();
   }
 
   /** Destroys all remaining connections. */
   abort(): void {
+    this.#modules.workers?.abort();
     this.#server.closeAllConnections();
     // node:http does not know the connections on the fast path.
     for (const socket of this.#connections.keys()) socket.destroy();
   }
 
   #showConnections(): void {
-    this.#modules.telemetry.metrics.clientConnections.with().set(this.#connections.size);
+    const clients = this.#connections.size - this.#fromWorkers.size;
+    this.#modules.telemetry.metrics.clientConnections.with().set(clients);
   }
 
   #serve(request: IncomingMessage | BufferedRequest, response: HttpResponder): void {
     // The parser continues with buffered bytes even after the socket is destroyed.
     if (request.socket.destroyed || !this.#admitPipelined(request.socket, response)) return;
     if (!request.socket.writable) return this.#discard(request);
-    const { dates } = this.#modules;
+    const { dates, workers } = this.#modules;
+    const relayed = workers && RELAYED_CLIENTS.get(request.socket);
     const exchange = new Exchange({
       dates,
       request,
       response,
-      requestId: requestIdOf(request) ?? this.#nextRequestId(),
-      lastOnConnection: () => this.#modules.view.state === "draining",
+      requestId: relayed?.requestId ?? requestIdOf(request) ?? this.#nextRequestId(),
+      arrival: relayed?.arrival,
+      lastOnConnection: relayed === undefined ? this.#endsConnection : this.#isStopping,
       clientBytes: this.#clientBytes,
       sendTimes: this.#sendTimes,
       corsHeaders: this.#cors.headersFor(request),
     });
     const before = this.#connections.get(request.socket);
     this.#connections.set(request.socket, exchange);
-    if (this.#draining) this.#endAfter(exchange);
+    if (this.#draining && relayed !== undefined) exchange.endStream();
+    else if (this.#draining) this.#endAfter(exchange);
     if (before === undefined || exchange.mayOverlap(before)) this.#begin(exchange);
     else {
       before.onceSent(() => {
@@ -293,6 +366,15 @@ export class HttpApi {
       });
     }
   }
+
+  readonly #isStopping = (): boolean => this.#modules.view.state === "draining";
+
+  /** A member serves clients itself only while no worker can, and then sends them back to the workers. */
+  readonly #endsConnection = (): boolean => {
+    if (this.#excess === 0) return this.#isStopping() || this.#modules.workers?.isAvailable === true;
+    this.#excess -= 1;
+    return true;
+  };
 
   /** A request that arrives during a lingering close is not served. An unread body would block its client. */
   #discard(request: IncomingMessage | BufferedRequest): void {
@@ -346,6 +428,9 @@ export class HttpApi {
     const url = originForm(request.url ?? "");
     request.url = url;
     if (!hasBody(request)) exchange.endWithHead();
+    const relay = this.#relay;
+    const rejection = this.#certificateRejectionOf(exchange);
+    if (relay !== undefined && !this.#isForWorker(request)) return relay.relay(exchange, rejection);
     checkHost(request);
     checkCluster(exchange, this.#modules.view);
     if (url.length > TARGET_LENGTH_MAX) {
@@ -367,7 +452,10 @@ export class HttpApi {
     const { tracer } = this.#modules.telemetry;
     if (tracer?.samples(exchange.traceparent) === true && isTraced(route))
       exchange.trace(tracer, route.path);
-    if (route.isOpen !== true) this.#authenticate(exchange, route.path);
+    if (route.isOpen !== true) this.#authenticate(exchange, route.path, rejection);
+    // The member has the only token bucket, so the limit holds however the user's connections are spread.
+    if (relay !== undefined && exchange.access.user.requestsPerSecond !== undefined)
+      return relay.relay(exchange, rejection);
     if (!route.methods.some((allowed) => allowed === method)) {
       const allow = route.methods.join(", ");
       throw new KvError("method-not-allowed", `this route accepts only ${allow}`, { allow });
@@ -383,6 +471,17 @@ export class HttpApi {
     return route.handle(exchange, this.#modules);
   }
 
+  #isForWorker({ method, url = "" }: Exchange["request"]): boolean {
+    if (routeOf(url)?.isForWorkers !== true) return false;
+    if ((method === "GET" || method === "HEAD") && MEMBER_QUERY.test(url)) return false;
+    return this.#modules.member?.canCoordinate() === true;
+  }
+
+  #certificateRejectionOf({ request: { socket } }: Exchange): string | undefined {
+    if (this.#options.tlsClients !== "verified") return undefined;
+    return RELAYED_CLIENTS.get(socket)?.certificateRejection ?? this.#certificateRejections.get(socket);
+  }
+
   #checkOrigin({ request, requestId }: Exchange, route: string): void {
     try {
       this.#originGuard.check(request);
@@ -393,9 +492,8 @@ export class HttpApi {
   }
 
   /** @throws KvError `forbidden` for a rejected certificate, `unauthenticated` */
-  #authenticate(exchange: Exchange, route: string): void {
+  #authenticate(exchange: Exchange, route: string, rejection: string | undefined): void {
     const { request, requestId } = exchange;
-    const rejection = this.#certificateRejections.get(request.socket);
     if (rejection !== undefined) {
       const error = new KvError("forbidden", rejection);
       this.#audit.denied({ request, requestId, route }, error);

@@ -10,6 +10,7 @@ import type { Clock } from "../../../ports/clock.ts";
 import type { LogFields, Logger, Telemetry } from "../../../ports/telemetry.ts";
 import { certificateNameOf } from "../certificates.ts";
 import { WatchedFiles } from "../files/watched-files.ts";
+import { RELAYED_CLIENTS } from "./request/relayed-client.ts";
 import type { RequestHead } from "./request/request-head.ts";
 
 interface KnownUsersModules {
@@ -85,7 +86,7 @@ export class KnownUsers {
   userOf({ headers, socket }: RequestHead): User {
     const { authorization } = headers;
     if (authorization !== undefined) return this.#ofToken(authorization);
-    const name = this.#nameOf(socket);
+    const name = RELAYED_CLIENTS.get(socket)?.certificateName ?? this.#nameOf(socket);
     const user = this.#byName.get(name);
     if (user !== undefined) return user;
     const why =

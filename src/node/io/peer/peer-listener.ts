@@ -4,6 +4,7 @@ import type { Socket } from "node:net";
 import { TLSSocket } from "node:tls";
 import type { Address } from "../../../core/address.ts";
 import type { Config } from "../../../core/config/config.ts";
+import { isWorkerId } from "../../../core/config/workers.ts";
 import type { NodeInfo } from "../../../core/releases/features.ts";
 import { isNodeId, parseNodeId, type NodeId } from "../../../core/ids.ts";
 import { claimsAsMember, isSentToUnknownPeer } from "../../../core/membership/peer-rejection.ts";
@@ -340,14 +341,22 @@ export class PeerListener {
         handler(payload, (encode) => connection.append(correlation, encode), nodeInfo),
       onClose: (reason) => {
         if (this.#connections.get(peer)?.connection === connection) this.#connections.delete(peer);
+        this.#limitConnections();
         telemetry.log.debug({ peer, reason }, "inbound peer connection ended");
       },
     });
     this.#connections.set(peer, { connection, run, nodeInfo });
     if (!isCoordinator(nodeInfo)) return;
+    this.#limitConnections();
     socket.setTimeout(COORDINATOR_SILENCE_MS, () =>
       connection.destroy(`no traffic for ${COORDINATOR_SILENCE_MS} ms`),
     );
+  }
+
+  /** Workers do not count towards the limit. */
+  #limitConnections(): void {
+    const workers = [...this.#connections.keys()].filter(isWorkerId);
+    this.#server.maxConnections = CONNECTIONS_MAX + workers.length;
   }
 }
 

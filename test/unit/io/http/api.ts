@@ -17,7 +17,7 @@ import type { Certificates } from "../../../../src/node/io/certificates.ts";
 import type { KnownUsers } from "../../../../src/node/io/http/known-users.ts";
 import { RequestCounts } from "../../../../src/node/io/traffic/request-counts.ts";
 import { TrafficLog } from "../../../../src/node/io/traffic/traffic-log.ts";
-import type { SystemTelemetry } from "../../../../src/node/io/telemetry.ts";
+import { systemTelemetry, type SystemTelemetry } from "../../../../src/node/io/telemetry.ts";
 import type { DevNodes } from "../../../../src/ports/dev-nodes.ts";
 import type { MemberView, NodeView } from "../../../../src/ports/node-view.ts";
 import type { Mirrors } from "../../../../src/ports/mirrors.ts";
@@ -179,15 +179,17 @@ export function startApi(overrides: {
       mirrors: { ...NO_MIRRORS, ...overrides.mirrors },
       dev: overrides.dev ?? stubDevNodes(),
       diagnostics: overrides.diagnostics ?? new Diagnostics({}),
-      process: () => processView({ host: "127.0.0.1", port: 7080 }, undefined),
+      process: () => processView({ host: "127.0.0.1", port: 7080 }, undefined, { memoryBytes: process.memoryUsage.rss() }),
       users: overrides.users,
       certificates: overrides.certificates,
       console: overrides.console,
-      telemetry: { log, metrics, requests, onScrape: () => {}, replaceSeries: () => {}, scrape },
+      telemetry: { ...UNUSED_TELEMETRY, log, metrics, requests, scrape },
       traffic: new TrafficLog({ clock: systemClock, requests }),
     },
   );
 }
+
+const UNUSED_TELEMETRY = systemTelemetry({ level: "silent", base: {} });
 
 /** A stub of `kv dev` that runs only n1. */
 export function stubDevNodes(act: DevNodes["act"] = async () => () => undefined): DevNodes {

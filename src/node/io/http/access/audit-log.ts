@@ -3,6 +3,7 @@ import type { KvError } from "../../../../core/errors.ts";
 import { LogRateLimiter } from "../../../../core/limits/log-rate-limiter.ts";
 import { keyHash, recordKey } from "../../../../core/record-key.ts";
 import type { LogFields, Logger } from "../../../../ports/telemetry.ts";
+import { RELAYED_CLIENTS } from "../request/relayed-client.ts";
 import type { RequestHead } from "../request/request-head.ts";
 
 /** Each kind of line has its own limit, so that a flood of one kind cannot hide another. */
@@ -82,7 +83,7 @@ function fieldsOf(
 ): LogFields {
   return {
     user: user?.name,
-    address: request.socket.remoteAddress,
+    address: RELAYED_CLIENTS.get(request.socket)?.address ?? request.socket.remoteAddress,
     requestId,
     method: request.method,
     route,

@@ -32,7 +32,7 @@ interface LargeBody {
  * clients have not read yet.
  */
 export class ClientBytes {
-  readonly #max: number;
+  #max: number;
   readonly #timeoutMsMax: number;
   readonly #bodies: ByteBudget;
   readonly #telemetry: Telemetry;
@@ -51,6 +51,11 @@ export class ClientBytes {
     this.#timeoutMsMax = requestTimeoutMaxMs;
     this.#bodies = new ByteBudget(clientBytesMax * BODIES_SHARE);
     this.#telemetry = telemetry;
+  }
+
+  resize(bytesMax: number): void {
+    this.#max = bytesMax;
+    this.#bodies.resize(bytesMax * BODIES_SHARE);
   }
 
   /**

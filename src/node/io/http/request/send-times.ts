@@ -1,3 +1,4 @@
+import process from "node:process";
 import type { Duplex } from "node:stream";
 import { RETRY_HORIZON_MS } from "../../../../core/attempts/attempt.ts";
 import type { Clock, Instant } from "../../../../ports/clock.ts";
@@ -8,6 +9,35 @@ const TICK_MS = 1_000;
 const PAUSE_MS_MIN = 2 * TICK_MS;
 /** The time to accept and read those connections. Node.js accepts one per turn of the event loop. */
 const TICKS_AFTER_PAUSE = 5;
+
+/** When a client may have sent something, and whether it may have waited since in a paused process. */
+interface Arrival {
+  readonly sentAfter: Instant;
+  readonly showsDelay: boolean;
+}
+
+/** An `Arrival` on its way to another process. Its times are on the monotonic clock that all processes share. */
+export interface SharedArrival {
+  readonly sentAfterMs: number;
+  readonly sharedAtMs: number;
+  readonly showsDelay: boolean;
+}
+
+export function sharedArrival({ sentAfter, showsDelay }: Arrival, now: Instant): SharedArrival {
+  const sharedAtMs = machineMs();
+  return { sentAfterMs: sharedAtMs - (now - sentAfter), sharedAtMs, showsDelay };
+}
+
+/** Either process may have been paused while the arrival was passed on. */
+export function receivedArrival(shared: SharedArrival, now: Instant): Arrival {
+  const nowMs = machineMs();
+  const showsDelay = shared.showsDelay || nowMs - shared.sharedAtMs >= PAUSE_MS_MIN;
+  return { sentAfter: now - (nowMs - shared.sentAfterMs), showsDelay };
+}
+
+function machineMs(): number {
+  return Number(process.hrtime.bigint()) / 1e6;
+}
 
 /**
  * Gives each request an instant before which its client had not sent it. A request may have waited in a socket for
@@ -28,6 +58,19 @@ export class SendTimes extends Worker {
 
   connected(socket: Duplex): void {
     this.#connections.set(socket, this.#readAt);
+  }
+
+  /** The arrival of a connection that this process accepts now, for a worker. */
+  share(): SharedArrival {
+    const now = this.now();
+    return sharedArrival({ sentAfter: this.#readAt, showsDelay: this.isAfterPause(now) }, now);
+  }
+
+  /** A worker's connections wait in its member's listener, so a pause of the member counts as one of the worker. */
+  inherit(shared: SharedArrival): void {
+    const { sentAfter, showsDelay } = receivedArrival(shared, this.now());
+    this.#readAt = Math.min(this.#readAt, sentAfter);
+    if (showsDelay) this.#ticksToWait = TICKS_AFTER_PAUSE;
   }
 
   /** A client that does not pipeline sends its next request after this response. */

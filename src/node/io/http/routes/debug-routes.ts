@@ -1,4 +1,3 @@
-import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { KvError } from "../../../../core/errors.ts";
 import {
@@ -11,9 +10,10 @@ import {
 } from "../../../../ports/debug.ts";
 import type { NodeView } from "../../../../ports/node-view.ts";
 import type { Diagnostics } from "../../debug/diagnostics.ts";
-import { MEASUREMENTS_MAX, type KeyCount } from "../../debug/hot-keys.ts";
+import { MEASUREMENTS_MAX, sumOfCounts, type KeyCount } from "../../debug/hot-keys.ts";
 import type { SystemTelemetry } from "../../telemetry.ts";
 import { BOUNDS_MS, difference } from "../../traffic/request-counts.ts";
+import type { Workers } from "../client-listener.ts";
 import type { Exchange } from "../exchange.ts";
 import { checkKvHeaders, parseQuery } from "../request/parameters.ts";
 import { splitTarget } from "../request/target.ts";
@@ -28,6 +28,7 @@ export interface DebugRouteModules {
   readonly diagnostics: Diagnostics;
   readonly telemetry: SystemTelemetry;
   readonly view: NodeView;
+  readonly workers?: Workers | undefined;
 }
 
 /** `GET /v1/debug/cpu-profile` and `GET /v1/debug/heap-profile`. */
@@ -51,9 +52,10 @@ export function profileHandler(
 /** `GET /v1/debug/activity`: measures this node's requests, replica responses and hot keys for some seconds. */
 export async function showActivity(
   exchange: Exchange,
-  { diagnostics: { hotKeys }, telemetry, view }: DebugRouteModules,
+  { diagnostics: { hotKeys }, telemetry, view, workers }: DebugRouteModules,
 ): Promise<void> {
   const seconds = requestedSeconds(exchange) ?? ACTIVITY_SECONDS;
+  await workers?.collectMetrics();
   if (hotKeys.isFull) {
     telemetry.metrics.refused.with("measurementsMax").add();
     const detail = `${MEASUREMENTS_MAX} callers are already measuring its activity`;
@@ -65,31 +67,35 @@ export async function showActivity(
     id,
     before: requests.ofReplica(id),
   }));
-  const [startedAt, cpuBefore] = [performance.now(), process.cpuUsage()];
-  const counts = await hotKeys.measure(
+  const [startedAt, before] = [performance.now(), telemetry.usage()];
+  const endInWorkers = workers?.measureHotKeys();
+  const own = await hotKeys.measure(
     () => measurementEnd(exchange, seconds, view),
     (bucket) => view.bucket(bucket)?.partitionSegments,
   );
-  const { user, system } = process.cpuUsage(cpuBefore);
+  const [others = []] = await Promise.all([endInWorkers?.(), workers?.collectMetrics()]);
+  const counts = [own, ...others];
+  const { userMicros, systemMicros, residentBytes } = telemetry.usage();
+  const cpuMicros = userMicros + systemMicros - before.userMicros - before.systemMicros;
   respond(exchange, {
     node: view.id,
     intervalMs: Math.max(1, Math.round(performance.now() - startedAt)),
     boundsMs: BOUNDS_MS,
-    cpuMs: Math.round((user + system) / 1_000),
-    residentBytes: process.memoryUsage.rss(),
+    cpuMs: Math.round(cpuMicros / 1_000),
+    residentBytes,
     requests: difference(requests.total, total),
     replicas: replicas.map(({ id, before }) => ({
       node: id,
       state: view.member(id).state.kind,
       ...difference(requests.ofReplica(id), before),
     })),
-    hotKeys: hottest(counts.keys),
-    hotPartitionKeys: hottest(counts.partitionKeys),
+    hotKeys: hottest(counts.flatMap(({ keys }) => keys)),
+    hotPartitionKeys: hottest(counts.flatMap(({ partitionKeys }) => partitionKeys)),
   } satisfies Activity);
 }
 
 function hottest(counts: readonly KeyCount[]): readonly HotKey[] {
-  return counts
+  return sumOfCounts(counts)
     .filter(({ reads, writes }) => reads + writes > 1)
     .slice(0, HOT_KEYS_MAX)
     .map(({ bucket, key, reads, writes }) => ({ bucket, ...keyJson(key), reads, writes }));
@@ -115,7 +121,7 @@ async function measurementEnd(exchange: Exchange, seconds: number, view: NodeVie
   const { timeout = 0 } = socket;
   const endsAt = performance.now() + seconds * 1_000;
   // The connection is silent meanwhile, and would be closed as stuck. node:http resets this after the response.
-  socket.setTimeout(timeout + seconds * 1_000);
+  if (timeout > 0) socket.setTimeout(timeout + seconds * 1_000);
   while (performance.now() < endsAt && !exchange.hasClientClosed && view.state !== "draining") {
     await sleep(Math.min(POLL_MS, endsAt - performance.now()));
   }

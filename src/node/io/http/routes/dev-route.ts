@@ -1,6 +1,8 @@
 import { fieldsOf } from "../../../../core/encoding/json-fields.ts";
 import { KvError } from "../../../../core/errors.ts";
-import { DEV_ACTIONS, type DevAction, type DevNodes } from "../../../../ports/dev-nodes.ts";
+import { DEV_ACTIONS, type DevNodes } from "../../../../ports/dev-nodes.ts";
+import type { NodeView } from "../../../../ports/node-view.ts";
+import type { Workers } from "../client-listener.ts";
 import type { Exchange } from "../exchange.ts";
 import { checkConditionals } from "../request/conditions.ts";
 import { checkKvHeaders, parseQuery } from "../request/parameters.ts";
@@ -8,13 +10,19 @@ import { splitTarget } from "../request/target.ts";
 import { readJson } from "./config-request.ts";
 
 const PATH = "/v1/dev/";
+const KILL_WORKER = "kill-worker";
+const ACTIONS = [...DEV_ACTIONS, KILL_WORKER] as const;
+/** The worker may be the one that passes the response on to the client. */
+const KILL_DELAY_MS = 200;
 
 export interface DevRouteModules {
   readonly dev: DevNodes;
+  readonly view: Pick<NodeView, "id" | "role">;
+  readonly workers?: Workers | undefined;
 }
 
-/** `POST /v1/dev/{node}`: kills, pauses, resumes or starts a node that `kv dev` runs. */
-export async function handleDev(exchange: Exchange, { dev }: DevRouteModules): Promise<void> {
+/** `POST /v1/dev/{node}`: kills, pauses, resumes or starts a node that `kv dev` runs, or kills a worker of this node. */
+export async function handleDev(exchange: Exchange, { dev, view, workers }: DevRouteModules): Promise<void> {
   const { request, access } = exchange;
   access.authorize({ role: "operator" });
   const { path, query } = splitTarget(request.url ?? "");
@@ -28,15 +36,17 @@ export async function handleDev(exchange: Exchange, { dev }: DevRouteModules): P
     const detail = `kv dev runs ${known.join(", ")}, but not '${id.slice(0, 80)}'`;
     throw new KvError("route-not-found", detail);
   }
-  const onResponded = await dev.act(id, action);
-  exchange.onceSent(onResponded);
+  if (action !== KILL_WORKER) exchange.onceSent(await dev.act(id, action));
+  else if (view.role === "member" && id !== view.id) {
+    throw new KvError("request-invalid", `only ${id} itself can kill its workers: send the request there`);
+  } else if (workers !== undefined) exchange.onceSent(() => setTimeout(() => workers.killOne(), KILL_DELAY_MS));
   exchange.respond(204, []);
 }
 
-function actionOf(body: unknown): DevAction {
+function actionOf(body: unknown): (typeof ACTIONS)[number] {
   const fields = fieldsOf(body);
-  const action = DEV_ACTIONS.find((one) => one === fields?.get("action"));
+  const action = ACTIONS.find((one) => one === fields?.get("action"));
   if (action !== undefined && fields?.size === 1) return action;
-  const all = DEV_ACTIONS.map((one) => `"${one}"`).join(" or ");
+  const all = ACTIONS.map((one) => `"${one}"`).join(" or ");
   throw new KvError("request-invalid", `the body must be {"action": ${all}}`);
 }

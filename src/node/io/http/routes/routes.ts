@@ -54,6 +54,8 @@ export interface Route {
   readonly handle: (exchange: Exchange, modules: RouteModules) => Promise<void> | void;
   /** Served without a certificate or a user even where the other routes need one: health probes have neither. */
   readonly isOpen?: true;
+  /** A worker serves it. It relays all other routes to its member. */
+  readonly isForWorkers?: true;
   /** Whether this node has the route. Undefined: every node has it. */
   readonly isHere?: (modules: RouteModules) => boolean;
 }
@@ -62,13 +64,13 @@ const READ = ["GET", "HEAD"] as const;
 const ALL = ["GET", "HEAD", "PUT", "DELETE"] as const;
 
 /** Keys cannot be empty, so the path of the empty key lists the bucket. */
-const LIST: Route = { path: "/v1/kv/{bucket}/", methods: READ, handle: handleList };
+const LIST: Route = { path: "/v1/kv/{bucket}/", methods: READ, handle: handleList, isForWorkers: true };
 
 /** The one table of routes; docs/openapi.yaml describes these and no others. */
 export const ROUTES: readonly Route[] = [
   LIST,
-  { path: "/v1/kv/{bucket}/{key}", methods: KEY_METHODS, handle: handleKey },
-  { path: "/v1/kv64/{bucket}/{key}", methods: KEY_METHODS, handle: handleKey },
+  { path: "/v1/kv/{bucket}/{key}", methods: KEY_METHODS, handle: handleKey, isForWorkers: true },
+  { path: "/v1/kv64/{bucket}/{key}", methods: KEY_METHODS, handle: handleKey, isForWorkers: true },
   { path: "/v1/changes/{bucket}", methods: READ, handle: handleChanges },
   { path: "/v1/routing/{bucket}", methods: ["GET"], handle: showRouting },
   { path: "/v1/buckets/{bucket}", methods: ALL, handle: handleBucket },
@@ -88,7 +90,7 @@ export const ROUTES: readonly Route[] = [
     handle: handleDev,
     isHere: ({ dev }) => dev.all !== undefined,
   },
-  { path: "/v1/batch", methods: ["POST"], handle: handleBatch },
+  { path: "/v1/batch", methods: ["POST"], handle: handleBatch, isForWorkers: true },
   { path: "/v1/errors/{code}", methods: READ, handle: showError, isOpen: true },
   { path: "/v1/cluster", methods: READ, handle: showCluster },
   { path: "/v1/nodes", methods: READ, handle: showNodes },

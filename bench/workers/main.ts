@@ -1,0 +1,91 @@
+/**
+ * `npm run bench -- workers`: single GETs and PUTs on three members, without and with workers. Every process is limited
+ * to the same fraction of a core, which stands for machines with a core for each process.
+ */
+import { parseArgs } from "node:util";
+import { startCluster } from "../../test/support/processes/cluster.ts";
+import { waitForWorkers } from "../../test/support/processes/workers.ts";
+import { createBucket, KV_FLAGS, NODES, quorateTarget } from "../contenders/quorate.ts";
+import { drive } from "../load/drive.ts";
+import { keySetOf } from "../load/keys.ts";
+import { CONNECTIONS, type LoadResult } from "../load/load.ts";
+import { fill } from "../load/loops.ts";
+import { median } from "../median.ts";
+import { usageOf } from "../processes.ts";
+import { CpuQuotas } from "../scaling/cpu-quota.ts";
+
+const { values } = parseArgs({
+  options: {
+    workers: { type: "string", default: "3" },
+    cores: { type: "string", default: "0.1" },
+    seconds: { type: "string", default: "4" },
+    rounds: { type: "string", default: "3" },
+    mode: { type: "string", default: "lww" },
+  },
+});
+const KEY_SET = keySetOf(100);
+/** Without a quota, and for each process that coordinates, because each compiles its code separately. */
+const WARM_UP_SECONDS = 4;
+
+interface Row {
+  readonly op: "GET" | "PUT";
+  readonly perSecond: number;
+  /** CPU time per request. */
+  readonly memberMicros: number;
+  readonly workerMicros: number;
+  readonly errors: number;
+}
+
+async function measure(workers: number): Promise<readonly Row[]> {
+  const nodeOptions = { workers: String(workers), requestTimeoutMs: "20000" };
+  const cluster = await startCluster({ nodes: NODES, execArgv: KV_FLAGS, nodeOptions });
+  const quotas = new CpuQuotas();
+  try {
+    const [url = "", ...otherUrls] = cluster.urls;
+    const ofNodes = await Promise.all(cluster.urls.map((one) => waitForWorkers(one, workers)));
+    const groups = [Object.values(cluster.nodes).map(({ pid }) => pid), ofNodes.flat()];
+    for (const pid of groups.flat()) quotas.add(pid);
+    await createBucket(url, "bench", { mode: values.mode });
+    const service = { quorum: "quorum", valueBytes: 100 } as const;
+    const target = { ...quorateTarget(url, service, "bench"), otherUrls };
+    await fill(target, KEY_SET);
+    const rows: Row[] = [];
+    for (const op of ["GET", "PUT"] as const) {
+      const load = { target, keySet: KEY_SET, keys: "uniform" } as const;
+      const [connections, getShare] = [NODES * CONNECTIONS, op === "GET" ? 1 : 0];
+      await drive({ ...load, connections, getShare, seconds: WARM_UP_SECONDS * (workers || 1) });
+      quotas.set(Number(values.cores));
+      const before = groups.map((pids) => usageOf(pids).cpuSeconds);
+      const results: LoadResult[] = [];
+      while (results.length < Number(values.rounds))
+        results.push(await drive({ ...load, connections, getShare, seconds: +values.seconds }));
+      const sum = (of: "errors" | "requests"): number => results.reduce((all, one) => all + one[of], 0);
+      const [memberMicros = 0, workerMicros = 0] = groups.map(
+        (pids, at) => ((usageOf(pids).cpuSeconds - (before[at] ?? 0)) * 1e6) / sum("requests"),
+      );
+      quotas.set(undefined);
+      const perSecond = median(results.map((one) => one.perSecond));
+      rows.push({ op, perSecond, memberMicros, workerMicros, errors: sum("errors") });
+    }
+    return rows;
+  } finally {
+    await cluster.stop();
+    quotas.remove();
+  }
+}
+
+function print(cells: readonly (number | string)[]): void {
+  console.log(cells.map((cell) => String(cell).padStart(16)).join(""));
+}
+
+print(["", "workers", "requests/s", "ratio", "members µs/req", "workers µs/req", "errors"]);
+let baseline: readonly Row[] | undefined;
+for (const workers of [0, Number(values.workers)]) {
+  const rows = await measure(workers);
+  baseline ??= rows;
+  for (const [at, { op, perSecond, memberMicros, workerMicros, errors }] of rows.entries()) {
+    const ratio = (perSecond / (baseline[at]?.perSecond ?? Number.NaN)).toFixed(2);
+    const micros = [memberMicros, workerMicros].map(Math.round);
+    print([op, workers, Math.round(perSecond), ratio, ...micros, errors]);
+  }
+}

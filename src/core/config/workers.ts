@@ -1,0 +1,51 @@
+import { KvError, excerpt } from "../errors.ts";
+import { parseNodeId, type NodeId } from "../ids.ts";
+
+export const WORKERS_MAX = 16;
+/** Behind workers, a GET costs the member about a fifth of what it costs a worker, so more would wait for the member. */
+const AUTO_MAX = 4;
+/** A single worker would only move the bottleneck. */
+const AUTO_MIN = 2;
+const MiB = 1024 * 1024;
+/** The heap and the peer queues of one process. */
+const PROCESS_BYTES = 256 * MiB;
+
+const NAME_LENGTH_MAX = 20;
+/** No other coordinator-only node has such an id, because theirs end with "-" and six digits. */
+const WORKER_ID = /-w[0-9a-f]{8}$/;
+
+export function parseWorkers(text: string): number | "auto" {
+  if (text === "auto") return text;
+  if (/^\d+$/.test(text) && Number(text) <= WORKERS_MAX) return Number(text);
+  const detail = `${excerpt(text)} is neither auto nor an integer from 0 to ${WORKERS_MAX}`;
+  throw new KvError("option-invalid", detail);
+}
+
+/** What a process may use, within the limits of its container. */
+export interface Resources {
+  readonly cores: number;
+  readonly memoryBytes: number;
+}
+
+type MemoryOptions = Readonly<
+  Record<"clientBytesMax" | "commitQueueBytesMax" | "storageMemoryBytes", number>
+>;
+
+/** `--workers auto`: one for each whole core but the member's, as far as they fit into the memory that it leaves. */
+export function autoWorkers({ cores, memoryBytes }: Resources, options: MemoryOptions): number {
+  const { clientBytesMax, commitQueueBytesMax, storageMemoryBytes } = options;
+  const memberBytes = PROCESS_BYTES + clientBytesMax + commitQueueBytesMax + storageMemoryBytes;
+  const fitting = Math.floor((memoryBytes - memberBytes) / PROCESS_BYTES);
+  const count = Math.min(AUTO_MAX, Math.floor(cores) - 1, fitting);
+  return count < AUTO_MIN ? 0 : count;
+}
+
+/** @param run eight random hexadecimal digits, so that a worker never inherits the lease of an earlier one */
+export function workerId(member: NodeId, run: string): NodeId {
+  return parseNodeId(`${member.slice(0, NAME_LENGTH_MAX)}-w${run}`);
+}
+
+/** Whether this coordinator-only node is a member's worker. */
+export function isWorkerId(coordinator: NodeId): boolean {
+  return WORKER_ID.test(coordinator);
+}

@@ -1,0 +1,54 @@
+import { createServer, type Server, type Socket } from "node:net";
+import type { HotKeyCounts } from "../debug/hot-keys.ts";
+import type { RelayAddress } from "./relay.ts";
+import type { SharedArrival } from "./request/send-times.ts";
+
+/** A member's worker processes, as its client port uses them. */
+export interface Workers {
+  /** Whether a worker would take a connection now. */
+  readonly isAvailable: boolean;
+  /** The client connections that the workers have. */
+  readonly connections: number;
+  /** @param owner `onChange` is called when the result of `remainderOf` may have changed */
+  start(owner: { readonly relay: RelayAddress; readonly onChange: () => void }): void;
+  /** @returns false if no worker is available */
+  handOver(socket: Socket, arrival: SharedArrival): boolean;
+  remainderOf(name: "clientBytesMax", total: number): number;
+  /** Brings the member's metrics up to date with the workers'. */
+  collectMetrics(): Promise<void>;
+  /** Starts to count. @returns a function that ends the count, and gives each worker's result */
+  measureHotKeys(): () => Promise<readonly HotKeyCounts[]>;
+  /** A fault for tests. */
+  killOne(): void;
+  /** Resolves when all workers have drained and exited. */
+  drain(): Promise<void>;
+  abort(): void;
+}
+
+interface ClientListenerModules {
+  readonly workers: Workers;
+  readonly arrival: () => SharedArrival;
+  /** Serves the connection in this process. */
+  readonly serve: (socket: Socket) => void;
+}
+
+/**
+ * The listener of a member with workers. It reads nothing, so that the process that gets a connection also does its TLS
+ * handshake. Like any server, it emits `drop` at the connection limit, which counts the connections of all processes.
+ */
+export function createClientListener(
+  connectionsMax: number,
+  { workers, arrival, serve }: ClientListenerModules,
+): Server {
+  let own = 0;
+  const server = createServer({ pauseOnConnect: true, allowHalfOpen: true, noDelay: true });
+  return server.on("connection", (socket) => {
+    if (own + workers.connections >= connectionsMax) {
+      socket.destroy();
+      server.emit("drop");
+    } else if (!workers.handOver(socket, arrival())) {
+      own += 1;
+      serve(socket.once("close", () => (own -= 1)).resume());
+    }
+  });
+}

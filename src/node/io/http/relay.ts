@@ -1,0 +1,155 @@
+import { randomBytes, timingSafeEqual } from "node:crypto";
+import { once } from "node:events";
+import {
+  Agent,
+  createServer,
+  IncomingMessage,
+  request as httpRequest,
+  type ClientRequest,
+  type Server,
+} from "node:http";
+import type { AddressInfo, Socket } from "node:net";
+import { buffer } from "node:stream/consumers";
+import { DEBUG_SECONDS_MAX } from "../../../ports/debug.ts";
+import { certificateNameOf } from "../certificates.ts";
+import { listen } from "../listen.ts";
+import type { Exchange } from "./exchange.ts";
+import { RELAYED_CLIENTS, type RelayedClient } from "./request/relayed-client.ts";
+import type { RequestHead } from "./request/request-head.ts";
+import { sharedArrival, type SendTimes } from "./request/send-times.ts";
+import type { HttpResponder } from "./response/response.ts";
+import { hasBody } from "./request/shape.ts";
+
+// A worker relays the requests that only its member can answer, over HTTP on loopback. Bodies and streamed responses
+// keep their backpressure that way. The client's request line and headers travel in the target, so that the member
+// sees them exactly as they were sent:  METHOD /TOKEN/BASE64URL(JSON)
+
+const HOST = "127.0.0.1";
+const TOKEN_BYTES = 32;
+/** Fits the largest head that the client port accepts, twice, escaped and encoded. */
+const HEADER_BYTES_MAX = 256 * 1024;
+const HEADERS_TIMEOUT_MS = 10_000;
+/** Only the worker closes an idle connection, so that it never sends a request on one that is closing. */
+const IDLE_MS = 5_000;
+const HOP_BY_HOP: ReadonlySet<string> = new Set(["connection", "keep-alive", "transfer-encoding"]);
+
+export interface RelayAddress {
+  readonly port: number;
+  /** Proves that a request comes from a worker, because any process on the machine can reach the port. */
+  readonly token: string;
+}
+
+interface Relayed {
+  readonly head: Omit<RequestHead, "method" | "socket">;
+  readonly client: RelayedClient;
+}
+
+/** The member's end. It leaves the timeouts and limits of client connections to the workers. */
+export async function openRelayServer(
+  serve: (request: IncomingMessage, response: HttpResponder) => void,
+): Promise<{ readonly server: Server; readonly address: RelayAddress }> {
+  const token = randomBytes(TOKEN_BYTES).toString("hex");
+  const prefix = Buffer.from(`/${token}/`);
+  const options = {
+    maxHeaderSize: HEADER_BYTES_MAX,
+    headersTimeout: HEADERS_TIMEOUT_MS,
+    requestTimeout: 0,
+    keepAliveTimeout: 0,
+  };
+  const server = createServer(options, (request, response) => {
+    const { socket, url = "" } = request;
+    const given = Buffer.from(url.slice(0, prefix.length), "latin1");
+    if (given.length !== prefix.length || !timingSafeEqual(given, prefix)) {
+      return void socket.destroy();
+    }
+    const json = Buffer.from(url.slice(prefix.length), "base64url").toString();
+    const { head, client } = JSON.parse(json) as Relayed;
+    RELAYED_CLIENTS.set(socket, client);
+    serve(Object.assign(request, head), response as HttpResponder);
+  });
+  Object.assign(server, { httpAllowHalfOpen: true });
+  await listen(server, { host: HOST, port: 0 });
+  return { server, address: { port: (server.address() as AddressInfo).port, token } };
+}
+
+/** The worker's end. */
+export class RelayClient {
+  readonly #address: RelayAddress;
+  readonly #sendTimes: SendTimes;
+  readonly #agent = new Agent({ keepAlive: true, timeout: IDLE_MS });
+  readonly #certificateNames = new WeakMap<Socket, string>();
+
+  constructor(address: RelayAddress, sendTimes: SendTimes) {
+    this.#address = address;
+    this.#sendTimes = sendTimes;
+  }
+
+  /** Closes the client's connection if the member fails to respond, because the outcome is then unknown. */
+  async relay(exchange: Exchange, certificateRejection: string | undefined): Promise<void> {
+    const { socket, url = "" } = exchange.request;
+    if (url.startsWith("/v1/batch")) exchange.checkCapacity();
+    // The connection is silent during a measurement. node:http resets this after the response.
+    if (url.startsWith("/v1/debug/"))
+      socket.setTimeout((socket.timeout ?? 0) + DEBUG_SECONDS_MAX * 1_000);
+    const outgoing = this.#send(exchange, certificateRejection);
+    const unlink = linkClosing(socket, outgoing);
+    outgoing.once("close", unlink);
+    let response: IncomingMessage;
+    let body: Uint8Array | undefined;
+    try {
+      [response] = (await once(outgoing, "response")) as [IncomingMessage];
+      if (!(exchange.request instanceof IncomingMessage)) body = await buffer(response);
+    } catch {
+      return void socket.destroy();
+    }
+    // The member's connection may serve another client from here on.
+    if (response.complete) unlink();
+    else response.once("end", unlink);
+    const { rawHeaders, statusCode = 500 } = response;
+    const headers = rawHeaders.filter(
+      (_, at) => !HOP_BY_HOP.has(rawHeaders[at - (at % 2)]?.toLowerCase() ?? ""),
+    );
+    if (response.headers.connection === "close") exchange.closeAfterwards();
+    exchange.respondRelayed(statusCode, headers, body ?? response);
+  }
+
+  #send(exchange: Exchange, certificateRejection: string | undefined): ClientRequest {
+    const { request, requestId, sentAfter, showsDelay } = exchange;
+    const { headers, httpVersion, method, rawHeaders, socket, url } = request;
+    const certificateName = this.#certificateNames.get(socket) ?? certificateNameOf(socket) ?? "";
+    this.#certificateNames.set(socket, certificateName);
+    const arrival = sharedArrival({ sentAfter, showsDelay }, this.#sendTimes.now());
+    const address = socket.remoteAddress;
+    const client = { address, arrival, certificateName, certificateRejection, requestId };
+    const relayed: Relayed = { head: { headers, httpVersion, rawHeaders, url }, client };
+    const { port, token } = this.#address;
+    const path = `/${token}/${Buffer.from(JSON.stringify(relayed)).toString("base64url")}`;
+    const outgoing = httpRequest({ agent: this.#agent, host: HOST, port, method, path });
+    // After the response, an error only means that the member did not want the rest of the body.
+    outgoing.on("error", () => {});
+    if (!hasBody(request)) return outgoing.end();
+    if (!(request instanceof IncomingMessage)) return outgoing.end(exchange.takeBody(0));
+    const length = headers["content-length"];
+    if (length === undefined) outgoing.setHeader("Transfer-Encoding", "chunked");
+    else outgoing.setHeader("Content-Length", length);
+    outgoing.once("continue", () => exchange.requestBody()).flushHeaders();
+    return request.pipe(outgoing);
+  }
+}
+
+/**
+ * Passes on that the client has half-closed or closed its connection, which ends a wait in the member.
+ * @returns a function that ends this
+ */
+function linkClosing(client: Socket, outgoing: ClientRequest): () => void {
+  const onEnd = (): void => {
+    if (outgoing.writableFinished) outgoing.socket?.end();
+    else outgoing.once("finish", onEnd);
+  };
+  const onClose = (): void => void outgoing.destroy();
+  // A client may pipeline many requests.
+  client.setMaxListeners(0).once("close", onClose);
+  if (client.readableEnded) onEnd();
+  else client.once("end", onEnd);
+  return () => void client.off("end", onEnd).off("close", onClose);
+}

@@ -1,0 +1,97 @@
+import { once } from "node:events";
+import { Socket } from "node:net";
+import process from "node:process";
+import { KvError } from "../../../core/errors.ts";
+import { VERSION } from "../../../core/releases/build.ts";
+import type { HotKeyCounts, HotKeys, SegmentsOf } from "../debug/hot-keys.ts";
+import type { HttpApi } from "../http/http-api.ts";
+import type { SystemTelemetry } from "../telemetry.ts";
+import type { FromWorker, ToWorker, WorkerResponse, WorkerStart } from "./messages.ts";
+
+/** Log lines beyond this are dropped while the member reads none. */
+const UNSENT_LINES_MAX = 10_000;
+
+interface WorkerParts {
+  readonly api: HttpApi;
+  readonly hotKeys: HotKeys;
+  readonly segmentsOf: SegmentsOf;
+  readonly telemetry: SystemTelemetry;
+  readonly onStopAnnounced: () => void;
+}
+
+/** A worker's end of the IPC channel to its member. */
+export class MemberChannel {
+  readonly start: WorkerStart;
+  readonly #measurements = new Map<number, () => HotKeyCounts>();
+  /** Requests that arrived before `serve`. */
+  readonly #early: ToWorker[];
+  #unsentLines = 0;
+
+  private constructor(start: WorkerStart, early: ToWorker[]) {
+    this.start = start;
+    this.#early = early;
+  }
+
+  /** @throws KvError `option-invalid` unless a member of this release has started the process */
+  static async open(): Promise<MemberChannel> {
+    if (!process.connected) {
+      throw new KvError("option-invalid", "only a member starts workers: use --workers");
+    }
+    // The channel closes however the member ends. Its clients then fail over, as they do without workers.
+    process.once("disconnect", () => process.kill(process.pid, "SIGKILL"));
+    const early: ToWorker[] = [];
+    process.on("message", (message: ToWorker) => early.push(message));
+    const [start] = (await once(process, "message")) as [WorkerStart];
+    if (start.version === VERSION) return new MemberChannel(start, early);
+    const detail = `the node runs ${start.version}, but ${VERSION} is installed: restart it to get its workers back`;
+    throw new KvError("option-invalid", detail);
+  }
+
+  /** The member writes the lines, so that they cannot interleave. It reports changes of state itself. */
+  log(line: string): void {
+    const isRoutine = line.startsWith('{"level":"info"') && !line.includes('"requestId":');
+    if (isRoutine && this.start.config.logLevel !== "debug") return;
+    if (this.#unsentLines >= UNSENT_LINES_MAX) return;
+    this.#unsentLines += 1;
+    void this.send({ kind: "log", line }).then(() => (this.#unsentLines -= 1));
+  }
+
+  send(message: FromWorker): Promise<void> {
+    return new Promise((resolve) => {
+      process.send?.(message, undefined, undefined, () => resolve());
+    });
+  }
+
+  /** Responds to the member's requests. Resolves when it requests the stop. */
+  serve(parts: WorkerParts): Promise<void> {
+    return new Promise((resolve) => {
+      const onMessage = (message: ToWorker, socket?: unknown): void => {
+        if (message.kind === "start") return;
+        if (message.kind === "stop") resolve();
+        const response = this.#respond(message, socket, parts);
+        void this.send({ kind: "response", call: message.call, ...response });
+      };
+      process.removeAllListeners("message").on("message", onMessage);
+      for (const message of this.#early.splice(0)) onMessage(message);
+    });
+  }
+
+  #respond(message: ToWorker, socket: unknown, parts: WorkerParts): WorkerResponse {
+    const { api, hotKeys, segmentsOf, telemetry } = parts;
+    if (message.kind === "totals") return { totals: telemetry.totals() };
+    if (message.kind === "connection") {
+      const onClosed = (): void => void this.send({ kind: "connection-closed" });
+      if (socket instanceof Socket) api.adopt(socket.once("close", onClosed), message.arrival);
+      else onClosed();
+    } else if (message.kind === "shed") api.shed(message.count);
+    else if (message.kind === "announce-stop") parts.onStopAnnounced();
+    else if (message.kind === "begin-hot-keys") {
+      this.#measurements.set(message.measurement, hotKeys.begin(segmentsOf));
+    } else if (message.kind === "end-hot-keys") {
+      const end = this.#measurements.get(message.measurement);
+      this.#measurements.delete(message.measurement);
+      if (end !== undefined) return { hotKeys: end() };
+    }
+    return {};
+  }
+}

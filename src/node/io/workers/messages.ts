@@ -1,0 +1,42 @@
+import type { Config } from "../../../core/config/config.ts";
+import type { NodeId } from "../../../core/ids.ts";
+import type { HotKeyCounts } from "../debug/hot-keys.ts";
+import type { RelayAddress } from "../http/relay.ts";
+import type { SharedArrival } from "../http/request/send-times.ts";
+import type { ProcessUsage, SeriesValues } from "../telemetry.ts";
+
+// The IPC messages between a member and a worker. Both run the same build, so they need no compatibility.
+
+export interface WorkerStart {
+  readonly kind: "start";
+  /** The member's release. The installed files may have been replaced since it started. */
+  readonly version: string;
+  /** `id` is the member's. */
+  readonly config: Config;
+  readonly id: NodeId;
+  readonly relay: RelayAddress;
+}
+
+export type WorkerRequest =
+  /** Sent with the socket. */
+  | { readonly kind: "connection"; readonly arrival: SharedArrival }
+  /** Close this many connections after their next response, so that their clients reconnect to another worker. */
+  | { readonly kind: "shed"; readonly count: number }
+  | { readonly kind: "totals" }
+  | { readonly kind: "begin-hot-keys" | "end-hot-keys"; readonly measurement: number }
+  | { readonly kind: "announce-stop" | "stop" };
+
+/** A worker responds to each request at once, so the responses arrive in order. */
+export type ToWorker = WorkerStart | (WorkerRequest & { readonly call: number });
+
+export interface WorkerResponse {
+  /** Since the worker started. */
+  readonly totals?: { readonly series: readonly SeriesValues[]; readonly usage: ProcessUsage };
+  readonly hotKeys?: HotKeyCounts;
+}
+
+export type FromWorker =
+  | { readonly kind: "ready" | "connection-closed" }
+  | { readonly kind: "log"; readonly line: string }
+  /** The last one has no `call`. */
+  | ({ readonly kind: "response"; readonly call?: number } & WorkerResponse);

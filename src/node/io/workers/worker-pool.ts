@@ -1,0 +1,239 @@
+import { randomBytes } from "node:crypto";
+import type { Socket } from "node:net";
+import type { Config } from "../../../core/config/config.ts";
+import { workerId } from "../../../core/config/workers.ts";
+import type { NodeId } from "../../../core/ids.ts";
+import { VERSION } from "../../../core/releases/build.ts";
+import type { HotKeyCounts } from "../debug/hot-keys.ts";
+import type { Workers } from "../http/client-listener.ts";
+import type { RelayAddress } from "../http/relay.ts";
+import type { SharedArrival } from "../http/request/send-times.ts";
+import type { SystemTelemetry } from "../telemetry.ts";
+import { WorkerProcess } from "./worker-process.ts";
+
+const TICK_MS = 1_000;
+/** A worker that is silent for so many ticks is killed. A pause of the member itself counts as one tick. */
+const SILENT_TICKS_MAX = { starting: 60, ready: 10 };
+/** The delay before a replacement doubles while workers end within `STABLE_MS` of their start. */
+const BACKOFF_MS = { first: 500, max: 30_000 };
+const STABLE_MS = 10_000;
+
+export interface WorkerPoolOptions {
+  readonly count: number;
+  /** The entry point of `kv`. */
+  readonly mainFile: string;
+  /** The options of each worker. */
+  readonly config: Config;
+}
+
+interface WorkerPoolModules {
+  readonly telemetry: SystemTelemetry;
+  /** Why no worker may run now; undefined if they may. */
+  readonly obstacle: () => string | undefined;
+  /** Tells all members that this worker's process no longer exists. Never rejects. */
+  readonly release: (worker: NodeId) => Promise<void>;
+}
+
+/** A place for one worker at a time. */
+interface Slot {
+  worker: WorkerProcess | undefined;
+  backoffMs: number;
+  startsAt: number;
+}
+
+/** Keeps a member's workers running, and spreads client connections over them. See docs/design/018-workers.md. */
+export class WorkerPool implements Workers {
+  readonly #options: WorkerPoolOptions;
+  readonly #modules: WorkerPoolModules;
+  readonly #slots: readonly Slot[];
+  /** Workers that have ended since the last tick. */
+  #ended: NodeId[] = [];
+  #owner: Parameters<Workers["start"]>[0] | undefined;
+  #timer: NodeJS.Timeout | undefined;
+  #obstacle: string | undefined;
+  #isStopping = false;
+  #turn = 0;
+  #measurements = 0;
+
+  constructor(options: WorkerPoolOptions, modules: WorkerPoolModules) {
+    this.#options = options;
+    this.#modules = modules;
+    const slot = (): Slot => ({ worker: undefined, backoffMs: 0, startsAt: 0 });
+    this.#slots = Array.from({ length: options.count }, slot);
+  }
+
+  start(owner: Parameters<Workers["start"]>[0]): void {
+    this.#owner = owner;
+    this.#modules.telemetry.metrics.workerFailures.with().add(0);
+    this.#timer = setInterval(() => this.#tick(), TICK_MS);
+    this.#tick();
+  }
+
+  get #running(): readonly WorkerProcess[] {
+    return this.#slots.flatMap(({ worker }) => worker ?? []);
+  }
+
+  get #ready(): readonly WorkerProcess[] {
+    return this.#running.filter(({ isReady }) => isReady);
+  }
+
+  get #available(): readonly WorkerProcess[] {
+    return this.#ready.filter(({ isResponsive }) => isResponsive);
+  }
+
+  get isAvailable(): boolean {
+    return this.#available.length > 0;
+  }
+
+  get connections(): number {
+    return this.#running.reduce((sum, { connections }) => sum + connections, 0);
+  }
+
+  get pids(): readonly number[] {
+    return this.#ready.flatMap(({ pid }) => pid ?? []);
+  }
+
+  /** What the workers leave to the member of a limit of which each has this share. */
+  remainderOf(name: "clientBytesMax" | "operationsMax", total: number): number {
+    let left = total;
+    // A plain loop: every request that the member coordinates passes here.
+    for (const { worker } of this.#slots) if (worker?.isReady) left -= this.#options.config[name];
+    return Math.max(1, left);
+  }
+
+  /** The worker with the fewest connections gets it. Equal ones take turns. */
+  handOver(socket: Socket, arrival: SharedArrival): boolean {
+    const available = this.#available;
+    const fewest = Math.min(...available.map(({ connections }) => connections));
+    const candidates = available.filter(({ connections }) => connections === fewest);
+    this.#turn += 1;
+    const worker = candidates[this.#turn % candidates.length];
+    worker?.handOver(socket, arrival);
+    return worker !== undefined;
+  }
+
+  async collectMetrics(): Promise<void> {
+    this.#modules.telemetry.metrics.workers.with().set(this.#ready.length);
+    const responsive = this.#running.filter(({ isResponsive }) => isResponsive);
+    await Promise.all(responsive.map((worker) => worker.request({ kind: "totals" })));
+  }
+
+  measureHotKeys(): () => Promise<readonly HotKeyCounts[]> {
+    this.#measurements += 1;
+    const measurement = this.#measurements;
+    const workers = this.#available;
+    for (const worker of workers) void worker.request({ kind: "begin-hot-keys", measurement });
+    return async () => {
+      const ends = workers.map((worker) => worker.request({ kind: "end-hot-keys", measurement }));
+      return (await Promise.all(ends)).flatMap(({ hotKeys }) => hotKeys ?? []);
+    };
+  }
+
+  killOne(): void {
+    const ready = this.#ready;
+    this.#turn += 1;
+    ready[this.#turn % ready.length]?.kill();
+  }
+
+  /** From now on, each response asks its client to close the connection. */
+  announceStop(): void {
+    this.#isStopping = true;
+    for (const worker of this.#running) void worker.request({ kind: "announce-stop" });
+  }
+
+  async drain(): Promise<void> {
+    this.#isStopping = true;
+    const running = this.#running;
+    this.#stopWorkers();
+    await Promise.all(running.map(({ id, ended }) => ended.then(() => this.#modules.release(id))));
+    clearInterval(this.#timer);
+  }
+
+  abort(): void {
+    for (const worker of this.#running) worker.kill();
+  }
+
+  #stopWorkers(): void {
+    for (const worker of this.#running) {
+      if (worker.isReady) void worker.request({ kind: "stop" });
+      // One that is still starting has no clients.
+      else if (worker.connections === 0) worker.kill();
+      worker.isReady = false;
+    }
+  }
+
+  #tick(): void {
+    const { release, telemetry } = this.#modules;
+    // Again, because a member may have read the last heartbeat of a worker after the first release.
+    for (const id of this.#ended.splice(0)) void release(id);
+    for (const worker of this.#running) {
+      worker.silentTicks += 1;
+      const ticksMax = SILENT_TICKS_MAX[worker.isReady ? "ready" : "starting"];
+      if (worker.silentTicks <= ticksMax) continue;
+      telemetry.log.warn({ worker: worker.id }, "a worker does not respond; it is being killed");
+      worker.kill();
+    }
+    void this.collectMetrics();
+    const obstacle = this.#modules.obstacle();
+    if (obstacle !== undefined && obstacle !== this.#obstacle) {
+      telemetry.log.info({ reason: obstacle }, "the node runs without workers for now");
+      this.#stopWorkers();
+    }
+    this.#obstacle = obstacle;
+    this.#fill();
+    this.#owner?.onChange();
+  }
+
+  #fill(): void {
+    const relay = this.#owner?.relay;
+    if (relay === undefined || this.#isStopping || this.#obstacle !== undefined) return;
+    for (const slot of this.#slots) {
+      if (slot.worker === undefined && slot.startsAt <= performance.now()) this.#spawn(slot, relay);
+    }
+  }
+
+  #spawn(slot: Slot, relay: RelayAddress): void {
+    const { config, mainFile } = this.#options;
+    const { release, telemetry } = this.#modules;
+    const id = workerId(config.id, randomBytes(4).toString("hex"));
+    const start = { kind: "start", version: VERSION, config, id, relay } as const;
+    const startedAt = performance.now();
+    const onEnded = (reason: string): void => {
+      slot.worker = undefined;
+      this.#owner?.onChange();
+      if (this.#isStopping) return;
+      // Only now is it certain that the worker coordinates nothing more. A paused one keeps its lease.
+      void release(id);
+      this.#ended.push(id);
+      if (this.#obstacle !== undefined) return;
+      const delayMs = performance.now() - startedAt < STABLE_MS ? slot.backoffMs : 0;
+      slot.backoffMs = Math.min(BACKOFF_MS.max, Math.max(BACKOFF_MS.first, 2 * delayMs));
+      slot.startsAt = performance.now() + delayMs;
+      telemetry.metrics.workerFailures.with().add();
+      telemetry.log.warn({ worker: id, reason, delayMs }, "a worker has ended; it will be replaced");
+      setImmediate(() => this.#fill());
+    };
+    try {
+      const worker = new WorkerProcess(mainFile, start, {
+        telemetry,
+        onReady: () => this.#onReady(worker),
+      });
+      slot.worker = worker;
+      void worker.ended.then(onEnded);
+    } catch (error) {
+      // Such as ENOMEM. The member goes on serving.
+      onEnded(`could not be started: ${String(error)}`);
+    }
+  }
+
+  /** Clients keep their connections for long, so a new worker would stay idle unless the others give some up. */
+  #onReady({ id, pid }: WorkerProcess): void {
+    this.#modules.telemetry.log.info({ worker: id, pid }, "a worker is ready");
+    this.#owner?.onChange();
+    const ready = this.#ready;
+    const share = Math.ceil(this.connections / ready.length);
+    for (const worker of ready) {
+      void worker.request({ kind: "shed", count: Math.max(0, worker.connections - share) });
+    }
+  }
+}

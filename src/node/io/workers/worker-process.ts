@@ -1,0 +1,175 @@
+import { spawn, type ChildProcess } from "node:child_process";
+import type { Socket } from "node:net";
+import process from "node:process";
+import type { NodeId } from "../../../core/ids.ts";
+import { METRICS, type MetricName } from "../../../ports/metrics.ts";
+import type { SharedArrival } from "../http/request/send-times.ts";
+import type { ProcessUsage, SeriesValues, SystemTelemetry } from "../telemetry.ts";
+import type { FromWorker, WorkerRequest, WorkerResponse, WorkerStart } from "./messages.ts";
+
+/** A worker whose response is this late gets no new connections, and nothing waits for it. */
+const RESPONSE_MS_MAX = 250;
+/** The other gauges describe the member's state, and are not sums. */
+const SUMMED_GAUGES: ReadonlySet<MetricName> = new Set([
+  "clientConnections",
+  "inflightRequests",
+  "peerInflight",
+  "peerQueued",
+]);
+/** Alerts read these counters as the state of the links between members. */
+const MEMBER_COUNTERS: ReadonlySet<MetricName> = new Set(["peerConnections", "suspicions"]);
+
+interface WorkerProcessModules {
+  readonly telemetry: SystemTelemetry;
+  readonly onReady: () => void;
+}
+
+interface Call {
+  readonly sentAt: number;
+  readonly resolve: (response: WorkerResponse) => void;
+}
+
+/** A member's handle on one worker process. It adds the worker's metrics and log lines to the member's. */
+export class WorkerProcess {
+  readonly id: NodeId;
+  /** Resolves when the process no longer exists, with the reason in words. */
+  readonly ended: Promise<string>;
+  isReady = false;
+  connections = 0;
+  /** The supervisor counts them, and any response resets them. */
+  silentTicks = 0;
+  readonly #child: ChildProcess;
+  readonly #modules: WorkerProcessModules;
+  /** The oldest first. */
+  readonly #calls = new Map<number, Call>();
+  #callCount = 0;
+  /** What has been added to the member's metrics so far. */
+  readonly #series = new Map<string, SeriesValues>();
+  #usage: ProcessUsage = { userMicros: 0, systemMicros: 0, residentBytes: 0 };
+
+  /** @param mainFile the entry point of `kv` */
+  constructor(mainFile: string, start: WorkerStart, modules: WorkerProcessModules) {
+    this.id = start.id;
+    this.#modules = modules;
+    // An inspector's port is taken by the member.
+    const flags = process.execArgv.filter((flag) => !flag.startsWith("--inspect"));
+    this.#child = spawn(process.execPath, [...flags, mainFile, "serve", "--as-worker"], {
+      stdio: ["ignore", "ignore", "inherit", "ipc"],
+      serialization: "advanced",
+    });
+    this.ended = new Promise<string>((resolve) => {
+      this.#child.on("error", (error) => {
+        if (this.pid === undefined) resolve(`could not be started: ${error.message}`);
+      });
+      this.#child.once("exit", (code, signal) =>
+        resolve(signal === null ? `exited with code ${code}` : `was terminated by ${signal}`),
+      );
+    }).finally(() => this.#onEnded());
+    this.#child.on("message", (message) => this.#onMessage(message as FromWorker));
+    if (this.#child.connected) this.#child.send(start, () => {});
+  }
+
+  get pid(): number | undefined {
+    return this.#child.pid;
+  }
+
+  get isResponsive(): boolean {
+    const [oldest] = this.#calls.values();
+    return oldest === undefined || performance.now() - oldest.sentAt < RESPONSE_MS_MAX;
+  }
+
+  /** Passes on a connection from which nothing has been read. */
+  handOver(socket: Socket, arrival: SharedArrival): void {
+    this.connections += 1;
+    // With a server, Node.js would track the socket across processes, and closing the server would wait for the worker.
+    Object.assign(socket, { server: null });
+    void this.#call({ kind: "connection", arrival }, socket).then(() => socket.destroy());
+  }
+
+  /** Resolves with an empty response if the worker is late or has ended. */
+  async request(request: WorkerRequest): Promise<WorkerResponse> {
+    let timer: NodeJS.Timeout | undefined;
+    const late = new Promise<WorkerResponse>((resolve) => {
+      timer = setTimeout(resolve, RESPONSE_MS_MAX, {});
+    });
+    return Promise.race([this.#call(request), late]).finally(() => clearTimeout(timer));
+  }
+
+  kill(): void {
+    this.isReady = false;
+    this.#child.kill("SIGKILL");
+  }
+
+  #call(request: WorkerRequest, socket?: Socket): Promise<WorkerResponse> {
+    if (!this.#child.connected) return Promise.resolve({});
+    this.#callCount += 1;
+    const call = this.#callCount;
+    return new Promise((resolve) => {
+      this.#calls.set(call, { sentAt: performance.now(), resolve });
+      // A send fails only if the process is ending, which resolves the call.
+      this.#child.send({ ...request, call }, socket, { keepOpen: true }, () => {});
+    });
+  }
+
+  #onMessage(message: FromWorker): void {
+    switch (message.kind) {
+      case "ready":
+        this.isReady = !this.#child.killed;
+        return this.#modules.onReady();
+      case "connection-closed":
+        this.connections -= 1;
+        return;
+      case "log":
+        return this.#modules.telemetry.writeLine(message.line);
+      case "response":
+        this.silentTicks = 0;
+        if (message.totals !== undefined) this.#addTotals(message.totals);
+        if (message.call !== undefined) this.#resolveUpTo(message.call, message);
+    }
+  }
+
+  /** An earlier call is left over if its socket was lost, because the worker had no file descriptor for it. */
+  #resolveUpTo(last: number, response: WorkerResponse): void {
+    for (const [call, { resolve }] of this.#calls) {
+      if (call > last) return;
+      this.#calls.delete(call);
+      resolve(call === last ? response : {});
+    }
+  }
+
+  /** Adds only the increase, so that the member's counters do not fall when a worker is replaced. */
+  #addTotals({ series, usage }: NonNullable<WorkerResponse["totals"]>): void {
+    const { telemetry } = this.#modules;
+    for (const one of series) {
+      const { name, labels, values } = one;
+      if (isGauge(one) ? !SUMMED_GAUGES.has(name) : MEMBER_COUNTERS.has(name)) continue;
+      const id = [name, ...labels].join("\n");
+      const before = this.#series.get(id)?.values;
+      // The gauges of a former peer are NaN.
+      const now = values.map((value) => value || 0);
+      this.#series.set(id, { ...one, values: now });
+      telemetry.addSeries({ ...one, values: now.map((value, at) => value - (before?.[at] ?? 0)) });
+    }
+    telemetry.addUsage({
+      userMicros: usage.userMicros - this.#usage.userMicros,
+      systemMicros: usage.systemMicros - this.#usage.systemMicros,
+      residentBytes: usage.residentBytes - this.#usage.residentBytes,
+    });
+    this.#usage = usage;
+  }
+
+  #onEnded(): void {
+    this.isReady = false;
+    this.#child.removeAllListeners("message");
+    this.#resolveUpTo(Infinity, {});
+    const series = [...this.#series.values()].filter(isGauge);
+    this.#addTotals({
+      series: series.map((gauge) => ({ ...gauge, values: [0] })),
+      usage: { ...this.#usage, residentBytes: 0 },
+    });
+  }
+}
+
+function isGauge({ name }: SeriesValues): boolean {
+  return METRICS[name].kind === "gauge";
+}

@@ -1,0 +1,71 @@
+import { NO_SECRET, type Config } from "../core/config/config.ts";
+import { autoWorkers } from "../core/config/workers.ts";
+import type { ClusterSecret } from "../core/access/cluster-secret.ts";
+import { isFinal } from "../core/layout/finalisation.ts";
+import { FEATURES } from "../core/releases/features.ts";
+import { reachableAddress } from "./io/listen.ts";
+import type { SystemTelemetry } from "./io/telemetry.ts";
+import { resourcesOfProcess } from "./io/workers/resources.ts";
+import { WorkerPool } from "./io/workers/worker-pool.ts";
+import type { Node } from "./node.ts";
+
+interface WorkersModules {
+  /** The entry point of `kv`. */
+  readonly mainFile: string;
+  readonly secret: ClusterSecret;
+  readonly telemetry: SystemTelemetry;
+  /** Not called before the pool is started. */
+  readonly member: () => Node;
+}
+
+/** @returns undefined if the node has no workers */
+export function createWorkers(config: Config, modules: WorkersModules): WorkerPool | undefined {
+  const { mainFile, member, secret, telemetry } = modules;
+  const count = config.workers === "auto" ? autoCount(config, telemetry) : config.workers;
+  if (count === 0) return undefined;
+  const pool = new WorkerPool(
+    { count, mainFile, config: workerConfig(config, count, secret) },
+    { telemetry, obstacle: () => obstacleOf(member()), release: (id) => member().release(id) },
+  );
+  telemetry.beforeScrape(() => pool.collectMetrics());
+  return pool;
+}
+
+function autoCount(config: Config, { log }: SystemTelemetry): number {
+  const resources = resourcesOfProcess();
+  // Without a CA, a worker could not connect to its member.
+  const canConnect = config.tlsCert === undefined || config.tlsCa !== undefined;
+  const workers = canConnect ? autoWorkers(resources, config) : 0;
+  log.info({ workers, ...resources }, "chose the number of workers");
+  return workers;
+}
+
+function obstacleOf({ clusterConfig, memberStatus }: Node): string | undefined {
+  if (!memberStatus.isMember) return "it is not a member";
+  const { since } = FEATURES.workers;
+  if (isFinal(clusterConfig, since)) return undefined;
+  return `the cluster is new, or its upgrade to ${since} is not finalised`;
+}
+
+/** The member and each worker get an equal share of the node's limits. */
+function workerConfig(config: Config, count: number, { accepted }: ClusterSecret): Config {
+  const shareOf = (total: number): number => Math.max(1, Math.floor(total / (count + 1)));
+  // With TLS, the member's certificate names only the address in the list.
+  const own = config.tlsCert === undefined ? reachableAddress(config.peerListen) : undefined;
+  return {
+    ...config,
+    role: "coordinator",
+    console: "off",
+    peers: config.peers.map((peer) =>
+      peer.id === config.id ? { ...peer, address: own ?? peer.address } : peer,
+    ),
+    clientBytesMax: shareOf(config.clientBytesMax),
+    operationsMax: shareOf(config.operationsMax),
+    drainNoticeMs: 0,
+    // The files may already contain the secrets for the member's next start.
+    secret: accepted[0],
+    secretFormer: accepted.length > 1 ? (accepted[1] ?? NO_SECRET) : undefined,
+    secretFile: undefined,
+    secretFormerFile: undefined,
+  };
+}
