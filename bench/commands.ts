@@ -164,7 +164,7 @@ export const COMMANDS: readonly BenchCommand[] = [
   {
     name: "workers",
     summary: "single GETs and PUTs with and without workers, every process limited to a fraction of a core",
-    options: ["--workers 3", "--cores 0.1", "--seconds 4", "--rounds 3", "--mode lww"],
+    options: ["--workers 3", "--cores 0.12", "--seconds 10", "--mode lww"],
   },
   {
     name: "operations",

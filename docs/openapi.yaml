@@ -1035,7 +1035,7 @@ paths:
       summary: Kill, pause, resume or start a node that `kv dev` runs
       description: |
         Only nodes started by `kv dev` have this path; other nodes return 404. Any of them can act on any other, or on
-        itself. Requires the role `operator`.
+        itself. `kill-worker` kills one worker, and must be sent to the node itself. Requires the role `operator`.
       parameters:
         - $ref: "#/components/parameters/ContentDigest"
       requestBody:
@@ -2966,7 +2966,7 @@ components:
           description: |
             `kill` simulates a crash (SIGKILL). `pause` simulates a hung machine (SIGSTOP) until `resume`. `start`
             restarts a stopped node on its data directory.
-          enum: [kill, pause, resume, start]
+          enum: [kill, pause, resume, start, kill-worker]
     NewMember:
       type: object
       required: [address]
@@ -3322,7 +3322,11 @@ components:
           properties:
             address: { description: Where the node listens for clients., type: string }
             uptimeSeconds: { type: integer }
-            memoryBytes: { description: The resident set size., type: integer }
+            memoryBytes: { description: "The resident set size, with the workers'.", type: integer }
+            workers:
+              description: The process ids of the ready workers. Absent on a node without workers.
+              type: array
+              items: { type: integer }
             diskFreeBytes: { type: [integer, "null"] }
             diskSizeBytes: { type: [integer, "null"] }
     Usage:

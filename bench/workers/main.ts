@@ -8,24 +8,23 @@ import { waitForWorkers } from "../../test/support/processes/workers.ts";
 import { createBucket, KV_FLAGS, NODES, quorateTarget } from "../contenders/quorate.ts";
 import { drive } from "../load/drive.ts";
 import { keySetOf } from "../load/keys.ts";
-import { CONNECTIONS, type LoadResult } from "../load/load.ts";
 import { fill } from "../load/loops.ts";
-import { median } from "../median.ts";
 import { usageOf } from "../processes.ts";
 import { CpuQuotas } from "../scaling/cpu-quota.ts";
 
 const { values } = parseArgs({
   options: {
     workers: { type: "string", default: "3" },
-    cores: { type: "string", default: "0.1" },
-    seconds: { type: "string", default: "4" },
-    rounds: { type: "string", default: "3" },
+    cores: { type: "string", default: "0.12" },
+    seconds: { type: "string", default: "10" },
     mode: { type: "string", default: "lww" },
   },
 });
 const KEY_SET = keySetOf(100);
-/** Without a quota, and for each process that coordinates, because each compiles its code separately. */
-const WARM_UP_SECONDS = 4;
+/** Without a quota. It is longer with workers, because each process compiles its code separately. */
+const WARM_UP_SECONDS = 6;
+/** Few enough that a throttled node responds before its peers suspect it. */
+const CONNECTIONS = 24
 
 interface Row {
   readonly op: "GET" | "PUT";
@@ -53,19 +52,17 @@ async function measure(workers: number): Promise<readonly Row[]> {
     for (const op of ["GET", "PUT"] as const) {
       const load = { target, keySet: KEY_SET, keys: "uniform" } as const;
       const [connections, getShare] = [NODES * CONNECTIONS, op === "GET" ? 1 : 0];
-      await drive({ ...load, connections, getShare, seconds: WARM_UP_SECONDS * (workers || 1) });
+      await drive({ ...load, connections, getShare, seconds: WARM_UP_SECONDS * (2 + workers / 3) });
       quotas.set(Number(values.cores));
       const before = groups.map((pids) => usageOf(pids).cpuSeconds);
-      const results: LoadResult[] = [];
-      while (results.length < Number(values.rounds))
-        results.push(await drive({ ...load, connections, getShare, seconds: +values.seconds }));
-      const sum = (of: "errors" | "requests"): number => results.reduce((all, one) => all + one[of], 0);
-      const [memberMicros = 0, workerMicros = 0] = groups.map(
-        (pids, at) => ((usageOf(pids).cpuSeconds - (before[at] ?? 0)) * 1e6) / sum("requests"),
+      const seconds = Number(values.seconds);
+      const { errors, perSecond, requests } = await drive({ ...load, connections, getShare, seconds });
+      // A member's usage includes its children.
+      const [allMicros = 0, workerMicros = 0] = groups.map(
+        (pids, at) => ((usageOf(pids).cpuSeconds - (before[at] ?? 0)) * 1e6) / requests,
       );
       quotas.set(undefined);
-      const perSecond = median(results.map((one) => one.perSecond));
-      rows.push({ op, perSecond, memberMicros, workerMicros, errors: sum("errors") });
+      rows.push({ op, perSecond, memberMicros: allMicros - workerMicros, workerMicros, errors });
     }
     return rows;
   } finally {

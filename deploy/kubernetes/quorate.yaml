@@ -162,6 +162,8 @@ spec:
                   fieldPath: metadata.name
             - name: KV_PEER_LISTEN
               value: 0.0.0.0:7180
+            - name: KV_WORKERS # as many as the CPU and memory limits allow: none at 1Gi, up to four at 2Gi
+              value: auto
             - name: KV_DATA # below the volume's root, where a file system keeps lost+found
               value: /data/quorate
             - name: KV_PEERS

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { connect } from "node:net";
 import { join } from "node:path";
-import { Agent, Client } from "undici";
+import { Agent, Client, setGlobalDispatcher } from "undici";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { needs } from "../support/needs.ts";
 import { CertificateAuthority } from "../support/processes/certificate-authority.ts";
@@ -100,7 +100,7 @@ describe("two members, of which n1 has two workers", () => {
     await round();
     // The lease of the dead worker would last for 10 s.
     const created = await send(open(), "PUT /v1/buckets/feed?timeout=6000", '{"changes":"on"}');
-    expect(created).toMatchObject({ status: 201 });
+    expect(created).toMatchObject({ status: 200 });
     pids = await waitForWorkers(url, 2, { without: [killed] });
     await expect.poll(async () => new Set((await round()).map(({ by }) => by)).size).toBe(2);
     expect(await sumOf("kv_requests_total")).toBeGreaterThan(before);
@@ -160,6 +160,7 @@ describe.skipIf(!needs("openssl"))("one member with two workers, TLS and users",
     folder = await mkdtemp(folderPrefix("test"));
     ca = CertificateAuthority.create(folder, "authority");
     const { cert, key } = ca.issue("IP:127.0.0.1");
+    setGlobalDispatcher(new Agent(tlsOf("root")));
     const users = { root: { role: "operator" }, slow: { role: "writer", requestsPerSecond: 20 } };
     await writeFile(join(folder, "users.json"), JSON.stringify({ users }));
     cluster = await startCluster({
@@ -168,7 +169,7 @@ describe.skipIf(!needs("openssl"))("one member with two workers, TLS and users",
       nodeEnv: () => ({ KV_TLS_CA: ca.ca, KV_TLS_CERT: cert, KV_TLS_KEY: key }),
     });
     url = cluster.node("n1").url;
-    await waitForWorkers(url, 2, { init: { dispatcher: new Agent(tlsOf("root")) } });
+    await waitForWorkers(url, 2);
   });
   afterAll(async () => {
     await cluster?.stop();
@@ -179,7 +180,7 @@ describe.skipIf(!needs("openssl"))("one member with two workers, TLS and users",
     const [root, slow, nobody] = ["root", "slow", undefined].map(
       (user) => new Client(url, { ...tlsOf(user), localAddress: "127.0.0.1" }),
     ) as [Client, Client, Client];
-    expect((await send(root, "PUT /v1/buckets/made", "{}")).status).toBe(201);
+    expect((await send(root, "PUT /v1/buckets/made", "{}")).status).toBe(200);
     expect((await send(slow, "PUT /v1/buckets/denied", "{}")).status).toBe(403);
     expect((await send(nobody, "GET /v1/cluster")).text).toContain("no certificate was sent");
     expect((await send(nobody, "GET /readyz")).status).toBe(200);

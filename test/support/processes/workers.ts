@@ -11,10 +11,10 @@ interface Nodes {
 export function waitForWorkers(
   url: string,
   count: number,
-  { without = [], init = {} }: { readonly without?: readonly number[]; readonly init?: object } = {},
+  { without = [] }: { readonly without?: readonly number[] } = {},
 ): Promise<readonly number[]> {
   return waitFor(`${count} workers at ${url}`, async () => {
-    const request = fetch(`${url}/v1/nodes`, { headers: { connection: "close" }, ...init });
+    const request = fetch(`${url}/v1/nodes`, { headers: { connection: "close" } });
     // The connection may go to a worker that has just been killed.
     const body = await request.then((response) => response.json()).catch(() => ({ nodes: [] }));
     const own = (body as Nodes).nodes.find(({ process }) => url.endsWith(`/${process?.address}`));

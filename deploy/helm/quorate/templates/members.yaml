@@ -84,6 +84,14 @@ spec:
                   fieldPath: metadata.name
             - name: KV_PEER_LISTEN
               value: 0.0.0.0:7180
+            {{- $names := list }}
+            {{- range concat .Values.extraEnv .Values.memberExtraEnv }}
+            {{- $names = append $names .name }}
+            {{- end }}
+            {{- if not (has "KV_WORKERS" $names) }}
+            - name: KV_WORKERS # as many as the CPU and memory limits allow: none at 1Gi, up to four at 2Gi
+              value: auto
+            {{- end }}
             - name: KV_DATA # below the volume's root, where a file system keeps lost+found
               value: /data/quorate
             {{- include "quorate.nodeEnv" . | nindent 12 }}
