@@ -163,7 +163,8 @@ export const COMMANDS: readonly BenchCommand[] = [
   },
   {
     name: "workers",
-    summary: "single GETs and PUTs with and without workers, every process limited to a fraction of a core",
+    summary:
+      "single GETs and PUTs with and without workers, every process limited to a fraction of a core",
     options: ["--workers 3", "--cores 0.12", "--seconds 10", "--mode lww"],
   },
   {

@@ -24,7 +24,7 @@ const KEY_SET = keySetOf(100);
 /** Without a quota. It is longer with workers, because each process compiles its code separately. */
 const WARM_UP_SECONDS = 6;
 /** Few enough that a throttled node responds before its peers suspect it. */
-const CONNECTIONS = 24
+const CONNECTIONS = 24;
 
 interface Row {
   readonly op: "GET" | "PUT";
@@ -56,7 +56,12 @@ async function measure(workers: number): Promise<readonly Row[]> {
       quotas.set(Number(values.cores));
       const before = groups.map((pids) => usageOf(pids).cpuSeconds);
       const seconds = Number(values.seconds);
-      const { errors, perSecond, requests } = await drive({ ...load, connections, getShare, seconds });
+      const { errors, perSecond, requests } = await drive({
+        ...load,
+        connections,
+        getShare,
+        seconds,
+      });
       // A member's usage includes its children.
       const [allMicros = 0, workerMicros = 0] = groups.map(
         (pids, at) => ((usageOf(pids).cpuSeconds - (before[at] ?? 0)) * 1e6) / requests,

@@ -41,7 +41,7 @@ import { showMirrorMetrics } from "./io/mirror-metrics.ts";
 import { showUsageMetrics } from "./io/usage-metrics.ts";
 import { MemberChannel } from "./io/workers/member-channel.ts";
 import type { WorkerPool } from "./io/workers/worker-pool.ts";
-import { createWorkers } from "./workers.ts";
+import { createWorkers } from "./io/workers/create-workers.ts";
 import { liveView } from "./live-view.ts";
 import { Node } from "./node.ts";
 import type { ServedNode } from "./served-node.ts";
@@ -89,7 +89,11 @@ interface OpenedNode {
  * @param mainFile the entry point of `kv`, which workers run
  * @throws KvError when the node must not start
  */
-export async function startNode(input: Config, dev: DevNodes = NO_DEV, mainFile = ""): Promise<RunningNode> {
+export async function startNode(
+  input: Config,
+  dev: DevNodes = NO_DEV,
+  mainFile = "",
+): Promise<RunningNode> {
   const isCoordinator = input.role === "coordinator";
   const config = isCoordinator ? { ...input, id: passingId(input.id, systemRng()) } : input;
   const own = await outsideOf(config);
@@ -210,7 +214,11 @@ function showState(node: ServedNode, telemetry: SystemTelemetry): void {
   showMirrorMetrics(telemetry, node.mirrors.latest());
 }
 
-function processOf({ listen }: Config, node: ServedNode, { telemetry, workers }: Pick<Outside, "telemetry" | "workers">): ProcessView {
+function processOf(
+  { listen }: Config,
+  node: ServedNode,
+  { telemetry, workers }: Pick<Outside, "telemetry" | "workers">,
+): ProcessView {
   const memoryBytes = telemetry.usage().residentBytes;
   const processes = { memoryBytes, ...(workers && { workers: workers.pids }) };
   return processView(listen, node.memberStatus?.space, processes);
@@ -223,7 +231,13 @@ async function outsideOf(config: Config, channel?: MemberChannel): Promise<Omit<
   const untraced = systemTelemetry({
     onLine: (line) => diagnostics.events.add(line),
     level: config.logLevel,
-    base: { service: "quorate", version: VERSION, cluster: config.clusterId, node: config.id, ...(channel && { worker: channel.start.id }) },
+    base: {
+      service: "quorate",
+      version: VERSION,
+      cluster: config.clusterId,
+      node: config.id,
+      ...(channel && { worker: channel.start.id }),
+    },
     destination: channel && { write: (line) => channel.log(line) },
   });
   const telemetry = { ...untraced, tracer: await openTracer(config, untraced) };
@@ -326,7 +340,10 @@ async function mark({ data }: Config, error: unknown): Promise<void> {
   if (storageErrorKind(error) === "corruption") await markForSalvage(data);
 }
 
-async function openCoordinator(config: Config, outside: Outside): Promise<OpenedNode & { readonly node: CoordinatorNode }> {
+async function openCoordinator(
+  config: Config,
+  outside: Outside,
+): Promise<OpenedNode & { readonly node: CoordinatorNode }> {
   const { secret, telemetry } = outside;
   const rng = systemRng();
   const clock = suspendAwareClock(systemClock);
@@ -350,7 +367,8 @@ async function openMember(
 ): Promise<OpenedNode> {
   const { clusterId, data, id: nodeId } = config;
   const { telemetry, workers } = outside;
-  const operationsLeft = workers && (() => workers.remainderOf("operationsMax", config.operationsMax));
+  const operationsLeft =
+    workers && (() => workers.remainderOf("operationsMax", config.operationsMax));
   const options = { ...config, operationsLeft };
   const rng = systemRng();
   const owner = `${clusterId}/${nodeId}\n`;

@@ -24,7 +24,11 @@ interface Reply {
 
 async function send(client: Client, line: string, body?: string | Buffer): Promise<Reply> {
   const [method = "", path = ""] = line.split(" ");
-  const { statusCode, headers, ...rest } = await client.request({ method, path, body: body ?? null });
+  const { statusCode, headers, ...rest } = await client.request({
+    method,
+    path,
+    body: body ?? null,
+  });
   const by = String(headers["kv-request-id"]).replace(/-\w+$/, "");
   const closes = headers["connection"] === "close";
   return { status: statusCode, text: await rest.body.text(), by, closes };
@@ -63,7 +67,8 @@ describe("two members, of which n1 has two workers", () => {
   test("both workers serve keys, and the member's metrics count every request once", async () => {
     const before = await sumOf("kv_requests_total");
     const replies: Reply[] = [];
-    for (let at = 0; at < 8; at++) replies.push(await send(open(), `PUT /v1/kv/default/k${at}`, "v"));
+    for (let at = 0; at < 8; at++)
+      replies.push(await send(open(), `PUT /v1/kv/default/k${at}`, "v"));
     expect(replies.map(({ status }) => status)).toEqual(Array(8).fill(204));
     const workers = new Set(replies.map(({ by }) => by));
     expect([...workers]).toEqual(Array(2).fill(expect.stringMatching(/^n1-w/)));
@@ -84,7 +89,9 @@ describe("two members, of which n1 has two workers", () => {
 
   test("kv top sees the keys that the workers serve", async () => {
     let isMeasuring = true;
-    const activity = send(open(), "GET /v1/debug/activity?seconds=1").finally(() => (isMeasuring = false));
+    const activity = send(open(), "GET /v1/debug/activity?seconds=1").finally(
+      () => (isMeasuring = false),
+    );
     const client = open();
     while (isMeasuring) await send(client, "GET /v1/kv/default/k1");
     expect(JSON.parse((await activity).text).hotKeys).toMatchObject([{ key: "k1" }]);
@@ -112,7 +119,10 @@ describe("two members, of which n1 has two workers", () => {
     const served = await waitFor("the member to take a connection", async () => {
       const client = new Client(url, { headersTimeout: 500 });
       clients.push(client);
-      return send(client, "GET /v1/kv/default/k1").then((reply) => ({ client, reply }), () => undefined);
+      return send(client, "GET /v1/kv/default/k1").then(
+        (reply) => ({ client, reply }),
+        () => undefined,
+      );
     });
     expect(served.reply).toMatchObject({ status: 200, by: "n1", closes: false });
     for (const pid of pids) process.kill(pid, "SIGCONT");
@@ -125,7 +135,10 @@ describe("two members, of which n1 has two workers", () => {
     const stream = await open().request({ method: "GET", path: "/v1/changes/feed", headers });
     await send(open(), "PUT /v1/kv/feed/announced", "v");
     let events = "";
-    const ended = once(stream.body.on("data", (chunk) => (events += String(chunk))), "end");
+    const ended = once(
+      stream.body.on("data", (chunk) => (events += String(chunk))),
+      "end",
+    );
     await expect.poll(() => events).toContain("announced");
     expect(await cluster.node("n1").stop()).toEqual({ code: 0, signal: null });
     expect(await waiting).toMatchObject({ status: 404, closes: true });
@@ -186,15 +199,22 @@ describe.skipIf(!needs("openssl"))("one member with two workers, TLS and users",
     expect((await send(nobody, "GET /readyz")).status).toBe(200);
     expect((await send(root, "PUT /v1/kv/made/k", "v")).status).toBe(204);
     const audited = (): readonly object[] =>
-      cluster.node("n1").log().split("\n").filter((line) => line.includes('"audit"')).map((line) => JSON.parse(line));
+      cluster
+        .node("n1")
+        .log()
+        .split("\n")
+        .filter((line) => line.includes('"audit"'))
+        .map((line) => JSON.parse(line));
     const line = { node: "n1", address: "127.0.0.1" };
-    await expect.poll(audited).toEqual(
-      expect.arrayContaining([
-        expect.objectContaining({ ...line, user: "root", route: "/v1/buckets/{bucket}" }),
-        expect.objectContaining({ ...line, user: "slow", audit: "denied" }),
-        expect.objectContaining({ ...line, user: "root", route: "/v1/kv/{bucket}/{key}" }),
-      ]),
-    );
+    await expect
+      .poll(audited)
+      .toEqual(
+        expect.arrayContaining([
+          expect.objectContaining({ ...line, user: "root", route: "/v1/buckets/{bucket}" }),
+          expect.objectContaining({ ...line, user: "slow", audit: "denied" }),
+          expect.objectContaining({ ...line, user: "root", route: "/v1/kv/{bucket}/{key}" }),
+        ]),
+      );
     await Promise.all([root, slow, nobody].map((client) => client.destroy()));
   });
 
@@ -206,10 +226,12 @@ describe.skipIf(!needs("openssl"))("one member with two workers, TLS and users",
     const value = Buffer.alloc(300_000, "x");
     expect((await send(first, "PUT /v1/kv/default/large", value)).status).toBe(204);
     expect((await send(first, "GET /v1/kv/default/large")).text).toBe(value.toString());
-    for (let at = 2; at < 20; at++) expect((await send(first, "GET /v1/kv/default/no")).status).toBe(404);
+    for (let at = 2; at < 20; at++)
+      expect((await send(first, "GET /v1/kv/default/no")).status).toBe(404);
     let served = 0;
     for (const client of clients) {
-      for (let at = 0; at < 10; at++) served += +((await send(client, "GET /v1/kv/default/no")).status === 404);
+      for (let at = 0; at < 10; at++)
+        served += +((await send(client, "GET /v1/kv/default/no")).status === 404);
     }
     expect(served).toBeLessThanOrEqual(1 + (20 * (performance.now() - startedAt)) / 1_000);
     await Promise.all(clients.map((client) => client.destroy()));

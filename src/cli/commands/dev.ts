@@ -41,7 +41,11 @@ export function addDev(program: KvCommand, shell: Shell): void {
       nodeCount,
       0,
     )
-    .option("--workers <COUNT|auto>", "worker processes of each member, as for kv serve", workerCount)
+    .option(
+      "--workers <COUNT|auto>",
+      "worker processes of each member, as for kv serve",
+      workerCount,
+    )
     .option(
       "--sites <COUNT>",
       `2 runs two independent clusters for mirrors, in DIR/a and DIR/b; the ports of b are ${SITE_PORT_OFFSET} higher`,

@@ -15,7 +15,9 @@ export interface DevNode {
   readonly url: string;
   readonly listen: Address;
   /** undefined for a coordinator-only node. */
-  readonly member: { readonly peerListen: Address; readonly dataFolder: string; readonly workers?: string } | undefined;
+  readonly member:
+    | { readonly peerListen: Address; readonly dataFolder: string; readonly workers?: string }
+    | undefined;
   /** All options of the node, so that `kv serve --config` starts it alone. */
   readonly configFile: string;
   readonly logFile: string;
@@ -25,7 +27,12 @@ export interface DevNode {
 /** Lists the members first; the coordinator-only nodes get the following ports. */
 export function planNodes(
   directory: DevDirectory,
-  { coordinators, nodes, port, workers }: { coordinators: number; nodes: number; port: number; workers?: string | undefined },
+  {
+    coordinators,
+    nodes,
+    port,
+    workers,
+  }: { coordinators: number; nodes: number; port: number; workers?: string | undefined },
 ): readonly DevNode[] {
   return Array.from({ length: nodes + coordinators }, (_, index) => {
     const isMember = index < nodes;
@@ -36,7 +43,9 @@ export function planNodes(
       id,
       url: `http://${addressText(listen)}`,
       listen,
-      member: isMember ? { peerListen, dataFolder: join(directory.path, id), ...(workers && { workers }) } : undefined,
+      member: isMember
+        ? { peerListen, dataFolder: join(directory.path, id), ...(workers && { workers }) }
+        : undefined,
       configFile: join(directory.path, `${id}.json`),
       logFile: join(directory.path, `${id}.log`),
       pidFile: join(directory.path, `${id}.pid`),
@@ -64,7 +73,11 @@ export async function writeConfigs(
     const own: Partial<Record<OptionName, string>> =
       member === undefined
         ? { role: "coordinator" }
-        : { peerListen: addressText(member.peerListen), data: member.dataFolder, ...(member.workers && { workers: member.workers }) };
+        : {
+            peerListen: addressText(member.peerListen),
+            data: member.dataFolder,
+            ...(member.workers && { workers: member.workers }),
+          };
     const config: Partial<Record<OptionName, string>> = {
       id,
       ...own,

@@ -15,7 +15,10 @@ import { runShellCommand, type CommandOptions } from "./shell-command.ts";
 
 const TIMEOUT_SECONDS = 30;
 const TIMEOUT_SECONDS_MAX = 3_600;
-const ACTIONS = FAULT_KINDS.flatMap((fault): (Action | undefined)[] => [fault, INVERSES[fault]]).filter((action) => action !== undefined);
+const ACTIONS = FAULT_KINDS.flatMap((fault): (Action | undefined)[] => [
+  fault,
+  INVERSES[fault],
+]).filter((action) => action !== undefined);
 const FIELDS: readonly string[] = ["description", "nodes", "timeoutSeconds", ...ACTIONS];
 
 type Fields = ReadonlyMap<string, unknown>;

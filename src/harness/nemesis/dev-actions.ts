@@ -46,8 +46,13 @@ export async function devActions(
       try {
         // Another node takes the request, because a node defers its own kill until it has responded.
         // Only the node itself can kill its workers.
-        const takers = nodes.filter((other) => (other.node === node) === (action === "kill-worker"));
-        const status = await statusOf(takers.map(({ url }) => url), headers).catch(() => statusOf(endpoints, headers));
+        const takers = nodes.filter(
+          (other) => (other.node === node) === (action === "kill-worker"),
+        );
+        const status = await statusOf(
+          takers.map(({ url }) => url),
+          headers,
+        ).catch(() => statusOf(endpoints, headers));
         const state = status.nodes?.find((one) => one.node === node)?.state;
         // `kv dev` refuses to resume a dead node, which is not paused anyway.
         if (action === "resume" && state === "ended") return;
@@ -74,7 +79,11 @@ async function statusOf(endpoints: readonly string[], headers: Headers): Promise
       dev?: Status["nodes"];
       nodes?: readonly { readonly process?: { readonly workers?: unknown } }[];
     };
-    return { endpoint, nodes: dev, hasWorkers: nodes.some((one) => one.process?.workers !== undefined) };
+    return {
+      endpoint,
+      nodes: dev,
+      hasWorkers: nodes.some((one) => one.process?.workers !== undefined),
+    };
   };
   return Promise.any(endpoints.map(query)).catch(({ errors }: AggregateError) => {
     throw new Error(errors.map(messageOf).join("; "));

@@ -2,7 +2,12 @@ export const FAULT_KINDS = ["partition", "kill", "pause", "kill-worker"] as cons
 export type FaultKind = (typeof FAULT_KINDS)[number];
 
 /** The action that undoes each fault. A node replaces its workers by itself. */
-export const INVERSES = { partition: "heal", kill: "start", pause: "resume", "kill-worker": undefined } as const;
+export const INVERSES = {
+  partition: "heal",
+  kill: "start",
+  pause: "resume",
+  "kill-worker": undefined,
+} as const;
 export type Action = FaultKind | NonNullable<(typeof INVERSES)[FaultKind]>;
 
 /** How faults reach one kind of cluster. */

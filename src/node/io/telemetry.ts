@@ -34,7 +34,9 @@ export interface SeriesValues {
   readonly values: readonly number[];
 }
 
-export type ProcessUsage = Readonly<Record<"userMicros" | "systemMicros" | "residentBytes", number>>;
+export type ProcessUsage = Readonly<
+  Record<"userMicros" | "systemMicros" | "residentBytes", number>
+>;
 
 /** What every instrument has, so that the series of several processes can be summed. */
 interface Summable {
@@ -206,10 +208,10 @@ function instruments(
           });
           requests.add(name, values, () => [count]);
           return {
- add: (amount = 1) => (count += amount),
- values: () => [count],
- merge: ([amount = 0]: readonly number[]) => void (count += amount),
- };
+            add: (amount = 1) => (count += amount),
+            values: () => [count],
+            merge: ([amount = 0]: readonly number[]) => void (count += amount),
+          };
         };
         return [name, family(labels, make)];
       }

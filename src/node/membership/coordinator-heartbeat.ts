@@ -66,7 +66,11 @@ export class CoordinatorHeartbeat {
  */
 export async function announceLeave(
   from: NodeId,
-  { clock, clusterConfig, membership }: Pick<HeartbeatSenderModules, "clock" | "clusterConfig" | "membership">,
+  {
+    clock,
+    clusterConfig,
+    membership,
+  }: Pick<HeartbeatSenderModules, "clock" | "clusterConfig" | "membership">,
 ): Promise<void> {
   const { transport } = membership;
   const heartbeat = { from, configVersion: clusterConfig().version, isLeaving: true };

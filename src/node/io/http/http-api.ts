@@ -371,7 +371,8 @@ export class HttpApi {
 
   /** A member serves clients itself only while no worker can, and then sends them back to the workers. */
   readonly #endsConnection = (): boolean => {
-    if (this.#excess === 0) return this.#isStopping() || this.#modules.workers?.isAvailable === true;
+    if (this.#excess === 0)
+      return this.#isStopping() || this.#modules.workers?.isAvailable === true;
     this.#excess -= 1;
     return true;
   };
@@ -479,7 +480,9 @@ export class HttpApi {
 
   #certificateRejectionOf({ request: { socket } }: Exchange): string | undefined {
     if (this.#options.tlsClients !== "verified") return undefined;
-    return RELAYED_CLIENTS.get(socket)?.certificateRejection ?? this.#certificateRejections.get(socket);
+    return (
+      RELAYED_CLIENTS.get(socket)?.certificateRejection ?? this.#certificateRejections.get(socket)
+    );
   }
 
   #checkOrigin({ request, requestId }: Exchange, route: string): void {

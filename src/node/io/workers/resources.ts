@@ -39,7 +39,7 @@ function foldersOf(controller: string, own: string): readonly string[] {
   const version1 = new RegExp(`^\\d+:(?:\\w+,)*${controller}(?:,\\w+)*:(/.*)$`, "m").exec(own)?.[1];
   const root = version1 === undefined ? CGROUPS : join(CGROUPS, controller);
   const folders = [root];
-  for (let path = version1 ?? /^0::(\/.*)$/m.exec(own)?.[1] ?? "/"; path !== "/"; ) {
+  for (let path = version1 ?? /^0::(\/.*)$/m.exec(own)?.[1] ?? "/"; path !== "/";) {
     folders.push(join(root, path));
     path = dirname(path);
   }

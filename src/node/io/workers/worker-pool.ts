@@ -210,7 +210,10 @@ export class WorkerPool implements Workers {
       slot.backoffMs = Math.min(BACKOFF_MS.max, Math.max(BACKOFF_MS.first, 2 * delayMs));
       slot.startsAt = performance.now() + delayMs;
       telemetry.metrics.workerFailures.with().add();
-      telemetry.log.warn({ worker: id, reason, delayMs }, "a worker has ended; it will be replaced");
+      telemetry.log.warn(
+        { worker: id, reason, delayMs },
+        "a worker has ended; it will be replaced",
+      );
       setImmediate(() => this.#fill());
     };
     try {

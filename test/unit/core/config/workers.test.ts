@@ -10,7 +10,11 @@ import { PassThrough } from "node:stream";
 
 const MiB = 2 ** 20;
 const GiB = 2 ** 30;
-const DEFAULTS = { clientBytesMax: 256 * MiB, commitQueueBytesMax: 128 * MiB, storageMemoryBytes: 256 * MiB };
+const DEFAULTS = {
+  clientBytesMax: 256 * MiB,
+  commitQueueBytesMax: 128 * MiB,
+  storageMemoryBytes: 256 * MiB,
+};
 
 test.for([
   [2, 16, 0],

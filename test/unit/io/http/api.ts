@@ -179,7 +179,10 @@ export function startApi(overrides: {
       mirrors: { ...NO_MIRRORS, ...overrides.mirrors },
       dev: overrides.dev ?? stubDevNodes(),
       diagnostics: overrides.diagnostics ?? new Diagnostics({}),
-      process: () => processView({ host: "127.0.0.1", port: 7080 }, undefined, { memoryBytes: process.memoryUsage.rss() }),
+      process: () =>
+        processView({ host: "127.0.0.1", port: 7080 }, undefined, {
+          memoryBytes: process.memoryUsage.rss(),
+        }),
       users: overrides.users,
       certificates: overrides.certificates,
       console: overrides.console,

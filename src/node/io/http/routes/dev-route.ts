@@ -22,7 +22,10 @@ export interface DevRouteModules {
 }
 
 /** `POST /v1/dev/{node}`: kills, pauses, resumes or starts a node that `kv dev` runs, or kills a worker of this node. */
-export async function handleDev(exchange: Exchange, { dev, view, workers }: DevRouteModules): Promise<void> {
+export async function handleDev(
+  exchange: Exchange,
+  { dev, view, workers }: DevRouteModules,
+): Promise<void> {
   const { request, access } = exchange;
   access.authorize({ role: "operator" });
   const { path, query } = splitTarget(request.url ?? "");
@@ -38,8 +41,12 @@ export async function handleDev(exchange: Exchange, { dev, view, workers }: DevR
   }
   if (action !== KILL_WORKER) exchange.onceSent(await dev.act(id, action));
   else if (view.role === "member" && id !== view.id) {
-    throw new KvError("request-invalid", `only ${id} itself can kill its workers: send the request there`);
-  } else if (workers !== undefined) exchange.onceSent(() => setTimeout(() => workers.killOne(), KILL_DELAY_MS));
+    throw new KvError(
+      "request-invalid",
+      `only ${id} itself can kill its workers: send the request there`,
+    );
+  } else if (workers !== undefined)
+    exchange.onceSent(() => setTimeout(() => workers.killOne(), KILL_DELAY_MS));
   exchange.respond(204, []);
 }
 

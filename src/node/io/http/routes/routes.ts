@@ -64,7 +64,12 @@ const READ = ["GET", "HEAD"] as const;
 const ALL = ["GET", "HEAD", "PUT", "DELETE"] as const;
 
 /** Keys cannot be empty, so the path of the empty key lists the bucket. */
-const LIST: Route = { path: "/v1/kv/{bucket}/", methods: READ, handle: handleList, isForWorkers: true };
+const LIST: Route = {
+  path: "/v1/kv/{bucket}/",
+  methods: READ,
+  handle: handleList,
+  isForWorkers: true,
+};
 
 /** The one table of routes; docs/openapi.yaml describes these and no others. */
 export const ROUTES: readonly Route[] = [

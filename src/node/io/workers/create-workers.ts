@@ -1,13 +1,20 @@
-import { NO_SECRET, type Config } from "../core/config/config.ts";
-import { autoWorkers } from "../core/config/workers.ts";
-import type { ClusterSecret } from "../core/access/cluster-secret.ts";
-import { isFinal } from "../core/layout/finalisation.ts";
-import { FEATURES } from "../core/releases/features.ts";
-import { reachableAddress } from "./io/listen.ts";
-import type { SystemTelemetry } from "./io/telemetry.ts";
-import { resourcesOfProcess } from "./io/workers/resources.ts";
-import { WorkerPool } from "./io/workers/worker-pool.ts";
-import type { Node } from "./node.ts";
+import { NO_SECRET, type Config } from "../../../core/config/config.ts";
+import { autoWorkers } from "../../../core/config/workers.ts";
+import type { ClusterSecret } from "../../../core/access/cluster-secret.ts";
+import type { NodeId } from "../../../core/ids.ts";
+import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
+import { isFinal } from "../../../core/layout/finalisation.ts";
+import { FEATURES } from "../../../core/releases/features.ts";
+import { reachableAddress } from "../listen.ts";
+import type { SystemTelemetry } from "../telemetry.ts";
+import { resourcesOfProcess } from "./resources.ts";
+import { WorkerPool } from "./worker-pool.ts";
+
+interface Member {
+  readonly clusterConfig: ClusterConfig;
+  readonly memberStatus: { readonly isMember: boolean };
+  release(worker: NodeId): Promise<void>;
+}
 
 interface WorkersModules {
   /** The entry point of `kv`. */
@@ -15,7 +22,7 @@ interface WorkersModules {
   readonly secret: ClusterSecret;
   readonly telemetry: SystemTelemetry;
   /** Not called before the pool is started. */
-  readonly member: () => Node;
+  readonly member: () => Member;
 }
 
 /** @returns undefined if the node has no workers */
@@ -40,7 +47,7 @@ function autoCount(config: Config, { log }: SystemTelemetry): number {
   return workers;
 }
 
-function obstacleOf({ clusterConfig, memberStatus }: Node): string | undefined {
+function obstacleOf({ clusterConfig, memberStatus }: Member): string | undefined {
   if (!memberStatus.isMember) return "it is not a member";
   const { since } = FEATURES.workers;
   if (isFinal(clusterConfig, since)) return undefined;
