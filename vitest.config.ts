@@ -44,14 +44,14 @@ const SIM_CI = [
 const E2E_QUICK = ["test/e2e/kv/kv.test.ts", "test/jepsen-like/safety.test.ts"];
 /** None of these may assert on elapsed time or throughput. */
 const E2E_CI = [
-  "test/e2e/{changes,console,coordinators,counters,leases,locks,metrics,released,workers}.test.ts",
+  "test/e2e/{changes,console,coordinators,counters,leases,locks,metrics,released}.test.ts",
   "test/e2e/adapters/adapters.test.ts",
   "test/e2e/backup/{backup,chart-retention,durable-names,fencing-tokens}.test.ts",
   "test/e2e/backup/{lost-disks,restore,two-clusters}.test.ts",
   "test/e2e/debug/bundle-and-top.test.ts",
   "test/e2e/proxy/{disconnected-waiter,host-names,routes,streams}.test.ts",
   "test/e2e/install/{entry-points,readme-examples,tutorial}.test.ts",
-  "test/e2e/kv/{del-prefix,kv-signals,status}.test.ts",
+  "test/e2e/kv/{del-prefix,kv-signals,status,workers}.test.ts",
   "test/e2e/kubernetes/busybox.test.ts",
   "test/e2e/logs/*.test.ts",
   "test/e2e/mirror/forward-proxy.test.ts",

@@ -4,7 +4,7 @@
  */
 import { parseArgs } from "node:util";
 import { startCluster } from "../../test/support/processes/cluster.ts";
-import { waitForWorkers } from "../../test/support/processes/workers.ts";
+import { waitForWorkers } from "../../test/support/processes/cluster-status.ts";
 import { createBucket, KV_FLAGS, NODES, quorateTarget } from "../contenders/quorate.ts";
 import { drive } from "../load/drive.ts";
 import { keySetOf } from "../load/keys.ts";

@@ -97,7 +97,8 @@ export async function startNode(
   const isCoordinator = input.role === "coordinator";
   const config = isCoordinator ? { ...input, id: passingId(input.id, systemRng()) } : input;
   const own = await outsideOf(config);
-  const workers = createWorkers(config, { ...own, mainFile, member: () => asMember(node) });
+  let opened: ServedNode | undefined;
+  const workers = createWorkers(config, { ...own, mainFile, member: () => asMember(opened) });
   const outside: Outside = { ...own, dev, workers };
   const { certificates, mirrorLink, telemetry, traffic, users } = outside;
   const ended = deferred();
@@ -115,6 +116,7 @@ export async function startNode(
   }).catch((error: unknown) => {
     throw directoryError(config, error);
   });
+  opened = node;
   telemetry.onScrape(() => showState(node, telemetry));
   if (storage !== undefined) telemetry.onScrape(() => showLevelStats(storage.stats(), telemetry));
   let draining = false;
@@ -163,8 +165,8 @@ export async function startNode(
   };
 }
 
-function asMember(node: ServedNode): Node {
-  assert(node instanceof Node, "only a member has workers");
+function asMember(node: ServedNode | undefined): Node {
+  assert(node instanceof Node, "only an open member runs workers");
   return node;
 }
 

@@ -5,14 +5,14 @@ import { connect } from "node:net";
 import { join } from "node:path";
 import { Agent, Client, setGlobalDispatcher } from "undici";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { needs } from "../support/needs.ts";
-import { CertificateAuthority } from "../support/processes/certificate-authority.ts";
-import { startCluster, type Cluster } from "../support/processes/cluster.ts";
-import { folderPrefix } from "../support/processes/leftovers.ts";
-import { waitFor } from "../support/processes/real-kv.ts";
-import { metricsOf } from "../support/processes/scrape.ts";
-import { kv } from "../support/processes/shell.ts";
-import { waitForWorkers } from "../support/processes/workers.ts";
+import { needs } from "../../support/needs.ts";
+import { CertificateAuthority } from "../../support/processes/certificate-authority.ts";
+import { startCluster, type Cluster } from "../../support/processes/cluster.ts";
+import { folderPrefix } from "../../support/processes/leftovers.ts";
+import { waitFor } from "../../support/processes/real-kv.ts";
+import { metricsOf } from "../../support/processes/scrape.ts";
+import { kv } from "../../support/processes/shell.ts";
+import { waitForWorkers } from "../../support/processes/cluster-status.ts";
 
 interface Reply {
   readonly status: number;
