@@ -22,9 +22,9 @@ const { values } = parseArgs({
 });
 const KEY_SET = keySetOf(100);
 /** Without a quota. It is longer with workers, because each process compiles its code separately. */
-const WARM_UP_SECONDS = 6;
-/** Few enough that a throttled node responds before its peers suspect it. */
-const CONNECTIONS = 24;
+const WARM_UP_SECONDS = 5;
+/** For each member. With fewer, the pauses of the quota limit the rate, and not its CPU time. */
+const CONNECTIONS = 64;
 
 interface Row {
   readonly op: "GET" | "PUT";
@@ -52,7 +52,7 @@ async function measure(workers: number): Promise<readonly Row[]> {
     for (const op of ["GET", "PUT"] as const) {
       const load = { target, keySet: KEY_SET, keys: "uniform" } as const;
       const [connections, getShare] = [NODES * CONNECTIONS, op === "GET" ? 1 : 0];
-      await drive({ ...load, connections, getShare, seconds: WARM_UP_SECONDS * (2 + workers / 3) });
+      await drive({ ...load, connections, getShare, seconds: WARM_UP_SECONDS + 2 * workers });
       quotas.set(Number(values.cores));
       const before = groups.map((pids) => usageOf(pids).cpuSeconds);
       const seconds = Number(values.seconds);
