@@ -6,6 +6,7 @@ import type { Worker } from "./worker.ts";
 /** The pause after a step, as a multiple of the time that the step took, and its limit. */
 const ROUTINE = { factor: 9, pauseMsMax: 5_000 };
 const YIELDING = { factor: 2, pauseMsMax: 1_000 };
+const DEFERRING = { ...YIELDING, factor: ROUTINE.factor };
 /** How long one sign of client load makes urgent work yield. */
 const YIELD_MS = 1_000;
 /** The time within which a changed rate limit applies. */
@@ -19,6 +20,8 @@ interface Pace {
    * takes a third while clients are busy, and otherwise all of it.
    */
   readonly isUrgent: () => boolean;
+  /** Urgent work that restores no redundancy, such as a cleanup, takes only a tenth while clients are busy. */
+  readonly canWait?: boolean;
   /** The rate limit, in the job's own unit, such as keys or bytes. */
   readonly perSecond?: () => number;
   readonly clientLoad?: Pick<ClientLoad, "checkBusy"> | undefined;
@@ -94,7 +97,8 @@ export class Pacer {
   #pauseAfter(tookMs: number): number {
     const isUrgent = this.#pace.isUrgent();
     if (isUrgent && !this.#checkYielding()) return 0;
-    const { factor, pauseMsMax } = isUrgent ? YIELDING : ROUTINE;
+    const yielding = this.#pace.canWait === true ? DEFERRING : YIELDING;
+    const { factor, pauseMsMax } = isUrgent ? yielding : ROUTINE;
     return Math.min(Math.round(factor * tookMs), pauseMsMax);
   }
 

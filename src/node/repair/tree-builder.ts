@@ -38,7 +38,7 @@ export class TreeBuilder extends Worker {
   /** By partition. */
   readonly #backoffs = new Map<number, { readonly delayMs: number; readonly until: Instant }>();
   #hasRebuilt = false;
-  readonly #pacer: Pacer;
+  readonly #pacers: { readonly rebuild: Pacer; readonly grow: Pacer };
 
   constructor(modules: TreeBuilderModules) {
     super(modules.clock, {
@@ -48,7 +48,12 @@ export class TreeBuilder extends Worker {
         modules.telemetry.log.warn({ err }, "could not build a Merkle tree; will retry"),
     });
     this.#modules = modules;
-    this.#pacer = new Pacer(this, { clientLoad: modules.clientLoad, isUrgent: () => true });
+    const pace = { clientLoad: modules.clientLoad, isUrgent: () => true };
+    // An overfull tree still finds every difference, and only compares more keys for it.
+    this.#pacers = {
+      rebuild: new Pacer(this, pace),
+      grow: new Pacer(this, { ...pace, canWait: true }),
+    };
   }
 
   override start(): void {
@@ -115,7 +120,7 @@ export class TreeBuilder extends Worker {
         range,
         segmentCountOf: () => 1,
         isEnded: () => this.isStopped,
-        onPage: () => this.#finishPage([]),
+        onPage: () => this.#pacers.rebuild.pace(),
         onDone: (built) => {
           store.trees.install(partition, built);
           this.#hasRebuilt = true;
@@ -144,6 +149,7 @@ export class TreeBuilder extends Worker {
             isIndexed
               ? []
               : keys.map((key) => ({ key: indexKey(key, slotOf(key)), value: EMPTY_BYTES })),
+            this.#pacers.grow,
           ),
         onDone: (built) => {
           const current = store.trees.of(partition);
@@ -160,13 +166,16 @@ export class TreeBuilder extends Worker {
     const { storage } = this.#modules.store;
     for await (const entries of metadataPages(storage, indexRange(records), TREE_PAGE)) {
       if (this.isStopped || entries.length === 0) return;
-      await this.#finishPage(entries.map(({ key }) => ({ key, value: undefined })));
+      await this.#finishPage(
+        entries.map(({ key }) => ({ key, value: undefined })),
+        this.#pacers.rebuild,
+      );
     }
   }
 
   /** Stores a page's index entries, and pauses. */
-  async #finishPage(writes: readonly StorageWrite[]): Promise<void> {
+  async #finishPage(writes: readonly StorageWrite[], pacer: Pacer): Promise<void> {
     if (writes.length > 0) await this.#modules.store.commits.put({ kind: "local", writes });
-    await this.#pacer.pace();
+    await pacer.pace();
   }
 }

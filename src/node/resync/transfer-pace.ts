@@ -20,11 +20,11 @@ export interface TransferPaceModules {
 /** Paces the pages of a resync, an inbound transfer or a handoff cleanup, in bytes. */
 export function transferPacer(
   worker: Worker,
-  { resyncBytesPerSecond }: TransferPaceOptions,
+  { resyncBytesPerSecond, canWait = false }: TransferPaceOptions & { readonly canWait?: boolean },
   { clientLoad, clusterConfig }: TransferPaceModules,
 ): Pacer {
   const perSecond = (): number => clusterConfig().transferLimit ?? resyncBytesPerSecond;
-  return new Pacer(worker, { clientLoad, isUrgent: () => true, perSecond });
+  return new Pacer(worker, { canWait, clientLoad, isUrgent: () => true, perSecond });
 }
 
 export function pageCost(readBytes: number, sentBytes = readBytes): StepCost {

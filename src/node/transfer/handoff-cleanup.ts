@@ -27,6 +27,8 @@ import {
 const CLEARED_KEY = metaKey("cleared");
 /** Pages are small because processing one blocks the event loop. */
 const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
+/** Clients' writes wait for the commit of a page, so pages are smaller while clients are busy. */
+const BUSY_ENTRIES_MAX = 64;
 /** The pause after a failed write. */
 const RETRY_MS = 5_000;
 
@@ -83,7 +85,7 @@ export class HandoffCleanup extends Worker {
     });
     this.#options = options;
     this.#modules = modules;
-    this.#pacer = transferPacer(this, options, modules);
+    this.#pacer = transferPacer(this, { ...options, canWait: true }, modules);
     this.#scan = new ResumableScan("handoff", this, modules);
     this.#cleared = cleared;
   }
@@ -149,8 +151,9 @@ export class HandoffCleanup extends Worker {
       cursor.partition += 1;
     const { epoch, partition } = cursor;
     if (partition === partitionCount) return false;
+    const entriesMax = this.#pacer.isYielding ? BUSY_ENTRIES_MAX : PAGE.entriesMax;
     // A larger page would overflow the commit queue, and each overflow delays the cleanup by a retry.
-    const page = { ...PAGE, entriesMax: Math.min(PAGE.entriesMax, this.#options.commitQueueMax) };
+    const page = { ...PAGE, entriesMax: Math.min(entriesMax, this.#options.commitQueueMax) };
     const range = { after: recordKeyPrefix(partition), before: recordKeyPrefix(partition + 1) };
     const { entries, after } = await nextMetadataPage(this.#modules.storage, range, page, cursor);
     const keys = entries

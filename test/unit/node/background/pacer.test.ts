@@ -17,14 +17,17 @@ test.each([
   { clients: "busy", bytes: 16_384, tookMs: 100, pauseMs: 200 },
   { clients: "busy", bytes: 4_096, tookMs: 100, pauseMs: 50 },
   { clients: "busy", bytes: 16_384, tookMs: 900, pauseMs: 1_000 },
+  // A cleanup takes a tenth of the time.
+  { clients: "busy", bytes: 16_384, tookMs: 100, pauseMs: 900, canWait: true },
+  { clients: "idle", bytes: 16_384, tookMs: 100, pauseMs: 0, canWait: true },
 ])(
   "a transfer limited to 1 MB/s pauses $pauseMs ms after a page of $bytes bytes that took $tookMs ms (clients: $clients)",
-  async ({ clients, bytes, tookMs, pauseMs }) => {
+  async ({ clients, bytes, tookMs, pauseMs, canWait = false }) => {
     const time = new VirtualTime({ drain });
     const clock = time.clock();
     const pacer = transferPacer(
       new Worker(clock, { run: async () => {} }),
-      { resyncBytesPerSecond: 1_000_000 },
+      { resyncBytesPerSecond: 1_000_000, canWait },
       { clientLoad: { checkBusy: () => clients === "busy" }, clock, clusterConfig: () => CONFIG },
     );
     const transferPage = async (): Promise<number> => {
