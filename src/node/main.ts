@@ -24,6 +24,7 @@ import { ownReport } from "./io/http/response/node-report.ts";
 import { HttpApi } from "./io/http/http-api.ts";
 import { KnownUsers } from "./io/http/known-users.ts";
 import type { CheckedStorage } from "./io/level/checked-storage.ts";
+import { CompactionPriority } from "./io/level/compaction-priority.ts";
 import { directoryError, markForSalvage, openDatabase, recordOwner } from "./io/level/database.ts";
 import { showLevelStats } from "./io/level/level-stats.ts";
 import { connectionsWithin } from "./io/files/open-files.ts";
@@ -104,6 +105,7 @@ export async function startNode(
   const ended = deferred();
   // The storage may fail while the node opens, before anything awaits this.
   ended.promise.catch(() => {});
+  const priority = await CompactionPriority.open({ clock: systemClock, telemetry });
   const open = isCoordinator ? openCoordinator : openMember;
   const { storage, node } = await open(config, outside, (error) => {
     // The outcome of the failed write is unknown until the data directory is reopened.
@@ -141,6 +143,7 @@ export async function startNode(
   users?.watch();
   mirrorLink.watch();
   traffic.start();
+  if (storage !== undefined) priority.start();
   telemetry.log.info({ listen: api.address, usersFile: config.users }, "node is ready");
   const stop = async (): Promise<void> => {
     draining = true;
@@ -149,6 +152,7 @@ export async function startNode(
     await drained(config, { api, node }, telemetry);
     for (const followed of [certificates, users, mirrorLink]) followed?.close();
     traffic.stop();
+    priority.stop();
     await node.close();
     await storage?.close();
     await telemetry.tracer?.close();
