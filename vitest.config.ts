@@ -28,7 +28,7 @@ const UNIT_ISOLATED = [
 ];
 
 const CONFORMANCE_CI = [
-  "test/conformance/data-directory/{integrity,level-model,misordered-keys,salvage-space}.test.ts",
+  "test/conformance/data-directory/{integrity,level-model,misordered-keys,salvage-space,saved-key-filter}.test.ts",
   "test/conformance/{client-connections,compaction,salvage,storage,transport,value-separation}.test.ts",
   "test/conformance/peer/{peer-tls,peer-transport}.test.ts",
 ];

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { Level } from "level";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { compareBytes } from "../../src/core/encoding/bytes.ts";
-import { KeyFilter } from "../../src/node/io/level/key-filter.ts";
+import { KeyBits, KeyFilter } from "../../src/node/io/level/key-filter.ts";
 import { LevelStorage } from "../../src/node/io/level/level-storage.ts";
 import type { StorageWrite } from "../../src/ports/storage.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
@@ -43,7 +43,7 @@ async function filterAfterMisses(path: string, partitionBytes = 0): Promise<KeyF
   await db.open();
   onTestFinished(() => db.close());
   db.approximateSize = () => Promise.resolve(partitionBytes);
-  const filter = new KeyFilter(1024 * 1024, db);
+  const filter = new KeyFilter(new KeyBits(1024 * 1024), db);
   for (const key of ABSENT_KEYS) filter.missed(key);
   await filter.idle();
   return filter;
@@ -127,7 +127,7 @@ test.for(["nextv", "close"] as const)(
     const iterator = db.keys();
     vi.spyOn(iterator, method).mockRejectedValueOnce(new Error("read failed"));
     vi.spyOn(db, "keys").mockReturnValueOnce(iterator);
-    const filter = new KeyFilter(1024, db);
+    const filter = new KeyFilter(new KeyBits(1024), db);
     for (const key of ABSENT_KEYS) filter.missed(key);
     await filter.idle();
     expect(ABSENT_KEYS.every((key) => filter.mayHave(key))).toBe(true);

@@ -73,6 +73,7 @@ export const AREAS: readonly Area[] = [
       "node/io/http/access/user-rates.ts",
       "node/io/level/file-reaper.ts",
       "node/io/level/key-filter.ts",
+      "node/io/level/key-filter-file.ts",
       "node/io/level/range-compactor.ts",
       "node/io/level/split-range.ts",
       "node/io/level/write-throttle.ts",

@@ -24,8 +24,8 @@ export class ClientLoad {
     this.#since = clock.now();
   }
 
-  onRequest(): void {
-    this.#requests += 1;
+  onRequest(count = 1): void {
+    this.#requests += count;
   }
 
   /** Called for each key that this node repairs, so that background work does not yield to itself. */

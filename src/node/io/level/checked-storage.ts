@@ -14,6 +14,8 @@ import {
   type StorageWrite,
 } from "../../../ports/storage.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
+import { ClientLoad } from "../../background/client-load.ts";
+import { Worker } from "../../background/worker.ts";
 import { SerialQueue } from "../../serial-queue.ts";
 import { systemClock } from "../system-clock.ts";
 import { orDamage } from "./format/files.ts";
@@ -27,14 +29,18 @@ import type { StorageLimits } from "./level-options.ts";
 import type { LevelStats } from "./level-stats.ts";
 import { LevelStorage } from "./level-storage.ts";
 
+/** How soon after a write the size of the tables is reconsidered. */
+export const GROWTH_CHECK_MS = 60_000;
+
 export interface CheckedStorageModules {
   readonly clock?: Clock;
   readonly telemetry: Telemetry;
-  /** Called once if the open database turns out to be damaged. It then rejects all reads and writes. */
+  /** Called once if the open database turns out to be damaged, or cannot be reopened for larger tables. It then rejects all reads and writes. */
   readonly onDamage?: (error: StorageError) => void;
 }
 
 interface Parts {
+  readonly clientLoad: ClientLoad;
   readonly level: LevelStorage;
   readonly scrubber: TableScrubber;
   readonly witness: SyncWitness;
@@ -44,9 +50,12 @@ interface Parts {
 export class CheckedStorage implements Storage {
   readonly #path: string;
   readonly #modules: CheckedStorageModules;
+  /** The storage does not know clients, so every lookup counts as a request. A write begins with one. */
+  readonly #clientLoad: ClientLoad;
   readonly #level: LevelStorage;
   readonly #scrubber: TableScrubber;
   readonly #witness: SyncWitness;
+  readonly #growth: Worker;
   /** The witness and the check of the logs rely on one batch at a time. */
   readonly #writes = new SerialQueue();
   /** After a failed batch, an fsync no longer makes the log readable up to its end. */
@@ -56,9 +65,14 @@ export class CheckedStorage implements Storage {
   private constructor(path: string, parts: Parts, modules: CheckedStorageModules) {
     this.#path = path;
     this.#modules = modules;
+    this.#clientLoad = parts.clientLoad;
     this.#level = parts.level;
     this.#scrubber = parts.scrubber;
     this.#witness = parts.witness;
+    this.#growth = new Worker(modules.clock ?? systemClock, {
+      run: () => this.#level.enlargeTables(() => this.#reopenForGrowth()),
+      onError: (err) => modules.telemetry.log.warn({ err }, "could not switch to larger tables"),
+    });
   }
 
   /** @throws KvError as `LevelStorage.open` does */
@@ -69,18 +83,25 @@ export class CheckedStorage implements Storage {
   ): Promise<CheckedStorage> {
     const { clock = systemClock, telemetry } = modules;
     const onDamage = (damage: string): void => storage.#fail(damage);
-    const scrubber = await TableScrubber.open(path, options.tables, { clock, telemetry, onDamage });
+    const clientLoad = new ClientLoad(clock);
+    const scrubber = await TableScrubber.open(path, options.tables, {
+      clientLoad,
+      clock,
+      telemetry,
+      onDamage,
+    });
     const level = await LevelStorage.open(path, options, modules);
     const witness = await SyncWitness.open(path, (err) =>
       telemetry.log.warn({ err }, "damage to the end of the write-ahead log cannot be detected"),
     );
-    const storage = new CheckedStorage(path, { level, scrubber, witness }, modules);
+    const storage = new CheckedStorage(path, { clientLoad, level, scrubber, witness }, modules);
     scrubber.start(options.tables);
     return storage;
   }
 
   getMany(keys: readonly Uint8Array[]): Promise<readonly (Uint8Array | undefined)[]> {
     if (this.#damage !== undefined) return Promise.reject(this.#damage);
+    this.#clientLoad.onRequest(keys.length);
     return this.#level.getMany(keys).catch((error: unknown) => {
       if (storageErrorKind(error) === "corruption") this.#scrubber.hurry();
       throw error;
@@ -108,6 +129,7 @@ export class CheckedStorage implements Storage {
         this.#isLogTorn = true;
         throw error;
       }
+      this.#growth.wake(GROWTH_CHECK_MS);
       if (!this.#isLogTorn) await this.#witness.written(options);
     });
   }
@@ -152,12 +174,24 @@ export class CheckedStorage implements Storage {
     });
   }
 
-  close(): Promise<void> {
+  async close(): Promise<void> {
+    await this.#growth.close();
     return this.#writes.run(async () => {
       await this.#level.close();
       await this.#scrubber.close();
       await this.#witness.close();
     });
+  }
+
+  async #reopenForGrowth(): Promise<void> {
+    if (this.#growth.isStopped) return;
+    try {
+      await this.reopen();
+    } catch (error) {
+      if (!this.#level.isOpen) this.#end(storageError(error));
+      throw error;
+    }
+    this.#modules.telemetry.log.info({}, "the database has grown, and now writes larger tables");
   }
 
   async #scanned<T extends { readonly damaged: boolean }>(scan: () => Promise<T>): Promise<T> {
@@ -174,8 +208,13 @@ export class CheckedStorage implements Storage {
   }
 
   #fail(damage: string): void {
+    this.#end(new StorageError("corruption", damage));
+  }
+
+  #end(error: StorageError): void {
     if (this.#damage !== undefined) return;
-    this.#damage = new StorageError("corruption", damage);
-    this.#modules.onDamage?.(this.#damage);
+    this.#damage = error;
+    this.#growth.stop();
+    this.#modules.onDamage?.(error);
   }
 }

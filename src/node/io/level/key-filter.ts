@@ -12,32 +12,34 @@ import type { KeyRange } from "./split-range.ts";
 const BYTES_PER_MISS = 512 * 1024;
 const MISSES_PER_CHECK = 32;
 const KEYS_AT_ONCE = 1_000;
+const SAMPLE_WORDS = 1_024;
 
 type Database = Level<Uint8Array, Uint8Array>;
 
-/**
- * A Bloom filter of the record keys, which saves the read before the first write of a key. LevelDB has filters of its
- * own, but counts a lookup that they reject as a wasted seek, and so compacts without pause while keys are inserted.
- *
- * The filter holds every key written since the start. It is used for a partition once a scan has added the older keys,
- * which happens when lookups of absent keys have cost more than the scan. An overfull filter only saves fewer reads.
- */
-export class KeyFilter {
-  readonly #db: Database;
+/** A Bloom filter of record keys. It is stored, so a change of its layout or hashes needs a new format in its file. */
+export class KeyBits {
+  /** One flag per partition, then the words. */
+  readonly bytes: Uint8Array;
+  /** Whether the filter has all keys of the partition. */
+  readonly isComplete: Uint8Array;
   /** All bits of a key are in one word, so that it costs one cache miss. */
   readonly #words: Int32Array;
-  readonly #isComplete = new Uint8Array(PARTITION_COUNT);
-  readonly #misses = new Uint32Array(PARTITION_COUNT);
-  readonly #candidates = new Set<number>();
-  #running: Promise<void> | undefined;
-  #isStopped = false;
 
-  constructor(bytes: number, db: Database) {
-    this.#words = new Int32Array(Math.ceil(bytes / Int32Array.BYTES_PER_ELEMENT));
-    this.#db = db;
+  constructor(bytes: number) {
+    const words = Math.ceil(bytes / Int32Array.BYTES_PER_ELEMENT);
+    this.bytes = new Uint8Array(PARTITION_COUNT + words * Int32Array.BYTES_PER_ELEMENT);
+    this.isComplete = this.bytes.subarray(0, PARTITION_COUNT);
+    this.#words = new Int32Array(this.bytes.buffer, PARTITION_COUNT);
   }
 
-  /** Call this before the key is written. */
+  /** Whether more than half of the bits are set, so that over an eighth of the absent keys pass. */
+  get isOverfull(): boolean {
+    const sample = this.#words.subarray(0, SAMPLE_WORDS);
+    let set = 0;
+    for (let word of sample) for (; word !== 0; word &= word - 1) set += 1;
+    return set > (32 * sample.length) / 2;
+  }
+
   add(key: Uint8Array): void {
     if (!isRecordKey(key)) return;
     const hash = hash32(key);
@@ -46,16 +48,47 @@ export class KeyFilter {
   }
 
   mayHave(key: Uint8Array): boolean {
-    if (!isRecordKey(key) || this.#isComplete[partitionOfRecordKey(key)] !== 1) return true;
+    if (!isRecordKey(key) || this.isComplete[partitionOfRecordKey(key)] !== 1) return true;
     const hash = hash32(key);
     return (bitsOf(hash) & ~(this.#words[hash % this.#words.length] ?? 0)) === 0;
+  }
+}
+
+/**
+ * A Bloom filter of the record keys, which saves the read before the first write of a key. LevelDB has filters of its
+ * own, but counts a lookup that they reject as a wasted seek, and so compacts without pause while keys are inserted.
+ *
+ * The filter holds every key written since the start. It is used for a partition once it has the older keys too. They
+ * come from the previous run (`key-filter-file.ts`), or else from a scan, which happens when lookups of absent keys have
+ * cost more than the scan. An overfull filter only saves fewer reads.
+ */
+export class KeyFilter {
+  readonly #db: Database;
+  readonly #bits: KeyBits;
+  readonly #misses = new Uint32Array(PARTITION_COUNT);
+  readonly #candidates = new Set<number>();
+  #running: Promise<void> | undefined;
+  #isStopped = false;
+
+  constructor(bits: KeyBits, db: Database) {
+    this.#bits = bits;
+    this.#db = db;
+  }
+
+  /** Call this before the key is written. */
+  add(key: Uint8Array): void {
+    this.#bits.add(key);
+  }
+
+  mayHave(key: Uint8Array): boolean {
+    return this.#bits.mayHave(key);
   }
 
   /** Call this when the storage did not have a key. */
   missed(key: Uint8Array): void {
     if (!isRecordKey(key)) return;
     const partition = partitionOfRecordKey(key);
-    if (this.#isComplete[partition] !== 0) return;
+    if (this.#bits.isComplete[partition] !== 0) return;
     const misses = (this.#misses[partition] = (this.#misses[partition] ?? 0) + 1);
     if (misses % MISSES_PER_CHECK !== 0) return;
     this.#candidates.add(partition);
@@ -75,7 +108,7 @@ export class KeyFilter {
   async #run(): Promise<void> {
     for (const partition of this.#candidates) {
       // After an error, lookups still go to the storage, which reports it to their callers.
-      if (await this.#scanIfDue(partition).catch(() => false)) this.#isComplete[partition] = 1;
+      if (await this.#scanIfDue(partition).catch(() => false)) this.#bits.isComplete[partition] = 1;
       this.#candidates.delete(partition);
     }
     this.#running = undefined;

@@ -16,8 +16,10 @@ export const COMPACTION_BUFFERS = 13;
 /** The free space to keep, in write buffers. Repairs may use three quarters of it, and a compaction must still fit. */
 export const HEADROOM_BUFFERS = 64;
 
-/** LevelDB keeps 990 tables open. With this many at the start, the database can double before it must reopen any. */
+/** LevelDB keeps 990 tables open. With this many, the database can double before a read must open one. */
 const TABLES_WANTED = 500;
+/** A database is reopened for tables of this many times their size, well before it has 990 of them. */
+const TABLE_GROWTH = 1.5;
 /** Below the 10 MiB that level 1 holds. */
 const TABLE_BYTES_MIN = 8 * MiB;
 
@@ -60,12 +62,25 @@ export function levelOptions(
   const allowed = Math.min(writeBufferBytes, headroom / HEADROOM_BUFFERS, WRITE_BUFFER_BYTES_MAX);
   const writeBufferSize =
     fixed.writeBufferBytes ?? Math.max(WRITE_BUFFER_BYTES_MIN, Math.floor(allowed / MiB) * MiB);
-  // Small tables make LevelDB collect four buffers in level 0 and merge them together, instead of one at a time.
-  const tableBytes = Math.max(TABLE_BYTES_MIN, Math.ceil(databaseBytes / TABLES_WANTED));
   return {
     writeBufferSize,
-    maxFileSize: Math.min(tableBytes, writeBufferSize / 2),
+    maxFileSize: tableBytesFor(databaseBytes, writeBufferSize),
     cacheSize: blockCacheBytes,
     keyFilterBytes: Math.min(keyFilterBytes, KEY_FILTER_BYTES_MAX),
   };
+}
+
+/** Small tables make LevelDB collect four buffers in level 0 and merge them together, instead of one at a time. */
+export function tableBytesFor(databaseBytes: number, writeBufferBytes: number): number {
+  const bytes = Math.max(TABLE_BYTES_MIN, Math.ceil(databaseBytes / TABLES_WANTED));
+  return Math.min(bytes, writeBufferBytes / 2);
+}
+
+/** Whether larger tables are worth reopening the database, which is the only way to change their size. */
+export function hasOutgrown(
+  { maxFileSize, writeBufferSize }: Pick<LevelOptions, "maxFileSize" | "writeBufferSize">,
+  databaseBytes: number,
+): boolean {
+  const bytes = tableBytesFor(databaseBytes, writeBufferSize);
+  return bytes > maxFileSize && bytes >= Math.min(TABLE_GROWTH * maxFileSize, writeBufferSize / 2);
 }

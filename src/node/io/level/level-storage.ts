@@ -21,14 +21,17 @@ import type { Telemetry } from "../../../ports/telemetry.ts";
 import { systemClock } from "../system-clock.ts";
 import { FileReaper } from "./file-reaper.ts";
 import { readGarbage, writeGarbage } from "./garbage-file.ts";
-import { KeyFilter } from "./key-filter.ts";
+import { KeyFilter, type KeyBits } from "./key-filter.ts";
+import { KeyFilterSaver, loadKeyFilter } from "./key-filter-file.ts";
 import { ENDING_CODES, isLocked, storageError } from "./level-errors.ts";
 import { scanLevel, scanLevelKeys } from "./level-scan.ts";
 import {
   COMPACTION_BUFFERS,
+  hasOutgrown,
   HEADROOM_BUFFERS,
   levelOptions,
   TABLE_OR_LOG,
+  tableBytesFor,
   type DiskUsage,
   type LevelOptions,
   type StorageLimits,
@@ -81,8 +84,12 @@ export class LevelStorage implements Storage {
   readonly #throttle: WriteThrottle;
   readonly #compactor: RangeCompactor;
   readonly #filter: KeyFilter;
+  readonly #filterSaver: KeyFilterSaver;
   readonly #reaper: FileReaper;
   readonly #freeSpace: FreeSpace;
+  /** The scans and flushes in progress. Closing LevelDB would fail the first, and wait for the second. */
+  readonly #longCalls = new Set<Promise<unknown>>();
+  #maxFileSize: number;
   #stats = parseLevelStats("");
   #hasFailedWrite = false;
   #reopening: Promise<void> | undefined;
@@ -92,9 +99,11 @@ export class LevelStorage implements Storage {
   private constructor(
     path: string,
     db: Level<Uint8Array, Uint8Array>,
-    { writeBufferSize, keyFilterBytes, diskFreeBytesMin }: LevelOptions & StorageLimits,
+    options: LevelOptions & StorageLimits & { readonly bits: KeyBits },
     { clock = systemClock, telemetry }: LevelStorageModules,
   ) {
+    const { writeBufferSize, bits, diskFreeBytesMin } = options;
+    this.#maxFileSize = options.maxFileSize;
     this.#path = path;
     this.#db = db;
     this.#writeBufferBytes = writeBufferSize;
@@ -109,7 +118,16 @@ export class LevelStorage implements Storage {
       level0Tables: () => this.stats().level0Tables,
       onStall: (ms) => stalled?.add(ms / 1_000),
     });
-    this.#filter = new KeyFilter(keyFilterBytes, db);
+    this.#filter = new KeyFilter(bits, db);
+    this.#filterSaver = new KeyFilterSaver(
+      { database: path, bits, writeBufferBytes: writeBufferSize },
+      {
+        clock,
+        tableBytes: () => this.stats().tableBytes,
+        hasSpace: () => this.#freeSpace.shortfallBytes === 0 && !this.#hasFailedWrite,
+        onError: (err) => telemetry?.log.warn({ err }, "the key filter could not be saved"),
+      },
+    );
     this.#freeSpace = new FreeSpace({ diskFreeBytesMin });
     this.#reaper = new FileReaper(path, clock);
     this.#compactor = new RangeCompactor({
@@ -135,18 +153,20 @@ export class LevelStorage implements Storage {
       await checkCurrentFile(path);
       const misordered = await findMisorderedKeys(path, modules.telemetry);
       const options = levelOptions(limits, await diskUsageAt(path));
+      const bits = await loadKeyFilter(path, options.keyFilterBytes);
       const db = new Level<Uint8Array, Uint8Array>(path, {
         ...options,
         keyEncoding: "buffer",
         valueEncoding: "buffer",
       });
       await db.open();
-      const storage = new LevelStorage(path, db, { ...limits, ...options }, modules);
+      const storage = new LevelStorage(path, db, { ...limits, ...options, bits }, modules);
       await storage.#prepare(misordered, modules).catch(async (error: unknown) => {
         await storage.close();
         throw error;
       });
       storage.#compactor.restore(await readGarbage(path));
+      storage.#filterSaver.changed();
       return storage;
     } catch (error) {
       const cause = storageError(error);
@@ -213,7 +233,7 @@ export class LevelStorage implements Storage {
   async #scanned<T extends { readonly damaged: boolean }>(scan: () => Promise<T>): Promise<T> {
     if (this.#reopening !== undefined) await this.#reopened();
     try {
-      const page = await scan();
+      const page = await this.#tracked(scan());
       this.#isDamaged ||= page.damaged;
       return page;
     } catch (error) {
@@ -237,6 +257,7 @@ export class LevelStorage implements Storage {
       await this.#throttle.run(bytes, () => this.#gate.write(() => batch.write({ sync })));
       this.#reaper.written(bytes);
       this.#compactor.written(writes);
+      this.#filterSaver.changed();
     } catch (error) {
       this.#hasFailedWrite = true;
       throw storageError(error);
@@ -251,7 +272,7 @@ export class LevelStorage implements Storage {
     if (this.#reopening !== undefined) await this.#reopened();
     try {
       const before = await logsIn(this.#path);
-      await this.#compact({ start: NO_KEY, end: NO_KEY });
+      await this.#tracked(this.#compact({ start: NO_KEY, end: NO_KEY }));
       const after = await logsIn(this.#path);
       if (!before.some((log) => after.includes(log))) return;
       throw new StorageError("io", "LevelDB could not write its log to a table");
@@ -310,6 +331,26 @@ export class LevelStorage implements Storage {
     return this.#stats;
   }
 
+  get isOpen(): boolean {
+    return this.#db.status === "open";
+  }
+
+  /**
+   * Reopens a database that has outgrown its tables, unless that has to wait. Calls wait during the reopening, so this
+   * first empties the log, which LevelDB would replay, and lets slow scans end.
+   * @param reopen calls {@link reopen}
+   */
+  async enlargeTables(reopen: () => Promise<void>): Promise<void> {
+    const options = { maxFileSize: this.#maxFileSize, writeBufferSize: this.#writeBufferBytes };
+    if (!hasOutgrown(options, this.stats().tableBytes)) return;
+    await this.#compactor.runIfIdle(async () => {
+      if ((await this.#compactionObstacle()) !== undefined) return;
+      await this.flush();
+      await Promise.allSettled(this.#longCalls);
+      await reopen();
+    });
+  }
+
   reopen(): Promise<void> {
     this.#reopening ??= this.#reopen().finally(() => {
       this.#reopening = undefined;
@@ -321,6 +362,7 @@ export class LevelStorage implements Storage {
     await Promise.all([this.#compactor.close(), this.#filter.stop(), this.#reaper.close()]);
     await this.#reopened();
     await this.#gate.idle();
+    await this.#filterSaver.close();
     await this.#db.close();
   }
 
@@ -344,6 +386,7 @@ export class LevelStorage implements Storage {
       }
       return { compaction };
     });
+    this.#filterSaver.changed();
     await compaction;
   }
 
@@ -366,15 +409,24 @@ export class LevelStorage implements Storage {
     return Math.min(writeBuffers * this.#writeBufferBytes, this.stats().tableBytes);
   }
 
+  #tracked<T>(call: Promise<T>): Promise<T> {
+    this.#longCalls.add(call);
+    return call.finally(() => this.#longCalls.delete(call));
+  }
+
   async #reopen(): Promise<void> {
     try {
       await this.#gate.idle();
+      await Promise.allSettled(this.#longCalls);
       await this.#checkCapacity();
+      const maxFileSize = tableBytesFor(this.stats().tableBytes, this.#writeBufferBytes);
       await this.#db.close();
-      await this.#db.open();
+      await this.#db.open({ maxFileSize });
+      this.#maxFileSize = maxFileSize;
       await syncDirectory(this.#path);
       if (this.#isOrdered) await markOrdered(this.#path);
       this.#hasFailedWrite = false;
+      this.#filterSaver.changed();
     } catch (error) {
       throw storageError(error);
     }

@@ -1,7 +1,7 @@
 import { PARTITION_COUNT } from "../../../core/partition.ts";
 import { isRecordKey, partitionOfRecordKey, recordKeyPrefix } from "../../../core/record-key.ts";
 import { VALUE_RANGE } from "../../../core/value-key.ts";
-import type { Clock } from "../../../ports/clock.ts";
+import type { Clock, Instant } from "../../../ports/clock.ts";
 import type { StorageWrite } from "../../../ports/storage.ts";
 import { Worker } from "../../background/worker.ts";
 import { SerialQueue } from "../../serial-queue.ts";
@@ -9,11 +9,16 @@ import type { GarbageCounts } from "./garbage-file.ts";
 import { splitRange, type KeyRange } from "./split-range.ts";
 
 const MiB = 1024 * 1024;
+const RANGE_COUNT = 2 * PARTITION_COUNT;
 const CHECK_EVERY_MS = 5_000;
 /** A range is compacted once this share of it is garbage, so a freed byte costs at most three rewritten ones. */
 const GARBAGE_SHARE = 1 / 4;
 /** Less is not worth flushing the write buffer, which each manual compaction does first. */
 const GARBAGE_BYTES_MIN = 4 * MiB;
+/** Deletions are in progress if they made this much garbage since the last check. */
+const DELETING_BYTES_MIN = 256 * 1024;
+/** How long a compaction waits for deletions to end. */
+export const POSTPONE_MS_MAX = 600_000;
 /** On a nearly full disk any share is worth it, provided that the garbage is this share of what the disk lacks. */
 const SHORTFALL_SHARE = 1 / 2;
 /** A bulk load has written this share of a range, and this many bytes to all such ranges. */
@@ -63,13 +68,16 @@ export class RangeCompactor extends Worker {
   /** By range number. */
   readonly #changes = new Map<number, Changes>();
   #bytesSinceCheck = 0;
+  #garbageSinceCheck = 0;
+  #postponedAt: Instant | undefined;
   readonly #compactions = new SerialQueue();
+  #queued = 0;
   #savedJson = "[]";
   #hasUncheckedCounts = false;
 
   constructor(modules: RangeCompactorModules) {
     super(modules.clock, {
-      run: () => this.#compactions.run(() => this.#run()),
+      run: () => this.#inTurn(() => this.#run()),
       onError: modules.onError,
     });
     this.#modules = modules;
@@ -89,6 +97,7 @@ export class RangeCompactor extends Worker {
       if (range === undefined) continue;
       const changes = this.#changesOf(range);
       const bytes = key.length + (value?.length ?? 0);
+      const garbageBefore = changes.garbage;
       changes.written += bytes;
       this.#bytesSinceCheck += bytes;
       if (value === undefined) changes.garbage += key.length + replacedBytes;
@@ -96,14 +105,20 @@ export class RangeCompactor extends Worker {
       else if (lacksSpace && replacedBytes > 0) changes.garbage += key.length + replacedBytes;
       // A tombstone replaces a record with a much smaller one. Other overwrites make the levels grow.
       else if (2 * value.length < replacedBytes) changes.garbage += replacedBytes - value.length;
+      this.#garbageSinceCheck += changes.garbage - garbageBefore;
     }
     if (this.#bytesSinceCheck > 0 || this.#hasUncheckedCounts) this.wake(CHECK_EVERY_MS);
   }
 
   /** Compacts all records and separated values, after the compaction in progress. */
   compactAll(mayContinue: () => Promise<boolean>): Promise<void> {
-    const ranges = Array.from({ length: 2 * PARTITION_COUNT }, (_, range) => range);
-    return this.#compactions.run(() => this.#compact(ranges, () => true, mayContinue));
+    const ranges = Array.from({ length: RANGE_COUNT }, (_, range) => range);
+    return this.#inTurn(() => this.#compact(ranges, () => true, mayContinue));
+  }
+
+  /** Runs `work` unless a compaction is in progress, and starts none until it has ended. */
+  async runIfIdle(work: () => Promise<void>): Promise<void> {
+    if (this.#queued === 0) await this.#inTurn(work);
   }
 
   /** Schedules a check, although nothing may have been written. */
@@ -115,6 +130,11 @@ export class RangeCompactor extends Worker {
   override async close(): Promise<void> {
     await super.close();
     await this.#compactions.run(() => this.#save());
+  }
+
+  #inTurn(work: () => Promise<void>): Promise<void> {
+    this.#queued += 1;
+    return this.#compactions.run(work).finally(() => (this.#queued -= 1));
   }
 
   #changesOf(range: number): Changes {
@@ -135,15 +155,37 @@ export class RangeCompactor extends Worker {
 
   async #run(): Promise<void> {
     const wasIdle = this.#isIdle();
+    const isDeleting = this.#garbageSinceCheck >= DELETING_BYTES_MIN;
     this.#bytesSinceCheck = 0;
+    this.#garbageSinceCheck = 0;
     this.#hasUncheckedCounts = false;
     await this.#save();
-    await this.#compact(await this.#due("garbage", GARBAGE_SHARE, GARBAGE_BYTES_MIN), () => true);
+    const due = await this.#due("garbage", GARBAGE_SHARE, GARBAGE_BYTES_MIN);
+    if (due.length > 0 && isDeleting && (await this.#canPostpone(due))) {
+      this.#postponedAt ??= this.clock.now();
+      this.wake(CHECK_EVERY_MS);
+    } else {
+      this.#postponedAt = undefined;
+      await this.#compact(due, () => true);
+    }
     await this.#relieveDisk();
     if (!wasIdle) return this.wake(CHECK_EVERY_MS);
     await this.#compact(await this.#due("written", LOAD_SHARE, LOAD_BYTES_MIN), () =>
       this.#isIdle(),
     );
+  }
+
+  /**
+   * A manual compaction first flushes the write buffer to a table that spans all keys. Reads that pass through it make
+   * LevelDB merge it down, which can rewrite the whole database. So one compaction after a series of deletions, such as
+   * a handoff cleanup, is much cheaper than many during it, unless the garbage is worth that rewrite.
+   */
+  async #canPostpone(due: readonly number[]): Promise<boolean> {
+    const now = this.clock.now();
+    if (now - (this.#postponedAt ?? now) >= POSTPONE_MS_MAX) return false;
+    if (this.#modules.shortfallBytes() > 0) return false;
+    const garbage = due.reduce((sum, range) => sum + this.#changesOf(range).garbage, 0);
+    return garbage < GARBAGE_SHARE * (await this.#modules.sizeOf(keysOf(0, RANGE_COUNT - 1)));
   }
 
   /** Compacts until the disk has enough free space, beginning with the ranges that have the most garbage. */

@@ -1,5 +1,9 @@
 import { expect, test } from "vitest";
-import { HEADROOM_BUFFERS, levelOptions } from "../../../../src/node/io/level/level-options.ts";
+import {
+  HEADROOM_BUFFERS,
+  hasOutgrown,
+  levelOptions,
+} from "../../../../src/node/io/level/level-options.ts";
 
 const MiB = 1024 * 1024;
 const GiB = 1024 * MiB;
@@ -39,4 +43,15 @@ test.each([
 ])("a LevelDB database of %i MiB uses SSTables of %i MiB", (database, table) => {
   const disk = { totalBytes: 500 * GiB, freeBytes: 300 * GiB, databaseBytes: database * MiB };
   expect(levelOptions({}, disk).maxFileSize).toBe(table * MiB);
+});
+
+test.each([
+  [8, 5_999, false],
+  [8, 6_000, true],
+  [27, 15_000, false],
+  [27, 16_000, true],
+  [32, 100_000, false],
+])("with SSTables of %i MiB, a database of %i MiB is reopened: %s", (table, database, expected) => {
+  const options = { maxFileSize: table * MiB, writeBufferSize: 64 * MiB };
+  expect(hasOutgrown(options, database * MiB)).toBe(expected);
 });

@@ -4,7 +4,7 @@ import { beforeEach, expect, test } from "vitest";
 import { compareBytes, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { recordKeyPrefix } from "../../../../src/core/record-key.ts";
 import type { GarbageCounts } from "../../../../src/node/io/level/garbage-file.ts";
-import { RangeCompactor } from "../../../../src/node/io/level/range-compactor.ts";
+import { POSTPONE_MS_MAX, RangeCompactor } from "../../../../src/node/io/level/range-compactor.ts";
 import type { KeyRange } from "../../../../src/node/io/level/split-range.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
@@ -33,9 +33,9 @@ beforeEach(() => {
   const clock = time.clock();
   compactor = new RangeCompactor({
     clock,
-    // Byte 2 of a storage key is its partition number.
+    // A range begins with a partition number, and ends with one and 0xff.
     sizeOf: ({ start, end }) =>
-      Promise.resolve((Number(end[2]) - Number(start[2]) + 1) * PARTITION_BYTES),
+      Promise.resolve((Number(end.at(-2)) - Number(start.at(-1)) + 1) * PARTITION_BYTES),
     canCompact: () => Promise.resolve(hasSpace),
     shortfallBytes: () => shortfallBytes,
     urgentGarbageBytes: () => urgentGarbageBytes,
@@ -68,6 +68,34 @@ test("a partition is compacted once a quarter of it is garbage, and adjacent one
   overwrite([20], 2);
   await time.advance(60_000);
   expect(compacted).toEqual(["20-20"]);
+});
+
+test("a series of deletions is compacted after its end, and every 10 minutes while it lasts", async () => {
+  const keepDeleting = async (ms: number): Promise<void> => {
+    for (let at = 0; at < ms; at += 5_000) {
+      overwrite([1], 1);
+      await time.advance(5_000);
+    }
+  };
+  overwrite([1], 26);
+  await keepDeleting(POSTPONE_MS_MAX - 10_000);
+  expect(compacted).toEqual([]);
+  await keepDeleting(30_000);
+  expect(compacted.splice(0)).toEqual(["1-1"]);
+  overwrite([2], 26);
+  await keepDeleting(30_000);
+  expect(compacted).toEqual([]);
+  await time.advance(10_000);
+  expect(compacted).toEqual(["2-2"]);
+});
+
+test("deletions of a quarter of the database are compacted at once", async () => {
+  overwrite(
+    Array.from({ length: 256 }, (_, partition) => partition),
+    26,
+  );
+  await time.advance(5_500);
+  expect(compacted).toEqual(["0-1"]);
 });
 
 test("on a nearly full disk, the partitions with the most garbage are compacted until enough is free", async () => {

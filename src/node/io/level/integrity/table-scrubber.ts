@@ -2,6 +2,7 @@ import { join } from "node:path";
 import { DecodeError } from "../../../../core/encoding/codec.ts";
 import type { Clock, Instant } from "../../../../ports/clock.ts";
 import type { Telemetry } from "../../../../ports/telemetry.ts";
+import type { ClientLoad } from "../../../background/client-load.ts";
 import { Pacer } from "../../../background/pacer.ts";
 import { Worker } from "../../../background/worker.ts";
 import { SerialQueue } from "../../../serial-queue.ts";
@@ -20,6 +21,7 @@ export const PASS_EVERY_MS = 3_600_000;
 const BYTES_PER_SECOND = { urgent: 128 * MiB, routine: 4 * MiB } as const;
 
 interface TableScrubberModules {
+  readonly clientLoad?: Pick<ClientLoad, "checkBusy">;
   readonly clock: Clock;
   readonly telemetry: Telemetry;
   /** Called at most once. */
@@ -55,6 +57,10 @@ export class TableScrubber {
     const verify = (): Promise<void> => this.#verify();
     this.#verifier = new Worker(modules.clock, { run: verify, everyMs: PASS_EVERY_MS, onError });
     this.#pacer = new Pacer(this.#verifier, {
+      // Once a read has met corruption, finding it matters more than latency.
+      clientLoad: {
+        checkBusy: () => this.#hurriedAt === -Infinity && modules.clientLoad?.checkBusy() === true,
+      },
       isUrgent: () => this.#isUrgent,
       perSecond: () => BYTES_PER_SECOND[this.#isUrgent ? "urgent" : "routine"],
     });

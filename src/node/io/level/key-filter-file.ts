@@ -1,0 +1,188 @@
+// Keeps the key filter across restarts, because rebuilding it reads the whole database.
+//
+//     KEYS:  the filter │ a header, as JSON │ the CRC-32 of both
+//
+// Invariant: a loaded filter has every stored key of the partitions that it calls complete. A missing key would be read
+// as absent, and then be overwritten without a merge.
+//
+// A save first notes the end of the newest write-ahead log, and then copies the filter, flags first. A key enters the
+// filter before it is written, and bits are never cleared. So the copy lacks only keys that come after the noted
+// position. A load adds those from the logs. It uses the file only if none of them can be in a table, which is so while
+// the manifest still needs the noted log. Every open of LevelDB retires all logs, so the file is void once any other run
+// has written to the database, as after a rollback. The header also has checksums of the ends of that log and of the
+// manifest, which reject a file that was restored into another state of the database.
+//
+// The file is not fsynced. A torn one fails its checksum, and an old one fails the rule above.
+import { open, readFile, stat, writeFile } from "node:fs/promises";
+import { basename, join } from "node:path";
+import { latin1 } from "../../../core/encoding/bytes.ts";
+import { crc32 } from "../../../core/encoding/hash.ts";
+import type { Clock } from "../../../ports/clock.ts";
+import { Worker } from "../../background/worker.ts";
+import { exists } from "../files/exists.ts";
+import { filesIn, readAt } from "./format/files.ts";
+import { batchEntries, readLog } from "./format/log-file.ts";
+import { readManifest } from "./format/manifest.ts";
+import { KeyBits } from "./key-filter.ts";
+
+/** LevelDB ignores files with names that it does not know, and so do earlier releases. */
+const NAME = "KEYS";
+const FORMAT = 1;
+const CHECKSUM_BYTES = 4;
+/** How much of a file's end identifies it. */
+const MARK_BYTES = 4_096;
+/** Copying and checksumming a chunk blocks the event loop for less than a millisecond. */
+const CHUNK_BYTES = 1024 * 1024;
+/** How soon after a write the saver looks for a new log. */
+const CHECK_AFTER_MS = 500;
+/** A database below this multiple of the filter's size is scanned quickly enough, and may have no room for the file. */
+const DATABASE_FACTOR_MIN = 16;
+
+/** The end of an append-only file at some time. */
+interface Mark {
+  readonly name: string;
+  readonly bytes: number;
+  readonly checksum: number;
+}
+
+interface Header {
+  readonly format: number;
+  readonly log: Mark;
+  readonly manifest: Mark;
+}
+
+/**
+ * Call this before LevelDB opens the database.
+ * @returns the saved filter if it is valid, and otherwise an empty one, which is complete only for a new database
+ */
+export async function loadKeyFilter(database: string, bytes: number): Promise<KeyBits> {
+  const bits = new KeyBits(bytes);
+  if (!(await exists(join(database, "CURRENT")))) bits.isComplete.fill(1);
+  else if (!(await readInto(bits, database).catch(() => false))) return new KeyBits(bytes);
+  return bits;
+}
+
+async function readInto(bits: KeyBits, database: string): Promise<boolean> {
+  const header = await readFilter(bits, database);
+  // Deleted keys stay in the filter, so only a rebuild makes an overfull one useful again.
+  if (header?.format !== FORMAT || bits.isOverfull) return false;
+  const manifest = await readManifest(database);
+  const notedLog = Number.parseInt(header.log.name, 10);
+  if (basename(manifest.path) !== header.manifest.name || manifest.tornAt !== undefined)
+    return false;
+  if (manifest.logNumber > notedLog) return false;
+  for (const { name, bytes, checksum } of [header.log, header.manifest])
+    if ((await markOf(database, name, bytes)).checksum !== checksum) return false;
+  for (const [number, name] of await filesIn(database, "log")) {
+    const path = join(database, name);
+    const coveredBytes = number === notedLog ? header.log.bytes : 0;
+    if (number < notedLog || (await stat(path)).size === coveredBytes) continue;
+    // This reader skips no record that LevelDB's would replay.
+    await readLog(path, ({ payload, end }) => {
+      if (end > coveredBytes) for (const { key } of batchEntries(payload)) bits.add(latin1(key));
+    });
+  }
+  return true;
+}
+
+/** @returns undefined if the file is damaged. A filter of another size has no valid header at this offset. */
+async function readFilter({ bytes }: KeyBits, database: string): Promise<Header | undefined> {
+  const file = await open(join(database, NAME), "r");
+  try {
+    const restBytes = (await file.stat()).size - bytes.length;
+    if (restBytes <= CHECKSUM_BYTES || restBytes > MARK_BYTES) return undefined;
+    await readAt(file, 0, bytes.length, Buffer.from(bytes.buffer));
+    const rest = await readAt(file, bytes.length, restBytes);
+    const json = rest.subarray(0, -CHECKSUM_BYTES);
+    if (crc32(json, crc32(bytes)) !== rest.readUInt32BE(json.length)) return undefined;
+    return JSON.parse(json.toString()) as Header;
+  } finally {
+    await file.close();
+  }
+}
+
+/** @param end defaults to the file's size */
+async function markOf(database: string, name: string, end?: number): Promise<Mark> {
+  const file = await open(join(database, name), "r");
+  try {
+    const bytes = end ?? (await file.stat()).size;
+    const length = Math.min(bytes, MARK_BYTES);
+    return { name, bytes, checksum: crc32(await readAt(file, bytes - length, length)) };
+  } finally {
+    await file.close();
+  }
+}
+
+interface KeyFilterSaverOptions {
+  readonly database: string;
+  readonly bits: KeyBits;
+  readonly writeBufferBytes: number;
+}
+
+interface KeyFilterSaverModules {
+  readonly clock: Clock;
+  readonly tableBytes: () => number;
+  readonly hasSpace: () => boolean;
+  readonly onError: (error: unknown) => void;
+}
+
+/** Saves the filter whenever LevelDB has begun a new log, so that it survives a crash, and when the database closes. */
+export class KeyFilterSaver extends Worker {
+  readonly #options: KeyFilterSaverOptions;
+  readonly #modules: KeyFilterSaverModules;
+  #savedLog: string | undefined;
+
+  constructor(options: KeyFilterSaverOptions, modules: KeyFilterSaverModules) {
+    super(modules.clock, {
+      run: () => this.#save({ exceptFor: this.#savedLog }),
+      onError: modules.onError,
+      // A larger filter would add too much to the bytes written per log.
+      isDisabled: options.bits.bytes.length > options.writeBufferBytes / 2,
+    });
+    this.#options = options;
+    this.#modules = modules;
+  }
+
+  /** Call this after anything that may have begun a new log. */
+  changed(): void {
+    this.wake(CHECK_AFTER_MS);
+  }
+
+  /** Call this after the last write, while LevelDB still has the directory locked. */
+  override async close(): Promise<void> {
+    await super.close();
+    await this.#save({ exceptFor: undefined }).catch(this.#modules.onError);
+  }
+
+  async #save({ exceptFor }: { readonly exceptFor: string | undefined }): Promise<void> {
+    const { bits, database } = this.#options;
+    const { hasSpace, tableBytes } = this.#modules;
+    if (!hasSpace() || !bits.isComplete.includes(1)) return;
+    if (tableBytes() < DATABASE_FACTOR_MIN * bits.bytes.length) return;
+    const logName = [...(await filesIn(database, "log")).values()].at(-1);
+    if (logName === undefined || logName === exceptFor) return;
+    // After a failure, the next attempt waits for the next log too.
+    this.#savedLog = logName;
+    const current = await readFile(join(database, "CURRENT"), "latin1");
+    const header: Header = {
+      format: FORMAT,
+      log: await markOf(database, logName),
+      manifest: await markOf(database, current.trimEnd()),
+    };
+    await writeFile(join(database, NAME), chunksOf(bits, header));
+  }
+}
+
+/** Writes go on between the chunks, so each is copied before its checksum is taken. */
+function* chunksOf({ bytes }: KeyBits, header: Header): Generator<Uint8Array> {
+  let checksum = 0;
+  for (let at = 0; at < bytes.length; at += CHUNK_BYTES) {
+    const chunk = bytes.slice(at, at + CHUNK_BYTES);
+    checksum = crc32(chunk, checksum);
+    yield chunk;
+  }
+  const json = Buffer.from(JSON.stringify(header));
+  const rest = Buffer.concat([json, Buffer.alloc(CHECKSUM_BYTES)]);
+  rest.writeUInt32BE(crc32(json, checksum), json.length);
+  yield rest;
+}

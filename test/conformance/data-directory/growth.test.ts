@@ -1,0 +1,73 @@
+// A database that has grown is reopened with larger tables while it is in use.
+import { Level } from "level";
+import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
+import { utf8 } from "../../../src/core/encoding/bytes.ts";
+import { CheckedStorage, GROWTH_CHECK_MS } from "../../../src/node/io/level/checked-storage.ts";
+import { checkAtStartup } from "../../../src/node/io/level/integrity/startup-check.ts";
+import { LevelStorage } from "../../../src/node/io/level/level-storage.ts";
+import { systemClock } from "../../../src/node/io/system-clock.ts";
+import type { Clock } from "../../../src/ports/clock.ts";
+import type { StorageError } from "../../../src/ports/storage.ts";
+import { RecordingTelemetry } from "../../../src/testing/recording-telemetry.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
+
+const MiB = 1024 * 1024;
+const ALL = { after: utf8("k"), before: utf8("l") };
+const clock: Clock = {
+  ...systemClock,
+  after: (ms, action) =>
+    systemClock.after(ms > GROWTH_CHECK_MS - 1_000 && ms <= GROWTH_CHECK_MS ? 20 : ms, action),
+};
+
+let path = "";
+let storage: CheckedStorage;
+let failures: StorageError[] = [];
+
+beforeEach(async () => {
+  [path, failures] = [temporaryFolder(), []];
+  storage = await CheckedStorage.open(
+    path,
+    { writeBufferBytes: 64 * MiB, tables: { live: new Map(), unverified: [] } },
+    { clock, telemetry: new RecordingTelemetry(), onDamage: (error) => void failures.push(error) },
+  );
+  const stats = { level0Tables: 0, backlogBytes: 0, tableBytes: 8_000 * MiB };
+  vi.spyOn(LevelStorage.prototype, "stats").mockReturnValue(stats);
+  const disk = { freeBytes: 2 ** 40, totalBytes: 2 ** 41, freeFiles: 1e6, totalFiles: 1e6 };
+  vi.spyOn(LevelStorage.prototype, "space").mockResolvedValue(disk);
+  onTestFinished(() => void vi.restoreAllMocks());
+});
+
+test("a database that has grown to 8 GB switches to tables of 16 MiB once, and no call fails", async () => {
+  const opens = vi.spyOn(Level.prototype, "open");
+  let [written, writesLeft] = [0, 50];
+  const write = async (): Promise<void> => {
+    for (; writesLeft > 0; written += 1) {
+      await storage.batch([{ key: utf8(`k${written}`), value: utf8("v") }], {
+        sync: written % 2 === 0,
+      });
+      if (opens.mock.calls.length > 0) writesLeft -= 1;
+    }
+  };
+  const repeat = async (call: () => Promise<unknown>): Promise<void> => {
+    while (writesLeft > 0) await call();
+  };
+  await Promise.all([
+    write(),
+    repeat(() => storage.getMany([utf8("k0")])),
+    repeat(() => storage.scan(ALL, { entriesMax: 1_000, bytesMax: 100 })),
+    repeat(() => storage.scanKeys(ALL, 1_000)),
+  ]);
+  const keys = Array.from({ length: written }, (_, at) => utf8(`k${at}`));
+  expect(await storage.getMany(keys)).not.toContain(undefined);
+  await storage.close();
+  expect(opens.mock.calls).toEqual([[{ maxFileSize: 16 * MiB }]]);
+  expect(failures).toEqual([]);
+  expect((await checkAtStartup(path, {}, new RecordingTelemetry())).kind).toBe("passed");
+});
+
+test("the node is told if the database does not open again", async () => {
+  vi.spyOn(Level.prototype, "open").mockRejectedValue(new Error("Input/output error"));
+  await storage.batch([{ key: utf8("k"), value: utf8("v") }], { sync: true });
+  await expect.poll(() => failures.map(({ kind }) => kind), { timeout: 30_000 }).toEqual(["io"]);
+  await storage.close();
+});
