@@ -47,12 +47,15 @@ export function familyOf(roots: readonly number[]): readonly number[] {
 
 function usageOfOne(pid: number): Usage {
   const stat = statOf(pid);
-  const written = /^write_bytes: (\d+)$/m.exec(textOf(`/proc/${pid}/io`))?.[1];
   return {
     cpuSeconds: secondsIn(stat),
     residentBytes: residentBytesOf(pid),
-    writtenBytes: Number(written ?? 0),
+    writtenBytes: writtenBytesOf(pid),
   };
+}
+
+export function writtenBytesOf(pid: number): number {
+  return Number(/^write_bytes: (\d+)$/m.exec(textOf(`/proc/${pid}/io`))?.[1] ?? 0);
 }
 
 export function residentBytesOf(pid: number): number {

@@ -1,61 +1,104 @@
-import { cp, rm } from "node:fs/promises";
+import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { DEFAULT_BUCKET } from "../src/core/buckets/bucket.ts";
-import { utf8 } from "../src/core/encoding/bytes.ts";
+import { compareBytes, EMPTY_BYTES, utf8 } from "../src/core/encoding/bytes.ts";
 import { timestampOfMs } from "../src/core/hlc.ts";
 import { parseActorId, parseKey, parseWriteId } from "../src/core/ids.ts";
+import { MerkleTree, slotOf } from "../src/core/merkle/merkle-tree.ts";
+import { recordHash } from "../src/core/merkle/record-hash.ts";
+import { indexKey } from "../src/core/merkle/segment-index.ts";
+import { PARTITION_COUNT } from "../src/core/partition.ts";
 import { partitionOfRecordKey, recordKey, type RecordKey } from "../src/core/record-key.ts";
 import { recentOf } from "../src/core/version/recent-writes.ts";
 import { encodeRecord } from "../src/core/version/lww/lww-record.ts";
+import type { KvRecord } from "../src/core/version/record.ts";
 import { writeIdentity } from "../src/core/version/write-identity.ts";
+import type { StorageLimits } from "../src/node/io/level/level-options.ts";
 import { LevelStorage } from "../src/node/io/level/level-storage.ts";
-import type { StorageWrite } from "../src/ports/storage.ts";
+import { Forest } from "../src/node/store/trees/partition-trees.ts";
+import { checkpointWrite } from "../src/node/store/trees/tree-journal.ts";
+import type { CompactRequest, StorageWrite } from "../src/ports/storage.ts";
+import { copyData } from "./large/data-set.ts";
 import { keyName, type KeySet } from "./load/keys.ts";
 import { seededText } from "./load/values.ts";
 
-const KEYS_PER_BATCH = 5_000;
+const KEYS_PER_BATCH = 1_000;
+/** A write buffer becomes one table, so this gives tables of the size that compactions produce. */
+const LOAD_LIMITS: StorageLimits = { writeBufferBytes: 8 * 2 ** 20 };
 /** A node's own metadata, which must not be copied to other nodes. */
 const OWN_ENTRIES = { after: utf8("m"), before: utf8("n") };
 const OWN_ENTRIES_BOUNDS = { entriesMax: 1_000, bytesMax: 2 ** 20 };
 
+export interface StoredKeys extends KeySet {
+  readonly valueBytes: number;
+  /** Default: the name itself. */
+  readonly keyOf?: (name: string) => string;
+}
+
 /**
- * Writes every key of the set directly into the databases of stopped nodes, as they would be after
- * the writes and a compaction. Ten million writes over HTTP would take an hour. Every node is a
- * replica of every key.
+ * Replaces the records of stopped nodes with those of the set, and their Merkle trees, as they would be after the writes
+ * and a compaction. Ten million writes over HTTP would take an hour. Every node is a replica of every key.
  */
-export async function storeKeys(
-  dataFolders: readonly string[],
-  keySet: KeySet,
-  valueBytes: number,
-): Promise<void> {
-  const [first, ...others] = dataFolders.map((folder) => join(folder, "db"));
-  if (first === undefined) throw new Error("there are nodes");
-  await withStorage(first, async (storage) => {
-    const recordOf = recordMaker(valueBytes);
-    const order = indicesInKeyOrder(keySet);
-    for (let from = 0; from < keySet.count; from += KEYS_PER_BATCH) {
-      const indices = order.subarray(from, from + KEYS_PER_BATCH);
-      const writes = Array.from(indices, (index) => recordOf(keyName(keySet, index)));
-      await storage.batch(writes, { sync: false });
-    }
-  });
-  for (const folder of others) {
-    const own = await withStorage(folder, ownEntries);
-    await rm(folder, { recursive: true });
-    await cp(first, folder, { recursive: true });
-    await withStorage(folder, async (storage) => {
-      const copied = await ownEntries(storage);
-      const removals = copied.map(({ key }) => ({ key, value: undefined }));
-      await storage.batch([...removals, ...own], { sync: true });
-    });
+export async function storeKeys(dataFolders: readonly string[], keys: StoredKeys): Promise<void> {
+  const databases = dataFolders.map((folder) => join(folder, "db"));
+  const template = `${databases[0]}.template`;
+  await withStorage(template, (storage) => writeRecords(storage, keys), LOAD_LIMITS);
+  const all: CompactRequest = { afterFlush: () => Promise.resolve(), isCancelled: () => false };
+  await withStorage(template, (storage) => storage.compact(all));
+  for (const database of databases) {
+    const own = await withStorage(database, ownEntries);
+    await rm(database, { recursive: true });
+    await copyData(template, database);
+    await withStorage(database, (storage) => storage.batch(own, { sync: true }));
   }
+  await rm(template, { recursive: true });
+}
+
+/** Writes in key order, because any other order would make LevelDB compact repeatedly. */
+async function writeRecords(storage: LevelStorage, keys: StoredKeys): Promise<void> {
+  const { keyOf = (name: string): string => name, valueBytes } = keys;
+  const addressOf = (name: string): RecordKey =>
+    recordKey(DEFAULT_BUCKET, parseKey(utf8(keyOf(name))));
+  const write = async (writes: readonly StorageWrite[]): Promise<void> => {
+    for (let from = 0; from < writes.length; from += KEYS_PER_BATCH)
+      await storage.batch(writes.slice(from, from + KEYS_PER_BATCH), { sync: false });
+  };
+  const partitions = Array.from({ length: PARTITION_COUNT }, (): number[] => []);
+  for (let index = 0; index < keys.count; index++)
+    partitions[partitionOfRecordKey(addressOf(keyName(keys, index)))]?.push(index);
+  const recordOf = recordMaker(valueBytes);
+  const forest = new Forest();
+  for (const [partition, indices] of partitions.entries()) {
+    if (indices.length === 0) continue;
+    const tree = new MerkleTree(sizedFor(indices.length));
+    const writes = indices.map((index): StorageWrite => {
+      const name = keyName(keys, index);
+      const key = addressOf(name);
+      const record = recordOf(key, name);
+      tree.update(slotOf(key), recordHash(key, record), 1);
+      return { key, value: record.bytes };
+    });
+    await write(writes.toSorted((a, b) => compareBytes(a.key, b.key)));
+    forest.of(partition).trees.set(DEFAULT_BUCKET, tree);
+  }
+  for (const indices of partitions.filter(({ length }) => sizedFor(length) > 1)) {
+    const addresses = indices.map((index) => addressOf(keyName(keys, index)));
+    await write(addresses.map((key) => ({ key: indexKey(key, slotOf(key)), value: EMPTY_BYTES })));
+  }
+  await write(partitions.map((_, partition) => checkpointWrite(forest, partition)));
+}
+
+/** @returns the segments of a Merkle tree with this many keys */
+function sizedFor(keys: number): number {
+  return Object.assign(new MerkleTree(), { keys }).fittingSegmentCount;
 }
 
 async function withStorage<T>(
   folder: string,
   use: (storage: LevelStorage) => Promise<T>,
+  limits: StorageLimits = {},
 ): Promise<T> {
-  const storage = await LevelStorage.open(folder);
+  const storage = await LevelStorage.open(folder, limits);
   try {
     return await use(storage);
   } finally {
@@ -69,30 +112,15 @@ async function ownEntries(storage: LevelStorage): Promise<readonly StorageWrite[
   return entries;
 }
 
-/** Indices in database key order. Any other order would make LevelDB compact repeatedly. */
-function indicesInKeyOrder(keySet: KeySet): Uint32Array {
-  const inPartitions: number[][] = [];
-  for (let index = 0; index < keySet.count; index++) {
-    // Names of one set ascend with their index.
-    (inPartitions[partitionOfRecordKey(addressOf(keyName(keySet, index)))] ??= []).push(index);
-  }
-  return Uint32Array.from(inPartitions.flat());
-}
-
-function addressOf(name: string): RecordKey {
-  return recordKey(DEFAULT_BUCKET, parseKey(utf8(name)));
-}
-
-function recordMaker(valueBytes: number): (name: string) => StorageWrite {
+function recordMaker(valueBytes: number): (key: RecordKey, name: string) => KvRecord {
   const writeId = parseWriteId("growth");
   const actor = parseActorId("b".repeat(24));
   const timestamp = timestampOfMs(Date.now());
-  return (name) => {
+  return (key, name) => {
     const value = utf8(seededText(name, valueBytes));
     const content = { value, contentType: undefined, contentEncoding: undefined };
     const version = { timestamp, actor, writeId, content, expiresAt: undefined };
     const recent = recentOf(timestamp, writeIdentity({ writeId, content, ttlSeconds: undefined }));
-    const key = addressOf(name);
-    return { key, value: encodeRecord(key, version, recent).bytes };
+    return encodeRecord(key, version, recent);
   };
 }

@@ -27,8 +27,7 @@ export async function copy(options: BackgroundOptions): Promise<string> {
   const keySet = { prefix: "g-", count: options.keys };
   await storeKeys(
     nodes.map(({ data }) => data),
-    keySet,
-    VALUE_BYTES,
+    { ...keySet, valueBytes: VALUE_BYTES },
   );
   await cluster.recoverNodes();
   const [n1, n2, wiped] = nodes;

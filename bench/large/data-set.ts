@@ -34,11 +34,15 @@ export async function withCopy<T>(
   const copy = `${directory}.copy`;
   await rm(copy, { recursive: true, force: true });
   try {
-    await cp(directory, copy, { recursive: true, filter: linkTable });
+    await copyData(directory, copy);
     return await use(copy);
   } finally {
     await rm(copy, { recursive: true, force: true });
   }
+}
+
+export function copyData(from: string, to: string): Promise<void> {
+  return cp(from, to, { recursive: true, filter: linkTable });
 }
 
 /** LevelDB never modifies a table, so a hard link is enough. @returns whether the entry still has to be copied */

@@ -8,17 +8,27 @@ import { needsConda } from "../../test/support/conda-tools.ts";
 import { kvOfCommit } from "../../test/support/previous-release/release.ts";
 import { exitOnSignals, folderPrefix } from "../../test/support/processes/leftovers.ts";
 import { bytesIn } from "../folders.ts";
+import { storeKeys } from "../store-keys.ts";
+import type { KeySet } from "../load/keys.ts";
 import { machineText, thisMachine } from "../machine.ts";
 import { ROOT } from "../root.ts";
 import { loadOnce, withCopy } from "./data-set.ts";
-import { catchUp, joinIdle, joinLoaded, upgrade } from "./operations.ts";
+import { crash, joinLoaded, restart } from "./maintenance.ts";
+import { catchUp, joinIdle, upgrade } from "./operations.ts";
 import { appliesTo, parseOptions, type LargeOptions, type SystemName } from "./options.ts";
-import { recordsOf } from "./records.ts";
+import { keyOf, RECORD_BYTES, recordsOf } from "./records.ts";
 import { labelled, table, type Figures } from "./report.ts";
-import { openEtcd, openLevelDb, openQuorate, type System } from "./systems.ts";
+import { MEMBERS, openEtcd, openLevelDb, openQuorate, type System } from "./systems.ts";
 import { load, untilCompacted, ycsb } from "./ycsb.ts";
 
-const OPERATIONS = { join: joinIdle, "join-loaded": joinLoaded, "catch-up": catchUp, upgrade };
+const OPERATIONS = {
+  join: joinIdle,
+  "join-loaded": joinLoaded,
+  restart,
+  crash,
+  "catch-up": catchUp,
+  upgrade,
+};
 
 exitOnSignals();
 await run().catch(fail);
@@ -51,7 +61,10 @@ async function runParts(
 ): Promise<void> {
   const megabytes = name === "etcd" ? options.etcdMegabytes : options.megabytes;
   const records = recordsOf(megabytes);
-  const directory = resolve(options.data, `${version}-${megabytes}mb`);
+  const directory = resolve(
+    options.data,
+    `${version}-${megabytes}mb${options.preload ? "-preloaded" : ""}`,
+  );
   const main = name === "before" ? kvOfCommit(version) : kvMain(undefined);
   const open = (path: string): Promise<System> => {
     if (name === "leveldb") return openLevelDb(path);
@@ -59,6 +72,7 @@ async function runParts(
   };
   console.log(`${name}: ${records.count} records in ${directory}`);
   const loaded = await loadOnce(directory, async () => {
+    if (options.preload) return preload(directory, records);
     await using system = await open(directory);
     const figures = await load(system, records, options);
     const diskBytes = (await bytesIn(directory)) / system.pids.length;
@@ -76,10 +90,22 @@ async function runParts(
       await using system = await openQuorate(copy, main);
       await system.operator.untilHealthy();
       // A restart adds a table to level 0, which can start a compaction.
-      await untilCompacted(system.pids, options.waitSeconds);
+      if (!options.preload) await untilCompacted(system.pids, options.waitSeconds);
       return labelled(part, await OPERATIONS[part](system, records, options));
     }).then(save, fail);
   }
+}
+
+async function preload(directory: string, records: KeySet): Promise<Figures> {
+  {
+    // The nodes create their data directories, and stop at the end of this block.
+    await using system = await openQuorate(directory, kvMain(undefined));
+    await system.operator.untilHealthy();
+  }
+  const folders = MEMBERS.map((id) => join(directory, id));
+  await storeKeys(folders, { ...records, valueBytes: RECORD_BYTES, keyOf });
+  const diskBytes = (await bytesIn(directory)) / MEMBERS.length;
+  return { records: records.count, "disk MB per node": diskBytes / 1e6 };
 }
 
 /** Names the system's data set. Installs etcd unless it is on PATH. */

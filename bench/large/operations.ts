@@ -8,15 +8,14 @@ import { valueOf } from "../clients/store.ts";
 import { bytesIn } from "../folders.ts";
 import { keyName, type KeySet } from "../load/keys.ts";
 import type { LoadResult } from "../load/load.ts";
-import { offer, saturate } from "../load/loops.ts";
+import { offer } from "../load/loops.ts";
 import type { Session } from "../load/session.ts";
 import type { LargeOptions } from "./options.ts";
 import { CALLERS, keyOf, RECORD_BYTES, verifyAll, writeAll } from "./records.ts";
 import { clientFigures, labelled, type Figures } from "./report.ts";
-import { TIMEOUT_MS, type QuorateSystem } from "./systems.ts";
-import { WARM_UP_SECONDS, WORKLOADS } from "./ycsb.ts";
+import { MEMBERS, TIMEOUT_MS, type QuorateSystem } from "./systems.ts";
+import { WORKLOADS } from "./ycsb.ts";
 
-const MEMBERS = ["n1", "n2", "n3"];
 const POLL_MS = 100;
 const UPGRADE_RATE = 200;
 const RECORDS_PER_RESTART = 1_000;
@@ -39,29 +38,6 @@ export async function joinIdle(
     "disk MB expected": (before * MEMBERS.length) / (MEMBERS.length + 1),
     [`disk MB after ${waitSeconds} s, old nodes`]: await diskMb(MEMBERS),
     [`disk MB after ${waitSeconds} s, new node`]: await diskMb(["n4"]),
-  };
-}
-
-export async function joinLoaded(
-  system: QuorateSystem,
-  keySet: KeySet,
-  { seconds }: LargeOptions,
-): Promise<Figures> {
-  const { session } = system;
-  const load = { ...WORKLOADS.A, keySet, connections: CALLERS, seconds };
-  await saturate(session, { ...load, seconds: WARM_UP_SECONDS });
-  const rate = (await saturate(session, load)).perSecond / 3;
-  const usual = await offer(session, load, rate);
-  const [during, joined] = await underLoad(session, { keySet, rate }, () =>
-    addNode(system, keySet),
-  );
-  const after = await offer(session, load, rate);
-  return {
-    ...joined,
-    ...labelled("usual", clientFigures(usual)),
-    ...labelled("during", clientFigures(during)),
-    ...labelled("after", clientFigures(after)),
-    "p99 during/usual": during.p99Ms / usual.p99Ms,
   };
 }
 
@@ -118,7 +94,10 @@ export async function upgrade(
   return { ...upgraded, ...(await stage("rollback")) };
 }
 
-async function addNode({ cluster, operator }: QuorateSystem, keySet: KeySet): Promise<Figures> {
+export async function addNode(
+  { cluster, operator }: QuorateSystem,
+  keySet: KeySet,
+): Promise<Figures> {
   const node = cluster.node("n4");
   node.start();
   const address = await peerAddressOf(node);
@@ -137,7 +116,7 @@ async function addNode({ cluster, operator }: QuorateSystem, keySet: KeySet): Pr
 }
 
 /** Offers workload A for as long as `work` takes. */
-function underLoad<T>(
+export function underLoad<T>(
   session: Session,
   { keySet, rate }: { readonly keySet: KeySet; readonly rate: number },
   work: () => Promise<T>,

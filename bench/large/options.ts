@@ -4,7 +4,16 @@ import { atLeastOne, positive } from "../options.ts";
 
 /** In the order of a run. LevelDB is first because it shares this process, whose memory the other runs would inflate. */
 const SYSTEMS = ["leveldb", "etcd", "before", "current"] as const;
-const PARTS = ["load", "ycsb", "join", "join-loaded", "catch-up", "upgrade"] as const;
+const PARTS = [
+  "load",
+  "ycsb",
+  "join",
+  "join-loaded",
+  "restart",
+  "crash",
+  "catch-up",
+  "upgrade",
+] as const;
 
 export type SystemName = (typeof SYSTEMS)[number];
 export type Part = (typeof PARTS)[number];
@@ -14,6 +23,7 @@ export interface LargeOptions {
   readonly megabytes: number;
   readonly etcdMegabytes: number;
   readonly data: string | undefined;
+  readonly preload: boolean;
   readonly systems: readonly SystemName[];
   readonly before: string;
   readonly parts: readonly Part[];
@@ -30,6 +40,7 @@ export function parseOptions(args: readonly string[]): LargeOptions {
       megabytes: { type: "string", default: "3000" },
       "etcd-megabytes": { type: "string", default: "1000" },
       data: { type: "string" },
+      preload: { type: "boolean", default: false },
       only: { type: "string", multiple: true, default: [...SYSTEMS] },
       before: { type: "string", default: PREVIOUS_COMMIT },
       part: { type: "string", multiple: true, default: ["ycsb"] },
@@ -47,10 +58,13 @@ export function parseOptions(args: readonly string[]): LargeOptions {
     const needed = SYSTEMS.filter((system) => appliesTo(part, system));
     throw new Error(`--part ${part} needs ${needed.join(" or ")} in --only`);
   }
+  if (values.preload && systems.some((system) => system !== "current"))
+    throw new Error("--preload needs --only current");
   return {
     megabytes,
     etcdMegabytes: Math.min(megabytes, atLeastOne("etcd-megabytes", values["etcd-megabytes"])),
     data: values.data,
+    preload: values.preload,
     systems: systems.filter((system) => parts.some((part) => appliesTo(part, system))),
     before: values.before,
     parts,

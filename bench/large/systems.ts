@@ -15,6 +15,8 @@ import { recordSession } from "./records.ts";
 /** Long enough that a write stall appears as latency, not as an error. */
 export const TIMEOUT_MS = 30_000;
 
+export const MEMBERS = ["n1", "n2", "n3"];
+
 export interface System extends AsyncDisposable {
   readonly session: Session;
   /** One process per replica, as first started. */
