@@ -19,6 +19,8 @@ interface RoutingTable {
   /** By partition. */
   readonly reads: readonly (readonly Endpoint[])[];
   readonly writes: readonly (readonly Endpoint[])[];
+  /** No partition has more than one endpoint for writes. */
+  readonly hasProposers: boolean;
 }
 
 interface BucketState {
@@ -64,13 +66,20 @@ export class Router {
     const [, bucket, key64] = KEY_TARGET.exec(target) ?? [];
     if (bucket === undefined || key64 === undefined) return undefined;
     const table = this.#tableOf(bucket);
-    if (table === undefined) return undefined;
-    const address = recordKey(
-      bucket as BucketName,
-      fromBase64url(key64) as Key,
-      table.partitionSegments,
+    return (
+      table && (method === "GET" ? table.reads : table.writes)[partitionIn(table, bucket, key64)]
     );
-    return (method === "GET" ? table.reads : table.writes)[partitionOfRecordKey(address)];
+  }
+
+  /** The only endpoint that runs this write without forwarding it, as in a `strong` bucket. */
+  proposerOf(target: string): Endpoint | undefined {
+    if (!this.#options.tokenAware || this.#endpoints.all.length === 1) return undefined;
+    const [, bucket, key64] = KEY_TARGET.exec(target) ?? [];
+    if (bucket === undefined || key64 === undefined) return undefined;
+    const table = this.#tableOf(bucket);
+    return table?.hasProposers === true
+      ? table.writes[partitionIn(table, bucket, key64)]?.[0]
+      : undefined;
   }
 
   #tableOf(bucket: string): RoutingTable | undefined {
@@ -115,5 +124,12 @@ function tableOf(nodes: readonly EndpointRoutes[]): RoutingTable | undefined {
     return lists;
   };
   const partitionSegments = first.routes.partitionSegments || undefined;
-  return { partitionSegments, reads: byPartition("reads"), writes: byPartition("writes") };
+  const writes = byPartition("writes");
+  const hasProposers = writes.every(({ length }) => length <= 1);
+  return { partitionSegments, reads: byPartition("reads"), writes, hasProposers };
+}
+
+function partitionIn({ partitionSegments }: RoutingTable, bucket: string, key64: string): number {
+  const key = fromBase64url(key64) as Key;
+  return partitionOfRecordKey(recordKey(bucket as BucketName, key, partitionSegments));
 }

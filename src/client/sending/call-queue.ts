@@ -10,6 +10,7 @@ import type { Outage } from "./outage.ts";
 import type { Router } from "../endpoints/router.ts";
 import { SignalGroups } from "../shared-signal.ts";
 import { TIMER_MS_MAX } from "../timer.ts";
+import { HeldCalls } from "./held-calls.ts";
 
 /**
  * Larger requests have their own queue, so that small ones can overtake them. Only they count towards the bytes in
@@ -23,6 +24,8 @@ const SWEEP_MS_MIN = 10;
  * Otherwise callers that were once served by single requests would never meet in a batch again.
  */
 const BUSY_CALLS = 16;
+/** With this many calls in progress per endpoint, `strong` writes are batched by their proposer. */
+const CALLS_PER_PROPOSER_MIN = 32;
 
 /** What a call needs for its next attempt. */
 export interface QueueRequest {
@@ -86,8 +89,12 @@ interface Waiting extends QueueRequest, BatchMember {
   readonly bytes: number;
   /** Present if the call may be coalesced. */
   readonly group: string | undefined;
+  /** Its group has only the keys of one proposer. */
+  readonly isForProposer: boolean;
   readonly since: number;
   resolve(admission: Admission<unknown>): void;
+  /** False while it is held back for its proposer. */
+  isQueued: boolean;
   isOver: boolean;
 }
 
@@ -122,6 +129,9 @@ export class CallQueue {
   #next = this.#small;
   #count = 0;
   readonly #groups = new CallGroups<Waiting>();
+  readonly #held = new HeldCalls<Waiting>((calls) => {
+    for (const waiting of calls) if (!waiting.isOver) this.#enqueue(waiting);
+  });
   /** While admission is deferred: the shortest remaining timeout of the calls that have arrived since. */
   #deferredTimeoutMs: number | undefined;
   #callsInFlight = 0;
@@ -159,17 +169,30 @@ export class CallQueue {
   take<T>(call: Call<T>, { tried, begunAt }: QueueRequest): Promise<Admission<T>> {
     const hasBegun = begunAt !== undefined;
     if (this.#count >= this.#waitingMax && !hasBegun) {
-      // Only calls that lack capacity count, not those that wait for the end of the tick.
+      // Only calls that lack capacity count, not those that wait for the end of the tick or for their proposer.
+      this.#held.releaseAll();
       this.#admit();
       if (this.#count >= this.#waitingMax) return Promise.resolve("too-many");
     }
     const admission = new Promise<Admission<unknown>>((resolve, reject) => {
       const size = call.bytes ?? call.body?.length ?? 0;
       const bytes = size > SMALL_BYTES_MAX ? size : 0;
-      const group = hasBegun ? undefined : call.batchable?.group;
-      const since = this.#now();
-      const isOver = false;
-      this.#enter({ call, tried, begunAt, bytes, group, since, resolve, reject, isOver });
+      const common = hasBegun ? undefined : call.batchable?.group;
+      const proposer = hasBegun ? undefined : this.#proposerOf(call);
+      const group = proposer === undefined ? common : `${common} ${proposer.url}`;
+      this.#enter({
+        call,
+        tried,
+        begunAt,
+        bytes,
+        group,
+        isForProposer: proposer !== undefined,
+        since: this.#now(),
+        resolve,
+        reject,
+        isQueued: false,
+        isOver: false,
+      });
     });
     // A coalesced attempt's value comes from this call's own `batchable`.
     return admission as Promise<Admission<T>>;
@@ -180,19 +203,34 @@ export class CallQueue {
     this.#admit();
   }
 
+  /** A few calls are cheaper in one batch, although its coordinator forwards most of them. */
+  #proposerOf({ batchable, method, target }: Call<unknown>): Endpoint | undefined {
+    if (batchable === undefined || method === "GET") return undefined;
+    const isBusy =
+      this.#count + this.#callsInFlight >= CALLS_PER_PROPOSER_MIN * this.#endpoints.all.length;
+    const proposer = isBusy ? this.#router.proposerOf(target) : undefined;
+    return proposer?.batching.allows("writes") === true ? proposer : undefined;
+  }
+
   #enter(waiting: Waiting): void {
-    const { signal, timeoutMs } = waiting.call;
-    (waiting.bytes > 0 ? this.#large : this.#small).push(waiting);
+    const { signal } = waiting.call;
     this.#count += 1;
+    const { group, isForProposer } = waiting;
+    if (group === undefined || !isForProposer || !this.#held.hold(group, waiting))
+      this.#enqueue(waiting);
+    if (signal !== undefined && !waiting.isOver) this.#bySignal.add(signal, waiting);
+  }
+
+  #enqueue(waiting: Waiting): void {
+    (waiting.bytes > 0 ? this.#large : this.#small).push(waiting);
     this.#groups.add(waiting);
+    waiting.isQueued = true;
     if (waiting.group !== undefined || this.#deferredTimeoutMs !== undefined)
-      this.#defer(timeoutMs - (waiting.since - (waiting.begunAt ?? waiting.since)));
-    else {
-      this.#admit();
-      if (waiting.isOver) return;
-      this.#scheduleSweep(this.#endOf(waiting));
-    }
-    if (signal !== undefined) this.#bySignal.add(signal, waiting);
+      return this.#defer(
+        waiting.call.timeoutMs - (waiting.since - (waiting.begunAt ?? waiting.since)),
+      );
+    this.#admit();
+    if (!waiting.isOver) this.#scheduleSweep(this.#endOf(waiting));
   }
 
   #defer(timeoutMs: number): void {
@@ -267,12 +305,14 @@ export class CallQueue {
     endpoint.bytes.enter(load.bytes);
     this.#leave(waiting);
     for (const follower of followers) this.#leave(follower);
+    const endHold = waiting.isForProposer ? this.#held.begin(waiting.group ?? "") : undefined;
     const reservation: Reservation = {
       kind: "single",
       endpoint,
       begin: () => this.#begin(),
       end: (ended) => {
         this.#groups.release(followers);
+        endHold?.();
         this.#end(endpoint, load, ended);
       },
     };
@@ -283,7 +323,7 @@ export class CallQueue {
   #leave(waiting: Waiting): void {
     waiting.isOver = true;
     this.#count -= 1;
-    this.#groups.remove(waiting);
+    if (waiting.isQueued) this.#groups.remove(waiting);
     const { signal } = waiting.call;
     if (signal !== undefined) this.#bySignal.delete(signal, waiting);
     if (this.#count > 0 || this.#sweep === undefined) return;
