@@ -47,11 +47,36 @@ export function uncoveredBy(known: CausalContext, context: CausalContext): Causa
 
 export function encodeContext(context: CausalContext): Uint8Array {
   const writer = new ByteWriter(context.size * CONTEXT_ENTRY_BYTES);
-  for (const [actor, timestamp] of [...context].toSorted(([a], [b]) => (a < b ? -1 : 1))) {
+  let before = "";
+  for (const [actor, timestamp] of context) {
+    // The context of a record is sorted already.
+    if (actor < before)
+      return encodeContext(new Map([...context].toSorted(([a], [b]) => (a < b ? -1 : 1))));
+    before = actor;
     writer.hex(actor);
     writer.u64(timestamp);
   }
   return writer.written();
+}
+
+/** A few actors write nearly all records. Reusing their strings saves decoding them, and hashing them for each Map. */
+const recentActors: { readonly words: readonly [number, number, number]; readonly id: ActorId }[] =
+  [];
+const RECENT_ACTOR_SLOTS = 256;
+
+/** @throws DecodeError */
+export function readActor(reader: ByteReader): ActorId {
+  const { at, source } = reader;
+  const first = reader.u32() | 0;
+  const second = reader.u32() | 0;
+  const third = reader.u32() | 0;
+  const slot = ((first ^ second ^ third) >>> 0) % RECENT_ACTOR_SLOTS;
+  const known = recentActors[slot];
+  if (known?.words[0] === first && known.words[1] === second && known.words[2] === third)
+    return known.id;
+  const id = new ByteReader(source, at).hex(ACTOR_BYTES) as ActorId;
+  recentActors[slot] = { words: [first, second, third], id };
+  return id;
 }
 
 /** @throws DecodeError */
@@ -60,7 +85,7 @@ export function decodeContext(bytes: Uint8Array): CausalContext {
   const context = new Map<ActorId, HlcTimestamp>();
   let before = "";
   while (!reader.ended) {
-    const actor = reader.hex(ACTOR_BYTES) as ActorId;
+    const actor = readActor(reader);
     if (actor <= before) throw new DecodeError("context actors out of order");
     before = actor;
     context.set(actor, reader.u64() as HlcTimestamp);

@@ -3,6 +3,8 @@ import { crc32 } from "./hash.ts";
 import { Buffer } from "./native/buffer.ts";
 
 const INITIAL_BYTES = 16 * 1024;
+const DOUBLE = new Float64Array(1);
+const DOUBLE_BYTES = new Uint8Array(DOUBLE.buffer);
 
 /** Appends big-endian fields to one growing buffer. */
 export class ByteWriter {
@@ -17,6 +19,11 @@ export class ByteWriter {
     return this.#length;
   }
 
+  /** The buffer whose first {@link length} bytes were written. It is replaced when it must grow. */
+  get source(): Uint8Array {
+    return this.#buffer;
+  }
+
   u8(value: number): void {
     this.#reserve(1);
     this.#buffer[this.#length] = value;
@@ -24,20 +31,29 @@ export class ByteWriter {
   }
 
   u16(value: number): void {
+    if (value < 0 || value > 0xff_ff) throw new RangeError(`${value} does not fit into two bytes`);
     this.#reserve(2);
-    this.#length = this.#buffer.writeUInt16BE(value, this.#length);
+    this.#buffer[this.#length] = value >>> 8;
+    this.#buffer[this.#length + 1] = value;
+    this.#length += 2;
   }
 
   u32(value: number): void {
     this.#reserve(4);
-    this.#length = this.#buffer.writeUInt32BE(value, this.#length);
+    this.patchU32(this.#length, value);
+    this.#length += 4;
   }
 
   /** A safe integer in 8 bytes. */
   u64(value: number): void {
-    this.#reserve(8);
-    this.#length = this.#buffer.writeUInt32BE(Math.floor(value / 2 ** 32), this.#length);
-    this.#length = this.#buffer.writeUInt32BE(value >>> 0, this.#length);
+    this.u32(Math.floor(value / 2 ** 32));
+    this.u32(value >>> 0);
+  }
+
+  /** Any number, in the machine's byte order, so only for bytes that stay in this process. */
+  double(value: number): void {
+    DOUBLE[0] = value;
+    for (let at = 0; at < DOUBLE_BYTES.length; at++) this.u8(DOUBLE_BYTES[at] ?? 0);
   }
 
   /** A non-negative safe integer in 1 to 8 bytes (LEB128). */
@@ -65,8 +81,16 @@ export class ByteWriter {
   shortText(value: string): void {
     assert(value.length <= 255, "a short text has at most 255 characters");
     this.u8(value.length);
+    this.text(value);
+  }
+
+  /** ISO 8859-1 characters, for short texts. */
+  text(value: string): void {
     this.#reserve(value.length);
-    for (let at = 0; at < value.length; at++) this.#buffer[this.#length++] = value.charCodeAt(at);
+    const buffer = this.#buffer;
+    const start = this.#length;
+    for (let at = 0; at < value.length; at++) buffer[start + at] = value.charCodeAt(at);
+    this.#length += value.length;
   }
 
   /** CRC-32 of what was written from `start` on, continuing from `seed`. */
@@ -76,12 +100,18 @@ export class ByteWriter {
 
   /** Overwrites four bytes written earlier, for a length that is known only afterwards. */
   patchU32(at: number, value: number): void {
-    this.#buffer.writeUInt32BE(value, at);
+    if (value < 0 || value > 0xff_ff_ff_ff) throw new RangeError(`${value} exceeds four bytes`);
+    const buffer = this.#buffer;
+    buffer[at] = value >>> 24;
+    buffer[at + 1] = value >>> 16;
+    buffer[at + 2] = value >>> 8;
+    buffer[at + 3] = value;
   }
 
   /** A view of what was written so far, valid until the next `clear`. */
   written(): Uint8Array {
-    return this.#buffer.subarray(0, this.#length);
+    const buffer = this.#buffer;
+    return this.#length === buffer.length ? buffer : buffer.subarray(0, this.#length);
   }
 
   /**
@@ -155,18 +185,24 @@ export class ByteReader {
   }
 
   u16(): number {
-    return this.#buffer.readUInt16BE(this.#advance(2));
+    const at = this.#advance(2);
+    return ((this.#buffer[at] ?? 0) << 8) | (this.#buffer[at + 1] ?? 0);
   }
 
   u32(): number {
-    return this.#buffer.readUInt32BE(this.#advance(4));
+    return u32At(this.#buffer, this.#advance(4));
   }
 
   u64(): number {
     const at = this.#advance(8);
-    const value = this.#buffer.readUInt32BE(at) * 2 ** 32 + this.#buffer.readUInt32BE(at + 4);
+    const value = u32At(this.#buffer, at) * 2 ** 32 + u32At(this.#buffer, at + 4);
     if (!Number.isSafeInteger(value)) throw new DecodeError("a number exceeds 2^53");
     return value;
+  }
+
+  double(): number {
+    for (let at = 0; at < DOUBLE_BYTES.length; at++) DOUBLE_BYTES[at] = this.u8();
+    return DOUBLE[0] ?? 0;
   }
 
   varint(): number {
@@ -201,6 +237,12 @@ export class ByteReader {
 
   rest(): Uint8Array {
     return this.bytes(this.#end - this.#at);
+  }
+
+  /** A reader of the next bytes, which is cheaper than a view of them. */
+  part(length: number): ByteReader {
+    const at = this.#advance(length);
+    return new ByteReader(this.#buffer, at, at + length);
   }
 
   skip(length: number): void {

@@ -7,6 +7,8 @@ import { hash as cryptoHash, crc32 as zlibCrc32, timingSafeEqual } from "./nativ
  */
 const TABLE_BYTES_MAX = 256;
 const ASCII_MAX = 0x7f;
+/** Up to this code, a character has at most two bytes. Ballots consist of such characters. */
+const LATIN1_MAX = 0xff;
 
 /** SHA-256 reads its input in blocks of this size. */
 const BLOCK_BYTES = 64;
@@ -44,8 +46,10 @@ export function crc32OfText(text: string): number {
   let crc = ~0;
   for (let at = 0; at < text.length; at++) {
     const code = text.charCodeAt(at);
-    if (code > ASCII_MAX) return crc32OfAnyText(text);
-    crc = tabled((crc ^ code) & 0xff) ^ (crc >>> 8);
+    if (code > LATIN1_MAX) return crc32OfAnyText(text);
+    if (code > ASCII_MAX) crc = tabled((crc ^ (0xc0 | (code >> 6))) & 0xff) ^ (crc >>> 8);
+    const last = code > ASCII_MAX ? 0x80 | (code & 0x3f) : code;
+    crc = tabled((crc ^ last) & 0xff) ^ (crc >>> 8);
   }
   return ~crc >>> 0;
 }

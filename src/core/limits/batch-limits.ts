@@ -6,3 +6,9 @@ export const BATCH_BYTES_MAX = 4 * 1024 * 1024;
 export const GROUPED_VALUE_BYTES_MAX = 16 * 1024;
 /** Limit on the value bytes of one group, so that its message does not delay others on the connection. */
 export const GROUP_BYTES_MAX = 256 * 1024;
+
+/** Writes that wait for their group to start, and the size of their records. */
+export interface Backlog {
+  readonly count: number;
+  readonly bytes: number;
+}

@@ -1,5 +1,4 @@
 import type { Durability } from "../buckets/bucket.ts";
-import { copyBytes } from "../encoding/bytes.ts";
 import { ByteReader, DecodeError, type ByteWriter } from "../encoding/codec.ts";
 import { BATCH_ITEMS_MAX } from "../limits/batch-limits.ts";
 import { parseRecordKey, type RecordKey } from "../record-key.ts";
@@ -19,6 +18,8 @@ import {
 } from "./response.ts";
 import type { QueryingAttempt } from "../attempts/attempt.ts";
 import type { HlcTimestamp } from "../hlc.ts";
+import { copyBytes } from "../encoding/bytes.ts";
+import { PACKED_BYTES_MAX } from "../limits/packed-cache.ts";
 
 export interface TimestampQuery {
   readonly key: RecordKey;
@@ -100,12 +101,21 @@ export function decodeGroupKeys(reader: ByteReader): readonly RecordKey[] {
   return decodeEach(reader, () => decodeKey(reader));
 }
 
-/** Copies each record, so that a cached one does not pin the entire message. @throws DecodeError */
+/** @throws DecodeError */
 export function decodeGroupWrites(reader: ByteReader): GroupWrite["writes"] {
   return decodeEach(reader, () => {
     const key = decodeKey(reader);
-    return { key, record: recordOf(key, copyBytes(reader.bytes(reader.u32()))) };
+    return { key, record: receivedRecord(key, reader.bytes(reader.u32())) };
   });
+}
+
+/**
+ * The record cache copies a small record, but keeps a large one as it is. That must not pin the entire message.
+ *
+ * @throws DecodeError
+ */
+export function receivedRecord(key: RecordKey, bytes: Uint8Array): KvRecord {
+  return recordOf(key, bytes.length > PACKED_BYTES_MAX / 2 ? copyBytes(bytes) : bytes);
 }
 
 /** A failure of the whole request, or each key's response as for a single key, after its length. */

@@ -11,7 +11,7 @@ import type { Epoch } from "../layout/layout.ts";
 import type { RecordKey } from "../record-key.ts";
 import { TRACE_STATE_BYTES_MAX, type TraceContext } from "../trace-context.ts";
 import { readBallot, writeBallot, type Ballot } from "../version/strong/ballot.ts";
-import { RECORD_OVERHEAD_BYTES_MAX, recordOf, type KvRecord } from "../version/record.ts";
+import { RECORD_OVERHEAD_BYTES_MAX, type KvRecord } from "../version/record.ts";
 import type { StrongRecord } from "../version/strong/strong-record.ts";
 import type { WriteIdHash } from "../version/write-identity.ts";
 import { decodeLogRequest, encodeLogRequest, type LogRequest } from "./changes.ts";
@@ -38,6 +38,7 @@ import {
   encodeQuery,
   encodeKey,
   encodeSized,
+  receivedRecord,
   ID_HASH_BYTES,
   type GroupRequest,
   type TimestampQuery,
@@ -533,7 +534,7 @@ function withoutBody(reader: ByteReader, request: PeerRequest): PeerRequest {
 }
 
 function decodeEachSized<T>(reader: ByteReader, decode: (item: ByteReader) => T): readonly T[] {
-  return decodeEach(reader, () => decode(new ByteReader(reader.bytes(reader.u32()))));
+  return decodeEach(reader, () => decode(reader.part(reader.u32())));
 }
 
 function decodeForward(reader: ByteReader): SequencerRequest {
@@ -587,9 +588,8 @@ function decodeWrite(reader: ByteReader, durability: Durability): PeerRequest {
   return { kind: "write", key, record: lastRecord(reader, key), durability };
 }
 
-/** Copies the bytes, so that the retained record does not pin the entire chunk in which it arrived. */
 function lastRecord(reader: ByteReader, key: RecordKey): KvRecord {
-  return recordOf(key, copyBytes(reader.rest()));
+  return receivedRecord(key, reader.rest());
 }
 
 /** Reads a key that must be the last field. */

@@ -9,6 +9,8 @@ import type { HistoryReport } from "../attempts/attempt.ts";
 
 /** The quorum of one Paxos phase. A replica that has promised a higher ballot counts as rejecting. */
 export class VoteQuorum extends WriteQuorum {
+  /** Called whenever `preemptedBy` rises, also after the verdict. */
+  onPreempted: ((ballot: Ballot) => void) | undefined;
   #preemptedBy: Ballot = NO_BALLOT;
   #hurried = false;
   #newest: StrongRecord | undefined;
@@ -23,7 +25,10 @@ export class VoteQuorum extends WriteQuorum {
       return response;
     }
     const { promised } = response.value;
-    if (promised > this.#preemptedBy) this.#preemptedBy = promised;
+    if (promised > this.#preemptedBy) {
+      this.#preemptedBy = promised;
+      this.onPreempted?.(promised);
+    }
     return { kind: "refused", reason: "outbid" };
   }
 

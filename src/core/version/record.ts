@@ -86,7 +86,11 @@ export function isSoundTombstone(key: Uint8Array, bytes: Uint8Array): boolean {
 }
 
 function decodeChecked(key: RecordKey, bytes: Uint8Array): KvRecord | DamagedRecord {
-  if (!isSound(key, bytes)) return { kind: "damaged", reason: "checksum" };
+  return isSound(key, bytes) ? decodeSound(bytes) : { kind: "damaged", reason: "checksum" };
+}
+
+/** Decodes bytes whose checksum has been verified. @throws DecodeError */
+export function decodeSound(bytes: Uint8Array): KvRecord {
   const reader = new ByteReader(bytes, 0, bytes.length - CHECKSUM_BYTES);
   const format = reader.u8();
   const mode = reader.u8();

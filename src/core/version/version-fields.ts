@@ -35,14 +35,14 @@ export function flagsOf({ content, expiresAt, lease }: Version): number {
   );
 }
 
-/** The most bytes that {@link writeFields} will write. */
+/** How many bytes {@link writeFields} will write. */
 export function fieldsBytes({ content, expiresAt, lease, writeId }: Version): number {
   return (
     (expiresAt === undefined ? 0 : 8) +
     (lease === undefined ? 0 : LEASE_BYTES) +
     (1 + writeId.length) +
-    (1 + (content?.contentType?.length ?? 0)) +
-    (1 + (content?.contentEncoding?.length ?? 0))
+    (1 + (content?.contentType?.length ?? -1)) +
+    (1 + (content?.contentEncoding?.length ?? -1))
   );
 }
 

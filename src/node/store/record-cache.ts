@@ -1,16 +1,13 @@
-import { assert } from "../../core/assert.ts";
+import { latin1Text } from "../../core/encoding/bytes.ts";
+import { CHECKSUM_BYTES } from "../../core/encoding/checksum.ts";
+import { PackedCache, type Packing } from "../../core/limits/packed-cache.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import { partitionOfRecordKey, type RecordKey } from "../../core/record-key.ts";
-import { latin1, latin1Text, copyUnpooled } from "../../core/encoding/bytes.ts";
-import { recordOf, type KvRecord } from "../../core/version/record.ts";
-import type { MetadataRecord } from "../../core/version/metadata-record.ts";
+import { MetadataRecord } from "../../core/version/metadata-record.ts";
+import { decodeSound, type KvRecord } from "../../core/version/record.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 
-/** The memory that an entry uses in addition to its key and record, mostly for the Map. */
-const ENTRY_OVERHEAD_BYTES = 400;
 const SLOT_COUNT = 4096;
-/** Longer byte arrays never share a pooled buffer. */
-const POOLED_BYTES_MAX = 4096;
 
 /** The stored record with its values; `record` is undefined if the key is known to be absent. */
 export interface FullRecord {
@@ -22,14 +19,6 @@ export interface FullRecord {
 export type KnownRecord =
   | FullRecord
   | { readonly kind: "metadata"; readonly metadata: MetadataRecord };
-
-interface Kept {
-  known: KnownRecord;
-  /** Looked up since it was last considered for eviction. */
-  used: boolean;
-  /** Its bytes do not share a buffer with other records. */
-  isUnpooled: boolean;
-}
 
 /** A record of a batch; `merged` is undefined if the batch removes it. */
 export interface WrittenRecord {
@@ -50,26 +39,16 @@ export type ReadTicket = number;
 export type ReadTickets = (key: RecordKey) => ReadTicket;
 
 /**
- * A cache of recently used, committed records, limited in bytes. Eviction gives a second chance to entries used since
- * they were last considered (the CLOCK algorithm). A commit adds its result after the batch has succeeded. A storage
- * read adds its result only if no commit to the same slot of keys happened meanwhile, so an entry is never older than
- * the storage.
+ * A cache of recently used, committed records. A commit adds its result after the batch has succeeded. A storage read
+ * adds its result only if no commit to the same slot of keys happened meanwhile, so an entry is never older than the
+ * storage.
  */
 export class RecordCache {
-  readonly #bytesMax: number;
-  /** In eviction order. */
-  readonly #entries = new Map<string, Kept>();
-  /**
-   * The clock hand, positioned before the first entry. It is reused because a new iterator must skip all entries
-   * deleted since the Map last grew, which can be tens of thousands.
-   */
-  #hand: MapIterator<[string, Kept]> | undefined;
+  readonly #entries: PackedCache<KnownRecord>;
   readonly #commits = new Uint32Array(SLOT_COUNT);
   readonly #partitionCommits = new Uint32Array(PARTITION_COUNT);
   readonly #beingWritten = new Uint8Array(PARTITION_COUNT);
   readonly #observers: WriteObserver[] = [];
-  #bytes = 0;
-
   readonly #hits: { add(): void };
   readonly #misses: { add(): void };
 
@@ -78,38 +57,28 @@ export class RecordCache {
     { telemetry }: { readonly telemetry: Telemetry },
   ) {
     const { cacheLookups } = telemetry.metrics;
-    this.#bytesMax = recordCacheBytes;
+    this.#entries = new PackedCache(recordCacheBytes, PACKING);
     this.#hits = cacheLookups.with("hit");
     this.#misses = cacheLookups.with("miss");
   }
 
   /** An estimate of the memory used by all entries. */
   get bytes(): number {
-    return this.#bytes;
+    return this.#entries.bytes;
   }
 
   /** @param id the key's text, for callers that have it already. The same holds for the methods below. */
   lookUp(key: RecordKey, id: string = latin1Text(key)): FullRecord | undefined {
-    const entry = this.#entries.get(id);
-    if (entry?.known.kind !== "full") {
-      this.#misses.add();
-      return undefined;
-    }
-    this.#hits.add();
-    entry.used = true;
-    return entry.known;
+    const known = this.#entries.get(id);
+    (known?.kind === "full" ? this.#hits : this.#misses).add();
+    return known?.kind === "full" ? known : undefined;
   }
 
   /** For callers that need no values. */
   lookUpMetadata(key: RecordKey, id: string = latin1Text(key)): KnownRecord | undefined {
-    const entry = this.#entries.get(id);
-    if (entry === undefined) {
-      this.#misses.add();
-      return undefined;
-    }
-    this.#hits.add();
-    entry.used = true;
-    return entry.known;
+    const known = this.#entries.get(id);
+    (known === undefined ? this.#misses : this.#hits).add();
+    return known;
   }
 
   /** Take this before a storage read of `key`, and pass it to `enterRead` with the result. */
@@ -153,20 +122,17 @@ export class RecordCache {
     if (this.ticket(key) !== ticket) return;
     const id = latin1Text(key);
     // An existing entry has at least as much information as the metadata.
-    if (known.kind === "full" || !this.#entries.has(id)) this.#enter(id, known);
+    if (known.kind === "full" || this.#entries.get(id) === undefined) this.#entries.set(id, known);
   }
 
   enterCommit(key: RecordKey, record: KvRecord, id: string = latin1Text(key)): void {
     this.#outdateTickets(key);
-    this.#enter(id, { kind: "full", record });
+    this.#entries.set(id, { kind: "full", record });
   }
 
   /** Removes the key, and keeps the results of reads in progress from being cached. */
   drop(key: RecordKey, id: string = latin1Text(key)): void {
     this.#outdateTickets(key);
-    const before = this.#entries.get(id);
-    if (before === undefined) return;
-    this.#bytes -= sizeOf(id, before.known);
     this.#entries.delete(id);
   }
 
@@ -177,8 +143,6 @@ export class RecordCache {
     }
     for (const observer of this.#observers) observer.clear();
     this.#entries.clear();
-    this.#hand = undefined;
-    this.#bytes = 0;
   }
 
   #outdateTickets(key: RecordKey): void {
@@ -187,52 +151,29 @@ export class RecordCache {
     const partition = partitionOfRecordKey(key);
     this.#partitionCommits[partition] = (this.#partitionCommits[partition] ?? 0) + 1;
   }
-
-  #enter(id: string, known: KnownRecord): void {
-    const before = this.#entries.get(id);
-    if (before === undefined) this.#entries.set(id, { known, used: false, isUnpooled: false });
-    else {
-      // Reusing the entry saves a look-up, and an object that the garbage collector would have to promote.
-      this.#bytes -= sizeOf(id, before.known);
-      before.known = known;
-      before.used = false;
-      before.isUnpooled = false;
-    }
-    this.#bytes += sizeOf(id, known);
-    if (this.#bytes > this.#bytesMax) this.#evict();
-  }
-
-  /** Terminates because each iteration either frees an entry or uses up its second chance. */
-  #evict(): void {
-    while (this.#bytes > this.#bytesMax) {
-      this.#hand ??= this.#entries.entries();
-      const { value } = this.#hand.next();
-      assert(value !== undefined, "a cache over its limit has an entry to evict");
-      const [id, entry] = value;
-      this.#entries.delete(id);
-      if (entry.used) {
-        const known = entry.isUnpooled ? entry.known : unpooled(id, entry.known);
-        this.#entries.set(id, { known, used: false, isUnpooled: true });
-      } else {
-        this.#bytes -= sizeOf(id, entry.known);
-      }
-    }
-  }
 }
 
-/**
- * Copies a record out of its pooled buffer. Its neighbours are being evicted, and it must not keep their memory alive.
- */
-function unpooled(id: string, known: KnownRecord): KnownRecord {
-  // Metadata comes from the storage, which allocates it a buffer of its own.
-  const bytes = known.kind === "full" ? known.record?.bytes : undefined;
-  if (bytes === undefined || bytes.length > POOLED_BYTES_MAX) return known;
-  return { kind: "full", record: recordOf(latin1(id) as RecordKey, copyUnpooled(bytes)) };
-}
+/** The size of the full record if only its metadata is known, or 0, 4 | then its checksum, 4 | the record, or nothing */
+const PACKING: Packing<KnownRecord> = {
+  sizeOf: (known) => 4 + CHECKSUM_BYTES + (recordIn(known)?.bytes.length ?? 0),
+  write(writer, known) {
+    const record = recordIn(known);
+    writer.u32(known.kind === "full" ? 0 : known.metadata.recordBytes);
+    if (known.kind === "metadata") writer.bytes(known.metadata.checksum);
+    if (record !== undefined) writer.bytes(record.bytes);
+  },
+  read(reader) {
+    const recordBytes = reader.u32();
+    if (recordBytes === 0)
+      return { kind: "full", record: reader.ended ? undefined : decodeSound(reader.rest()) };
+    const checksum = reader.bytes(CHECKSUM_BYTES);
+    const metadata = new MetadataRecord(decodeSound(reader.rest()), { recordBytes, checksum });
+    return { kind: "metadata", metadata };
+  },
+};
 
-function sizeOf(id: string, known: KnownRecord): number {
-  const record = known.kind === "full" ? known.record : known.metadata.record;
-  return ENTRY_OVERHEAD_BYTES + id.length + (record?.bytes.length ?? 0);
+function recordIn(known: KnownRecord): KvRecord | undefined {
+  return known.kind === "full" ? known.record : known.metadata.record;
 }
 
 /** Any hash will do: a collision may prevent a record from being cached, but never makes an entry wrong. */

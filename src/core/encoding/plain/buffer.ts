@@ -69,32 +69,6 @@ export class Buffer extends Uint8Array {
     this.set(bytes, at);
     return bytes.length;
   }
-
-  /** @returns the offset after the value */
-  writeUInt16BE(value: number, at: number): number {
-    if (value < 0 || value > 0xffff) throw new RangeError(`${value} does not fit into two bytes`);
-    this[at] = value >>> 8;
-    this[at + 1] = value;
-    return at + 2;
-  }
-
-  /** @returns the offset after the value */
-  writeUInt32BE(value: number, at: number): number {
-    if (value < 0 || value > 0xffffffff) throw new RangeError(`${value} exceeds four bytes`);
-    this[at] = value >>> 24;
-    this[at + 1] = value >>> 16;
-    this[at + 2] = value >>> 8;
-    this[at + 3] = value;
-    return at + 4;
-  }
-
-  readUInt16BE(at: number): number {
-    return ((this[at] ?? 0) << 8) | (this[at + 1] ?? 0);
-  }
-
-  readUInt32BE(at: number): number {
-    return this.readUInt16BE(at) * 2 ** 16 + this.readUInt16BE(at + 2);
-  }
 }
 
 function bytesOf(text: string, encoding: Encoding): Buffer {

@@ -1,9 +1,8 @@
-import { EMPTY_BYTES, latin1Text } from "../../encoding/bytes.ts";
-import { ACTOR_BYTES } from "../../causal/causal-context.ts";
-import { CHECKSUM_BYTES, checksumOf, writeChecksum } from "../../encoding/checksum.ts";
+import { EMPTY_BYTES } from "../../encoding/bytes.ts";
+import { ACTOR_BYTES, readActor } from "../../causal/causal-context.ts";
+import { CHECKSUM_BYTES, writeChecksum } from "../../encoding/checksum.ts";
 import { ByteReader, ByteWriter, NewerFormatError } from "../../encoding/codec.ts";
 import type { HlcTimestamp } from "../../hlc.ts";
-import type { ActorId } from "../../ids.ts";
 import type { RecordKey } from "../../record-key.ts";
 import { RECENT_ENTRY_BYTES, RECENT_MAX, type RecentWrites } from "../recent-writes.ts";
 import {
@@ -45,7 +44,7 @@ export class LwwRecord {
   /** The offset in `bytes` of the count of recent writes; 0 in format 1, which has none. */
   readonly recentAt: number;
   #version: Version | undefined;
-  #digest: string | undefined;
+  #recent: RecentWrites | undefined;
 
   /** Only for the codec below, which has validated `bytes`. */
   constructor(bytes: Uint8Array, timestamp: HlcTimestamp, recentAt: number) {
@@ -55,10 +54,11 @@ export class LwwRecord {
   }
 
   get recent(): RecentWrites {
+    if (this.#recent !== undefined) return this.#recent;
     if (this.recentAt === 0) return EMPTY_BYTES;
     const start = this.recentAt + 1;
     const count = this.bytes[this.recentAt] ?? 0;
-    return this.bytes.subarray(start, start + count * RECENT_ENTRY_BYTES);
+    return (this.#recent = this.bytes.subarray(start, start + count * RECENT_ENTRY_BYTES));
   }
 
   /** The size of the value, without decoding it. */
@@ -87,9 +87,8 @@ export class LwwRecord {
     return ((this.bytes[FLAGS_OFFSET] ?? 0) & FLAG_TOMBSTONE) !== 0;
   }
 
-  /** Memoised, because every read of a cached record needs it. */
   get digest(): string {
-    return (this.#digest ??= lwwDigest(this));
+    return lwwDigest(this);
   }
 }
 
@@ -172,8 +171,12 @@ export function isTombstone(bytes: Uint8Array): boolean {
 
 function lwwDigest(record: LwwRecord): string {
   const { bytes } = record;
-  const identity = bytes.subarray(FLAGS_OFFSET, IDENTITY_END);
-  return latin1Text(identity) + latin1Text(checksumOf(bytes));
+  const reader = new ByteReader(bytes, FLAGS_OFFSET);
+  const end = bytes.length;
+  return (
+    reader.text(IDENTITY_END - FLAGS_OFFSET) +
+    new ByteReader(bytes, end - CHECKSUM_BYTES).text(CHECKSUM_BYTES)
+  );
 }
 
 /** Decodes bytes that were checked before. */
@@ -181,7 +184,7 @@ function decodeVersion(bytes: Uint8Array): Version {
   const reader = new ByteReader(bytes, FLAGS_OFFSET, bytes.length - CHECKSUM_BYTES);
   const flags = reader.u8();
   const timestamp = reader.u64() as HlcTimestamp;
-  const actor = reader.hex(ACTOR_BYTES) as ActorId;
+  const actor = readActor(reader);
   const { expiresAt, lease, writeId, contentType, contentEncoding } = readFields(reader, flags);
   if (bytes[0] !== FORMAT_WITHOUT_RECENT) reader.skip(reader.u8() * RECENT_ENTRY_BYTES);
   const content =

@@ -1,8 +1,4 @@
-import {
-  ACTOR_BYTES,
-  CONTEXT_ENTRY_BYTES,
-  type CausalContext,
-} from "../../causal/causal-context.ts";
+import { CONTEXT_ENTRY_BYTES, readActor, type CausalContext } from "../../causal/causal-context.ts";
 import { latin1Text } from "../../encoding/bytes.ts";
 import { CHECKSUM_BYTES, checksumOf, writeChecksum } from "../../encoding/checksum.ts";
 import { ByteReader, ByteWriter, DecodeError } from "../../encoding/codec.ts";
@@ -139,7 +135,10 @@ export function encodeSiblings(
   const ordered = (prunedUpTo === undefined ? entries : pruned(entries, recent, prunedUpTo)).filter(
     (entry) => newestOf(entry) > NO_TIMESTAMP,
   );
-  if (ordered.length > 1) ordered.sort((a, b) => (a.actor < b.actor ? -1 : 1));
+  const isSorted = ordered.every(
+    ({ actor }, at) => actor > (at === 0 ? "" : (ordered[at - 1]?.actor ?? "")),
+  );
+  if (!isSorted) ordered.sort((a, b) => (a.actor < b.actor ? -1 : 1));
   const writer = new ByteWriter(
     (prunedUpTo === undefined ? 5 : 5 + TIMESTAMP_BYTES) +
       recent.length +
@@ -256,7 +255,7 @@ function decodeEntry(
   reader: ByteReader,
   prunedUpTo: HlcTimestamp | undefined,
 ): ActorEntry {
-  const actor = reader.hex(ACTOR_BYTES) as ActorId;
+  const actor = readActor(reader);
   const discarded = reader.u64() as HlcTimestamp;
   const siblings: Sibling[] = [];
   let before = discarded;

@@ -205,7 +205,8 @@ function afterContext(
   context: CausalContext,
 ): readonly ActorEntry[] {
   if (context.size === 0) return entries;
-  const seen = [...context].map(([actor, discarded]) => ({ actor, discarded, siblings: [] }));
+  const seen: ActorEntry[] = [];
+  context.forEach((discarded, actor) => seen.push({ actor, discarded, siblings: [] }));
   return mergeEntries(entries, seen);
 }
 
@@ -213,7 +214,8 @@ export function mergeEntries(
   ours: readonly ActorEntry[],
   theirs: readonly ActorEntry[],
 ): readonly ActorEntry[] {
-  const merged = new Map<ActorId, ActorEntry>(ours.map((entry) => [entry.actor, entry]));
+  const merged = new Map<ActorId, ActorEntry>();
+  for (const entry of ours) merged.set(entry.actor, entry);
   for (const entry of theirs) {
     const own = merged.get(entry.actor);
     merged.set(entry.actor, own === undefined ? entry : mergeEntry(own, entry));
@@ -223,15 +225,7 @@ export function mergeEntries(
 
 function mergeEntry(a: ActorEntry, b: ActorEntry): ActorEntry {
   const discarded = a.discarded > b.discarded ? a.discarded : b.discarded;
-  const byTimestamp = new Map<HlcTimestamp, Sibling>();
-  for (const sibling of [...a.siblings, ...b.siblings]) {
-    if (sibling.timestamp <= discarded) continue;
-    const other = byTimestamp.get(sibling.timestamp);
-    // Two contents under one dot mean a bug elsewhere, but replicas must still converge.
-    if (other === undefined || compareBytes(sibling.bytes, other.bytes) > 0) {
-      byTimestamp.set(sibling.timestamp, sibling);
-    }
-  }
+  const siblings = union(a.siblings, b.siblings).filter(({ timestamp }) => timestamp > discarded);
   // A context that discards further versions has no `supersededAt`. The entry then gets that of the write.
   const isSuperseded =
     a.discarded !== b.discarded && (a.discarded > b.discarded ? a : b).supersededAt === undefined;
@@ -239,7 +233,21 @@ function mergeEntry(a: ActorEntry, b: ActorEntry): ActorEntry {
     actor: a.actor,
     discarded,
     supersededAt:
-      isSuperseded || byTimestamp.size > 0 ? undefined : later(a.supersededAt, b.supersededAt),
-    siblings: [...byTimestamp.values()].toSorted((x, y) => x.timestamp - y.timestamp),
+      isSuperseded || siblings.length > 0 ? undefined : later(a.supersededAt, b.supersededAt),
+    siblings,
   };
+}
+
+/** Of two lists in ascending order of timestamps. */
+function union(a: readonly Sibling[], b: readonly Sibling[]): readonly Sibling[] {
+  if (b.length === 0) return a;
+  const byTimestamp = new Map<HlcTimestamp, Sibling>();
+  for (const sibling of [...a, ...b]) {
+    const other = byTimestamp.get(sibling.timestamp);
+    // Two contents under one dot mean a bug elsewhere, but replicas must still converge.
+    if (other === undefined || compareBytes(sibling.bytes, other.bytes) > 0) {
+      byTimestamp.set(sibling.timestamp, sibling);
+    }
+  }
+  return [...byTimestamp.values()].toSorted((x, y) => x.timestamp - y.timestamp);
 }

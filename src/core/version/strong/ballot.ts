@@ -61,7 +61,7 @@ function u32Text(value: number): string {
 }
 
 export function writeBallot(writer: ByteWriter, ballot: Ballot): void {
-  for (let at = 0; at < BALLOT_BYTES; at++) writer.u8(ballot.charCodeAt(at));
+  writer.text(ballot);
 }
 
 /** A `strong` write decodes about twenty ballots, and this takes a quarter of the time of `reader.text`. @throws DecodeError */

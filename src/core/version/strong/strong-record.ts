@@ -11,13 +11,15 @@ import {
   writeBallot,
   type Ballot,
 } from "./ballot.ts";
-import { decodeLww, type LwwRecord } from "../lww/lww-record.ts";
+import { decodeLww, LwwRecord } from "../lww/lww-record.ts";
 import type { RecentWrites } from "../recent-writes.ts";
 import type { Version } from "../version.ts";
 import { FORMAT, MODE_COUNTER, MODE_LWW, MODE_STRONG } from "../record-format.ts";
+import { assert } from "../../assert.ts";
 
+const WINDOW_LENGTH_BYTES = 2;
 /** Bytes that a register (a {@link StrongRecord}) adds to the record that it holds and to its window. */
-export const STRONG_OVERHEAD_BYTES = 2 + 2 * BALLOT_BYTES + 2 + CHECKSUM_BYTES;
+export const STRONG_OVERHEAD_BYTES = 2 + 2 * BALLOT_BYTES + WINDOW_LENGTH_BYTES + CHECKSUM_BYTES;
 
 /**
  * What a replica keeps for a key of a `strong` bucket: the state of a CASPaxos acceptor (Rystsov, "CASPaxos:
@@ -89,7 +91,10 @@ export interface RegisterState {
 
 export function encodeStrong(key: RecordKey, state: RegisterState): StrongRecord {
   const { promised, accepted, held, window = EMPTY_BYTES } = state;
-  const writer = new ByteWriter(STRONG_OVERHEAD_BYTES + window.length + (held?.bytes.length ?? 0));
+  assert(promised >= accepted, "a register has promised the ballot that it accepted");
+  assert(held === undefined || accepted !== NO_BALLOT, "a value comes with an accepted ballot");
+  const windowBytes = window.length === 0 ? -WINDOW_LENGTH_BYTES : window.length;
+  const writer = new ByteWriter(STRONG_OVERHEAD_BYTES + windowBytes + (held?.bytes.length ?? 0));
   writer.u8(FORMAT);
   writer.u8(window.length === 0 ? MODE_STRONG : MODE_COUNTER);
   writeBallot(writer, promised);
@@ -98,12 +103,18 @@ export function encodeStrong(key: RecordKey, state: RegisterState): StrongRecord
     writer.u16(window.length);
     writer.bytes(window);
   }
+  const heldAt = writer.length;
   if (held !== undefined) writer.bytes(held.bytes);
   writeChecksum(writer, key);
-  const written = writer.written();
-  const reader = new ByteReader(written, 2, written.length - CHECKSUM_BYTES);
-  // Decoded again, so that the result does not keep the record that it was made of in memory.
-  return decodeStrong(written, reader);
+  // With views of its own bytes, the result does not keep the record that it was made of in memory.
+  const bytes = writer.written();
+  return new StrongRecord(bytes, {
+    promised,
+    accepted,
+    held:
+      held && new LwwRecord(bytes.subarray(heldAt, -CHECKSUM_BYTES), held.timestamp, held.recentAt),
+    window: window.length === 0 ? undefined : bytes.subarray(heldAt - window.length, heldAt),
+  });
 }
 
 /**

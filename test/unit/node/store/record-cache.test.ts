@@ -1,4 +1,4 @@
-import { expect, test, vi } from "vitest";
+import { assert, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { copyBytes, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { timestampOfMs } from "../../../../src/core/hlc.ts";
@@ -6,10 +6,15 @@ import { parseActorId, parseKey, parseWriteId } from "../../../../src/core/ids.t
 import { recordKey, type RecordKey } from "../../../../src/core/record-key.ts";
 import { encodeRecord } from "../../../../src/core/version/lww/lww-record.ts";
 import { recentOf } from "../../../../src/core/version/recent-writes.ts";
-import { recordOf, type KvRecord } from "../../../../src/core/version/record.ts";
+import { digestOf, recordOf, type KvRecord } from "../../../../src/core/version/record.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
 import { RecordCache } from "../../../../src/node/store/record-cache.ts";
 import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
+import { receivedRecord } from "../../../../src/core/messages/key-group.ts";
+import {
+  decodeMetadataRecord,
+  metadataBytes,
+} from "../../../../src/core/version/metadata-record.ts";
 
 const keyOf = (name: string): RecordKey => recordKey(DEFAULT_BUCKET, parseKey(utf8(name)));
 
@@ -23,38 +28,34 @@ function received(key: RecordKey, value: string): KvRecord {
   return recordOf(key, copyBytes(bytes));
 }
 
-test("the record cache copies a long-lived record out of the larger buffer that it arrived in", () => {
-  const cache = new RecordCache(
-    { recordCacheBytes: 10_000 },
-    { telemetry: new RecordingTelemetry() },
-  );
-  const key = keyOf("read again and again");
-  const first = received(key, "v");
-  expect(first.bytes.buffer.byteLength).toBeGreaterThan(first.bytes.length);
-  cache.enterCommit(key, first);
-  // Other records overflow the cache, while the lookups keep this one from being evicted.
-  for (let i = 0; i < 100; i++) {
-    const other = keyOf(`other ${i}`);
-    cache.enterCommit(other, received(other, "v"));
-    cache.lookUp(key);
+const open = (): RecordCache =>
+  new RecordCache({ recordCacheBytes: 2 ** 20 }, { telemetry: new RecordingTelemetry() });
+
+test("a cached record does not keep the message that it arrived in", () => {
+  const [cache, key] = [open(), keyOf("k")];
+  for (const value of ["small", "large".repeat(4_000)]) {
+    const { bytes, versions } = received(key, value);
+    const message = Buffer.alloc(2 ** 20);
+    message.set(bytes);
+    cache.enterCommit(key, receivedRecord(key, message.subarray(0, bytes.length)));
+    const kept = cache.lookUp(key)?.record;
+    expect(kept?.versions).toEqual(versions);
+    expect(kept?.bytes.buffer).not.toBe(message.buffer);
   }
-  const kept = cache.lookUp(key)?.record;
-  expect(kept?.bytes).toEqual(first.bytes);
-  expect(kept?.versions).toEqual(first.versions);
-  expect(kept?.bytes.buffer.byteLength).toBe(first.bytes.length);
 });
 
-// A new Map iterator skips over every deleted entry, which makes each insert into a full cache ten times as expensive.
-test("the record cache uses a single Map iterator for all evictions", () => {
-  const cache = new RecordCache(
-    { recordCacheBytes: 5_000 },
-    { telemetry: new RecordingTelemetry() },
-  );
-  const keys = Array.from({ length: 1_000 }, (_, i) => keyOf(`key ${i}`));
-  const record = received(keyOf("key"), "v");
-  const entries = vi.spyOn(Map.prototype, "entries");
-  for (const key of keys) cache.enterCommit(key, record);
-  const iterators = entries.mock.calls.length;
-  entries.mockRestore();
-  expect(iterators).toBe(1);
+test("the cache tells an absent record and a record's metadata from a full record", () => {
+  const [cache, absent, large] = [open(), keyOf("absent"), keyOf("large")];
+  cache.enterRead(absent, { kind: "full", record: undefined }, cache.ticket(absent));
+  expect(cache.lookUp(absent)).toEqual({ kind: "full", record: undefined });
+
+  const record = received(large, "v".repeat(20_000));
+  const metadata = decodeMetadataRecord(large, metadataBytes(large, record));
+  assert(metadata.kind === "metadata");
+  cache.enterRead(large, { kind: "metadata", metadata }, cache.ticket(large));
+  expect(cache.lookUp(large)).toBeUndefined();
+  const known = cache.lookUpMetadata(large);
+  assert(known?.kind === "metadata");
+  expect(known.metadata.isOf(record.bytes)).toBe(true);
+  expect(known.metadata.digest).toBe(digestOf(record));
 });

@@ -1,0 +1,273 @@
+import { assert } from "../assert.ts";
+import { ByteReader, ByteWriter, u32At } from "../encoding/codec.ts";
+
+/** How the values of a {@link PackedCache} are stored. */
+export interface Packing<T> {
+  /** At least as many bytes as `write` appends. */
+  sizeOf(value: T): number;
+  write(writer: ByteWriter, value: T): void;
+  /** The result may keep views of the bytes, which never change. */
+  read(reader: ByteReader): T;
+}
+
+/** The neighbours in an {@link EvictionQueue}. */
+interface Link {
+  older: Link | undefined;
+  newer: Link | undefined;
+}
+
+/** Consecutive entries, each as: state | size of the entry, 4 | length of the id, 2 | id | value */
+interface Segment extends Link {
+  readonly kind: "segment";
+  readonly number: number;
+  readonly writer: ByteWriter;
+  /** How many entries it has, and to how many of them the index still points. */
+  entries: number;
+  live: number;
+}
+
+/** A value that is too large to be worth copying. */
+interface LargeEntry<T> extends Link {
+  readonly kind: "large";
+  readonly id: string;
+  readonly value: T;
+  readonly bytes: number;
+  isUsed: boolean;
+}
+
+const SEGMENT_BYTES_MAX = 64 * 1024;
+/** A larger entry is kept as an object. In a cache below 1 MiB, that limit is lower. */
+export const PACKED_BYTES_MAX: number = SEGMENT_BYTES_MAX / 8;
+const HEADER_BYTES = 7;
+/** The states of a packed entry. `USED`: it was looked up since it was written. */
+const [STORED, USED, TAKEN] = [0, 1, 2];
+/** The heap memory of an id in the index, besides its characters, and that of a large entry's objects. */
+const [INDEX_BYTES, LARGE_ENTRY_BYTES] = [64, 400];
+/** Half of what a Map can hold. */
+const ENTRIES_MAX = 2 ** 23;
+/** One insertion copies at most this many segments, which limits its pause. */
+const SEGMENTS_COPIED_MAX = 8;
+
+/**
+ * A cache that is limited in bytes, and keeps its values outside the JavaScript heap.
+ *
+ * A cached object would outlive the young generation, so the garbage collector would copy it twice, and a look-up would
+ * follow a dozen pointers to cold memory. Here values are appended to segments, as in a log, and decoded on each
+ * look-up. A segment is freed with its last entry. If the cache is full, the oldest segment is evicted, and its
+ * entries that were used get a second chance at the end of the log (the CLOCK algorithm).
+ */
+export class PackedCache<T> {
+  readonly #bytesMax: number;
+  readonly #segmentBytes: number;
+  readonly #packing: Packing<T>;
+  /** A number is an address: the segment's number times {@link SEGMENT_BYTES_MAX}, plus an offset. */
+  readonly #index = new Map<string, number | LargeEntry<T>>();
+  readonly #segments: (Segment | undefined)[] = [];
+  readonly #freeNumbers: number[] = [];
+  /** The last segment, `#tail`, joins it when it is full. */
+  #queue = new EvictionQueue<Segment | LargeEntry<T>>();
+  #tail: Segment | undefined;
+  #bytes = 0;
+
+  constructor(bytesMax: number, packing: Packing<T>) {
+    this.#bytesMax = bytesMax;
+    this.#segmentBytes = Math.min(SEGMENT_BYTES_MAX, Math.floor(bytesMax / 16));
+    this.#packing = packing;
+  }
+
+  /** An estimate of the memory in use. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** @param id one character per byte, as from `latin1Text` */
+  get(id: string): T | undefined {
+    const place = this.#index.get(id);
+    if (typeof place === "number") return this.#read(place, id, USED);
+    if (place !== undefined) place.isUsed = true;
+    return place?.value;
+  }
+
+  /** Returns and removes the value. The index keeps the id's slot, for a caller that will soon set it again. */
+  take(id: string): T | undefined {
+    const place = this.#index.get(id);
+    if (typeof place === "number") return this.#read(place, id, TAKEN);
+    if (place !== undefined) this.delete(id);
+    return place?.value;
+  }
+
+  set(id: string, value: T): void {
+    const before = this.#index.get(id);
+    if (before === undefined) this.#bytes += INDEX_BYTES + id.length;
+    else this.#release(before);
+    const size = HEADER_BYTES + id.length + this.#packing.sizeOf(value);
+    if (size > this.#segmentBytes / 8) {
+      const bytes = LARGE_ENTRY_BYTES + size;
+      const entry: LargeEntry<T> = {
+        kind: "large",
+        id,
+        value,
+        bytes,
+        isUsed: false,
+        older: undefined,
+        newer: undefined,
+      };
+      this.#index.set(id, entry);
+      this.#queue.add(entry);
+      this.#bytes += bytes;
+    } else {
+      const writer = this.#allocate(id, size);
+      const at = writer.length;
+      writer.u8(STORED);
+      writer.u32(0);
+      writer.u16(id.length);
+      writer.text(id);
+      this.#packing.write(writer, value);
+      writer.patchU32(at + 1, writer.length - at);
+      assert(writer.length <= at + size, "a value fits into its stated size");
+    }
+    if (this.#isOverLimit) this.#evict();
+  }
+
+  delete(id: string): void {
+    const place = this.#index.get(id);
+    if (place === undefined) return;
+    this.#index.delete(id);
+    this.#bytes -= INDEX_BYTES + id.length;
+    this.#release(place);
+  }
+
+  clear(): void {
+    this.#index.clear();
+    this.#queue = new EvictionQueue();
+    this.#segments.length = 0;
+    this.#freeNumbers.length = 0;
+    this.#tail = undefined;
+    this.#bytes = 0;
+  }
+
+  get #isOverLimit(): boolean {
+    return this.#bytes > this.#bytesMax || this.#index.size > ENTRIES_MAX;
+  }
+
+  #segmentAt(address: number): Segment {
+    const segment = this.#segments[Math.floor(address / SEGMENT_BYTES_MAX)];
+    assert(segment !== undefined, "the index points into a segment");
+    return segment;
+  }
+
+  #read(address: number, id: string, state: number): T | undefined {
+    const { source } = this.#segmentAt(address).writer;
+    const at = address % SEGMENT_BYTES_MAX;
+    if (source[at] === TAKEN) return undefined;
+    source[at] = state;
+    const end = at + u32At(source, at + 1);
+    return this.#packing.read(new ByteReader(source, at + HEADER_BYTES + id.length, end));
+  }
+
+  /** Points the id to the end of the log. The caller appends its entry there. */
+  #allocate(id: string, size: number): ByteWriter {
+    let tail = this.#tail;
+    if (tail === undefined || tail.writer.length + size > this.#segmentBytes) {
+      if (tail?.live === 0) this.#free(tail);
+      else if (tail !== undefined) this.#queue.add(tail);
+      const number = this.#freeNumbers.pop() ?? this.#segments.length;
+      tail = {
+        kind: "segment",
+        number,
+        writer: new ByteWriter(this.#segmentBytes),
+        entries: 0,
+        live: 0,
+        older: undefined,
+        newer: undefined,
+      };
+      this.#tail = this.#segments[number] = tail;
+      this.#bytes += this.#segmentBytes;
+    }
+    tail.entries += 1;
+    tail.live += 1;
+    this.#index.set(id, tail.number * SEGMENT_BYTES_MAX + tail.writer.length);
+    return tail.writer;
+  }
+
+  /** Gives up an entry that the index is about to lose. */
+  #release(place: number | LargeEntry<T>): void {
+    if (typeof place !== "number") {
+      this.#queue.delete(place);
+      this.#bytes -= place.bytes;
+      return;
+    }
+    const segment = this.#segmentAt(place);
+    segment.live -= 1;
+    if (segment.live === 0 && segment !== this.#tail) this.#free(segment);
+  }
+
+  /** Its memory is left to the garbage collector and never reused, because callers may still have views of it. */
+  #free(segment: Segment): void {
+    this.#queue.delete(segment);
+    this.#segments[segment.number] = undefined;
+    this.#freeNumbers.push(segment.number);
+    this.#bytes -= this.#segmentBytes;
+  }
+
+  /** Terminates because each step frees memory, uses up a second chance, or is one of a few that copy. */
+  #evict(): void {
+    for (let copied = 0; this.#isOverLimit;) {
+      const { oldest } = this.#queue;
+      assert(oldest !== undefined, "a cache over its limit has more than its last segment");
+      if (oldest.kind === "segment") this.#evictSegment(oldest, copied++ < SEGMENTS_COPIED_MAX);
+      else if (oldest.isUsed) {
+        oldest.isUsed = false;
+        this.#queue.delete(oldest);
+        this.#queue.add(oldest);
+      } else this.delete(oldest.id);
+    }
+  }
+
+  #evictSegment(segment: Segment, mayCopy: boolean): void {
+    const { source, length } = segment.writer;
+    // Overwrites of a few keys must not push out the others that happen to lie between them.
+    const keepsAll = segment.live <= segment.entries / 4;
+    // Once the segment is freed, a new one may get its number.
+    for (let at = 0; at < length && segment.live > 0; at += u32At(source, at + 1)) {
+      const header = new ByteReader(source, at + HEADER_BYTES - 2);
+      const id = header.text(header.u16());
+      const address = segment.number * SEGMENT_BYTES_MAX + at;
+      if (this.#index.get(id) !== address) continue;
+      if (mayCopy && (source[at] === USED || (source[at] === STORED && keepsAll))) {
+        const entry = source.subarray(at + 1, at + u32At(source, at + 1));
+        const writer = this.#allocate(id, 1 + entry.length);
+        writer.u8(STORED);
+        writer.bytes(entry);
+        this.#release(address);
+      } else this.delete(id);
+    }
+  }
+}
+
+/** A doubly linked list. Finding the oldest element of a Set would first skip all that were deleted before it. */
+class EvictionQueue<E extends Link> {
+  #oldest: Link | undefined;
+  #newest: Link | undefined;
+
+  get oldest(): E | undefined {
+    return this.#oldest as E | undefined;
+  }
+
+  add(element: E): void {
+    element.older = this.#newest;
+    if (this.#newest === undefined) this.#oldest = element;
+    else this.#newest.newer = element;
+    this.#newest = element;
+  }
+
+  /** Ignores an element that is not in the queue. */
+  delete(element: E): void {
+    const { older, newer } = element;
+    if (older !== undefined) older.newer = newer;
+    if (newer !== undefined) newer.older = older;
+    if (this.#oldest === element) this.#oldest = newer;
+    if (this.#newest === element) this.#newest = older;
+    element.older = element.newer = undefined;
+  }
+}
