@@ -5,6 +5,8 @@ import type { ForwardPlan } from "./rounds/forward.ts";
 import { writeFailure } from "./rounds/replicate.ts";
 
 export interface SequencerPlan extends ForwardPlan {
+  /** The key as text, for use in Maps. */
+  readonly keyId: string;
   readonly properties: BucketProperties;
   /** The version of the cluster configuration from which this plan's bucket and replicas were taken. */
   readonly configVersion: number;

@@ -54,9 +54,17 @@ export interface Protocol {
 
 /** The steps of `write` before and after the forward, for a write without a session. */
 export interface Forwarding {
+  /** @throws KvError if the request is invalid */
   planOf(operation: WriteOperation, modules: ProtocolModules): ForwardPlan;
+  /** The replicas in the order in which they are asked to sequence the write. */
+  orderOf(plan: ForwardPlan, modules: ProtocolModules): readonly NodeId[];
   /** @throws KvError protocol-specific errors */
-  resultOf(operation: WriteOperation, plan: ForwardPlan, ended: Ended): WriteResult;
+  resultOf(
+    operation: WriteOperation,
+    plan: ForwardPlan,
+    ended: Ended,
+    modules: ProtocolModules,
+  ): WriteResult;
 }
 
 export interface ReadReply {

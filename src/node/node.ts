@@ -319,7 +319,7 @@ function createRequestParts(
     leaseLeftMs: (key, version) => store.leases.leftMs(key, version),
     pruningWatermark: () => tombstoneGc.pruningWatermark,
     hasSpaceFor: (write) => store.space.admits(write),
-    refusalOf: (record) => store.commits.refusalOf({ record }, "client"),
+    refusalOf: (record, ahead) => store.commits.refusalOf({ record }, "client", ahead),
     renewActor: () => store.renewActor(),
     replicas,
     awaitLease: guards.awaitLease,

@@ -2,7 +2,7 @@ import type { BucketProperties, Durability } from "../core/buckets/bucket.ts";
 import type { Explanation } from "../core/explain/explanation.ts";
 import type { KvError, Outcome } from "../core/errors.ts";
 import type { HlcTimestamp } from "../core/hlc.ts";
-import type { BucketName, Key, WriteId } from "../core/ids.ts";
+import type { BucketName, Key, WriteId, NodeId } from "../core/ids.ts";
 import type { Epoch, Member } from "../core/layout/layout.ts";
 import type { KeySelection } from "../core/listing/key-range.ts";
 import type { Condition } from "../core/version/strong/condition.ts";
@@ -76,6 +76,8 @@ export interface WriteRequest extends Traced {
   readonly lease?: boolean | undefined;
   /** Not for `lww` buckets. Set by the quota check: fail with `quota-exceeded` if the key would count for more bytes. */
   readonly mustNotGrow?: boolean | undefined;
+  /** Set by a batch: this sequencer has just refused the write, so the others are tried first. */
+  readonly refusedBy?: NodeId | undefined;
   /** 2 or more: an earlier attempt of this write may have reached a node. */
   readonly attempt: number;
   /** The client had not sent this attempt yet at this instant of the node's clock. undefined: it sends it just now. */

@@ -61,7 +61,7 @@ export class Batch {
       ...writes.map((group) =>
         this.#runGroup(
           group,
-          group.first.target.properties.mode === "strong" ? forwardGroup : writeGroup,
+          group.first.target.properties.mode === "lww" ? writeGroup : forwardGroup,
         ),
       ),
     ];

@@ -11,7 +11,6 @@ import type { Forwarding, ProtocolModules, WriteOperation } from "../protocol.ts
 import { PROTOCOLS } from "../protocols.ts";
 import { attemptOf, sequencerRequestOf, type ForwardPlan } from "../rounds/forward.ts";
 import { GroupRound, type Ended, type SubgroupQuorum } from "../rounds/group-round.ts";
-import { proposingOrder } from "../rounds/round.ts";
 import type { GroupRun } from "./group-run.ts";
 import type { Group, GroupedKey, WriteItem } from "./plan.ts";
 
@@ -24,7 +23,7 @@ interface Forward {
 }
 
 /**
- * Forwards the writes of a `strong` bucket with one message per proposer. A write that its proposer provably did not
+ * Forwards the writes of a `strong` or `siblings` bucket with one message per sequencer. A write that it provably did not
  * apply continues by itself, which lets it try the key's other replicas.
  */
 export async function forwardGroup(
@@ -36,35 +35,48 @@ export async function forwardGroup(
   const { replicas, sequencers } = modules;
   const { forwarding } = PROTOCOLS[first.target.properties.mode];
   assert(forwarding !== undefined, "the bucket's mode forwards groups");
-  const byProposer = new Map<NodeId, ProposerWrites>();
+  const bySequencer = new Map<NodeId, SequencerWrites>();
   for (const key of keys) {
     const { item, target } = key;
-    const [proposer] = proposingOrder(replicas, target.preferenceList);
-    // A dropped item runs as a single write, which reports its own error.
-    if (proposer === undefined || mayReturnValue(item) || modules.reusedNames.isDelayed(item)) {
+    const operation = { request: item, content: item.content, target, w, deadline };
+    const plan = mayReturnValue(item) ? undefined : planOf(operation, forwarding, modules);
+    const sequencer = plan && forwarding.orderOf(plan, modules)[0];
+    if (plan === undefined || sequencer === undefined) {
       run.drop(key);
       continue;
     }
-    const operation = { request: item, content: item.content, target, w, deadline };
-    const plan = forwarding.planOf(operation, modules);
-    const request = sequencerRequestOf(plan, proposer, replicas);
-    let writes = byProposer.get(proposer);
-    if (writes === undefined) byProposer.set(proposer, (writes = new ProposerWrites(proposer)));
+    const request = sequencerRequestOf(plan, sequencer, replicas);
+    let writes = bySequencer.get(sequencer);
+    if (writes === undefined) bySequencer.set(sequencer, (writes = new SequencerWrites(sequencer)));
     writes.items.push({ key, operation, plan, request, quorum: new SequencerQuorum() });
   }
-  await new GroupRound<Forward, SequencerResponse, ProposerWrites>(
+  await new GroupRound<Forward, SequencerResponse, SequencerWrites>(
     {
       name: "forward",
-      quorums: [...byProposer.values()],
+      quorums: [...bySequencer.values()],
       deadline,
       send: (_replica, forwards, onResponse, span, node) => {
         const requests = forwards.map(({ request }) => request);
         sequencers.of(node).sequenceMany(requests, deadline.at, onResponse, span);
       },
-      onEnded: (ended) => ended.forEach((writes) => settle(writes, run, forwarding)),
+      onEnded: (ended) => ended.forEach((writes) => settle(writes, run, forwarding, modules)),
     },
     modules,
   ).run();
+}
+
+/** @returns undefined if the write is invalid. It then runs as a single write, which reports the error. */
+function planOf(
+  operation: WriteOperation,
+  forwarding: Forwarding,
+  modules: ProtocolModules,
+): ForwardPlan | undefined {
+  try {
+    return forwarding.planOf(operation, modules);
+  } catch (error) {
+    if (error instanceof KvError) return undefined;
+    throw error;
+  }
 }
 
 /** The proposer may respond to these with the key's value, which can be too large for a group's response. */
@@ -73,16 +85,21 @@ function mayReturnValue({ condition, update }: WriteItem): boolean {
 }
 
 function settle(
-  { quorum: { items }, end, selector }: Ended<ProposerWrites>,
+  { quorum: { items, replicas }, end, selector }: Ended<SequencerWrites>,
   run: GroupRun,
   forwarding: Forwarding,
+  modules: ProtocolModules,
 ): void {
   for (const { key, operation, plan, quorum } of items) {
     try {
       const attempt = attemptOf(plan, quorum, end, selector);
-      if (attempt.kind === "refused") run.drop(key);
+      if (attempt.kind === "refused")
+        run.drop({ at: key.at, item: { ...key.item, refusedBy: replicas[0] } });
       else
-        run.settle(key, { kind: "write", result: forwarding.resultOf(operation, plan, attempt) });
+        run.settle(key, {
+          kind: "write",
+          result: forwarding.resultOf(operation, plan, attempt, modules),
+        });
     } catch (error) {
       if (!(error instanceof KvError)) throw error;
       run.settle(key, { kind: "failed", error: plan.attempt === 1 ? error : inDoubt(error) });
@@ -90,15 +107,15 @@ function settle(
   }
 }
 
-/** The writes that go to one proposer. Each has its own outcome. */
-class ProposerWrites implements SubgroupQuorum<Forward, SequencerResponse> {
+/** The writes that go to one sequencer. Each has its own outcome. */
+class SequencerWrites implements SubgroupQuorum<Forward, SequencerResponse> {
   readonly items: Forward[] = [];
   readonly replicas: readonly NodeId[];
   readonly first = 1;
   #verdict: Verdict = "pending";
 
-  constructor(proposer: NodeId) {
-    this.replicas = [proposer];
+  constructor(sequencer: NodeId) {
+    this.replicas = [sequencer];
   }
 
   send(): void {

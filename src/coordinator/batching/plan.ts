@@ -122,11 +122,11 @@ export class Planner {
   }
 }
 
-/** A `siblings` write or a session may need further rounds. */
+/** A session may need further rounds. */
 function canGroup(item: BatchItem, { properties, mirror }: Target): boolean {
   if (item.session !== undefined) return false;
   if (item.kind === "read") return true;
   const bytes = item.content?.value.length ?? 0;
   const bytesMax = Math.min(GROUPED_VALUE_BYTES_MAX, properties.valueBytesMax);
-  return properties.mode !== "siblings" && bytes <= bytesMax && isWritable(mirror);
+  return bytes <= bytesMax && isWritable(mirror);
 }

@@ -81,7 +81,7 @@ export async function replicateGroup<W extends PlannedRecord>(
   const { deadline, durability, isMirrored } = first.plan;
   let sendsLeft = modules.buggify("write-reaches-one-replica") ? 1 : Infinity;
 
-  function settle({ quorum: { keys, messages }, selector: round }: Ended<SubgroupWrite<W>>): void {
+  function settle({ quorum: { keys, messages } }: Ended<SubgroupWrite<W>>): void {
     keys.forEach(({ write, quorum, end = "deadline" }, at) => {
       const { plan, record } = write;
       if (end === "met") return onEnd(write, quorum.acked - plan.extra);
@@ -90,7 +90,7 @@ export async function replicateGroup<W extends PlannedRecord>(
         return own.kind === "ok" ? [] : [{ node, failure: own.reason }];
       });
       const { timestamp } = record;
-      onEnd(write, replicationFailure(plan, { end, quorum, round, timestamp, failed }));
+      onEnd(write, replicationFailure(plan, { end, quorum, timestamp, failed }));
     });
   }
 

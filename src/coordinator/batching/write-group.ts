@@ -188,7 +188,7 @@ function newWrites(
 ): readonly KeyWrite[] {
   return items.filter(({ assigned, grouped, plan, query }) => {
     if (end !== "met") {
-      const error = queryFailure(plan, { end, needed, acked: query.acked, round });
+      const error = queryFailure(plan, { end, needed, acked: query.acked, failed: round.requests });
       run.settle(grouped, { kind: "failed", error });
     } else if (query.witnesses.length > 0) {
       const { at, item } = grouped;

@@ -247,6 +247,7 @@ export class RecordWriter {
       w: Math.max(w, majority(n)),
       deadline,
       properties,
+      keyId: latin1Text(key),
       configVersion: config.version,
       mirror: config.mirrors?.get(bucket),
       isMirrored: origin === "peer",

@@ -30,14 +30,16 @@ const END_OF_TIME = Number.MAX_SAFE_INTEGER as HlcTimestamp;
  *
  * @throws KvError `clock-unsafe`, and as {@link beforeAssigning}
  */
-export async function assignTimestamp(
+export function assignTimestamp(
   plan: WritePlan,
   timestamps: Timestamps,
-): Promise<AssignedTimestamp> {
-  return {
-    timestamp: aboveFloor(plan, await assigned(plan, () => timestamps.assign())),
+): AssignedTimestamp | Promise<AssignedTimestamp> {
+  const complete = (own: HlcTimestamp): AssignedTimestamp => ({
+    timestamp: aboveFloor(plan, own),
     latest: timestamps.latest(END_OF_TIME),
-  };
+  });
+  const own = assigned(plan, () => timestamps.assign());
+  return own instanceof Promise ? own.then(complete) : complete(own);
 }
 
 /**

@@ -16,8 +16,11 @@ export const TIMER_GRAIN_MS = 1;
 /**
  * The deadline of an operation: absolute, passed down to every step, with a single timer. When it passes, it notifies
  * the current round. It also records the operation's phases for the log, and carries its span.
+ *
+ * The timer is set only when something first waits for it. The keys of a shared round use that round's timer instead.
  */
 export class Deadline {
+  readonly begunAt: Instant;
   /** The end of the operation's full timeout. After {@link halve}, the effective deadline is earlier. */
   readonly endsAt: Instant;
   /**
@@ -30,7 +33,8 @@ export class Deadline {
   readonly #clock: Clock;
   #at: Instant;
   readonly #phases: (() => Phase)[] = [];
-  #timer: Timer;
+  #timer: Timer | undefined;
+  #isCancelled = false;
   #passed = false;
   #onPass: (() => void) | undefined;
   #subscribers: Set<() => void> | undefined;
@@ -39,10 +43,10 @@ export class Deadline {
     this.span = span;
     this.#clock = clock;
     const now = clock.now();
+    this.begunAt = now;
     this.endsAt = now + timeoutMs;
     this.countsUntil = now + timeoutMsMax;
     this.#at = this.endsAt;
-    this.#timer = this.#passAfter(timeoutMs);
   }
 
   get at(): Instant {
@@ -51,15 +55,29 @@ export class Deadline {
 
   /** Makes the deadline pass after half of the time that is left, unless {@link extend} is called before. */
   halve(): void {
-    const leftMs = (this.endsAt - this.#clock.now()) / 2;
-    this.#timer.cancel();
+    const now = this.#clock.now();
+    this.#look(now);
+    const leftMs = (this.endsAt - now) / 2;
     this.#at = this.endsAt - leftMs;
+    if (this.#timer === undefined) return;
+    this.#timer.cancel();
     this.#timer = this.#passAfter(leftMs);
   }
 
   /** Restores the full timeout. The timer is only reset when it fires, since most operations end before that. */
   extend(): void {
+    if (this.#timer === undefined) this.#look(this.#clock.now());
     this.#at = this.endsAt;
+  }
+
+  /** Does the timer's work while there is none. */
+  #look(now: Instant): void {
+    if (this.#timer === undefined && !this.#isCancelled) this.#passed ||= now >= this.#at;
+  }
+
+  #setTimer(): void {
+    if (this.#timer !== undefined || this.#isCancelled) return;
+    this.#timer = this.#passAfter(Math.max(0, this.#at - this.#clock.now()));
   }
 
   #passAfter(ms: number): Timer {
@@ -76,16 +94,19 @@ export class Deadline {
   }
 
   get passed(): boolean {
+    if (this.#timer === undefined) this.#look(this.#clock.now());
     return this.#passed;
   }
 
   /** Sets the one action to run when the deadline passes: an operation runs one round at a time. */
   onPass(action: (() => void) | undefined): void {
     this.#onPass = action;
+    if (action !== undefined) this.#setTimer();
   }
 
   /** Like {@link onPass}, for steps that may overlap, as those of a batch do. @returns the function that unsubscribes */
   subscribe(action: () => void): () => void {
+    this.#setTimer();
     const subscribers = (this.#subscribers ??= new Set()).add(action);
     return () => subscribers.delete(action);
   }
@@ -111,7 +132,7 @@ export class Deadline {
     };
     this.spent(() => ({ phase, ms: ms ?? Math.round(this.#clock.now() - begun) }));
     return new Promise((resolve, reject) => {
-      if (this.#passed) resolve("deadline");
+      if (this.passed) resolve("deadline");
       const unsubscribe = this.subscribe(() => {
         ended();
         resolve("deadline");
@@ -127,7 +148,8 @@ export class Deadline {
   }
 
   cancel(): void {
-    this.#timer.cancel();
+    this.#isCancelled = true;
+    this.#timer?.cancel();
     this.#onPass = undefined;
   }
 }

@@ -58,6 +58,15 @@ export async function forward(
   throw refused(plan, refusal);
 }
 
+/** The order in which to try the replicas after one of them has refused the write. */
+export function afterRefusal(
+  order: readonly NodeId[],
+  refusedBy: NodeId | undefined,
+): readonly NodeId[] {
+  if (refusedBy === undefined || !order.includes(refusedBy)) return order;
+  return [...order.filter((node) => node !== refusedBy), refusedBy];
+}
+
 type Attempt =
   | Ended
   /** The replica provably applied nothing. */

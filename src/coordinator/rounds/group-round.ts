@@ -14,6 +14,8 @@ const LINGER_SHARE = 0.25;
 /** The quorum of the keys that share a replica set. It is given the responses for its own items only. */
 export interface SubgroupQuorum<I, T> extends ReplicaOrder, Quorum<readonly ReplicaResponse<T>[]> {
   readonly items: readonly I[];
+  /** Replaces `items` and `send`, if the items can differ by replica. */
+  sendTo?(node: NodeId): readonly I[];
 }
 
 export interface Ended<Q> {
@@ -196,34 +198,39 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
     const subgroups = queued.filter(
       ({ hasEnded, quorum }) => !hasEnded && quorum.wantsMore?.() !== false,
     );
-    if (subgroups.length === 0) return;
     const items: I[] = [];
-    for (const { quorum } of subgroups) {
+    const ends = subgroups.map(({ quorum }) => {
       quorum.send?.();
-      for (const item of quorum.items) items.push(item);
-    }
+      for (const item of quorum.sendTo?.(request.node) ?? quorum.items) items.push(item);
+      return items.length;
+    });
+    if (items.length === 0) return;
     this.#sent.push(request);
     this.#monitor.sending(request);
     const replica = this.#modules.replicas.of(request.node);
     send(
       replica,
       items,
-      (response) => this.#take({ request, subgroups }, response),
+      (response) => this.#take({ request, subgroups }, ends, response),
       request.span,
       request.node,
     );
   }
 
-  #take({ request, subgroups }: Message<Q>, response: GroupResponse<T>): void {
+  /** @param ends where each subgroup's items end in the message */
+  #take(
+    { request, subgroups }: Message<Q>,
+    ends: readonly number[],
+    response: GroupResponse<T>,
+  ): void {
     const now = this.#modules.clock.now();
     this.#monitor.received(request, response, now);
-    let to = 0;
-    for (const subgroup of subgroups) {
-      const from = to;
-      to += subgroup.quorum.items.length;
+    for (const [at, subgroup] of subgroups.entries()) {
       if (subgroup.hasEnded) continue;
       const own: GroupResponse<T> =
-        response.kind === "ok" ? { kind: "ok", value: response.value.slice(from, to) } : response;
+        response.kind === "ok"
+          ? { kind: "ok", value: response.value.slice(ends[at - 1] ?? 0, ends[at]) }
+          : response;
       subgroup.quorum.add(request.node, own, now);
       this.#decide(subgroup, now);
       if (response.kind !== "ok") this.#queryEnough(subgroup, now);

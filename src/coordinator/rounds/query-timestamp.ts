@@ -5,12 +5,15 @@ import { queryQuorumMin, queryQuorumSize } from "../../core/buckets/query-quorum
 import { QueryQuorum } from "../../core/quorum/query-quorum.ts";
 import type { QuorumSize } from "../../core/quorum/tally.ts";
 import { writeFailure, type WritePlan } from "./replicate.ts";
-import { Round, type RoundEnd, type RoundModules } from "./round.ts";
+import { Round, type RoundModules } from "./round.ts";
 import { earliestAttemptOf, type QueryingAttempt } from "../../core/attempts/attempt.ts";
 import { crc32OfText } from "../../core/encoding/hash.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
-import type { ReplicaResponse } from "../../core/response.ts";
+import { responseAt, type ReplicaResponse } from "../../core/response.ts";
 import type { Instant } from "../../ports/clock.ts";
+import type { TimestampQuery } from "../../core/messages/key-group.ts";
+import { quorumFailure } from "./replica-selector.ts";
+import { SharedRounds, type KeyResult, type KeyRound, type SharedPhase } from "./shared-rounds.ts";
 
 /**
  * The timestamp query phase of a write, which queries replicas in the given order. No timestamp is assigned until a
@@ -48,7 +51,67 @@ export async function queryTimestamp(
   );
   const end = await round.run();
   if (end === "met") return quorum;
-  throw queryFailure(plan, { end, needed, acked: quorum.acked, round });
+  throw queryFailure(plan, { end, needed, acked: quorum.acked, failed: round.requests });
+}
+
+/** The timestamp query of one key, as it is shared with others. */
+interface KeyQuery extends KeyRound<TimestampQueryResponse>, TimestampQuery {
+  readonly plan: WritePlan;
+}
+
+/** Runs {@link queryTimestamp} for the writes that a sequencer starts together, with one message per node. */
+export class SharedQueries {
+  readonly #modules: RoundModules;
+  /** The queries of one message have an attempt either all or none. */
+  readonly #rounds: Readonly<
+    Record<"announced" | "plain", SharedRounds<KeyQuery, TimestampQueryResponse>>
+  >;
+
+  constructor(modules: RoundModules) {
+    const phase: SharedPhase<KeyQuery, TimestampQueryResponse> = {
+      name: "timestamp",
+      send: ({ replica, deadline }, queries, onResponse) =>
+        replica.queryTimestamps(queries, deadline, (response) => {
+          if (response.kind !== "ok") return onResponse(response);
+          const now = modules.clock.now();
+          const value = queries.map(({ plan }, at) =>
+            ifConclusive(responseAt(response, at), plan, now),
+          );
+          onResponse({ kind: "ok", value });
+        }),
+    };
+    this.#modules = modules;
+    this.#rounds = {
+      announced: new SharedRounds(phase, modules),
+      plain: new SharedRounds(phase, modules),
+    };
+  }
+
+  /** @throws as {@link queryTimestamp} */
+  async query(
+    plan: WritePlan,
+    order: readonly NodeId[],
+    attempt: QueryingAttempt | undefined,
+  ): Promise<QueryQuorum> {
+    const { key, deadline, identity, preferenceList } = plan;
+    const size = querySizeOf(plan, order);
+    const quorum = new QueryQuorum(size);
+    const { needed } = size;
+    const result = await this.#rounds[attempt === undefined ? "plain" : "announced"].run({
+      preferenceList,
+      first: needed,
+      quorum,
+      deadline,
+      bytes: 0,
+      key,
+      idHash: identity.idHash,
+      attempt,
+      plan,
+    });
+    if (result === undefined) return await queryTimestamp(plan, order, attempt, this.#modules);
+    if (result.end === "met") return quorum;
+    throw queryFailure(plan, { ...result, needed, acked: quorum.acked });
+  }
 }
 
 /**
@@ -98,18 +161,8 @@ export function querySizeOf(
 /** The error of a timestamp query phase that did not meet its quorum. */
 export function queryFailure(
   plan: WritePlan,
-  {
-    end,
-    needed,
-    acked,
-    round,
-  }: {
-    readonly end: RoundEnd;
-    readonly needed: number;
-    readonly acked: number;
-    readonly round: Pick<Round<unknown>, "failure">;
-  },
+  { end, needed, acked, failed }: KeyResult & { readonly needed: number; readonly acked: number },
 ): KvError {
-  const detail = `${round.failure(end, { acked, needed, did: "responded" })}; nothing was written`;
+  const detail = `${quorumFailure(end, { acked, needed, did: "responded" }, failed)}; nothing was written`;
   return writeFailure(plan, { outcome: "not-applied", needed, acked, detail });
 }

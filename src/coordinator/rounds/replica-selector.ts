@@ -20,6 +20,8 @@ export interface SentRequest {
 
 export type ReplicaFailure = Pick<SentRequest, "node" | "failure">;
 
+export type RoundEnd = "met" | "unreachable" | "deadline";
+
 export interface ReplicaOrder {
   /** In the order in which they are contacted. */
   readonly replicas: readonly NodeId[];
@@ -89,16 +91,9 @@ export class ReplicaSelector {
     }
   }
 
-  /** The error detail for a failed quorum: how many replicas succeeded, and why the others failed. */
-  failure(
-    end: "met" | "unreachable" | "deadline",
-    { acked, needed, did }: { acked: number; needed: number; did: string },
-    failed: readonly ReplicaFailure[] = this.requests,
-  ): string {
-    const count = `${acked} of ${needed} required replicas ${did}`;
-    if (acked >= needed)
-      return `${count}, but this node was stalled and processed the responses after the deadline`;
-    return `${count}${end === "deadline" ? " before the deadline" : ""}${failuresText(failed)}`;
+  /** See {@link quorumFailure}. */
+  failure(end: RoundEnd, counts: QuorumCounts): string {
+    return quorumFailure(end, counts, this.requests);
   }
 
   /** The replicas' failure reasons in parentheses, for an error detail; empty if there are none. */
@@ -113,6 +108,25 @@ export class ReplicaSelector {
         reason !== "hedged" && tookMs === undefined && failure === undefined,
     );
   }
+}
+
+interface QuorumCounts {
+  readonly acked: number;
+  readonly needed: number;
+  /** What the replicas that succeeded have done. */
+  readonly did: string;
+}
+
+/** The error detail for a failed quorum: how many replicas succeeded, and why the others failed. */
+export function quorumFailure(
+  end: RoundEnd,
+  { acked, needed, did }: QuorumCounts,
+  failed: readonly ReplicaFailure[],
+): string {
+  const count = `${acked} of ${needed} required replicas ${did}`;
+  if (acked >= needed)
+    return `${count}, but this node was stalled and processed the responses after the deadline`;
+  return `${count}${end === "deadline" ? " before the deadline" : ""}${failuresText(failed)}`;
 }
 
 function newRequest(node: NodeId, reason: SentRequest["reason"], sentAt: Instant): SentRequest {

@@ -1,4 +1,4 @@
-import type { ReplicaResponse } from "../../core/response.ts";
+import { responseAt, type GroupResponse, type ReplicaResponse } from "../../core/response.ts";
 import type { Durability } from "../../core/buckets/bucket.ts";
 import { KvError } from "../../core/errors.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
@@ -12,10 +12,14 @@ import type { Update } from "../../core/version/strong/update.ts";
 import type { WriteIdentity } from "../../core/version/write-identity.ts";
 import type { ReplicaWrite } from "../../ports/peer-handler.ts";
 import type { Deadline } from "./deadline.ts";
-import type { ReplicaFailure } from "./replica-selector.ts";
+import { quorumFailure } from "./replica-selector.ts";
 import { Round, type RoundEnd, type RoundModules } from "./round.ts";
 import type { Mirror } from "../../core/mirror/mirror.ts";
 import type { Instant } from "../../ports/clock.ts";
+import { SharedRounds, type KeyResult, type KeyRound } from "./shared-rounds.ts";
+
+/** For the write to a sequencer's own replica: without its response, the node would have to become a new actor. */
+const NO_DEADLINE = Number.POSITIVE_INFINITY;
 
 export interface WritePlan {
   readonly key: RecordKey;
@@ -60,7 +64,39 @@ export interface Replicated {
    * Receives the local replica's response. If set, the local replica is sent the write first, because failures may end
    * the round before later replicas are contacted.
    */
-  readonly watchOwn?: (response: Promise<ReplicaResponse<"applied">>) => void;
+  readonly watchOwn?: ((response: Promise<ReplicaResponse<"applied">>) => void) | undefined;
+  /** Lets a client write share its messages with others. */
+  readonly shared?: SharedWrites;
+}
+
+/** The write phase of one key, as it is shared with others. */
+interface KeyWrite extends KeyRound<"applied">, Pick<Replicated, "record" | "watchOwn"> {
+  readonly key: RecordKey;
+}
+
+/** The write phases of the client writes that a sequencer starts together, by their durability. */
+export type SharedWrites = Readonly<Record<Durability, SharedRounds<KeyWrite, "applied">>>;
+
+export function sharedWrites(modules: RoundModules): SharedWrites {
+  const roundsOf = (durability: Durability): SharedRounds<KeyWrite, "applied"> =>
+    new SharedRounds<KeyWrite, "applied">(
+      {
+        name: "write",
+        send: ({ node, replica, deadline }, writes, onResponse) => {
+          if (node !== modules.replicas.self)
+            return replica.writeMany({ writes, durability }, deadline, onResponse);
+          const own = new Promise<GroupResponse<"applied">>((resolve) => {
+            replica.writeMany({ writes, durability }, NO_DEADLINE, (response) => {
+              resolve(response);
+              onResponse(response);
+            });
+          });
+          writes.forEach(({ watchOwn }, at) => watchOwn?.(own.then((all) => responseAt(all, at))));
+        },
+      },
+      modules,
+    );
+  return { sync: roundsOf("sync"), async: roundsOf("async") };
 }
 
 /**
@@ -72,18 +108,47 @@ export interface Replicated {
 export async function replicate(
   plan: WritePlan,
   order: readonly NodeId[],
-  { record, timestamp, purpose, watchOwn }: Replicated,
+  replicated: Replicated,
   modules: RoundModules,
 ): Promise<number> {
-  const { key, deadline, durability, extra } = plan;
-  const w = plan.w + extra;
+  const { key, deadline, preferenceList, extra } = plan;
+  const { record, timestamp, watchOwn, shared } = replicated;
+  const quorum = new WriteQuorum({ replicas: order, needed: plan.w + extra });
+  const [first, bytes] = [order.length, record.bytes.length];
+  const sharing = shared?.[plan.durability].run({
+    preferenceList,
+    first,
+    quorum,
+    deadline,
+    bytes,
+    key,
+    record,
+    watchOwn,
+  });
+  let result = sharing && (await sharing);
+  if (result === undefined) {
+    const round = writeRound(plan, { order, quorum, replicated }, modules);
+    result = { end: await round.run(), failed: round.requests };
+  }
+  if (result.end === "met") return quorum.acked - extra;
+  throw replicationFailure(plan, { ...result, quorum, timestamp });
+}
+
+function writeRound(
+  { key, deadline, durability }: WritePlan,
+  {
+    order,
+    quorum,
+    replicated: { record, purpose, watchOwn },
+  }: { order: readonly NodeId[]; quorum: WriteQuorum; replicated: Replicated },
+  modules: RoundModules,
+): Round<"applied"> {
   const { self } = modules.replicas;
   const own = modules.replicas.of(self);
   const replicas =
     watchOwn === undefined ? order : [self, ...order.filter((node) => node !== self)];
   let sendsLeft = modules.buggify("write-reaches-one-replica") ? 1 : order.length;
-  const quorum = new WriteQuorum({ replicas, needed: w });
-  const round = new Round<"applied">(
+  return new Round<"applied">(
     {
       name: "write",
       replicas,
@@ -97,12 +162,11 @@ export async function replicate(
         if (watchOwn === undefined || replica !== own) {
           return replica.write(write, deadline.at, onResponse, span);
         }
-        // No deadline: without this response, the node would have to become a new actor.
         watchOwn(
           new Promise((resolve) => {
             replica.write(
               write,
-              Number.POSITIVE_INFINITY,
+              NO_DEADLINE,
               (response) => {
                 resolve(response);
                 onResponse(response);
@@ -115,9 +179,6 @@ export async function replicate(
     },
     modules,
   );
-  const end = await round.run();
-  if (end === "met") return quorum.acked - extra;
-  throw replicationFailure(plan, { end, quorum, round, timestamp });
 }
 
 /** The error of a write phase that did not meet its quorum. */
@@ -125,22 +186,14 @@ export function replicationFailure(
   plan: WritePlan,
   {
     end,
-    quorum,
-    round,
-    timestamp,
     failed,
-  }: {
-    readonly end: RoundEnd;
-    readonly quorum: WriteQuorum;
-    readonly round: Pick<Round<unknown>, "failure">;
-    readonly timestamp: HlcTimestamp;
-    /** The failures of this key, if the round had several keys. */
-    readonly failed?: readonly ReplicaFailure[];
-  },
+    quorum,
+    timestamp,
+  }: KeyResult & { readonly quorum: WriteQuorum; readonly timestamp: HlcTimestamp },
 ): KvError {
   const { acked, isOutOfSpace } = quorum;
   const needed = plan.w + plan.extra;
-  const detail = round.failure(end, { acked, needed, did: "acknowledged the write" }, failed);
+  const detail = quorumFailure(end, { acked, needed, did: "acknowledged the write" }, failed);
   return writeFailure(plan, {
     outcome: quorum.failedOutcome(),
     needed,

@@ -6,7 +6,7 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 import { spanNameOf, type Span } from "../../ports/tracing.ts";
 import { TIMER_GRAIN_MS, type Deadline, type Phase } from "./deadline.ts";
 import type { Hedging } from "./hedging.ts";
-import type { SentRequest } from "./replica-selector.ts";
+import type { RoundEnd, SentRequest } from "./replica-selector.ts";
 
 export type RoundName =
   | "read"
@@ -18,10 +18,9 @@ export type RoundName =
   | "write-back"
   | "explain"
   | "list";
-export type RoundEnd = "met" | "unreachable" | "deadline";
 
 /** A round's name in metrics and logs, which keep the names of earlier releases. */
-function labelOf(name: RoundName): string {
+export function labelOf(name: RoundName): string {
   if (name === "timestamp") return "learn";
   return name === "forward" ? "mint" : name;
 }

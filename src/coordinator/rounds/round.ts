@@ -7,18 +7,19 @@ import type { PeerHandler } from "../../ports/peer-handler.ts";
 import type { Purpose, Replicas } from "../../ports/replicas.ts";
 import type { Span } from "../../ports/tracing.ts";
 import type { Deadline } from "./deadline.ts";
-import { ReplicaSelector, type ReplicaOrder, type SentRequest } from "./replica-selector.ts";
 import {
-  RoundMonitor,
-  type MonitorModules,
+  ReplicaSelector,
+  type ReplicaFailure,
+  type ReplicaOrder,
   type RoundEnd,
-  type RoundName,
-} from "./round-monitor.ts";
+  type SentRequest,
+} from "./replica-selector.ts";
+import { RoundMonitor, type MonitorModules, type RoundName } from "./round-monitor.ts";
 
 export type { RoundEnd };
 
 /** Rounds that are followed by further requests, which must not be sent after the deadline. */
-const HAS_NEXT_ROUND: ReadonlySet<RoundName> = new Set<RoundName>(["timestamp", "promise"]);
+export const HAS_NEXT_ROUND: ReadonlySet<RoundName> = new Set<RoundName>(["timestamp", "promise"]);
 
 export interface Quorum<T> {
   add(node: NodeId, response: ReplicaResponse<T>, now: Instant): void;
@@ -84,6 +85,11 @@ export class Round<T> {
   /** See {@link ReplicaSelector.failure}. */
   failure(...facts: Parameters<ReplicaSelector["failure"]>): string {
     return this.#selector.failure(...facts);
+  }
+
+  /** The requests so far, each with the reason if it has failed. */
+  get requests(): readonly ReplicaFailure[] {
+    return this.#selector.requests;
   }
 
   /** See {@link ReplicaSelector.failures}. */
@@ -160,7 +166,7 @@ export function endOf(
  */
 export function proposingOrder(replicas: Replicas, list: readonly NodeId[]): readonly NodeId[] {
   const isUp = (node: NodeId): boolean => replicas.isPrompt(node) && replicas.canSequence(node);
-  return [...list.filter(isUp), ...list.filter((node) => !isUp(node))];
+  return list.every(isUp) ? list : [...list.filter(isUp), ...list.filter((node) => !isUp(node))];
 }
 
 /** For ordering many replica sets for reads at one moment: each node's cost is computed once. */

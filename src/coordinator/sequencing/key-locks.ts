@@ -1,5 +1,3 @@
-import { latin1Text } from "../../core/encoding/bytes.ts";
-import type { RecordKey } from "../../core/record-key.ts";
 import type { Clock, Instant, Timer } from "../../ports/clock.ts";
 
 /** A lock is held for two rounds and two fsyncs. A holder that takes longer than this is stuck, even on a slow disk. */
@@ -14,8 +12,8 @@ interface LockTimeouts {
 interface Lock {
   /** When the current holder acquired the lock. */
   begunAt: Instant;
-  /** In order of arrival. */
-  readonly waiting: Set<() => void>;
+  /** In order of arrival; undefined until there is a waiter. */
+  waiting: Set<() => void> | undefined;
 }
 
 /** Per-key FIFO locks. The caller must limit the number of waiters. */
@@ -33,11 +31,10 @@ export class KeyLocks {
    *
    * @returns the release function, to be called exactly once; undefined if the wait times out or the holder is stuck
    */
-  take(key: RecordKey, timeouts: LockTimeouts): (() => void) | Promise<(() => void) | undefined> {
-    const id = latin1Text(key);
+  take(id: string, timeouts: LockTimeouts): (() => void) | Promise<(() => void) | undefined> {
     const lock = this.#locks.get(id);
     if (lock !== undefined) return this.#wait(id, lock, timeouts);
-    const first = { begunAt: this.#clock.now(), waiting: new Set<() => void>() };
+    const first = { begunAt: this.#clock.now(), waiting: undefined };
     this.#locks.set(id, first);
     return () => this.#end(id, first);
   }
@@ -52,7 +49,7 @@ export class KeyLocks {
       let timer: Timer | undefined;
       const leave = (unlock: (() => void) | undefined): void => {
         timer?.cancel();
-        lock.waiting.delete(next);
+        lock.waiting?.delete(next);
         resolve(unlock);
       };
       const next = (): void => {
@@ -64,13 +61,13 @@ export class KeyLocks {
         if (leftMs <= 0) leave(undefined);
         else timer = this.#clock.after(leftMs, look);
       };
-      lock.waiting.add(next);
+      (lock.waiting ??= new Set()).add(next);
       look();
     });
   }
 
   #end(id: string, { waiting }: Lock): void {
-    const [next] = waiting;
+    const next = waiting?.values().next().value;
     if (next === undefined) this.#locks.delete(id);
     else next();
   }

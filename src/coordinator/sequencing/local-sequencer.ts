@@ -38,6 +38,7 @@ import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import { attemptAgeMsMax } from "../../core/attempts/attempt.ts";
 import { RECENT_MS } from "../../core/version/recent-writes.ts";
+import { latin1Text } from "../../core/encoding/bytes.ts";
 
 /** How long a stopping node waits for the writes that it is sequencing. */
 const CLOSE_MS_MAX = 2_000;
@@ -121,48 +122,66 @@ export class LocalSequencer implements Sequencer {
     onResponse: OnResponse<SequencerResponse>,
     span?: Span,
   ): void {
-    const { clock, running, telemetry } = this.#modules;
+    const { clock, telemetry } = this.#modules;
     if (this.#isStopping) return onResponse({ kind: "refused", reason: "stopping" });
     const tenant = bucketOfRecordKey(request.key);
     if (!this.#inflight.admits(tenant, 1, this.#operationsMax)) {
       telemetry.metrics.refused.with("operationsMax").add();
       return onResponse({ kind: "refused", reason: "overloaded" });
     }
-    if (deadline <= clock.now()) return onResponse({ kind: "refused", reason: "expired" });
-    this.#inflight.add(tenant, 1);
+    const now = clock.now();
+    if (deadline <= now) return onResponse({ kind: "refused", reason: "expired" });
+    void this.#serve(
+      request,
+      new Deadline(clock, deadline - now, deadline - now, span),
+      onResponse,
+    );
+  }
+
+  /** Runs an admitted request. Never rejects. */
+  async #serve(
+    request: SequencerRequest,
+    deadline: Deadline,
+    onResponse: OnResponse<SequencerResponse>,
+  ): Promise<void> {
+    const { clock, clusterConfig, running } = this.#modules;
+    const bucket = bucketOfRecordKey(request.key);
+    this.#inflight.add(bucket, 1);
     const cohort = running.begin();
-    const begun = clock.now();
-    const until = new Deadline(clock, deadline - begun, deadline - begun, span);
     // The local disk may hang. If the write has not started after half the time, leave the rest for another replica.
-    until.halve();
-    void this.#run(request, until)
-      .catch((error: unknown) => {
-        const known = error instanceof KvError;
-        if (!known) telemetry.log.error({ err: error, ...traceFields(span) }, "bug");
-        const failed = known
-          ? error
-          : new KvError(
-              "internal",
-              `the operation failed unexpectedly on node '${this.#modules.replicas.self}', which orders the writes of this key; search that node's log for the message 'bug'`,
-            );
-        return { kind: "failed", error: failed } as const;
-      })
-      .then((value) => {
-        until.cancel();
-        running.end(cohort);
-        this.#inflight.add(tenant, -1);
-        this.#log.ended({
-          op: "mint",
-          mode: this.#modules.clusterConfig().buckets.get(tenant)?.mode,
-          key: request.key,
-          request: { bucket: tenant },
-          durationMs: clock.now() - begun,
-          deadline: until,
-          error: value.kind === "failed" ? value.error : undefined,
-        });
-        onResponse({ kind: "ok", value });
-        if (this.#inflight.total === 0) this.#onIdle();
-      });
+    deadline.halve();
+    let value: SequencerResponse;
+    try {
+      value = await this.#run(request, deadline);
+    } catch (error) {
+      value = { kind: "failed", error: this.#known(error, deadline) };
+      // Callers expect a response to an admitted request only after their call has returned.
+      await Promise.resolve();
+    }
+    deadline.cancel();
+    running.end(cohort);
+    this.#inflight.add(bucket, -1);
+    this.#log.ended({
+      op: "mint",
+      mode: clusterConfig().buckets.get(bucket)?.mode,
+      key: request.key,
+      request: { bucket },
+      durationMs: clock.now() - deadline.begunAt,
+      deadline,
+      error: value.kind === "failed" ? value.error : undefined,
+    });
+    onResponse({ kind: "ok", value });
+    if (this.#inflight.total === 0) this.#onIdle();
+  }
+
+  #known(error: unknown, { span }: Deadline): KvError {
+    if (error instanceof KvError) return error;
+    const { replicas, telemetry } = this.#modules;
+    telemetry.log.error({ err: error, ...traceFields(span) }, "bug");
+    return new KvError(
+      "internal",
+      `the operation failed unexpectedly on node '${replicas.self}', which orders the writes of this key; search that node's log for the message 'bug'`,
+    );
   }
 
   sequenceMany(
@@ -187,11 +206,15 @@ export class LocalSequencer implements Sequencer {
     if (response?.kind === "failed") throw response.error;
   }
 
-  async #run(request: SequencerRequest, deadline: Deadline): Promise<SequencerResponse> {
+  /** @throws KvError, also synchronously */
+  #run(request: SequencerRequest, deadline: Deadline): Promise<SequencerResponse> {
+    this.#modules.checkClock();
+    const configWait = this.#modules.caughtUp("not-applied", deadline.at);
+    return configWait?.then(() => this.#start(request, deadline)) ?? this.#start(request, deadline);
+  }
+
+  #start(request: SequencerRequest, deadline: Deadline): Promise<SequencerResponse> {
     const modules = this.#modules;
-    modules.checkClock();
-    const configWait = modules.caughtUp("not-applied", deadline.at);
-    if (configWait !== undefined) await configWait;
     modules.timestamps.prepare();
     const config = modules.clusterConfig();
     const properties = config.buckets.get(bucketOfRecordKey(request.key));
@@ -204,15 +227,12 @@ export class LocalSequencer implements Sequencer {
         { needed: request.w, acked: 0, writeId: request.identity.writeId },
       );
     }
-    const plan = planOf(request, properties, config, deadline);
-    const replicas = config.layout.replicaSet(partitionOfRecordKey(plan.key), properties);
+    const replicas = config.layout.replicaSet(partitionOfRecordKey(request.key), properties);
+    const plan = planOf(request, { properties, replicas }, config, deadline);
     const leaseWait = dependsOnConfig(plan.w, replicas)
       ? modules.awaitLease("not-applied", deadline.at)
       : undefined;
-    if (leaseWait !== undefined) {
-      await leaseWait;
-      return this.#run(request, deadline);
-    }
+    if (leaseWait !== undefined) return leaseWait.then(() => this.#run(request, deadline));
     // The partition has moved away, and the coordinator does not know that yet. A version created here would not be on
     // the local disk, yet this actor's next version would appear to supersede it.
     if (!plan.preferenceList.includes(modules.replicas.self)) {
@@ -226,12 +246,11 @@ export class LocalSequencer implements Sequencer {
     }
     if (this.#isTooOld(plan))
       throw notSequenced(plan, "got it too late to rule out that a retry was applied");
-    if (properties.mode === "strong") return await this.#strong.sequence(plan);
+    if (properties.mode === "strong") return this.#strong.sequence(plan);
     const acquired = this.#lock(plan);
-    return await this.#siblings.sequence(
-      plan,
-      acquired instanceof Promise ? await acquired : acquired,
-    );
+    return acquired instanceof Promise
+      ? acquired.then((unlock) => this.#siblings.sequence(plan, unlock))
+      : this.#siblings.sequence(plan, acquired);
   }
 
   #hasSpaceFor(plan: SequencerPlan): boolean {
@@ -247,13 +266,12 @@ export class LocalSequencer implements Sequencer {
 
   /** @throws KvError if the key stays locked for too long */
   #lock(plan: SequencerPlan): (() => void) | Promise<() => void> {
-    const { key, deadline } = plan;
-    const acquired = this.#locks.take(key, { halfAt: deadline.at, until: deadline.endsAt });
+    const { keyId, deadline } = plan;
+    const acquired = this.#locks.take(keyId, { halfAt: deadline.at, until: deadline.endsAt });
     return acquired instanceof Promise ? inTime(acquired, plan, this.#modules) : acquired;
   }
 }
 
-/** @param properties the bucket's properties in this cluster configuration */
 function planOf(
   {
     key,
@@ -271,17 +289,17 @@ function planOf(
     isRetry,
     mustNotGrow,
   }: SequencerRequest,
-  properties: Bucket,
-  { version, layout, finality, mirrors }: ClusterConfig,
+  { properties, replicas }: { readonly properties: Bucket; readonly replicas: ReplicaSet },
+  { version, finality, mirrors }: ClusterConfig,
   deadline: Deadline,
 ): SequencerPlan {
-  const replicas = layout.replicaSet(partitionOfRecordKey(key), properties);
   const hasTtl = (ttlSeconds ?? properties.ttlSeconds) !== undefined;
   const hasLeases =
     hasTtl && properties.mode === "strong" && isFinal({ finality }, FEATURES.leases.since);
   return {
     intent,
     key,
+    keyId: latin1Text(key),
     content,
     ttlSeconds,
     bucketTtlSeconds: properties.ttlSeconds,

@@ -21,19 +21,21 @@ export function sequenceEach(
   clock: Clock,
   onResponse: OnGroupResponse<SequencerResponse>,
 ): void {
-  const unfinished = new Set<OnResponse<SequencerResponse>>();
+  /** By the index of their request. */
+  const unfinished: (OnResponse<SequencerResponse> | undefined)[] = [];
   const timer = clock.after((deadline - clock.now()) * RESPONSE_TIME_SHARE, () => {
-    for (const onKey of unfinished) onKey({ kind: "unknown", reason: "deadline" });
-    unfinished.clear();
+    for (const onKey of unfinished.splice(0)) onKey?.({ kind: "unknown", reason: "deadline" });
   });
   gather<SequencerRequest, SequencerResponse>(
     requests,
     (request, onKey) => {
-      unfinished.add(onKey);
+      const at = unfinished.push(onKey) - 1;
       const onEnd: OnResponse<SequencerResponse> = (response) => {
-        if (unfinished.delete(onKey)) onKey(response);
+        if (unfinished[at] === undefined) return;
+        unfinished[at] = undefined;
+        onKey(response);
       };
-      sequencer.sequence(request, deadline, onEnd, request === requests[0] ? span : undefined);
+      sequencer.sequence(request, deadline, onEnd, at === 0 ? span : undefined);
     },
     (response) => {
       timer.cancel();

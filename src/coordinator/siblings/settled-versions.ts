@@ -5,7 +5,6 @@ import {
   uncoveredBy,
   type CausalContext,
 } from "../../core/causal/causal-context.ts";
-import { latin1Text } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP, TIMESTAMPS_PER_MS, type HlcTimestamp } from "../../core/hlc.ts";
 import type { QueryQuorum } from "../../core/quorum/query-quorum.ts";
@@ -40,7 +39,7 @@ export class SettledVersions {
   /** Whether the versions in the context must be settled with `settle` before the write may supersede them. */
   lacks(plan: SequencerPlan, context: CausalContext, query: QueryQuorum): boolean {
     if (!hasOverlap(plan) || query.isSeenByAll(context)) return false;
-    const acknowledged = this.#acknowledged.get(latin1Text(plan.key)) ?? NOTHING_SEEN;
+    const acknowledged = this.#acknowledged.get(plan.keyId) ?? NOTHING_SEEN;
     return !query.isSeenByAll(uncoveredBy(acknowledged, context));
   }
 
@@ -50,7 +49,7 @@ export class SettledVersions {
     if (!isBusy && !wasRepaired) return;
     if (2 * plan.w <= replicaCount(plan)) return;
     if (this.#acknowledged.size >= KEYS_MAX) this.#acknowledged.clear();
-    this.#acknowledged.set(latin1Text(plan.key), record.context);
+    this.#acknowledged.set(plan.keyId, record.context);
   }
 }
 

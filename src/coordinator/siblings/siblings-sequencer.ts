@@ -20,21 +20,22 @@ import { notSequenced, type SequencerPlan } from "../key-sequencer.ts";
 import type { Forwarded } from "../rounds/forward.ts";
 import { confirmKnown } from "../rounds/known-write.ts";
 import { fenceAttempts } from "../rounds/fence-attempts.ts";
-import { announcedAttempt, queryTimestamp } from "../rounds/query-timestamp.ts";
+import { announcedAttempt, queryTimestamp, SharedQueries } from "../rounds/query-timestamp.ts";
 import {
   beforeAssigning,
   assignTimestamp,
   versionOf,
   type WriteModules,
 } from "../rounds/assign-timestamp.ts";
-import { checkConnected, replicate } from "../rounds/replicate.ts";
+import { checkConnected, replicate, sharedWrites, type SharedWrites } from "../rounds/replicate.ts";
 import { queryOrder } from "../rounds/round.ts";
 import { ActorTrust } from "./actor-trust.ts";
 import { above, settle, SettledVersions } from "./settled-versions.ts";
+import type { Backlog } from "../../core/limits/batch-limits.ts";
 
 export interface SiblingsSequencerModules extends WriteModules {
   /** Why the local disk would reject this record now; undefined if it would accept it. */
-  readonly refusalOf: (record: SiblingsRecord) => Refusal | undefined;
+  readonly refusalOf: (record: SiblingsRecord, ahead: Backlog) => Refusal | undefined;
   /** The highest local GC watermark of any member. */
   readonly highestWatermark: () => HlcTimestamp;
   /** As `TombstoneGc.pruningWatermark`. */
@@ -56,10 +57,14 @@ export class SiblingsSequencer {
   readonly #modules: SiblingsSequencerModules;
   readonly #trust: ActorTrust;
   readonly #settled = new SettledVersions();
+  readonly #queries: SharedQueries;
+  readonly #writes: SharedWrites;
 
   constructor(modules: SiblingsSequencerModules) {
     this.#modules = modules;
     this.#trust = new ActorTrust(modules.renewActor);
+    this.#queries = new SharedQueries(modules);
+    this.#writes = sharedWrites(modules);
   }
 
   /** Whether every version created by this node's actor is on its disk. */
@@ -94,7 +99,7 @@ export class SiblingsSequencer {
     const { blindWrites, siblingsMax } = plan.properties;
     const order = queryOrder(modules.replicas, plan.preferenceList);
     const attempt = announcedAttempt(plan, modules.timestamps.reading(), modules);
-    let query = await queryTimestamp(plan, order, attempt, modules);
+    let query = await this.#queries.query(plan, order, attempt);
     const isBlind = plan.context === undefined && blindWrites === "overwrite";
     let context = plan.context ?? (isBlind ? query.seen : NOTHING_SEEN);
     const stable = bucketWatermark(plan.mirror, modules.highestWatermark());
@@ -115,10 +120,7 @@ export class SiblingsSequencer {
     if (modules.buggify("pause-before-write")) await sleep(modules.clock, BUGGIFY_PAUSE_MS);
     // A peer that has not reported yet may know of versions of this actor that the local disk has lost.
     if (!modules.hasAllPeerReports()) this.#trust.doubt();
-    if (!this.#trust.isTrusted) {
-      const named = this.#trust.restored();
-      await beforeAssigning(plan, named, { phase: "renewal", what: "its new actor id" });
-    }
+    if (!this.#trust.isTrusted) await this.#renewActor(plan);
     const { writeId } = plan.identity;
     const assigned = await assignTimestamp(plan, modules.timestamps);
     // Read the clock now, just after it was checked. It may jump during the read, and expired siblings are dropped
@@ -147,7 +149,8 @@ export class SiblingsSequencer {
     const write = { version, context, recent, clock, watermark, pruneUpTo };
     const record = successor(plan.key, before, write);
     this.#checkSpace(plan, { before, record, clock });
-    const written = { record, timestamp, purpose: "client", watchOwn } as const;
+    const shared = this.#writes;
+    const written = { record, timestamp, purpose: "client", watchOwn, shared } as const;
     plan.deadline.extend();
     const acked = await replicate(plan, order, written, modules);
     this.#settled.noteStored(plan, { before, record, wasRepaired: isUnsettled });
@@ -165,6 +168,11 @@ export class SiblingsSequencer {
     };
   }
 
+  #renewActor(plan: SequencerPlan): Promise<void> {
+    const wait = { phase: "renewal", what: "its new actor id" };
+    return beforeAssigning(plan, this.#trust.restored(), wait);
+  }
+
   /** @throws KvError if the bucket's quota or the local disk has no space for the record */
   #checkSpace(
     plan: SequencerPlan,
@@ -177,7 +185,7 @@ export class SiblingsSequencer {
     if (plan.mustNotGrow === true) checkGrowth(plan.key, { before, next: record, clock });
     // Fail early if the local disk would reject the record. Otherwise only other replicas would store it, and this node
     // would have to become a new actor, which adds an entry to the causal context of every key it writes.
-    const reason = this.#modules.refusalOf(record);
+    const reason = this.#modules.refusalOf(record, this.#writes[plan.durability].backlog);
     if (reason !== undefined) {
       throw notSequenced(plan, reasonText(reason));
     }
@@ -190,10 +198,11 @@ async function ownRecord(
   { replicas }: WriteModules,
 ): Promise<SiblingsRecord | undefined> {
   const { deadline, key } = plan;
+  let cached: ReplicaResponse<ReadResponse> | undefined;
   const read = new Promise<ReplicaResponse<ReadResponse>>((resolve) => {
-    replicas.of(replicas.self).read(key, deadline.at, resolve);
+    replicas.of(replicas.self).read(key, deadline.at, (response) => resolve((cached = response)));
   });
-  const response = await deadline.race(read, "own record");
+  const response = cached ?? (await deadline.race(read, "own record"));
   if (response === "deadline" || response.kind !== "ok") {
     const reason = response === "deadline" ? response : response.reason;
     throw notSequenced(plan, reasonText(reason));

@@ -5,7 +5,7 @@ import type { RecordView } from "../../core/version/view.ts";
 import type { Protocol, ProtocolModules } from "../protocol.ts";
 import { readForClient, readFrom } from "../sessions/client-read.ts";
 import { repair } from "./repair.ts";
-import { write } from "./write.ts";
+import { FORWARDING, write } from "./write.ts";
 
 /** Concurrent writes are kept as siblings until a client merges them. A replica of the key creates each version. */
 export const SIBLINGS: Protocol = {
@@ -13,6 +13,7 @@ export const SIBLINGS: Protocol = {
   readFrom: (operation, responses, modules) => readFrom(operation, responses, modules, contextOf),
   write,
   repair,
+  forwarding: FORWARDING,
 };
 
 /** A read returns all siblings, and the causal context with which a write supersedes them. */

@@ -2,8 +2,13 @@ import { assert } from "../../core/assert.ts";
 import type { CausalContext } from "../../core/causal/causal-context.ts";
 import { KvError } from "../../core/errors.ts";
 import type { WriteResult } from "../../ports/operations.ts";
-import { writePlanOf, type ProtocolModules, type WriteOperation } from "../protocol.ts";
-import { forward } from "../rounds/forward.ts";
+import {
+  writePlanOf,
+  type Forwarding,
+  type ProtocolModules,
+  type WriteOperation,
+} from "../protocol.ts";
+import { afterRefusal, forward, type Ended } from "../rounds/forward.ts";
 import { proposingOrder, queryOrder } from "../rounds/round.ts";
 import { KeySession } from "../sessions/key-session.ts";
 
@@ -16,29 +21,41 @@ export async function write(
   operation: WriteOperation,
   modules: ProtocolModules,
 ): Promise<WriteResult> {
-  const { request, target, w } = operation;
-  const { key, preferenceList, epoch } = target;
-  const session = KeySession.of(request, target, modules);
-  const plan = writePlanOf(operation, modules);
-  const context = contextOf(operation, modules);
-  // Sequencers check the growth of their own records, so all coordinators must then choose the same one.
-  const order =
-    request.mustNotGrow === true
-      ? proposingOrder(modules.replicas, preferenceList)
-      : queryOrder(modules.replicas, preferenceList, "forward");
+  const session = KeySession.of(operation.request, operation.target, modules);
+  const plan = FORWARDING.planOf(operation, modules);
+  const order = afterRefusal(FORWARDING.orderOf(plan, modules), operation.request.refusedBy);
+  const forwarded = await forward(plan, order, modules);
+  return resultOf(operation, forwarded, modules, session);
+}
+
+export const FORWARDING: Forwarding = {
   // No object spread here: on Node 20, its result is slow to create and slow to read.
-  const forwardPlan = Object.assign(plan, {
-    intent: "write",
-    context,
-    condition: undefined,
-    mustNotGrow: request.mustNotGrow,
-  } as const);
-  const forwarded = await forward(forwardPlan, order, modules);
+  planOf: (operation, modules) =>
+    Object.assign(writePlanOf(operation, modules), {
+      intent: "write",
+      context: contextOf(operation, modules),
+      condition: undefined,
+      mustNotGrow: operation.request.mustNotGrow,
+    } as const),
+  // Sequencers check the growth of their own records, so all coordinators must then choose the same one.
+  orderOf: ({ mustNotGrow, preferenceList }, { replicas }) =>
+    mustNotGrow === true
+      ? proposingOrder(replicas, preferenceList)
+      : queryOrder(replicas, preferenceList, "forward"),
+  resultOf: (operation, _plan, ended, modules) => resultOf(operation, ended, modules),
+};
+
+function resultOf(
+  { target: { key, epoch }, w }: WriteOperation,
+  forwarded: Ended,
+  { tokens }: ProtocolModules,
+  session?: KeySession,
+): WriteResult {
   assert(forwarded.kind === "written", "no condition was set");
   const { version, acked, context: seen } = forwarded;
   return {
     version,
-    context: modules.tokens.tokenOf(key, seen),
+    context: tokens.tokenOf(key, seen),
     session: session?.tokenAfterWriteBeside(acked),
     quorum: { needed: w, acked, epoch },
   };

@@ -1,5 +1,4 @@
 import { assert } from "../../core/assert.ts";
-import { latin1Text } from "../../core/encoding/bytes.ts";
 import type { SequencerResponse } from "../../core/messages/sequencer.ts";
 import { RECENT_MAX } from "../../core/version/recent-writes.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -42,7 +41,8 @@ interface Group {
 export class Combiner {
   readonly #modules: CombinerModules;
   /** The groups that can still be joined: per key, one of increments and one of other operations. */
-  readonly #open = new Map<string, Group>();
+  readonly #openIncrements = new Map<string, Group>();
+  readonly #openOthers = new Map<string, Group>();
 
   constructor(modules: CombinerModules) {
     this.#modules = modules;
@@ -53,9 +53,8 @@ export class Combiner {
     if (plan.intent === "repair" || (isIncrementing && plan.condition !== undefined)) {
       return this.#runAlone(plan);
     }
-    const id = (isIncrementing ? "+" : "=") + latin1Text(plan.key);
-    const group = this.#open.get(id);
-    if (group === undefined || !this.#canJoin(group, plan)) return this.#lead(id, plan);
+    const group = this.#openFor(plan).get(plan.keyId);
+    if (group === undefined || !this.#canJoin(group, plan)) return this.#lead(plan);
     if (plan.intent === "write") group.writes += 1;
     plan.deadline.extend();
     return new Promise((resolve) => {
@@ -79,14 +78,14 @@ export class Combiner {
     return responseAt(await this.#propose([plan]).finally(unlock), 0);
   }
 
-  async #lead(id: string, leader: SequencerPlan): Promise<SequencerResponse> {
+  async #lead(leader: SequencerPlan): Promise<SequencerResponse> {
     const group: Group = { leader, joined: [], writes: leader.intent === "write" ? 1 : 0 };
-    this.#open.set(id, group);
+    this.#openFor(leader).set(leader.keyId, group);
     let unlock: () => void;
     try {
       unlock = await this.#modules.lock(leader);
     } catch (error) {
-      this.#close(id, group);
+      this.#close(group);
       // The others may have more time left than their leader had.
       for (const { plan, resolve } of this.#inTime(group.joined)) {
         plan.deadline.halve();
@@ -94,7 +93,7 @@ export class Combiner {
       }
       throw error;
     }
-    this.#close(id, group);
+    this.#close(group);
     let response: SequencerResponse;
     try {
       const joined = this.#inTime(group.joined);
@@ -121,8 +120,13 @@ export class Combiner {
     return this.#runAlone(plan);
   }
 
-  #close(id: string, group: Group): void {
-    if (this.#open.get(id) === group) this.#open.delete(id);
+  #openFor(plan: SequencerPlan): Map<string, Group> {
+    return isIncrement(plan) ? this.#openIncrements : this.#openOthers;
+  }
+
+  #close(group: Group): void {
+    const open = this.#openFor(group.leader);
+    if (open.get(group.leader.keyId) === group) open.delete(group.leader.keyId);
   }
 
   /** Rejects the operations whose deadline has passed, and returns the others. */

@@ -1,6 +1,5 @@
 import type { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP, timestampAfter, type HlcTimestamp } from "../../core/hlc.ts";
-import type { NodeId } from "../../core/ids.ts";
 import type { VoteRequest } from "../../core/messages/request.ts";
 import { VoteQuorum } from "../../core/quorum/vote-quorum.ts";
 import {
@@ -24,7 +23,7 @@ import {
   type WriteModules,
 } from "../rounds/assign-timestamp.ts";
 import { writeFailure } from "../rounds/replicate.ts";
-import { queryOrder } from "../rounds/round.ts";
+import { quorumFailure } from "../rounds/replica-selector.ts";
 import { expiryOf, timestampOn, withoutCollectable, type Prepared } from "./prepared.ts";
 import type { IncrementModules } from "./increment-batch.ts";
 import type { OperationBatch } from "./operation-batch.ts";
@@ -43,7 +42,7 @@ export interface ProposalModules extends WriteModules, IncrementModules {
   /** No replica has garbage-collected anything above this timestamp. */
   readonly highestWatermark: () => HlcTimestamp;
   readonly evictedWrites: EvictedWrites;
-  readonly voteRounds: VoteRounds;
+  readonly votes: VoteRounds;
 }
 
 export interface Decided {
@@ -65,7 +64,6 @@ export class Proposal {
   readonly #plan: ForwardPlan;
   readonly #modules: ProposalModules;
   readonly #batch: OperationBatch;
-  readonly #order: readonly NodeId[];
   /** The highest ballot that has preempted this operation so far. */
   #preemptedBy: Ballot;
   /**
@@ -84,7 +82,6 @@ export class Proposal {
     this.#preemptedBy = preemptedBy;
     this.#plan = plan;
     this.#modules = modules;
-    this.#order = queryOrder(modules.replicas, plan.preferenceList);
   }
 
   /**
@@ -94,7 +91,7 @@ export class Proposal {
    * @returns undefined if preempted
    * @throws KvError if no majority responds
    */
-  async prepare(last?: Decided): Promise<Prepared | undefined> {
+  async prepare(last?: Pick<Decided, "proposerSince" | "record">): Promise<Prepared | undefined> {
     const { clock, highestWatermark, timestamps } = this.#modules;
     this.#assigned = await assignTimestamp(this.#plan, timestamps);
     const { timestamp: own } = this.#assigned;
@@ -138,7 +135,7 @@ export class Proposal {
     if (!hasEvicted) return prepared;
     // A replica that has just resynced cannot vouch for a write, but one that has yet to respond may.
     const isOpen = (): boolean =>
-      quorum.histories.length < this.#order.length &&
+      quorum.histories.length < this.#plan.preferenceList.length &&
       asked.some((write) => prepared.history(write).kind === "forgotten");
     for (let left = LATE_PROMISE_POLLS; left > 0 && isOpen(); left--)
       await sleep(clock, LATE_PROMISE_POLL_MS);
@@ -163,17 +160,15 @@ export class Proposal {
         ? writes.length > 0 && !hasRoomFor(recent, writes.length)
         : prepared.window !== undefined;
     if (!prepared.isDecided && mayEvict) {
-      const confirmed = await this.#accept(prepared, prepared);
-      const ballot = confirmed?.record.promised;
-      return ballot === undefined
-        ? undefined
-        : this.decide({ ...prepared, ballot, isDecided: true });
+      const confirmation = this.#acceptOf(prepared.ballot, prepared);
+      if ((await this.#vote(confirmation)) === undefined) return undefined;
+      return this.decide({ ...prepared, ballot: confirmation.record.promised, isDecided: true });
     }
     const { expired, present } = this.#currentIn(prepared);
     // A value is about to expire permanently, so assign a new timestamp: that checks the clock, which may have jumped.
     const early = expired === undefined ? this.#assigned : undefined;
-    const { timestamp, latest } =
-      early ?? (await assignTimestamp(this.#plan, this.#modules.timestamps));
+    const assigning = early ?? assignTimestamp(this.#plan, this.#modules.timestamps);
+    const { timestamp, latest } = assigning instanceof Promise ? await assigning : assigning;
     // Once a client has seen the version as expired, no node may return it, whatever its clock says.
     const found = expired === undefined ? prepared : { ...prepared, held: expiryOf(key, expired) };
     const applied = this.#batch.apply(found, present, {
@@ -186,23 +181,25 @@ export class Proposal {
     const leaseEndsAt = leaseEndOf(next, prepared, awakeNow(clock));
     if (buggify("pause-before-write")) await sleep(clock, BUGGIFY_PAUSE_MS);
     deadline.extend();
-    const decided = await this.#accept(prepared, { held: next, window, leaseEndsAt });
+    const request = this.#acceptOf(prepared.ballot, { held: next, window });
+    const votes = await this.#vote(request);
+    if (votes === undefined) return undefined;
+    const { record } = request;
     // The local replica may lag behind, and the next proposal relies on the local history.
-    if (decided !== undefined) evictedWrites.noteEvicted(key, recent, decided.record.recent);
-    if (decided !== undefined && prepared.window !== undefined && window !== undefined)
+    evictedWrites.noteEvicted(key, recent, record.recent);
+    if (prepared.window !== undefined && window !== undefined)
       evictedWrites.noteEvictedIncrements(key, prepared.window, window);
-    return decided;
+    return { record, votes, leaseEndsAt, proposerSince: prepared.proposerSince };
   }
 
-  async #accept(
-    { ballot, proposerSince }: Prepared,
-    { held, window, leaseEndsAt }: Pick<Prepared, "held" | "leaseEndsAt" | "window">,
-  ): Promise<Decided | undefined> {
+  #acceptOf(
+    ballot: Ballot,
+    { held, window }: Pick<Prepared, "held" | "window">,
+  ): Extract<VoteRequest, { kind: "accept" }> {
     const { key } = this.#plan;
     const promised = ballotAfter(ballot);
     const record = encodeStrong(key, { promised, accepted: ballot, held, window });
-    const votes = await this.#vote({ kind: "accept", key, record, purpose: this.#batch.purpose });
-    return votes && { record, votes, leaseEndsAt, proposerSince };
+    return { kind: "accept", key, record, purpose: this.#batch.purpose };
   }
 
   preemptedAgain(rounds: number): KvError {
@@ -235,16 +232,15 @@ export class Proposal {
 
   /** @returns the quorum; undefined if preempted */
   async #vote(request: VoteRequest): Promise<VoteQuorum | undefined> {
-    const { deadline, extra } = this.#plan;
+    const { deadline, extra, preferenceList } = this.#plan;
     const w = this.#plan.w + extra;
-    const replicas = this.#order;
-    const quorum = new VoteQuorum({ replicas, needed: w });
-    const { voteRounds } = this.#modules;
-    const plan = { request, replicas, quorum, deadline };
+    const quorum = new VoteQuorum({ replicas: preferenceList, needed: w });
+    const bytes = request.kind === "accept" ? request.record.bytes.length : 0;
+    const vote = { preferenceList, first: preferenceList.length, quorum, deadline, bytes, request };
+    const { votes } = this.#modules;
     // A contended key would delay its group. A replica also preempts a promise that is too large for a group's response.
-    const { end, round, failed } = await (this.#preemptedBy === NO_BALLOT
-      ? voteRounds.run(plan)
-      : voteRounds.runAlone(plan));
+    const sharing = this.#preemptedBy === NO_BALLOT ? votes.runShared(vote) : undefined;
+    const { end, failed } = (sharing && (await sharing)) ?? (await votes.runAlone(vote));
     if (end === "met") return quorum;
     if (request.kind === "accept" && quorum.failedOutcome() === "unknown")
       this.#batch.markUnknown();
@@ -256,7 +252,7 @@ export class Proposal {
     const { acked } = quorum;
     throw this.#failure(
       acked,
-      round.failure(end, { acked, needed: w, did }, failed),
+      quorumFailure(end, { acked, needed: w, did }, failed),
       quorum.isOutOfSpace,
     );
   }

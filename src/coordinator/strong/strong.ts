@@ -3,7 +3,7 @@ import type { Protocol } from "../protocol.ts";
 import type { WriteBackPlan } from "../rounds/write-back.ts";
 import { confirmRegister, type RegisterReadModules } from "./confirm.ts";
 import { read, readFrom } from "./read.ts";
-import { forwardPlanOf, write, writeResultOf } from "./write.ts";
+import { FORWARDING, write } from "./write.ts";
 
 /** Each key is a linearizable register, updated by CASPaxos. */
 export const STRONG: Protocol = {
@@ -11,7 +11,7 @@ export const STRONG: Protocol = {
   readFrom,
   write,
   repair,
-  forwarding: { planOf: forwardPlanOf, resultOf: writeResultOf },
+  forwarding: FORWARDING,
 };
 
 /** A read stops once a majority agrees, so a repair instead re-proposes the register's value to all replicas. */

@@ -6,8 +6,13 @@ import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import { etagOf } from "../../core/version/etag.ts";
 import { viewOf } from "../../core/version/view.ts";
 import type { WriteResult } from "../../ports/operations.ts";
-import { writePlanOf, type ProtocolModules, type WriteOperation } from "../protocol.ts";
-import { forward, type Ended, type ForwardPlan } from "../rounds/forward.ts";
+import {
+  writePlanOf,
+  type Forwarding,
+  type ProtocolModules,
+  type WriteOperation,
+} from "../protocol.ts";
+import { afterRefusal, forward, type Ended, type ForwardPlan } from "../rounds/forward.ts";
 import { proposingOrder } from "../rounds/round.ts";
 import { KeySession } from "../sessions/key-session.ts";
 
@@ -22,12 +27,18 @@ export async function write(
 ): Promise<WriteResult> {
   const session = KeySession.of(operation.request, operation.target, modules);
   const requested = forwardPlanOf(operation, modules);
-  const order = proposingOrder(modules.replicas, requested.preferenceList);
+  const order = afterRefusal(FORWARDING.orderOf(requested, modules), operation.request.refusedBy);
   const decided = await forward(requested, order, modules);
   return writeResultOf(operation, requested, decided, session);
 }
 
-export function forwardPlanOf(operation: WriteOperation, modules: ProtocolModules): ForwardPlan {
+export const FORWARDING: Forwarding = {
+  planOf: forwardPlanOf,
+  orderOf: ({ preferenceList }, { replicas }) => proposingOrder(replicas, preferenceList),
+  resultOf: (operation, plan, ended) => writeResultOf(operation, plan, ended),
+};
+
+function forwardPlanOf(operation: WriteOperation, modules: ProtocolModules): ForwardPlan {
   const { request } = operation;
   const lease = request.wait !== undefined || request.lease === true;
   const condition = request.condition && { ...request.condition, lease };
@@ -42,7 +53,7 @@ export function forwardPlanOf(operation: WriteOperation, modules: ProtocolModule
 }
 
 /** @throws KvError `condition-unmet` with the current ETag; `key-not-found` for a touch */
-export function writeResultOf(
+function writeResultOf(
   { request, target, w }: WriteOperation,
   plan: ForwardPlan,
   decided: Ended,

@@ -49,6 +49,7 @@ import { sizeOf, WaitingWrites } from "./waiting-writes.ts";
 import { StoredSizes } from "./quotas/stored-sizes.ts";
 import type { MirrorConfig } from "../../core/mirror/mirror.ts";
 import type { WriteHistory } from "./history/write-history.ts";
+import type { Backlog } from "../../core/limits/batch-limits.ts";
 
 type WaitingPut = MetadataWrite & {
   /** Set if the writes are a copied range: the records in it. None of their keys was stored before. */
@@ -76,6 +77,7 @@ interface CommitPhases {
 
 /** A shorter merge read nothing from disk, and is not worth a span. */
 const TRACED_MERGE_MS_MIN = 1;
+const NO_BACKLOG: Backlog = { count: 0, bytes: 0 };
 const ZERO = Uint8Array.of(0);
 const NO_BUCKET: Failure = { kind: "refused", reason: "epoch-mismatch" };
 const OUTCOME_UNKNOWN: Failure = { kind: "unknown", reason: "storage-error" };
@@ -156,15 +158,19 @@ export class CommitQueue {
     return this.#waiting.length;
   }
 
-  /** Why a write of this record would be refused now; undefined if it would be accepted. */
+  /**
+   * Why a write of this record would be refused now; undefined if it would be accepted.
+   * @param ahead the writes that will be queued before it
+   */
   refusalOf(
     write: Pick<QueuedWrite, "record">,
     purpose: WritePurpose | MaintenanceWrite,
+    ahead: Backlog = NO_BACKLOG,
   ): Refusal | undefined {
     const { space, telemetry } = this.#modules;
     if (this.#state !== "open") return "stopping";
     const hasSpace = space.admits(purpose) || this.#fitsReserve(write, purpose);
-    const limit = hasSpace ? this.#limitExceededBy(write) : "diskFreeBytesMin";
+    const limit = hasSpace ? this.#limitExceededBy(write, ahead) : "diskFreeBytesMin";
     if (limit === undefined) return undefined;
     telemetry.metrics.refused.with(limit).add();
     return limit === "diskFreeBytesMin" ? "no-space" : "overloaded";
@@ -288,11 +294,13 @@ export class CommitQueue {
 
   #limitExceededBy(
     write: Pick<QueuedWrite, "record">,
+    ahead: Backlog,
   ): "commitQueueMax" | "commitQueueBytesMax" | undefined {
     const { commitQueueMax, commitQueueBytesMax } = this.#options;
-    if (this.#waiting.length >= commitQueueMax) return "commitQueueMax";
-    const bytes = this.#waiting.bytes + sizeOf(write);
-    if (bytes > commitQueueBytesMax && this.#waiting.length > 0) return "commitQueueBytesMax";
+    const count = this.#waiting.length + ahead.count;
+    if (count >= commitQueueMax) return "commitQueueMax";
+    const bytes = this.#waiting.bytes + ahead.bytes + sizeOf(write);
+    if (bytes > commitQueueBytesMax && count > 0) return "commitQueueBytesMax";
     return undefined;
   }
 

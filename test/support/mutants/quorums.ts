@@ -43,8 +43,8 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     seeds: 20,
     checkers: ["regular", "monotonic-reads"],
     file: "src/core/version/lww/lww-record",
-    find: "const identity = bytes.subarray(FLAGS_OFFSET, IDENTITY_END);",
-    replace: "return ''; const identity = bytes;",
+    find: "const end = bytes.length;",
+    replace: "return ''; const end = 0;",
   },
   "digest-ignores-tombstones": {
     breaks: "the digest of a tombstone is that of no record, so reads of the two agree",
@@ -52,9 +52,8 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     first: 14,
     checkers: ["monotonic-reads", "regular"],
     file: "src/core/version/lww/lww-record",
-    find: "const identity = bytes.subarray(FLAGS_OFFSET, IDENTITY_END);",
-    replace:
-      "if (record.version.content === undefined) return ''; const identity = bytes.subarray(FLAGS_OFFSET, IDENTITY_END);",
+    find: "const end = bytes.length;",
+    replace: "if (record.version.content === undefined) return ''; const end = bytes.length;",
   },
   "merge-keeps-older-version": {
     breaks: "merge prefers the older version",
@@ -100,8 +99,8 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     breaks: "a write uses the normal quorum size while a partition moves",
     checkers: ["regular"],
     file: "src/coordinator/rounds/replicate",
-    find: "new WriteQuorum({ replicas, needed: w })",
-    replace: "new WriteQuorum({ replicas, needed: plan.w })",
+    find: "needed: plan.w + extra })",
+    replace: "needed: plan.w })",
   },
   "read-quorum-not-enlarged": {
     breaks: "a read uses the normal quorum size while a partition moves",

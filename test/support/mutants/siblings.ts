@@ -69,9 +69,9 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     mode: "siblings",
     checkers: ["false-siblings"],
     file: "src/core/version/siblings/siblings",
-    find: "const seen = [...context].map(",
+    find: "context.forEach((discarded, actor) =>",
     replace:
-      "const all = ([actor, timestamp]) => entries.every((it) => it.actor !== actor || newestOf(it) <= timestamp); const seen = [...context].filter(all).map(",
+      "const all = ([actor, timestamp]) => entries.every((it) => it.actor !== actor || newestOf(it) <= timestamp); new Map([...context].filter(all)).forEach((discarded, actor) =>",
   },
   "delete-keeps-seen-siblings": {
     breaks: "a delete that leaves a sibling does not remove those that its writer had seen",

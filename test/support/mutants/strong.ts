@@ -36,7 +36,7 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     file: "src/coordinator/strong/proposal",
     find: "const next = (applied ?? found).held;",
     replace:
-      "const next = (applied ?? found).held; if (applied === undefined) return { votes: new VoteQuorum({ replicas: this.#order, needed: 1 }), record: encodeStrong(key, { promised: prepared.ballot, accepted: prepared.ballot, held: next, window: prepared.window }) };",
+      "const next = (applied ?? found).held; if (applied === undefined) return { votes: new VoteQuorum({ replicas: this.#plan.preferenceList, needed: 1 }), record: encodeStrong(key, { promised: prepared.ballot, accepted: prepared.ballot, held: next, window: prepared.window }) };",
   },
   "condition-not-atomic": {
     breaks: "a condition is checked by a separate read before the write, not atomically",

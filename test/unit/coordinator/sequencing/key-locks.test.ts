@@ -6,9 +6,8 @@ import { KeyLocks } from "../../../../src/coordinator/sequencing/key-locks.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
-import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 
-const KEY = storageKeyOf("k");
+const KEY = "k";
 const LONG_WAIT = { halfAt: 5_000, until: 10_000 };
 
 function open(): { time: VirtualTime; locks: KeyLocks } {
@@ -29,7 +28,7 @@ test("a key's lock is granted to one caller at a time in FIFO order, without blo
   await time.settled(Promise.all([work("a"), work("b"), work("c")]));
   expect(order).toEqual(["a", "b", "c"].flatMap((name) => [`${name} begins`, `${name} ends`]));
   await locks.take(KEY, LONG_WAIT);
-  expect(await locks.take(storageKeyOf("other"), LONG_WAIT)).toBeDefined();
+  expect(await locks.take("other", LONG_WAIT)).toBeDefined();
 });
 
 test("a released key lock skips a waiter that has timed out", async () => {

@@ -220,7 +220,7 @@ class ProposerFixture implements Replicas {
     const deadline = new Deadline(this.#clock, TIMEOUT_MS);
     deadline.halve();
     const { configVersion } = this;
-    const plan: ForwardPlan & { configVersion: number } = {
+    const plan: ForwardPlan & { configVersion: number; keyId: string } = {
       configVersion,
       intent: "write",
       key: KEY,
@@ -231,6 +231,7 @@ class ProposerFixture implements Replicas {
       durability: "sync",
       preferenceList: IDS,
       extra: 0,
+      keyId: "k",
       r: 2,
       w: 2,
       deadline,

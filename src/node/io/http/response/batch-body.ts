@@ -10,6 +10,11 @@ import { addValue, type EntryJson } from "./value-json.ts";
 
 /** The body of a batch's 207 response. */
 export function batchBody(results: readonly BatchResult[], requestId: string): Promise<Uint8Array> {
+  // Results without values are small, and one call serialises them in half the time.
+  if (results.every((one) => one.kind === "write")) {
+    const json = JSON.stringify({ results: results.map(({ result }) => writtenJson(result)) });
+    return Promise.resolve(Buffer.from(json));
+  }
   // Keys that were never written share one error per quorum, because an error costs more than the rest of a read.
   const misses = new Map<string, EntryJson>();
   const absentJson = (result: ReadResult): EntryJson => {

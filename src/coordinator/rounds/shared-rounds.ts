@@ -1,0 +1,299 @@
+import type { NodeId } from "../../core/ids.ts";
+import {
+  BATCH_ITEMS_MAX,
+  GROUP_BYTES_MAX,
+  GROUPED_VALUE_BYTES_MAX,
+  type Backlog,
+} from "../../core/limits/batch-limits.ts";
+import type { Verdict } from "../../core/quorum/tally.ts";
+import { responseAt, type GroupResponse, type OnGroupResponse } from "../../core/response.ts";
+import type { Instant } from "../../ports/clock.ts";
+import type { PeerHandler } from "../../ports/peer-handler.ts";
+import { Deadline } from "./deadline.ts";
+import { GroupRound, type SubgroupQuorum } from "./group-round.ts";
+import type { ReplicaFailure } from "./replica-selector.ts";
+import {
+  endOf,
+  HAS_NEXT_ROUND,
+  queryOrder,
+  type Quorum,
+  type RoundEnd,
+  type RoundModules,
+} from "./round.ts";
+import { labelOf } from "./round-monitor.ts";
+
+/** A group has the earliest deadline of its keys. They are within this share of the first key's remaining time. */
+const DEADLINE_SPREAD_MAX = 1 / 16;
+
+/** One key's part of a shared round. */
+export interface KeyRound<T> {
+  readonly preferenceList: readonly NodeId[];
+  /** How many replicas are contacted initially. */
+  readonly first: number;
+  readonly quorum: Quorum<T>;
+  readonly deadline: Deadline;
+  /** The size of the record that is sent. */
+  readonly bytes: number;
+}
+
+export interface KeyResult {
+  readonly end: RoundEnd;
+  /** The replicas that failed for this key. */
+  readonly failed: readonly ReplicaFailure[];
+}
+
+export interface SharedPhase<K, T> {
+  readonly name: "timestamp" | "write" | "promise" | "accept";
+  send(to: Recipient, keys: readonly K[], onResponse: OnGroupResponse<T>): void;
+}
+
+interface Recipient {
+  readonly node: NodeId;
+  readonly replica: PeerHandler;
+  readonly deadline: Instant;
+}
+
+interface Member<K> {
+  readonly key: K;
+  readonly resolve: (result: KeyResult | undefined) => void;
+  readonly reject: (error: unknown) => void;
+  failed: ReplicaFailure[] | undefined;
+  end: RoundEnd | "alone" | undefined;
+  isResolved: boolean;
+}
+
+interface Group<K> {
+  readonly members: Member<K>[];
+  /** The deadline of the first key. */
+  readonly firstUntil: Instant;
+  readonly spreadMs: number;
+  until: Instant;
+  bytes: number;
+}
+
+const NO_FAILURES: readonly ReplicaFailure[] = [];
+
+/**
+ * Lets the operations that a sequencer starts together share one phase, with one message per node. Each key keeps its
+ * own quorum and outcome.
+ */
+export class SharedRounds<K extends KeyRound<T>, T> {
+  readonly #phase: SharedPhase<K, T>;
+  readonly #modules: RoundModules;
+  /** The groups that can still be joined. Each starts in a microtask, so a lone operation waits for no other event. */
+  readonly #open: Group<K>[] = [];
+  readonly #setIds = new WeakMap<readonly NodeId[], string>();
+
+  constructor(phase: SharedPhase<K, T>, modules: RoundModules) {
+    this.#phase = phase;
+    this.#modules = modules;
+  }
+
+  /** The keys for which nothing has been sent yet. */
+  get backlog(): Backlog {
+    const sum = { count: 0, bytes: 0 };
+    for (const { members, bytes } of this.#open) {
+      sum.count += members.length;
+      sum.bytes += bytes;
+    }
+    return sum;
+  }
+
+  /**
+   * @returns undefined if the key needs a round of its own. Nothing was sent for it then, except perhaps a query that
+   * some replica refused; its quorum has counted that.
+   */
+  run(key: K): Promise<KeyResult | undefined> | undefined {
+    const { bytes, deadline } = key;
+    if (bytes > GROUPED_VALUE_BYTES_MAX || deadline.span !== undefined || deadline.passed)
+      return undefined;
+    const group = this.#open.findLast((open) => fits(open, key)) ?? this.#openGroup(deadline.at);
+    group.until = Math.min(group.until, deadline.at);
+    group.bytes += bytes;
+    return new Promise((resolve, reject) => {
+      const isResolved = false;
+      group.members.push({ key, resolve, reject, failed: undefined, end: undefined, isResolved });
+    });
+  }
+
+  #openGroup(until: Instant): Group<K> {
+    const spreadMs = (until - this.#modules.clock.now()) * DEADLINE_SPREAD_MAX;
+    const group: Group<K> = { members: [], firstUntil: until, spreadMs, until, bytes: 0 };
+    this.#open.push(group);
+    void this.#start(group);
+    return group;
+  }
+
+  async #start(group: Group<K>): Promise<void> {
+    await Promise.resolve();
+    // Microtasks run in order, so this group is the oldest.
+    this.#open.shift();
+    const { members } = group;
+    if (members.length === 1) return members[0]?.resolve(undefined);
+    const { clock } = this.#modules;
+    const deadline = new Deadline(clock, group.until - clock.now());
+    try {
+      await this.#runGroup(members, deadline);
+    } catch (error) {
+      for (const { reject } of members) reject(error);
+    } finally {
+      deadline.cancel();
+    }
+  }
+
+  #runGroup(members: readonly Member<K>[], deadline: Deadline): Promise<void> {
+    const { buggify, clock } = this.#modules;
+    const phase = this.#phase;
+    const { name } = phase;
+    // By replica set, and then by the number of replicas that are contacted first.
+    const subgroups = new Map<string, Subgroup<K, T>[]>();
+    const round = { name, deadline, begunAt: clock.now(), clock };
+    for (const member of members) {
+      const { first, preferenceList } = member.key;
+      const id = this.#idOf(preferenceList);
+      let byFirst = subgroups.get(id);
+      if (byFirst === undefined) subgroups.set(id, (byFirst = []));
+      (byFirst[first] ??= new Subgroup(this.#orderOf(member.key), first, round)).include(member);
+    }
+    const isWrite = !HAS_NEXT_ROUND.has(name);
+    let sendsLeft = isWrite && buggify("write-reaches-one-replica") ? 1 : Infinity;
+    return new GroupRound<K, T, Subgroup<K, T>>(
+      {
+        name,
+        quorums: [...subgroups.values()].flat(),
+        deadline,
+        send: (replica, keys, onResponse, _span, node) => {
+          sendsLeft -= 1;
+          if (sendsLeft >= 0)
+            phase.send({ node, replica, deadline: deadline.at }, keys, onResponse);
+        },
+        onEnded: (ended) => ended.forEach(({ quorum }) => quorum.close()),
+      },
+      this.#modules,
+    ).run();
+  }
+
+  /** If all replicas are contacted, the local one is first: failures may end the round before the last is. */
+  #orderOf({ first, preferenceList }: K): readonly NodeId[] {
+    const { replicas } = this.#modules;
+    const order = queryOrder(replicas, preferenceList);
+    if (first < order.length || !order.includes(replicas.self)) return order;
+    return [replicas.self, ...order.filter((node) => node !== replicas.self)];
+  }
+
+  /** Equal for lists of the same replicas. A layout reuses its lists, so each is described only once. */
+  #idOf(list: readonly NodeId[]): string {
+    let id = this.#setIds.get(list);
+    if (id === undefined) this.#setIds.set(list, (id = list.toSorted().join()));
+    return id;
+  }
+}
+
+function fits<K>(
+  group: Group<K>,
+  { bytes, deadline }: Pick<KeyRound<never>, "bytes" | "deadline">,
+): boolean {
+  return (
+    Math.abs(group.firstUntil - deadline.at) <= group.spreadMs &&
+    group.members.length < BATCH_ITEMS_MAX &&
+    group.bytes + bytes <= GROUP_BYTES_MAX
+  );
+}
+
+interface RoundFacts extends Pick<RoundModules, "clock"> {
+  readonly name: SharedPhase<never, never>["name"];
+  readonly deadline: Deadline;
+  readonly begunAt: Instant;
+}
+
+/** The keys of a shared round that have the same replicas. Each ends with its own verdict. */
+class Subgroup<K extends KeyRound<T>, T> implements SubgroupQuorum<K, T> {
+  readonly replicas: readonly NodeId[];
+  readonly first: number;
+  readonly #round: RoundFacts;
+  readonly #members: Member<K>[] = [];
+  readonly #sent = new Map<NodeId, readonly Member<K>[]>();
+  /** Keys that go on to another phase wait for each other, so that they share that too. */
+  #isHolding: boolean;
+  #pending = 0;
+  #hasFailed = false;
+
+  constructor(replicas: readonly NodeId[], first: number, round: RoundFacts) {
+    this.replicas = replicas;
+    this.first = first;
+    this.#round = round;
+    this.#isHolding = HAS_NEXT_ROUND.has(round.name);
+  }
+
+  get items(): readonly K[] {
+    return this.#members.map(({ key }) => key);
+  }
+
+  include(member: Member<K>): void {
+    this.#members.push(member);
+    this.#pending += 1;
+  }
+
+  /** A write that was reported as not applied must reach no further replica. */
+  sendTo(node: NodeId): readonly K[] {
+    const members = this.#members.filter(({ key }) => key.quorum.wantsMore?.() !== false);
+    this.#sent.set(node, members);
+    for (const { key } of members) key.quorum.send?.();
+    return members.map(({ key }) => key);
+  }
+
+  add(node: NodeId, response: GroupResponse<T>, now: Instant): void {
+    // The round falls back to another replica only if a whole message fails.
+    const lacksFallback = response.kind === "ok" && this.first < this.replicas.length;
+    this.#sent.get(node)?.forEach((member, at) => {
+      if (member.end !== undefined) return;
+      const own = responseAt(response, at);
+      member.key.quorum.add(node, own, now);
+      if (own.kind !== "ok") (member.failed ??= []).push({ node, failure: own.reason });
+      this.#decide(member, now, lacksFallback && own.kind !== "ok" ? "alone" : undefined);
+    });
+    if (!this.#isHolding) this.#resolveEnded(now);
+  }
+
+  hurry(): void {
+    const now = this.#round.clock.now();
+    for (const member of this.#members) {
+      if (member.end !== undefined) continue;
+      member.key.quorum.hurry?.();
+      this.#decide(member, now, undefined);
+    }
+    this.#isHolding = false;
+    this.#resolveEnded(now);
+  }
+
+  verdict(): Verdict {
+    if (this.#pending > 0) return "pending";
+    return this.#hasFailed ? "unreachable" : "met";
+  }
+
+  /** Called when the round has ended for this subgroup. */
+  close(): void {
+    for (const member of this.#members) member.end ??= "deadline";
+    this.#resolveEnded(this.#round.clock.now());
+  }
+
+  #decide(member: Member<K>, now: Instant, otherwise: "alone" | undefined): void {
+    const { deadline, name } = this.#round;
+    member.end = endOf(name, member.key.quorum.verdict(), deadline, now) ?? otherwise;
+    if (member.end === undefined) return;
+    this.#pending -= 1;
+    this.#hasFailed ||= member.end !== "met" && member.end !== "alone";
+  }
+
+  #resolveEnded(now: Instant): void {
+    const { begunAt, deadline, name } = this.#round;
+    const ms = Math.round(now - begunAt);
+    for (const member of this.#members) {
+      const { end, failed = NO_FAILURES } = member;
+      if (end === undefined || member.isResolved) continue;
+      member.isResolved = true;
+      member.key.deadline.spent(() => ({ ...deadline.phases()[0], phase: labelOf(name), ms, end }));
+      member.resolve(end === "alone" ? undefined : { end, failed });
+    }
+  }
+}
