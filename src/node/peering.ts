@@ -75,7 +75,9 @@ export class Peering {
       onCoordinatorHeartbeat: (heartbeat) => {
         const wantsReport = reports.wants(heartbeat.from);
         const report = { ...this.#heartbeats.ownState(), wantsReport };
-        const mayReportVersion = report.configVersion > 0 && coordinators.recordRequest(heartbeat);
+        const mayReportVersion =
+          (report.configVersion > 0 || heartbeat.isLeaving) &&
+          coordinators.recordRequest(heartbeat);
         return mayReportVersion ? report : { ...report, configVersion: 0 };
       },
       onMissed: (missed) => {
@@ -185,8 +187,8 @@ export class Peering {
   /** Responses that are already complete are still sent. */
   async close(): Promise<void> {
     this.#heartbeats.close();
-    this.#modules.coordinators.close();
     this.#modules.membership.close();
     await this.#modules.transport.close();
+    await this.#modules.coordinators.close();
   }
 }

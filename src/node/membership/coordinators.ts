@@ -1,15 +1,20 @@
 import { isWorkerId } from "../../core/config/workers.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { isFinal } from "../../core/layout/finalisation.ts";
 import type { CoordinatorHeartbeatMessage } from "../../core/messages/coordinator-heartbeat.ts";
 import type { DrainReport } from "../../core/messages/heartbeat.ts";
+import { FEATURES } from "../../core/releases/features.ts";
 import { awakeNow, type Clock, type Instant, type Timer } from "../../ports/clock.ts";
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { encodeMeta, metaKey } from "../store/meta.ts";
+import { decodeMeta, encodeMeta, metaKey } from "../store/meta.ts";
 import { LEASE_EXPIRY_MS } from "./config-lease.ts";
 
-/** Present if this node has ever reported its configuration version to a coordinator-only node. */
+/**
+ * Present if this node has ever reported its configuration version to a coordinator-only node. The value is `true` while
+ * it may do so, and a list of `SavedCoordinator` after a graceful stop.
+ */
 const HAD_COORDINATORS_KEY = metaKey("attended");
 /** A coordinator-only node that has sent no heartbeat for this long has stopped or is partitioned. */
 const GONE_MS = 2_000;
@@ -29,6 +34,13 @@ interface KnownOperations {
   readonly oldestEpoch: number;
   /** By `awakeNow`: when they have ended, even if the node is never heard again. */
   readonly endBy: number;
+}
+
+interface SavedCoordinator {
+  readonly id: NodeId;
+  /** Absent if its lease had expired. */
+  readonly version?: number | undefined;
+  readonly oldestEpoch: number;
 }
 
 interface CoordinatorsOptions {
@@ -58,28 +70,46 @@ export class Coordinators {
   readonly #operationsMs: number;
   /** By `awakeNow`: when the operations under leases from before this node's restart have ended. */
   readonly #unknownOperationsEndBy: number;
+  readonly #hadEntry: boolean;
+  /** The entry on disk is `true`. */
   #isNoted: boolean;
   #isNoting = false;
+  #isClosed = false;
   #sweepTimer: Timer | undefined;
 
   private constructor(
     options: CoordinatorsOptions,
     modules: CoordinatorsModules,
-    isNoted: boolean,
+    entry: Uint8Array | undefined,
   ) {
+    const saved = entry && decodeMeta(HAD_COORDINATORS_KEY, entry);
+    const isNoted = entry !== undefined && !Array.isArray(saved);
     this.#modules = modules;
+    this.#hadEntry = entry !== undefined;
     this.#isNoted = isNoted;
     this.#unknownUntil = isNoted ? modules.clock.now() + LEASE_EXPIRY_MS : 0;
     this.#operationsMs = LEASE_EXPIRY_MS + options.requestTimeoutMaxMs;
     this.#unknownOperationsEndBy = isNoted ? awakeNow(modules.clock) + this.#operationsMs : 0;
+    if (Array.isArray(saved)) this.#restore(saved);
   }
 
   static async open(
     options: CoordinatorsOptions,
     modules: CoordinatorsModules & { readonly storage: Storage },
   ): Promise<Coordinators> {
-    const [noted] = await modules.storage.getMany([HAD_COORDINATORS_KEY]);
-    return new Coordinators(options, modules, noted !== undefined);
+    const [entry] = await modules.storage.getMany([HAD_COORDINATORS_KEY]);
+    return new Coordinators(options, modules, entry);
+  }
+
+  /** No clock shows reliably how long this node was down, so each saved lease counts as confirmed just now. */
+  #restore(saved: readonly SavedCoordinator[]): void {
+    const { clock } = this.#modules;
+    const lease = { lastHeartbeatAt: clock.now(), previousLeaseGrantedAt: undefined };
+    for (const { id, oldestEpoch, version } of saved) {
+      if (version !== undefined) this.#known.set(id, { ...lease, version });
+      this.#recordOperations(id, oldestEpoch);
+    }
+    this.onConfig();
   }
 
   /** The coordinator-only nodes that have sent a heartbeat recently. Workers are part of their member. */
@@ -93,7 +123,7 @@ export class Coordinators {
   /**
    * Records a heartbeat.
    * @returns whether the response may include the configuration version. That extends a lease, so it is allowed only
-   * once `HAD_COORDINATORS_KEY` is on disk: after a restart, that entry shows that such leases may still be valid.
+   * once `HAD_COORDINATORS_KEY` is `true` on disk: after a restart, that entry shows that such leases may still be valid.
    */
   recordRequest(heartbeat: CoordinatorHeartbeatMessage): boolean {
     const { configVersion, from, isLeaving, oldestEpoch = 0 } = heartbeat;
@@ -102,6 +132,7 @@ export class Coordinators {
       this.#operations.delete(from);
       return false;
     }
+    if (this.#isClosed) return false;
     if (!this.#isNoted) {
       void this.#note();
       return false;
@@ -113,10 +144,14 @@ export class Coordinators {
     const previousLeaseGrantedAt =
       version >= this.#modules.clusterConfig().version ? undefined : known?.previousLeaseGrantedAt;
     this.#known.set(from, { version, lastHeartbeatAt: now, previousLeaseGrantedAt });
+    this.#recordOperations(from, oldestEpoch);
+    return true;
+  }
+
+  #recordOperations(from: NodeId, oldestEpoch: number): void {
     const endBy = awakeNow(this.#modules.clock) + this.#operationsMs;
     this.#operations.set(from, { oldestEpoch, endBy });
     this.#sweepTimer ??= this.#modules.clock.after(LEASE_EXPIRY_MS, () => this.#sweep());
-    return true;
   }
 
   /** Called when this node has switched to a new cluster configuration. */
@@ -156,8 +191,30 @@ export class Coordinators {
       }));
   }
 
-  close(): void {
+  /**
+   * Saves who may hold a lease, so that after the restart a change waits only for those nodes, which report at once.
+   *
+   * A list on disk must name every node that may hold a lease or run an operation under one. Otherwise a change would
+   * take effect while a partitioned node still acknowledges writes under the old configuration. So no lease is confirmed
+   * from here on, nor after the restart until `true` has replaced the list. No list is saved while leases from before a
+   * crash are unknown, or while a rollback is possible, because release 0.7.0 confirms leases and leaves the list as it is.
+   */
+  async close(): Promise<void> {
+    const { clock, clusterConfig, put, telemetry } = this.#modules;
+    this.#isClosed = true;
     this.#sweepTimer?.cancel();
+    if (!this.#hadEntry && !this.#isNoted) return;
+    if (awakeNow(clock) < this.#unknownOperationsEndBy) return;
+    if (!isFinal(clusterConfig(), FEATURES.workers.since)) return;
+    const saved = [...this.#operations].map(([id, { oldestEpoch }]): SavedCoordinator => ({
+      id,
+      oldestEpoch,
+      version: this.#known.get(id)?.version,
+    }));
+    await put({ key: HAD_COORDINATORS_KEY, value: encodeMeta(HAD_COORDINATORS_KEY, saved) }).catch(
+      (err: unknown) =>
+        telemetry.log.warn({ err }, "the leases of coordinator-only nodes could not be saved"),
+    );
   }
 
   /** Removes the nodes whose last heartbeat is so old that their lease has expired, or their operations have ended. */

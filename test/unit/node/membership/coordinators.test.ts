@@ -64,3 +64,60 @@ test("a member stops tracking a coordinator-only node whose heartbeats have ende
   // No timer is pending.
   expect(await time.step()).toBe(false);
 });
+
+/** A member that has granted c1 a lease. `open` starts it again on the same disk. */
+async function memberWithLease(release: string) {
+  const time = new VirtualTime({ drain });
+  const storage = await new MemoryDisk().open();
+  const state = { config: { ...CONFIG, finality: { release, identity: "0".repeat(16) } } };
+  const open = (): Promise<Coordinators> =>
+    Coordinators.open(
+      { requestTimeoutMaxMs: 30_000 },
+      {
+        clock: time.clock(),
+        clusterConfig: () => state.config,
+        put: (write) => storage.batch([write], { sync: true }),
+        storage,
+        telemetry: new RecordingTelemetry(),
+      },
+    );
+  const first = await open();
+  await grant(first);
+  return { first, open, state };
+}
+
+async function grant(coordinators: Coordinators): Promise<void> {
+  expect(coordinators.recordRequest(HEARTBEAT)).toBe(false);
+  await drain();
+  expect(coordinators.recordRequest(HEARTBEAT)).toBe(true);
+}
+
+test("after a graceful stop, a change waits only for the nodes that held a lease", async () => {
+  const { first, open, state } = await memberWithLease("0.8.0");
+  await first.close();
+  expect(first.recordRequest(HEARTBEAT)).toBe(false);
+  const second = await open();
+  expect(second.areLagging).toBe(false);
+  expect(second.drainReports).toMatchObject([{ coordinator: "c1" }]);
+  state.config = { ...state.config, version: CONFIG.version + 1 };
+  second.onConfig();
+  expect(second.areLagging).toBe(true);
+  second.recordRequest({ ...HEARTBEAT, isLeaving: true });
+  expect(second.areLagging).toBe(false);
+});
+
+test("after a crash a change waits for unknown leases, even if graceful stops precede and follow it", async () => {
+  const { first, open } = await memberWithLease("0.8.0");
+  await first.close();
+  await grant(await open());
+  const afterCrash = await open();
+  expect(afterCrash.areLagging).toBe(true);
+  await afterCrash.close();
+  expect((await open()).areLagging).toBe(true);
+});
+
+test("a member saves no leases while it may be rolled back to 0.7.0", async () => {
+  const { first, open } = await memberWithLease("0.7.0");
+  await first.close();
+  expect((await open()).areLagging).toBe(true);
+});

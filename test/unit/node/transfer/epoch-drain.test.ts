@@ -159,11 +159,13 @@ describe("a joining node reports that it is waiting for", () => {
     ]);
   });
 
-  test("a member that has just restarted, and so does not know which coordinator-only nodes are active", async () => {
+  test("a member that has just restarted from a crash, and so does not know which coordinator-only nodes are active", async () => {
     const cluster = await open();
     await cluster.coordinator();
     await cluster.time.advance(1_000);
-    await restart(cluster, cluster.node(2));
+    cluster.node(2).kill();
+    await cluster.run(cluster.node(2).start());
+    await cluster.untilConnected();
     await cluster.time.advance(12_000);
     expect(await awaitedByJoin(cluster)).toEqual([{ node: "n2", why: "restarted" }]);
   });
