@@ -509,6 +509,17 @@ const CASES: Readonly<Record<string, Case>> = {
     ],
     quiet: [{ [`process_start_time_seconds{${NODE}}`]: "100x5 400x300" }],
   },
+  KvWorkerFailures: {
+    fires: [
+      {
+        series: { [`kv_worker_failures_total{${NODE}}`]: "0x5 1x5 2x5 3x20" },
+        notYet: "15m",
+        at: "20m",
+        labels: NODE_LABELS,
+      },
+    ],
+    quiet: [{ [`kv_worker_failures_total{${NODE}}`]: "0x5 2x300" }],
+  },
   KvVersionSkew: {
     fires: [
       {

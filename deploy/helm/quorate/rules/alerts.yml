@@ -267,6 +267,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} restarted more than twice in the last hour"
           runbook_url: docs/runbooks/KvRestarts.md
+      - alert: KvWorkerFailures
+        expr: increase(kv_worker_failures_total[1h]) > 2.5
+        labels:
+          severity: ticket
+        annotations:
+          summary: "Workers of {{ $labels.instance }} failed more than twice in the last hour"
+          runbook_url: docs/runbooks/KvWorkerFailures.md
       - alert: KvVersionSkew
         # 0.2.0 and 0.2.1 count as one release: they may run side by side indefinitely.
         expr: >-
