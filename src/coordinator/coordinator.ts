@@ -62,6 +62,8 @@ import { labelOfWrite } from "../core/key-operations.ts";
 
 export interface CoordinatorOptions extends AdmissionOptions {
   readonly backgroundRepairsMax: number;
+  /** How many processes coordinate for this node: a member and its workers. Default: 1. */
+  readonly processes?: number | undefined;
 }
 
 export interface CoordinatorModules
@@ -100,7 +102,7 @@ export class Coordinator implements Operations {
     this.#leadingSlashes = new LeadingSlashLog(modules);
     this.#listings = new Listings(shared);
     const read = (request: ReadRequest): Promise<ReadResult> => this.read(request);
-    this.#quotas = new Quotas({ ...shared, read });
+    this.#quotas = new Quotas(options.processes ?? 1, { ...shared, read });
     const write = (request: WriteRequest): Promise<WriteResult> => this.#write(request, request);
     this.#batches = new Batches(options, {
       ...this.#modules,

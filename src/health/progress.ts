@@ -115,7 +115,7 @@ const WHY: ReadonlyMap<string, string> = new Map([
   ["copying", "copying"],
   ["requests", "still running"],
   ["older-release", "its release cannot report them"],
-  ["coordinator", "a coordinator-only node that has not reported their end"],
+  ["coordinator", "a worker or coordinator-only node that has not reported their end"],
   ["restarted", "restarted, so it cannot report for coordinator-only nodes"],
 ]);
 

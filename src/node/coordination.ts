@@ -18,8 +18,6 @@ import { bucketWatermark, keyWatermark, mirrorOfKey } from "../core/mirror/mirro
 
 export interface CoordinationOptions extends CoordinatorOptions {
   readonly clusterId: ClusterId;
-  /** On a member with workers: the part of `operationsMax` that they leave to it now. */
-  readonly operationsLeft?: (() => number) | undefined;
 }
 
 interface CoordinationModules extends Omit<
@@ -51,7 +49,7 @@ export class Coordination {
     const secrets = secret.textsOr(options.clusterId);
     const signer = (): number => secret.signer;
     const identity = (): TokenIdentity => tokenIdentityOf(clusterConfig());
-    this.coordinator = new Coordinator(withCurrentLimit(options), {
+    this.coordinator = new Coordinator(options, {
       ...modules,
       clusterWatermark: (key, mode) => {
         const { clusterWatermark: all, siblingsLimit } = tombstoneGc;
@@ -83,15 +81,4 @@ export class Coordination {
     this.coordinator.waitingWrites.end();
     this.#subscribers.end();
   }
-}
-
-function withCurrentLimit(options: CoordinationOptions): CoordinatorOptions {
-  const { operationsLeft } = options;
-  if (operationsLeft === undefined) return options;
-  return {
-    ...options,
-    get operationsMax() {
-      return operationsLeft();
-    },
-  };
 }

@@ -27,6 +27,7 @@ import type { CheckedStorage } from "./io/level/checked-storage.ts";
 import { CompactionPriority } from "./io/level/compaction-priority.ts";
 import { directoryError, markForSalvage, openDatabase, recordOwner } from "./io/level/database.ts";
 import { showLevelStats } from "./io/level/level-stats.ts";
+import { AppliedFiles, type WatchedFilesModules } from "./io/files/watched-files.ts";
 import { connectionsWithin } from "./io/files/open-files.ts";
 import { HttpMirrorLink } from "./io/mirror/http-mirror-link.ts";
 import { openSecret } from "./io/open-secret.ts";
@@ -51,6 +52,7 @@ import { salvageDatabase } from "./resync/salvage.ts";
 import { PEER_REPORTS_MS_MAX } from "./resync/resync.ts";
 
 const READY_POLL_MS = 20;
+const WORKER_LATE_MS = 60_000;
 
 export interface RunningNode {
   readonly clientAddress: Address;
@@ -64,6 +66,7 @@ export interface RunningNode {
 interface Outside {
   readonly secret: ClusterSecret;
   readonly telemetry: SystemTelemetry & { readonly tracer: OtelTracer | undefined };
+  readonly appliedFiles: AppliedFiles;
   readonly traffic: TrafficLog;
   readonly diagnostics: Diagnostics;
   /** undefined if the node does not use TLS. */
@@ -178,12 +181,12 @@ function asMember(node: ServedNode | undefined): Node {
  * Runs this process as a worker of the member that started it: a coordinator-only node without a port of its own.
  * Resolves when the member has stopped it. See docs/design/018-workers.md.
  */
-export async function runWorker(): Promise<void> {
+export async function runWorker(terminated: AbortSignal): Promise<void> {
   const channel = await MemberChannel.open();
-  const { config: ofMember, id, relay } = channel.start;
-  const config = { ...ofMember, id, ownMember: ofMember.id };
+  const { config: ofMember, id, processes, relay } = channel.start;
+  const config = { ...ofMember, id, ownMember: ofMember.id, processes };
   const own = { ...(await outsideOf(ofMember, channel)), dev: NO_DEV };
-  const { certificates, diagnostics, mirrorLink, telemetry, users } = own;
+  const { appliedFiles, diagnostics, telemetry, users } = own;
   const { node } = await openCoordinator(config, own);
   let draining = false;
   const view = liveView(config, {
@@ -194,17 +197,24 @@ export async function runWorker(): Promise<void> {
   });
   const member = { relay, canCoordinate: () => node.canCoordinate };
   const api = await openApi(config, { node, view }, { ...own, member });
-  for (const followed of [certificates, users, mirrorLink]) followed?.watch();
   const stopRequested = channel.serve({
     api,
+    appliedFiles,
     hotKeys: diagnostics.hotKeys,
     segmentsOf: (bucket) => view.bucket(bucket)?.partitionSegments,
     telemetry,
     onStopAnnounced: () => (draining = true),
   });
+  const late = systemClock.after(WORKER_LATE_MS, () =>
+    telemetry.log.warn({}, "a worker is not ready: check that it reaches the members in --peers"),
+  );
   while (!node.canCoordinate) await sleep(systemClock, READY_POLL_MS);
   await node.sourcesChecked();
+  late.cancel();
   await channel.send({ kind: "ready" });
+  const report = (): void => void channel.send({ kind: "terminated" });
+  if (terminated.aborted) report();
+  else terminated.addEventListener("abort", report);
   await stopRequested;
   draining = true;
   await drained(config, { api, node }, telemetry);
@@ -247,12 +257,13 @@ async function outsideOf(config: Config, channel?: MemberChannel): Promise<Omit<
     destination: channel && { write: (line) => channel.log(line) },
   });
   const telemetry = { ...untraced, tracer: await openTracer(config, untraced) };
-  const certificates = await certificatesOf(config, telemetry);
+  const appliedFiles = new AppliedFiles(channel?.start.files);
+  const following = { appliedFiles, clock: systemClock, telemetry, secret };
+  const certificates = await certificatesOf(config, following);
   if (channel === undefined) {
     warnOfTransition(config, { secret, telemetry });
     warnOfSharedAddresses(config, telemetry);
   }
-  const following = { clock: systemClock, telemetry, secret };
   const users =
     config.users === undefined ? undefined : await KnownUsers.open(config.users, following);
   const mirrorLink = await HttpMirrorLink.open(config, {
@@ -264,7 +275,7 @@ async function outsideOf(config: Config, channel?: MemberChannel): Promise<Omit<
     clock: suspendAwareClock(systemClock),
     requests: telemetry.requests,
   });
-  return { diagnostics, secret, telemetry, traffic, certificates, users, mirrorLink };
+  return { appliedFiles, diagnostics, secret, telemetry, traffic, certificates, users, mirrorLink };
 }
 
 /** Warns about settings that are meant only for a transition, because they weaken security if left on. */
@@ -373,9 +384,7 @@ async function openMember(
 ): Promise<OpenedNode> {
   const { clusterId, data, id: nodeId } = config;
   const { telemetry, workers } = outside;
-  const operationsLeft =
-    workers && (() => workers.remainderOf("operationsMax", config.operationsMax));
-  const options = { ...config, operationsLeft };
+  const options = { ...config, processes: workers?.processes };
   const rng = systemRng();
   const owner = `${clusterId}/${nodeId}\n`;
   const openOn = async (storage: CheckedStorage): Promise<Node> => {
@@ -456,10 +465,10 @@ function transportOf(
 /** @returns undefined if the node does not use TLS. */
 async function certificatesOf(
   { tlsCert, tlsKey, tlsCa }: Config,
-  telemetry: SystemTelemetry,
+  modules: WatchedFilesModules,
 ): Promise<Certificates | undefined> {
   if (tlsCert === undefined || tlsKey === undefined) return undefined;
-  return Certificates.open({ tlsCert, tlsKey, tlsCa }, { clock: systemClock, telemetry });
+  return Certificates.open({ tlsCert, tlsKey, tlsCa }, modules);
 }
 
 interface Deferred {

@@ -51,11 +51,14 @@ export function addServe(program: KvCommand, shell: Shell): void {
     });
 }
 
-/** A signal to the process group reaches the workers too, but only their member stops them, in the order of its drain. */
+/** A signal to the process group reaches the workers too, so a worker only reports SIGTERM, and its member stops it. */
 async function serveAsWorker(shell: Shell): Promise<number> {
-  using _ = shell.takeSignals(() => {});
+  const terminated = new AbortController();
+  using _ = shell.takeSignals((signal) => {
+    if (signal === "SIGTERM") terminated.abort();
+  });
   const { runWorker } = await import("../../node/main.ts");
-  await runWorker();
+  await runWorker(terminated.signal);
   return EXIT.ok;
 }
 

@@ -24,6 +24,7 @@ interface BucketQuotaModules {
  * a measurement rejects a write.
  */
 export class BucketQuota {
+  readonly #processes: number;
   readonly #modules: BucketQuotaModules;
   readonly #estimatesFrom: Instant;
   #usedBytes = 0;
@@ -36,7 +37,9 @@ export class BucketQuota {
   #isMeasuring = false;
   readonly #waiting = new Set<() => void>();
 
-  constructor(modules: BucketQuotaModules) {
+  /** @param processes how many share the node's allowance */
+  constructor(processes: number, modules: BucketQuotaModules) {
+    this.#processes = processes;
     this.#modules = modules;
     this.#estimatesFrom = modules.clock.now() + FIRST_COUNT_MS_MAX;
   }
@@ -98,7 +101,8 @@ export class BucketQuota {
   #allowance(quotaBytes: number): number {
     const free = quotaBytes - this.#usedBytes;
     if (free <= 0) return 0;
-    return Math.min(quotaBytes * ALLOWANCE_MAX, Math.max(quotaBytes * ALLOWANCE_MIN, free));
+    const ofNode = Math.min(quotaBytes * ALLOWANCE_MAX, Math.max(quotaBytes * ALLOWANCE_MIN, free));
+    return ofNode / this.#processes;
   }
 
   async #measure(quotaBytes: number): Promise<void> {

@@ -56,6 +56,7 @@ interface Check {
 
 /** Enforces the buckets' size quotas. It comes before the node's shared queues, so that its waits hold up no other bucket. */
 export class Quotas {
+  readonly #processes: number;
   readonly #modules: Modules;
   readonly #waiting: ConcurrencyLimit;
   readonly #quotas: Record<QuotaPart, Map<BucketName, BucketQuota>> = {
@@ -63,7 +64,8 @@ export class Quotas {
     leases: new Map(),
   };
 
-  constructor(modules: Modules) {
+  constructor(processes: number, modules: Modules) {
+    this.#processes = processes;
     this.#modules = modules;
     const about = { bound: "quotaWaitsMax", max: WAITING_MAX, what: "quota checks" };
     this.#waiting = new ConcurrencyLimit(about, modules);
@@ -282,7 +284,7 @@ export class Quotas {
       this.#quotaOf(bucket) === undefined
         ? { bytes: 0, isComplete: true }
         : measureBucket(bucket, part);
-    const quota = new BucketQuota({ clock, measure });
+    const quota = new BucketQuota(this.#processes, { clock, measure });
     quotas.set(bucket, quota);
     return quota;
   }

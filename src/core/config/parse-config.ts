@@ -61,8 +61,10 @@ export function parseConfig(origins: {
     values.set("recordCacheBytes", recordCacheBytes);
   }
   if (values.get("role") === "coordinator") {
-    const input = UNUSED_BY_COORDINATORS.find((name) =>
-      layers.some(({ texts }) => texts.has(name)),
+    // A deployment may turn workers off for all of its nodes at once.
+    const isOff = (name: OptionName): boolean => name === "workers" && values.get(name) === 0;
+    const input = UNUSED_BY_COORDINATORS.find(
+      (name) => !isOff(name) && layers.some(({ texts }) => texts.has(name)),
     );
     if (input !== undefined) throw new KvError("option-invalid", unusedOption(input));
     values.set("id", values.get("id") ?? parseNodeId("coordinator"));

@@ -7,8 +7,10 @@ const AUTO_MAX = 4;
 /** A single worker would only move the bottleneck. */
 const AUTO_MIN = 2;
 const MiB = 1024 * 1024;
-/** The heap and the peer queues of one process. */
-const PROCESS_BYTES = 256 * MiB;
+/** The heap of one process, without its peer queues. */
+const HEAP_BYTES = 160 * MiB;
+/** A smaller cluster is likely to grow to this. */
+const MEMBERS_MIN = 3;
 
 const NAME_LENGTH_MAX = 20;
 /** No other coordinator-only node has such an id, because theirs end with "-" and six digits. */
@@ -28,14 +30,19 @@ export interface Resources {
 }
 
 type MemoryOptions = Readonly<
-  Record<"clientBytesMax" | "commitQueueBytesMax" | "storageMemoryBytes", number>
+  Record<
+    "clientBytesMax" | "commitQueueBytesMax" | "peerQueueBytesMax" | "storageMemoryBytes",
+    number
+  > & { peers: readonly unknown[] }
 >;
 
 /** `--workers auto`: one for each whole core but the member's, as far as they fit into the memory that it leaves. */
 export function autoWorkers({ cores, memoryBytes }: Resources, options: MemoryOptions): number {
   const { clientBytesMax, commitQueueBytesMax, storageMemoryBytes } = options;
-  const memberBytes = PROCESS_BYTES + clientBytesMax + commitQueueBytesMax + storageMemoryBytes;
-  const fitting = Math.floor((memoryBytes - memberBytes) / PROCESS_BYTES);
+  const processBytes =
+    HEAP_BYTES + Math.max(MEMBERS_MIN, options.peers.length) * options.peerQueueBytesMax;
+  const memberBytes = processBytes + clientBytesMax + commitQueueBytesMax + storageMemoryBytes;
+  const fitting = Math.floor((memoryBytes - memberBytes) / processBytes);
   const count = Math.min(AUTO_MAX, Math.floor(cores) - 1, fitting);
   return count < AUTO_MIN ? 0 : count;
 }

@@ -6,9 +6,8 @@ import { checkServerIdentity, createSecureContext, TLSSocket } from "node:tls";
 import { fileText } from "../../core/encoding/file-text.ts";
 import { flagOf } from "../../core/config/config.ts";
 import { KvError } from "../../core/errors.ts";
-import type { Clock } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { WatchedFiles } from "./files/watched-files.ts";
+import { firstContent, WatchedFiles, type WatchedFilesModules } from "./files/watched-files.ts";
 import { acceptPlaintext } from "./optional-tls.ts";
 
 /** This node's certificate and key, and the CAs that it trusts, as PEM text for node:tls. */
@@ -32,11 +31,7 @@ interface CertifiedServerOptions extends ServerOptions {
 }
 
 const CERTIFICATE = /^-----BEGIN (X509 |TRUSTED )?CERTIFICATE-----/;
-
-interface CertificatesModules {
-  readonly clock: Clock;
-  readonly telemetry: Telemetry;
-}
+const WHAT = "certificates";
 
 /** A node's TLS certificates, reloaded when their files change. */
 export class Certificates {
@@ -45,12 +40,12 @@ export class Certificates {
   readonly #servers: Server[] = [];
   #credentials: Credentials;
 
-  private constructor(files: Files, credentials: Credentials, modules: CertificatesModules) {
+  private constructor(files: Files, credentials: Credentials, modules: WatchedFilesModules) {
     this.#credentials = credentials;
     this.#telemetry = modules.telemetry;
     this.#noteExpiry();
     const source = {
-      what: "certificates",
+      what: WHAT,
       read: () => readCredentials(files),
       isSame,
       // A certificate and key that do not match may be in mid-renewal. `check` then throws, and the old pair stays in
@@ -66,8 +61,8 @@ export class Certificates {
   }
 
   /** @throws KvError `option-invalid`, naming the file that cannot be used. */
-  static async open(files: Files, modules: CertificatesModules): Promise<Certificates> {
-    const credentials = await readCredentials(files);
+  static async open(files: Files, modules: WatchedFilesModules): Promise<Certificates> {
+    const credentials = await firstContent(WHAT, () => readCredentials(files), modules);
     check(credentials, files);
     return new Certificates(files, credentials, modules);
   }

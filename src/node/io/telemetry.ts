@@ -112,7 +112,10 @@ export function systemTelemetry(opts: {
     onScrape: (updateGauges) => void gaugeUpdaters.push(updateGauges),
     beforeScrape: (collect) => void collectors.push(collect),
     usage,
-    totals: () => ({ series: seriesOf(families), usage: usage() }),
+    totals: () => {
+      for (const update of gaugeUpdaters) update();
+      return { series: seriesOf(families), usage: usage() };
+    },
     addSeries: ({ name, labels, values }) => families[name].with(...labels).merge(values),
     addUsage,
     writeLine: (line) => destination.write(line),

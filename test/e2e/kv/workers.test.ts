@@ -1,5 +1,5 @@
 import { once } from "node:events";
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { connect } from "node:net";
 import { join } from "node:path";
@@ -113,6 +113,34 @@ describe("two members, of which n1 has two workers", () => {
     expect(await sumOf("kv_requests_total")).toBeGreaterThan(before);
     expect(await sumOf("kv_worker_failures_total")).toBe(1);
   });
+
+  test("SIGTERM to one worker replaces it, and is no failure", async () => {
+    const [stopped = 0] = pids;
+    process.kill(stopped, "SIGTERM");
+    pids = await waitForWorkers(url, 2, { without: [stopped] });
+    expect(await sumOf("kv_worker_failures_total")).toBe(1);
+  });
+
+  test.skipIf(!existsSync("/proc"))(
+    "100 pipelined waiting reads do not take 100 of the member's descriptors",
+    async () => {
+      const descriptors = (): number => readdirSync(`/proc/${cluster.node("n1").pid}/fd`).length;
+      const before = descriptors();
+      const socket = connect(Number(new URL(url).port), "127.0.0.1");
+      const get = (target: string): string => `GET ${target} HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n`;
+      let responses = "";
+      socket.on("data", (chunk) => (responses += String(chunk)));
+      socket.write(get("/v1/kv/default/awaited?wait&timeout=30000").repeat(100));
+      await send(open(), "GET /v1/debug/activity?seconds=1");
+      expect(descriptors()).toBeLessThan(before + 20);
+      await send(open(), "PUT /v1/kv/default/awaited", "v");
+      await waitFor(
+        "all responses",
+        () => responses.match(/HTTP\/1.1 200/g)?.length === 100 || undefined,
+      );
+      socket.destroy();
+    },
+  );
 
   test("the member serves clients while all workers are paused, and then sends them back", async () => {
     for (const pid of pids) process.kill(pid, "SIGSTOP");
@@ -234,6 +262,26 @@ describe.skipIf(!needs("openssl"))("one member with two workers, TLS and users",
         served += +((await send(client, "GET /v1/kv/default/no")).status === 404);
     }
     expect(served).toBeLessThanOrEqual(1 + (20 * (performance.now() - startedAt)) / 1_000);
+    await Promise.all(clients.map((client) => client.destroy()));
+  });
+
+  test("old and new workers use the member's users, also once the file is unusable", async () => {
+    const file = join(folder, "users.json");
+    const [killed = 0] = await waitForWorkers(url, 2);
+    await writeFile(
+      file,
+      JSON.stringify({ users: { root: { role: "operator" }, late: { role: "writer" } } }),
+    );
+    await waitFor("the reload", () => /users were renewed/.exec(cluster.node("n1").log())?.[0]);
+    await writeFile(file, "{");
+    process.kill(killed, "SIGKILL");
+    await waitForWorkers(url, 2, { without: [killed] });
+    const tls = tlsOf("late");
+    const clients = Array.from({ length: 6 }, () => new Client(url, tls));
+    const replies: Reply[] = [];
+    for (const client of clients) replies.push(await send(client, "PUT /v1/kv/default/k", "v"));
+    expect(replies.map(({ status }) => status)).toEqual(Array(6).fill(204));
+    expect(new Set(replies.map(({ by }) => by)).size).toBe(2);
     await Promise.all(clients.map((client) => client.destroy()));
   });
 });

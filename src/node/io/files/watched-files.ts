@@ -18,36 +18,78 @@ interface Source<T> {
   readonly apply: (content: T) => LogFields;
 }
 
+/**
+ * The content that is in use, by `Source.what`. Only a member reads the files, and it passes this on to its workers. A
+ * worker that polled them itself could miss a revocation, if the next edit made the file unusable.
+ */
+export class AppliedFiles {
+  readonly contents: Map<string, unknown>;
+  readonly #listeners: ((what: string, content: unknown) => void)[] = [];
+
+  constructor(contents: ReadonlyMap<string, unknown> = new Map()) {
+    this.contents = new Map(contents);
+  }
+
+  set(what: string, content: unknown): void {
+    this.contents.set(what, content);
+    for (const listener of this.#listeners) listener(what, content);
+  }
+
+  watch(listener: (what: string, content: unknown) => void): void {
+    this.#listeners.push(listener);
+  }
+}
+
+export interface WatchedFilesModules {
+  readonly clock: Clock;
+  readonly telemetry: Telemetry;
+  readonly appliedFiles?: AppliedFiles | undefined;
+}
+
+/** The content to start with: in a worker that of its member, and otherwise that of the files. */
+export async function firstContent<T>(
+  what: string,
+  read: () => Promise<T>,
+  { appliedFiles }: WatchedFilesModules,
+): Promise<T> {
+  return (appliedFiles?.contents.get(what) as T | undefined) ?? read();
+}
+
 /** Reloads files that may change while the node runs. If new content is unusable, the old content stays in use. */
 export class WatchedFiles<T> extends Worker {
   readonly #source: Source<T>;
-  readonly #modules: { readonly clock: Clock; readonly telemetry: Telemetry };
+  readonly #modules: WatchedFilesModules;
   #applied: T;
   /** Why the current content of the files is not used; logged once. */
   #rejection = "";
 
-  constructor(
-    source: Source<T>,
-    applied: T,
-    modules: { readonly clock: Clock; readonly telemetry: Telemetry },
-  ) {
+  constructor(source: Source<T>, applied: T, modules: WatchedFilesModules) {
     super(modules.clock, { run: () => this.#poll(), everyMs: POLL_MS });
     this.#source = source;
     this.#applied = applied;
     this.#modules = modules;
     this.#reportUnusable(0);
+    modules.appliedFiles?.set(source.what, applied);
+    modules.appliedFiles?.watch((what, content) => {
+      if (what === source.what && content !== this.#applied) this.#apply(content as T);
+    });
+  }
+
+  #apply(content: T): void {
+    const facts = this.#source.apply(content);
+    this.#applied = content;
+    this.#modules.telemetry.log.info(facts, `the ${this.#source.what} were renewed`);
   }
 
   /** Compares content, not modification times or file events: files mounted by Kubernetes change behind a symbolic link. */
   async #poll(): Promise<void> {
-    const { what, read, isSame, apply } = this.#source;
+    const { what, read, isSame } = this.#source;
     const { log } = this.#modules.telemetry;
     try {
       const content = await read();
       if (!isSame(content, this.#applied)) {
-        const facts = apply(content);
-        this.#applied = content;
-        log.info(facts, `the ${what} were renewed`);
+        this.#apply(content);
+        this.#modules.appliedFiles?.set(what, content);
       }
       this.#rejection = "";
       this.#reportUnusable(0);

@@ -9,11 +9,12 @@ export interface Workers {
   readonly isAvailable: boolean;
   /** The client connections that the workers have. */
   readonly connections: number;
-  /** @param owner `onChange` is called when the result of `remainderOf` may have changed */
+  /** @param owner `onChange` is called when the result of `clientBytesLeft` may have changed */
   start(owner: { readonly relay: RelayAddress; readonly onChange: () => void }): void;
   /** @returns false if no worker is available */
   handOver(socket: Socket, arrival: SharedArrival): boolean;
-  remainderOf(name: "clientBytesMax", total: number): number;
+  /** What the ready workers leave to the member of the byte budget. */
+  clientBytesLeft(total: number): number;
   /** Brings the member's metrics up to date with the workers'. */
   collectMetrics(): Promise<void>;
   /** Starts to count. @returns a function that ends the count, and gives each worker's result */

@@ -100,8 +100,9 @@ export class Exchange {
     this.#lastOnConnection = opts.lastOnConnection;
     this.#clientBytes = opts.clientBytes;
     this.#sendTimes = opts.sendTimes;
-    this.receivedAt = opts.sendTimes.now();
-    const relayed = opts.arrival && receivedArrival(opts.arrival, this.receivedAt);
+    const now = opts.sendTimes.now();
+    const relayed = opts.arrival && receivedArrival(opts.arrival, now);
+    this.receivedAt = relayed?.receivedAt ?? now;
     this.sentAfter = relayed?.sentAfter ?? opts.sendTimes.sentAfter(request.socket);
     this.#isAfterPause = relayed?.showsDelay ?? opts.sendTimes.isAfterPause(this.receivedAt);
     this.#dates = opts.dates;

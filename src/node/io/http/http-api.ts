@@ -265,7 +265,7 @@ export class HttpApi {
   }
 
   async #startWorkers(workers: Workers): Promise<void> {
-    const { server, address } = await openRelayServer((request, response) => {
+    const { server, address } = await openRelayServer(this.#options, (request, response) => {
       const { socket } = request;
       if (!this.#fromWorkers.has(socket)) {
         this.#fromWorkers.add(socket);
@@ -275,7 +275,7 @@ export class HttpApi {
     });
     this.#relayServer = server;
     const onChange = (): void =>
-      this.#clientBytes.resize(workers.remainderOf("clientBytesMax", this.#options.clientBytesMax));
+      this.#clientBytes.resize(workers.clientBytesLeft(this.#options.clientBytesMax));
     workers.start({ relay: address, onChange });
   }
 

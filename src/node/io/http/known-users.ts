@@ -6,20 +6,18 @@ import { KvError, messageOf } from "../../../core/errors.ts";
 import { userChanges } from "../../../core/access/user-changes.ts";
 import { markOf, parseUsers, type User, type Users } from "../../../core/access/users.ts";
 import type { ClusterSecret } from "../../../core/access/cluster-secret.ts";
-import type { Clock } from "../../../ports/clock.ts";
-import type { LogFields, Logger, Telemetry } from "../../../ports/telemetry.ts";
+import type { LogFields, Logger } from "../../../ports/telemetry.ts";
 import { certificateNameOf } from "../certificates.ts";
-import { WatchedFiles } from "../files/watched-files.ts";
+import { firstContent, WatchedFiles, type WatchedFilesModules } from "../files/watched-files.ts";
 import { RELAYED_CLIENTS } from "./request/relayed-client.ts";
 import type { RequestHead } from "./request/request-head.ts";
 
-interface KnownUsersModules {
-  readonly clock: Clock;
-  readonly telemetry: Telemetry;
+interface KnownUsersModules extends WatchedFilesModules {
   /** The cluster secret. */
   readonly secret: ClusterSecret;
 }
 
+const WHAT = "users";
 const BEARER = /^bearer +([\w.~+/-]+=*)$/i;
 
 /** Authenticates requests against the users file, which is reloaded while the node runs. */
@@ -37,7 +35,7 @@ export class KnownUsers {
     this.#secret = modules.secret;
     this.#log = modules.telemetry.log;
     const source = {
-      what: "users",
+      what: WHAT,
       read: () => readFile(file).then(fileText),
       isSame: (a: string, b: string) => a === b,
       apply: (renewed: string) => this.#reload(renewed),
@@ -54,7 +52,8 @@ export class KnownUsers {
   /** @throws KvError `option-invalid` */
   static async open(file: string, modules: KnownUsersModules): Promise<KnownUsers> {
     try {
-      return new KnownUsers(file, fileText(await readFile(file)), modules);
+      const text = await firstContent(WHAT, () => readFile(file).then(fileText), modules);
+      return new KnownUsers(file, text, modules);
     } catch (error) {
       const why = messageOf(error);
       throw new KvError(

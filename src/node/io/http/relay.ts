@@ -31,6 +31,9 @@ const HEADER_BYTES_MAX = 256 * 1024;
 const HEADERS_TIMEOUT_MS = 10_000;
 /** Only the worker closes an idle connection, so that it never sends a request on one that is closing. */
 const IDLE_MS = 5_000;
+const IDLE_SOCKETS_MAX = 64;
+/** How often node:http checks for `HEADERS_TIMEOUT_MS`. */
+const LATE_CHECK_MS = 500;
 const HOP_BY_HOP: ReadonlySet<string> = new Set(["connection", "keep-alive", "transfer-encoding"]);
 
 export interface RelayAddress {
@@ -46,6 +49,7 @@ interface Relayed {
 
 /** The member's end. It leaves the timeouts and limits of client connections to the workers. */
 export async function openRelayServer(
+  { clientConnectionsMax }: { readonly clientConnectionsMax: number },
   serve: (request: IncomingMessage, response: HttpResponder) => void,
 ): Promise<{ readonly server: Server; readonly address: RelayAddress }> {
   const token = randomBytes(TOKEN_BYTES).toString("hex");
@@ -53,6 +57,7 @@ export async function openRelayServer(
   const options = {
     maxHeaderSize: HEADER_BYTES_MAX,
     headersTimeout: HEADERS_TIMEOUT_MS,
+    connectionsCheckingInterval: LATE_CHECK_MS,
     requestTimeout: 0,
     keepAliveTimeout: 0,
   };
@@ -67,6 +72,8 @@ export async function openRelayServer(
     RELAYED_CLIENTS.set(socket, client);
     serve(Object.assign(request, head), response as HttpResponder);
   });
+  // The descriptors beyond this are for the storage. Each client connection needs at most one, and others are idle.
+  server.maxConnections = clientConnectionsMax + 4 * IDLE_SOCKETS_MAX;
   Object.assign(server, { httpAllowHalfOpen: true });
   await listen(server, { host: HOST, port: 0 });
   return { server, address: { port: (server.address() as AddressInfo).port, token } };
@@ -76,7 +83,13 @@ export async function openRelayServer(
 export class RelayClient {
   readonly #address: RelayAddress;
   readonly #sendTimes: SendTimes;
-  readonly #agent = new Agent({ keepAlive: true, timeout: IDLE_MS });
+  readonly #agent = new Agent({
+    keepAlive: true,
+    timeout: IDLE_MS,
+    maxFreeSockets: IDLE_SOCKETS_MAX,
+  });
+  /** For each client connection: resolves when its latest relayed request has ended. */
+  readonly #latest = new WeakMap<Socket, Promise<void>>();
   readonly #certificateNames = new WeakMap<Socket, string>();
 
   constructor(address: RelayAddress, sendTimes: SendTimes) {
@@ -91,7 +104,17 @@ export class RelayClient {
     // The connection is silent during a measurement. node:http resets this after the response.
     if (url.startsWith("/v1/debug/"))
       socket.setTimeout((socket.timeout ?? 0) + DEBUG_SECONDS_MAX * 1_000);
-    const outgoing = this.#send(exchange, certificateRejection);
+    // One at a time, because each takes a descriptor of the member, and a client may pipeline over a hundred.
+    const previous = this.#latest.get(socket) ?? Promise.resolve();
+    const sent = previous.then(() =>
+      socket.destroyed ? undefined : this.#send(exchange, certificateRejection),
+    );
+    this.#latest.set(
+      socket,
+      sent.then(closeOf, () => {}),
+    );
+    const outgoing = await sent;
+    if (outgoing === undefined) return;
     const unlink = linkClosing(socket, outgoing);
     outgoing.once("close", unlink);
     let response: IncomingMessage;
@@ -114,11 +137,11 @@ export class RelayClient {
   }
 
   #send(exchange: Exchange, certificateRejection: string | undefined): ClientRequest {
-    const { request, requestId, sentAfter, showsDelay } = exchange;
+    const { receivedAt, request, requestId, sentAfter, showsDelay } = exchange;
     const { headers, httpVersion, method, rawHeaders, socket, url } = request;
     const certificateName = this.#certificateNames.get(socket) ?? certificateNameOf(socket) ?? "";
     this.#certificateNames.set(socket, certificateName);
-    const arrival = sharedArrival({ sentAfter, showsDelay }, this.#sendTimes.now());
+    const arrival = sharedArrival({ receivedAt, sentAfter, showsDelay }, this.#sendTimes.now());
     const address = socket.remoteAddress;
     const client = { address, arrival, certificateName, certificateRejection, requestId };
     const relayed: Relayed = { head: { headers, httpVersion, rawHeaders, url }, client };
@@ -135,6 +158,10 @@ export class RelayClient {
     outgoing.once("continue", () => exchange.requestBody()).flushHeaders();
     return request.pipe(outgoing);
   }
+}
+
+function closeOf(outgoing: ClientRequest | undefined): Promise<void> | undefined {
+  return outgoing && new Promise((resolve) => outgoing.once("close", resolve));
 }
 
 /**

@@ -4,16 +4,15 @@ import { concatBytes } from "../../../core/encoding/bytes.ts";
 import { KvError } from "../../../core/errors.ts";
 import type { BucketName } from "../../../core/ids.ts";
 import { tlsFailureOf } from "../../../core/tls-failure.ts";
-import type { Clock, Timer } from "../../../ports/clock.ts";
+import type { Timer } from "../../../ports/clock.ts";
 import {
   MIRROR_CONTENT_TYPE,
   MIRROR_RESPONSE_BYTES_MAX,
   type MirrorLink,
   type MirrorPeer,
 } from "../../../ports/mirrors.ts";
-import type { Telemetry } from "../../../ports/telemetry.ts";
 import type { Certificates } from "../certificates.ts";
-import type { WatchedFiles } from "../files/watched-files.ts";
+import type { WatchedFiles, WatchedFilesModules } from "../files/watched-files.ts";
 import { errorCause, printableCause, responseCause } from "./failure-causes.ts";
 import {
   proxySettings,
@@ -23,7 +22,7 @@ import {
   type ProxySettings,
 } from "./forward-proxy.ts";
 import {
-  readCredentials,
+  firstCredentials,
   watchedCredentials,
   type MirrorCredentials,
   type MirrorFiles,
@@ -40,11 +39,9 @@ const STOPPING = "this node is stopping";
 
 type LinkOptions = MirrorFiles & Partial<Pick<Config, "mirrorProxy">>;
 
-interface LinkModules {
+interface LinkModules extends WatchedFilesModules {
   /** For the proxy variables. */
   readonly env?: Environment;
-  readonly clock: Clock;
-  readonly telemetry: Telemetry;
   /** The node's certificate is also its client certificate, if the peer requests one. */
   readonly certificates?: Pick<Certificates, "credentials"> | undefined;
 }
@@ -86,7 +83,7 @@ export class HttpMirrorLink implements MirrorLink {
 
   /** @throws KvError `option-invalid` */
   static async open(options: LinkOptions, modules: LinkModules): Promise<HttpMirrorLink> {
-    return new HttpMirrorLink(options, await readCredentials(options), modules);
+    return new HttpMirrorLink(options, await firstCredentials(options, modules), modules);
   }
 
   watch(): void {

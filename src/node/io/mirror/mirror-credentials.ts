@@ -3,10 +3,8 @@ import { parseMirrorTokens, type MirrorToken } from "../../../core/access/mirror
 import { flagOf, type Config } from "../../../core/config/config.ts";
 import { fileText } from "../../../core/encoding/file-text.ts";
 import { KvError, messageOf } from "../../../core/errors.ts";
-import type { Clock } from "../../../ports/clock.ts";
-import type { Telemetry } from "../../../ports/telemetry.ts";
 import { checkCaBundle } from "../certificates.ts";
-import { WatchedFiles } from "../files/watched-files.ts";
+import { firstContent, WatchedFiles, type WatchedFilesModules } from "../files/watched-files.ts";
 
 export type MirrorFiles = Partial<Pick<Config, "mirrorCa" | "mirrorTokens">>;
 
@@ -22,17 +20,26 @@ export async function readCredentials(files: MirrorFiles): Promise<MirrorCredent
   return { tokens, ca: await readOption(files, "mirrorCa", parseCa) };
 }
 
+const WHAT = "mirror credentials";
+
+export function firstCredentials(
+  files: MirrorFiles,
+  modules: WatchedFilesModules,
+): Promise<MirrorCredentials> {
+  return firstContent(WHAT, () => readCredentials(files), modules);
+}
+
 /** @returns undefined if there is no file to reload */
 export function watchedCredentials(
   files: MirrorFiles,
   initial: MirrorCredentials,
   onChange: (credentials: MirrorCredentials) => void,
-  modules: { readonly clock: Clock; readonly telemetry: Telemetry },
+  modules: WatchedFilesModules,
 ): WatchedFiles<MirrorCredentials> | undefined {
   if (files.mirrorTokens === undefined && files.mirrorCa === undefined) return undefined;
   return new WatchedFiles(
     {
-      what: "mirror credentials",
+      what: WHAT,
       read: () => readCredentials(files),
       isSame: (a, b) => JSON.stringify(a) === JSON.stringify(b),
       apply: (renewed) => {

@@ -5,6 +5,7 @@ import type { NodeId } from "../../../core/ids.ts";
 import type { ClusterConfig } from "../../../core/layout/cluster-config.ts";
 import { isFinal } from "../../../core/layout/finalisation.ts";
 import { FEATURES } from "../../../core/releases/features.ts";
+import type { AppliedFiles } from "../files/watched-files.ts";
 import { reachableAddress } from "../listen.ts";
 import type { SystemTelemetry } from "../telemetry.ts";
 import { resourcesOfProcess } from "./resources.ts";
@@ -19,6 +20,7 @@ interface Member {
 interface WorkersModules {
   /** The entry point of `kv`. */
   readonly mainFile: string;
+  readonly appliedFiles: AppliedFiles;
   readonly secret: ClusterSecret;
   readonly telemetry: SystemTelemetry;
   /** Not called before the pool is started. */
@@ -27,12 +29,17 @@ interface WorkersModules {
 
 /** @returns undefined if the node has no workers */
 export function createWorkers(config: Config, modules: WorkersModules): WorkerPool | undefined {
-  const { mainFile, member, secret, telemetry } = modules;
+  const { appliedFiles, mainFile, member, secret, telemetry } = modules;
   const count = config.workers === "auto" ? autoCount(config, telemetry) : config.workers;
   if (count === 0) return undefined;
   const pool = new WorkerPool(
     { count, mainFile, config: workerConfig(config, count, secret) },
-    { telemetry, obstacle: () => obstacleOf(member()), release: (id) => member().release(id) },
+    {
+      appliedFiles,
+      telemetry,
+      obstacle: () => obstacleOf(member()),
+      release: (id) => member().release(id),
+    },
   );
   telemetry.beforeScrape(() => pool.collectMetrics());
   return pool;
@@ -54,9 +61,9 @@ function obstacleOf({ clusterConfig, memberStatus }: Member): string | undefined
   return `the cluster is new, or its upgrade to ${since} is not finalised`;
 }
 
-/** The member and each worker get an equal share of the node's limits. */
+/** The member keeps half of the byte budget, because it alone serves rate-limited users, feeds and waiting reads. */
 function workerConfig(config: Config, count: number, { accepted }: ClusterSecret): Config {
-  const shareOf = (total: number): number => Math.max(1, Math.floor(total / (count + 1)));
+  const shareOf = (total: number): number => Math.max(1, Math.floor(total / count));
   // With TLS, the member's certificate names only the address in the list.
   const own = config.tlsCert === undefined ? reachableAddress(config.peerListen) : undefined;
   return {
@@ -66,9 +73,11 @@ function workerConfig(config: Config, count: number, { accepted }: ClusterSecret
     peers: config.peers.map((peer) =>
       peer.id === config.id ? { ...peer, address: own ?? peer.address } : peer,
     ),
-    clientBytesMax: shareOf(config.clientBytesMax),
+    clientBytesMax: shareOf(config.clientBytesMax / 2),
     operationsMax: shareOf(config.operationsMax),
     drainNoticeMs: 0,
+    // A worker that stops itself reports its missed writes and ends its lease. The member kills it at its own timeout.
+    drainTimeoutMs: Math.floor(config.drainTimeoutMs * 0.9),
     // The files may already contain the secrets for the member's next start.
     secret: accepted[0],
     secretFormer: accepted.length > 1 ? (accepted[1] ?? NO_SECRET) : undefined,

@@ -4,6 +4,7 @@ import process from "node:process";
 import { KvError } from "../../../core/errors.ts";
 import { VERSION } from "../../../core/releases/build.ts";
 import type { HotKeyCounts, HotKeys, SegmentsOf } from "../debug/hot-keys.ts";
+import type { AppliedFiles } from "../files/watched-files.ts";
 import type { HttpApi } from "../http/http-api.ts";
 import type { SystemTelemetry } from "../telemetry.ts";
 import type { FromWorker, ToWorker, WorkerResponse, WorkerStart } from "./messages.ts";
@@ -13,6 +14,7 @@ const UNSENT_LINES_MAX = 10_000;
 
 interface WorkerParts {
   readonly api: HttpApi;
+  readonly appliedFiles: AppliedFiles;
   readonly hotKeys: HotKeys;
   readonly segmentsOf: SegmentsOf;
   readonly telemetry: SystemTelemetry;
@@ -84,6 +86,7 @@ export class MemberChannel {
       if (socket instanceof Socket) api.adopt(socket.once("close", onClosed), message.arrival);
       else onClosed();
     } else if (message.kind === "shed") api.shed(message.count);
+    else if (message.kind === "file") parts.appliedFiles.set(message.what, message.content);
     else if (message.kind === "announce-stop") parts.onStopAnnounced();
     else if (message.kind === "begin-hot-keys") {
       this.#measurements.set(message.measurement, hotKeys.begin(segmentsOf));

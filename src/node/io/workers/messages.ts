@@ -15,6 +15,10 @@ export interface WorkerStart {
   readonly config: Config;
   readonly id: NodeId;
   readonly relay: RelayAddress;
+  /** The member and its workers. */
+  readonly processes: number;
+  /** See `AppliedFiles`. */
+  readonly files: ReadonlyMap<string, unknown>;
 }
 
 export type WorkerRequest =
@@ -22,6 +26,7 @@ export type WorkerRequest =
   | { readonly kind: "connection"; readonly arrival: SharedArrival }
   /** Close this many connections after their next response, so that their clients reconnect to another worker. */
   | { readonly kind: "shed"; readonly count: number }
+  | { readonly kind: "file"; readonly what: string; readonly content: unknown }
   | { readonly kind: "totals" }
   | { readonly kind: "begin-hot-keys" | "end-hot-keys"; readonly measurement: number }
   | { readonly kind: "announce-stop" | "stop" };
@@ -36,7 +41,7 @@ export interface WorkerResponse {
 }
 
 export type FromWorker =
-  | { readonly kind: "ready" | "connection-closed" }
+  | { readonly kind: "ready" | "connection-closed" | "terminated" }
   | { readonly kind: "log"; readonly line: string }
   /** The last one has no `call`. */
   | ({ readonly kind: "response"; readonly call?: number } & WorkerResponse);

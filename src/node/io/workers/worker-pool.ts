@@ -5,6 +5,7 @@ import { workerId } from "../../../core/config/workers.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import { VERSION } from "../../../core/releases/build.ts";
 import type { HotKeyCounts } from "../debug/hot-keys.ts";
+import type { AppliedFiles } from "../files/watched-files.ts";
 import type { Workers } from "../http/client-listener.ts";
 import type { RelayAddress } from "../http/relay.ts";
 import type { SharedArrival } from "../http/request/send-times.ts";
@@ -27,6 +28,7 @@ export interface WorkerPoolOptions {
 }
 
 interface WorkerPoolModules {
+  readonly appliedFiles: AppliedFiles;
   readonly telemetry: SystemTelemetry;
   /** Why no worker may run now; undefined if they may. */
   readonly obstacle: () => string | undefined;
@@ -65,6 +67,9 @@ export class WorkerPool implements Workers {
   start(owner: Parameters<Workers["start"]>[0]): void {
     this.#owner = owner;
     this.#modules.telemetry.metrics.workerFailures.with().add(0);
+    this.#modules.appliedFiles.watch((what, content) => {
+      for (const worker of this.#running) void worker.request({ kind: "file", what, content });
+    });
     this.#timer = setInterval(() => this.#tick(), TICK_MS);
     this.#tick();
   }
@@ -93,12 +98,13 @@ export class WorkerPool implements Workers {
     return this.#ready.flatMap(({ pid }) => pid ?? []);
   }
 
-  /** What the workers leave to the member of a limit of which each has this share. */
-  remainderOf(name: "clientBytesMax" | "operationsMax", total: number): number {
-    let left = total;
-    // A plain loop: every request that the member coordinates passes here.
-    for (const { worker } of this.#slots) if (worker?.isReady) left -= this.#options.config[name];
-    return Math.max(1, left);
+  /** The member and its workers. */
+  get processes(): number {
+    return this.#options.count + 1;
+  }
+
+  clientBytesLeft(total: number): number {
+    return Math.max(1, total - this.#ready.length * this.#options.config.clientBytesMax);
   }
 
   /** The worker with the fewest connections gets it. Equal ones take turns. */
@@ -153,8 +159,8 @@ export class WorkerPool implements Workers {
     for (const worker of this.#running) worker.kill();
   }
 
-  #stopWorkers(): void {
-    for (const worker of this.#running) {
+  #stopWorkers(workers = this.#running): void {
+    for (const worker of workers) {
       if (worker.isReady) void worker.request({ kind: "stop" });
       // One that is still starting has no clients.
       else if (worker.connections === 0) worker.kill();
@@ -173,6 +179,9 @@ export class WorkerPool implements Workers {
       telemetry.log.warn({ worker: worker.id }, "a worker does not respond; it is being killed");
       worker.kill();
     }
+    // If the signal went to the whole process group, the workers stop in the order of the member's drain.
+    if (!this.#isStopping)
+      this.#stopWorkers(this.#ready.filter(({ isTerminated }) => isTerminated));
     void this.collectMetrics();
     const obstacle = this.#modules.obstacle();
     if (obstacle !== undefined && obstacle !== this.#obstacle) {
@@ -194,18 +203,20 @@ export class WorkerPool implements Workers {
 
   #spawn(slot: Slot, relay: RelayAddress): void {
     const { config, mainFile } = this.#options;
-    const { release, telemetry } = this.#modules;
+    const { appliedFiles, release, telemetry } = this.#modules;
     const id = workerId(config.id, randomBytes(4).toString("hex"));
-    const start = { kind: "start", version: VERSION, config, id, relay } as const;
+    const shared = { config, files: appliedFiles.contents, processes: this.processes, relay };
+    const start = { kind: "start", version: VERSION, id, ...shared } as const;
     const startedAt = performance.now();
     const onEnded = (reason: string): void => {
+      const isFailure = slot.worker?.hasStoppedCleanly !== true;
       slot.worker = undefined;
       this.#owner?.onChange();
       if (this.#isStopping) return;
       // Only now is it certain that the worker coordinates nothing more. A paused one keeps its lease.
       void release(id);
       this.#ended.push(id);
-      if (this.#obstacle !== undefined) return;
+      if (this.#obstacle !== undefined || !isFailure) return;
       const delayMs = performance.now() - startedAt < STABLE_MS ? slot.backoffMs : 0;
       slot.backoffMs = Math.min(BACKOFF_MS.max, Math.max(BACKOFF_MS.first, 2 * delayMs));
       slot.startsAt = performance.now() + delayMs;

@@ -25,6 +25,7 @@ interface WorkerProcessModules {
 }
 
 interface Call {
+  readonly hasSocket: boolean;
   readonly sentAt: number;
   readonly resolve: (response: WorkerResponse) => void;
 }
@@ -35,6 +36,8 @@ export class WorkerProcess {
   /** Resolves when the process no longer exists, with the reason in words. */
   readonly ended: Promise<string>;
   isReady = false;
+  /** It has received SIGTERM. */
+  isTerminated = false;
   connections = 0;
   /** The supervisor counts them, and any response resets them. */
   silentTicks = 0;
@@ -73,6 +76,10 @@ export class WorkerProcess {
     return this.#child.pid;
   }
 
+  get hasStoppedCleanly(): boolean {
+    return this.#child.exitCode === 0;
+  }
+
   get isResponsive(): boolean {
     const [oldest] = this.#calls.values();
     return oldest === undefined || performance.now() - oldest.sentAt < RESPONSE_MS_MAX;
@@ -105,7 +112,11 @@ export class WorkerProcess {
     this.#callCount += 1;
     const call = this.#callCount;
     return new Promise((resolve) => {
-      this.#calls.set(call, { sentAt: performance.now(), resolve });
+      this.#calls.set(call, {
+        hasSocket: socket !== undefined,
+        sentAt: performance.now(),
+        resolve,
+      });
       // A send fails only if the process is ending, which resolves the call.
       this.#child.send({ ...request, call }, socket, { keepOpen: true }, () => {});
     });
@@ -119,6 +130,9 @@ export class WorkerProcess {
       case "connection-closed":
         this.connections -= 1;
         return;
+      case "terminated":
+        this.isTerminated = true;
+        return;
       case "log":
         return this.#modules.telemetry.writeLine(message.line);
       case "response":
@@ -130,9 +144,10 @@ export class WorkerProcess {
 
   /** An earlier call is left over if its socket was lost, because the worker had no file descriptor for it. */
   #resolveUpTo(last: number, response: WorkerResponse): void {
-    for (const [call, { resolve }] of this.#calls) {
+    for (const [call, { hasSocket, resolve }] of this.#calls) {
       if (call > last) return;
       this.#calls.delete(call);
+      if (hasSocket && call !== last) this.connections -= 1;
       resolve(call === last ? response : {});
     }
   }

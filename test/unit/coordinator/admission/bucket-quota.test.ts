@@ -22,9 +22,18 @@ test.each([
       const isComplete = clock.now() - startedAt >= countedAfterMs;
       return { bytes: isComplete ? 100 : undefined, isComplete };
     };
-    const quota = new BucketQuota({ clock, measure });
+    const quota = new BucketQuota(1, { clock, measure });
     // The allowance is 1/16 of the quota, so the first write of 10 bytes uses it up.
     const waits = verdicts.map(() => quota.wait(10, { quotaBytes: 100, until: startedAt + 2_000 }));
     expect(await cluster.run(Promise.all(waits))).toEqual(verdicts);
   },
 );
+
+test("each of a node's five processes admits a fifth of its allowance", async () => {
+  const cluster = VirtualCluster.stopped();
+  const clock = cluster.time.clock();
+  const measure = async () => ({ bytes: 0, isComplete: true });
+  const quota = new BucketQuota(5, { clock, measure });
+  await cluster.run(quota.wait(60, { quotaBytes: 8_000, until: clock.now() + 2_000 }));
+  expect([quota.enter(40, 8_000), quota.enter(1, 8_000)]).toEqual([true, false]);
+});

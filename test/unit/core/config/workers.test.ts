@@ -2,7 +2,11 @@ import { expect, test } from "vitest";
 import { autoWorkers, isWorkerId, workerId } from "../../../../src/core/config/workers.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";
 import { passingId } from "../../../../src/node/coordinator-node.ts";
-import { SendTimes } from "../../../../src/node/io/http/request/send-times.ts";
+import {
+  receivedArrival,
+  SendTimes,
+  sharedArrival,
+} from "../../../../src/node/io/http/request/send-times.ts";
 import { resourcesOfProcess } from "../../../../src/node/io/workers/resources.ts";
 import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
 import { systemClock } from "../../../../src/node/io/system-clock.ts";
@@ -14,6 +18,8 @@ const DEFAULTS = {
   clientBytesMax: 256 * MiB,
   commitQueueBytesMax: 128 * MiB,
   storageMemoryBytes: 256 * MiB,
+  peerQueueBytesMax: 32 * MiB,
+  peers: ["n1", "n2", "n3"],
 };
 
 test.for([
@@ -26,6 +32,16 @@ test.for([
   [64, 2, 4],
 ] as const)("with %s cores and %s GiB, auto gives %s workers", ([cores, gibibytes, workers]) => {
   expect(autoWorkers({ cores, memoryBytes: gibibytes * GiB }, DEFAULTS)).toBe(workers);
+});
+
+test("auto leaves memory for each worker's queues to nine members", () => {
+  const options = { ...DEFAULTS, peers: Array.from({ length: 9 }) };
+  expect(autoWorkers({ cores: 64, memoryBytes: 2 * GiB }, options)).toBe(2);
+});
+
+test("a relayed request counts as received when the worker read it", () => {
+  const shared = sharedArrival({ receivedAt: 4_000, sentAfter: 0, showsDelay: false }, 9_000);
+  expect(receivedArrival(shared, 20_000).receivedAt).toBeLessThanOrEqual(15_000);
 });
 
 test.for([

@@ -12,27 +12,35 @@ const TICKS_AFTER_PAUSE = 5;
 
 /** When a client may have sent something, and whether it may have waited since in a paused process. */
 interface Arrival {
+  /** When the first of the node's processes got it. */
+  readonly receivedAt: Instant;
   readonly sentAfter: Instant;
   readonly showsDelay: boolean;
 }
 
 /** An `Arrival` on its way to another process. Its times are on the monotonic clock that all processes share. */
 export interface SharedArrival {
+  readonly receivedAtMs: number;
   readonly sentAfterMs: number;
   readonly sharedAtMs: number;
   readonly showsDelay: boolean;
 }
 
-export function sharedArrival({ sentAfter, showsDelay }: Arrival, now: Instant): SharedArrival {
+export function sharedArrival(
+  { receivedAt, sentAfter, showsDelay }: Arrival,
+  now: Instant,
+): SharedArrival {
   const sharedAtMs = machineMs();
-  return { sentAfterMs: sharedAtMs - (now - sentAfter), sharedAtMs, showsDelay };
+  const receivedAtMs = sharedAtMs - (now - receivedAt);
+  return { receivedAtMs, sentAfterMs: sharedAtMs - (now - sentAfter), sharedAtMs, showsDelay };
 }
 
 /** Either process may have been paused while the arrival was passed on. */
 export function receivedArrival(shared: SharedArrival, now: Instant): Arrival {
   const nowMs = machineMs();
   const showsDelay = shared.showsDelay || nowMs - shared.sharedAtMs >= PAUSE_MS_MIN;
-  return { sentAfter: now - (nowMs - shared.sentAfterMs), showsDelay };
+  const receivedAt = now - (nowMs - shared.receivedAtMs);
+  return { receivedAt, sentAfter: now - (nowMs - shared.sentAfterMs), showsDelay };
 }
 
 function machineMs(): number {
@@ -63,7 +71,10 @@ export class SendTimes extends Worker {
   /** The arrival of a connection that this process accepts now, for a worker. */
   share(): SharedArrival {
     const now = this.now();
-    return sharedArrival({ sentAfter: this.#readAt, showsDelay: this.isAfterPause(now) }, now);
+    return sharedArrival(
+      { receivedAt: now, sentAfter: this.#readAt, showsDelay: this.isAfterPause(now) },
+      now,
+    );
   }
 
   /** A worker's connections wait in its member's listener, so a pause of the member counts as one of the worker. */
