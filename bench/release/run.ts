@@ -20,8 +20,8 @@ import {
 const CALLS_IN_FLIGHT = 256;
 const TURN_SECONDS = 1.5;
 const QUICK_TURN_SECONDS = 0.2;
-/** On two cores, three new nodes spend much of their first seconds under load on compilation. */
-const NODE_WARM_UP_SECONDS = 7;
+/** On two cores, three new nodes need about this long under load to compile their code. */
+const NODE_WARM_UP_SECONDS = 20;
 const CLIENT_WARM_UP_SECONDS = 1;
 const TUNING = { rounds: 3, seconds: 0.5 } as const;
 /** The difference between two releases is small, so it takes many short rounds to tell it from the machine's drift. */
@@ -70,11 +70,11 @@ async function concurrentCalls(
   };
   const nodes = await lineup.nodes();
   await add(await lineup.kvClient(NAMES.strong, nodes, "strong"), NODE_WARM_UP_SECONDS);
-  await add(await lineup.kvClient(NAMES.lww, nodes, "lww"), NODE_WARM_UP_SECONDS);
+  await add(await lineup.kvClient(NAMES.lww, nodes, "lww"), NODE_WARM_UP_SECONDS / 2);
   if (parts.includes("previous")) {
     const old = await lineup.nodesAt(before);
     await add(await lineup.kvClient(NAMES.strongBefore, old, "strong"), NODE_WARM_UP_SECONDS);
-    await add(await lineup.kvClient(NAMES.lwwBefore, old, "lww"), NODE_WARM_UP_SECONDS);
+    await add(await lineup.kvClient(NAMES.lwwBefore, old, "lww"), NODE_WARM_UP_SECONDS / 2);
   }
   let etcdLayout: Results["etcdLayout"];
   if (parts.some((part) => part === "etcd" || part === "clients" || part === "txn")) {
@@ -98,15 +98,16 @@ async function concurrentCalls(
     await add(await lineup.redis(NAMES.redis));
     await add(await lineup.kvClient(NAMES.async, nodes, "async"));
     const secure = await lineup.secureNodes();
-    await add(await lineup.kvClient(NAMES.tls, secure, "lww"), 2 * NODE_WARM_UP_SECONDS);
+    await add(await lineup.kvClient(NAMES.tls, secure, "lww"), NODE_WARM_UP_SECONDS);
   }
   console.error("concurrent calls: measuring");
   const mixes = parts.includes("clients") ? [PUT, GET, YCSB_A] : [PUT, GET];
   const seconds = quick ? QUICK_TURN_SECONDS : TURN_SECONDS;
-  return {
-    samples: await measure(contenders, { mixes, rounds, seconds, connections }),
-    etcdLayout,
-  };
+  const samples: Sample[] = [];
+  // One mix after another: a `strong` key that was not written for a minute needs a prepare phase again.
+  for (const mix of mixes)
+    samples.push(...(await measure(contenders, { mixes: [mix], rounds, seconds, connections })));
+  return { samples, etcdLayout };
 }
 
 interface EtcdLayout extends Driven {
