@@ -63,6 +63,7 @@ export class Peering {
     const { membership, replica, reports, sequencer, store, telemetry, maintenance } = modules;
     const { tombstoneGc, resync } = ownership;
     this.#modules = modules;
+    coordinators.isDirectoryCurrent = () => resync.hasListened && resync.isFullyInSync;
     this.#heartbeats = this.#createHeartbeats(options);
     const configServer = new ConfigServer({ ballots, changes, configManager, store });
     this.#server = new PeerServer({
@@ -141,7 +142,10 @@ export class Peering {
         maintenance.enrolment.wake();
         maintenance.changeRecovery.wake();
       },
-      onHeartbeatRequest: (heartbeat) => resync.onHeartbeatRequest(heartbeat),
+      onHeartbeatRequest: (heartbeat) => {
+        resync.onHeartbeatRequest(heartbeat);
+        if (resync.view?.cause === "lost") coordinators.onDataLoss();
+      },
     });
   }
 

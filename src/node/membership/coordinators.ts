@@ -61,15 +61,19 @@ interface CoordinatorsModules {
  * node, they need a majority's confirmation for a lease (see `ConfigLease`).
  */
 export class Coordinators {
+  /** Peers have had time to report a loss, and nothing is missing. Set by the peering, which is created later. */
+  isDirectoryCurrent: () => boolean = () => true;
   readonly #modules: CoordinatorsModules;
   readonly #known = new Map<NodeId, KnownCoordinator>();
-  /** Until this time, leases that this node confirmed before its restart may still be valid. */
-  readonly #unknownUntil: Instant;
+  /** Leases that this node confirmed before its restart are no younger than this. */
+  readonly #openedAt: Instant;
   readonly #operations = new Map<NodeId, KnownOperations>();
   /** An operation may begin as a lease ends, so it may end this long after the lease was confirmed. */
   readonly #operationsMs: number;
   /** By `awakeNow`: when the operations under leases from before this node's restart have ended. */
-  readonly #unknownOperationsEndBy: number;
+  readonly #earlierOperationsEndBy: number;
+  /** The disk does not say who holds those leases. */
+  #hasLostTrack: boolean;
   readonly #hadEntry: boolean;
   /** The entry on disk is `true`. */
   #isNoted: boolean;
@@ -87,9 +91,10 @@ export class Coordinators {
     this.#modules = modules;
     this.#hadEntry = entry !== undefined;
     this.#isNoted = isNoted;
-    this.#unknownUntil = isNoted ? modules.clock.now() + LEASE_EXPIRY_MS : 0;
+    this.#hasLostTrack = isNoted;
+    this.#openedAt = modules.clock.now();
     this.#operationsMs = LEASE_EXPIRY_MS + options.requestTimeoutMaxMs;
-    this.#unknownOperationsEndBy = isNoted ? awakeNow(modules.clock) + this.#operationsMs : 0;
+    this.#earlierOperationsEndBy = awakeNow(modules.clock) + this.#operationsMs;
     if (Array.isArray(saved)) this.#restore(saved);
   }
 
@@ -110,6 +115,26 @@ export class Coordinators {
       this.#recordOperations(id, oldestEpoch);
     }
     this.onConfig();
+  }
+
+  /**
+   * Called when the data directory is found to be an old copy, or to replace a lost one. The runs that it lacks may have
+   * confirmed leases. A saved list is replaced, because the next start may no longer see that it is outdated.
+   */
+  onDataLoss(): void {
+    this.#hasLostTrack = true;
+    if (this.#hadEntry && !this.#isNoted && !this.#isClosed && this.#mayMissOperations)
+      void this.#note();
+  }
+
+  get #areEarlierLeasesUnknown(): boolean {
+    return this.#hasLostTrack || !this.isDirectoryCurrent();
+  }
+
+  get #mayMissOperations(): boolean {
+    return (
+      awakeNow(this.#modules.clock) < this.#earlierOperationsEndBy && this.#areEarlierLeasesUnknown
+    );
   }
 
   /** The coordinator-only nodes that have sent a heartbeat recently. Workers are part of their member. */
@@ -165,8 +190,8 @@ export class Coordinators {
   /** How long ago this node last confirmed an earlier configuration to a node that may still use it. */
   get quietMs(): number {
     const now = this.#modules.clock.now();
-    const unknownMs =
-      now < this.#unknownUntil ? now - (this.#unknownUntil - LEASE_EXPIRY_MS) : Infinity;
+    const openMs = now - this.#openedAt;
+    const unknownMs = openMs < LEASE_EXPIRY_MS && this.#areEarlierLeasesUnknown ? openMs : Infinity;
     const quiet = [...this.#known.values()].map(
       ({ previousLeaseGrantedAt }) => now - (previousLeaseGrantedAt ?? -Infinity),
     );
@@ -181,7 +206,7 @@ export class Coordinators {
   /** The layouts that the operations of coordinator-only nodes may still use. */
   get drainReports(): readonly DrainReport[] {
     const now = awakeNow(this.#modules.clock);
-    if (now < this.#unknownOperationsEndBy) return [{ oldestEpoch: 0, cause: "restarted" }];
+    if (this.#mayMissOperations) return [{ oldestEpoch: 0, cause: "restarted" }];
     return [...this.#operations]
       .filter(([, { endBy }]) => now < endBy)
       .map(([coordinator, { oldestEpoch }]) => ({
@@ -196,15 +221,15 @@ export class Coordinators {
    *
    * A list on disk must name every node that may hold a lease or run an operation under one. Otherwise a change would
    * take effect while a partitioned node still acknowledges writes under the old configuration. So no lease is confirmed
-   * from here on, nor after the restart until `true` has replaced the list. No list is saved while leases from before a
-   * crash are unknown, or while a rollback is possible, because release 0.7.0 confirms leases and leaves the list as it is.
+   * from here on, nor after the restart until `true` has replaced the list. No list is saved while leases from before the
+   * start are unknown, or while a rollback is possible, because release 0.7.0 confirms leases and leaves the list as it is.
    */
   async close(): Promise<void> {
-    const { clock, clusterConfig, put, telemetry } = this.#modules;
+    const { clusterConfig, put, telemetry } = this.#modules;
     this.#isClosed = true;
     this.#sweepTimer?.cancel();
     if (!this.#hadEntry && !this.#isNoted) return;
-    if (awakeNow(clock) < this.#unknownOperationsEndBy) return;
+    if (this.#mayMissOperations) return;
     if (!isFinal(clusterConfig(), FEATURES.workers.since)) return;
     const saved = [...this.#operations].map(([id, { oldestEpoch }]): SavedCoordinator => ({
       id,

@@ -121,3 +121,19 @@ test("a member saves no leases while it may be rolled back to 0.7.0", async () =
   await first.close();
   expect((await open()).areLagging).toBe(true);
 });
+
+test("a saved list counts only once peers have checked the data directory, and never after a data loss", async () => {
+  const { first, open } = await memberWithLease("0.8.0");
+  await first.close();
+  const second = await open();
+  second.isDirectoryCurrent = () => false;
+  expect(second.areLagging).toBe(true);
+  second.isDirectoryCurrent = () => true;
+  expect(second.areLagging).toBe(false);
+  second.onDataLoss();
+  expect(second.areLagging).toBe(true);
+  expect(second.drainReports).toEqual([{ oldestEpoch: 0, cause: "restarted" }]);
+  await drain();
+  await second.close();
+  expect((await open()).areLagging).toBe(true);
+});
