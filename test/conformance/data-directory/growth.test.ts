@@ -2,7 +2,12 @@
 import { Level } from "level";
 import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { utf8 } from "../../../src/core/encoding/bytes.ts";
-import { CheckedStorage, GROWTH_CHECK_MS } from "../../../src/node/io/level/checked-storage.ts";
+import {
+  CheckedStorage,
+  GROWTH_CHECK_MS,
+  GROWTH_JITTER_MS,
+} from "../../../src/node/io/level/checked-storage.ts";
+import { syncDirectory } from "../../../src/node/io/files/sync-directory.ts";
 import { checkAtStartup } from "../../../src/node/io/level/integrity/startup-check.ts";
 import { LevelStorage } from "../../../src/node/io/level/level-storage.ts";
 import { systemClock } from "../../../src/node/io/system-clock.ts";
@@ -11,12 +16,16 @@ import type { StorageError } from "../../../src/ports/storage.ts";
 import { RecordingTelemetry } from "../../../src/testing/recording-telemetry.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
+vi.mock("../../../src/node/io/files/sync-directory.ts", { spy: true });
+
 const MiB = 1024 * 1024;
 const ALL = { after: utf8("k"), before: utf8("l") };
+const CHECK_MS = GROWTH_CHECK_MS + GROWTH_JITTER_MS / 2;
+const rng = { fraction: () => 0.5 };
 const clock: Clock = {
   ...systemClock,
   after: (ms, action) =>
-    systemClock.after(ms > GROWTH_CHECK_MS - 1_000 && ms <= GROWTH_CHECK_MS ? 20 : ms, action),
+    systemClock.after(ms > CHECK_MS - 1_000 && ms <= CHECK_MS ? 20 : ms, action),
 };
 
 let path = "";
@@ -28,7 +37,12 @@ beforeEach(async () => {
   storage = await CheckedStorage.open(
     path,
     { writeBufferBytes: 64 * MiB, tables: { live: new Map(), unverified: [] } },
-    { clock, telemetry: new RecordingTelemetry(), onDamage: (error) => void failures.push(error) },
+    {
+      clock,
+      rng,
+      telemetry: new RecordingTelemetry(),
+      onDamage: (error) => void failures.push(error),
+    },
   );
   const stats = { level0Tables: 0, backlogBytes: 0, tableBytes: 8_000 * MiB };
   vi.spyOn(LevelStorage.prototype, "stats").mockReturnValue(stats);
@@ -70,4 +84,36 @@ test("the node is told if the database does not open again", async () => {
   await storage.batch([{ key: utf8("k"), value: utf8("v") }], { sync: true });
   await expect.poll(() => failures.map(({ kind }) => kind), { timeout: 30_000 }).toEqual(["io"]);
   await storage.close();
+});
+
+test("no write is acknowledged if the directory cannot be fsynced after the reopen", async () => {
+  const write = (): Promise<void> =>
+    storage.batch([{ key: utf8("k"), value: utf8("v") }], { sync: true });
+  const queued = await new Promise((resolve) => {
+    vi.mocked(syncDirectory).mockImplementationOnce(() => {
+      resolve(write().catch((error: unknown) => error));
+      return Promise.reject(new Error("Input/output error"));
+    });
+    void write();
+  });
+  expect(queued).toMatchObject({ kind: "io" });
+  expect(failures).toEqual([queued]);
+  await storage.close();
+});
+
+test("a reopen serves reads while it checks for space, and delays a compaction instead of refusing it", async () => {
+  await storage.close();
+  const level = await LevelStorage.open(path);
+  const closes = vi.spyOn(Level.prototype, "close");
+  const lookups = vi.spyOn(Level.prototype, "getMany");
+  const reopened = level.reopen();
+  const request = { afterFlush: () => Promise.resolve(), isCancelled: () => false };
+  const [, obstacle] = await Promise.all([
+    level.getMany([utf8("k")]),
+    level.compact(request),
+    reopened,
+  ]);
+  expect(obstacle).toBeUndefined();
+  expect(lookups).toHaveBeenCalledBefore(closes);
+  await level.close();
 });

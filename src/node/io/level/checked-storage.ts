@@ -1,5 +1,6 @@
 import { DecodeError } from "../../../core/encoding/codec.ts";
 import type { Clock } from "../../../ports/clock.ts";
+import type { Rng } from "../../../ports/rng.ts";
 import {
   StorageError,
   storageErrorKind,
@@ -18,6 +19,7 @@ import { ClientLoad } from "../../background/client-load.ts";
 import { Worker } from "../../background/worker.ts";
 import { SerialQueue } from "../../serial-queue.ts";
 import { systemClock } from "../system-clock.ts";
+import { systemRng } from "../system-rng.ts";
 import { orDamage } from "./format/files.ts";
 import { readManifest } from "./format/manifest.ts";
 import { findLogDamage } from "./integrity/log-check.ts";
@@ -29,11 +31,14 @@ import type { StorageLimits } from "./level-options.ts";
 import type { LevelStats } from "./level-stats.ts";
 import { LevelStorage } from "./level-storage.ts";
 
-/** How soon after a write the size of the tables is reconsidered. */
+/** How soon after a write the size of the tables is reconsidered, at the earliest. */
 export const GROWTH_CHECK_MS = 60_000;
+/** Replicas grow alike. Each adds a random part of this, so that they do not pause for the reopen together. */
+export const GROWTH_JITTER_MS = 240_000;
 
 export interface CheckedStorageModules {
   readonly clock?: Clock;
+  readonly rng?: Pick<Rng, "fraction">;
   readonly telemetry: Telemetry;
   /** Called once if the open database turns out to be damaged, or cannot be reopened for larger tables. It then rejects all reads and writes. */
   readonly onDamage?: (error: StorageError) => void;
@@ -56,6 +61,8 @@ export class CheckedStorage implements Storage {
   readonly #scrubber: TableScrubber;
   readonly #witness: SyncWitness;
   readonly #growth: Worker;
+  /** Drawn once, because the earliest of many wake-ups counts. */
+  readonly #growthCheckMs: number;
   /** The witness and the check of the logs rely on one batch at a time. */
   readonly #writes = new SerialQueue();
   /** After a failed batch, an fsync no longer makes the log readable up to its end. */
@@ -69,8 +76,10 @@ export class CheckedStorage implements Storage {
     this.#level = parts.level;
     this.#scrubber = parts.scrubber;
     this.#witness = parts.witness;
+    const { rng = systemRng() } = modules;
+    this.#growthCheckMs = GROWTH_CHECK_MS + Math.floor(rng.fraction() * GROWTH_JITTER_MS);
     this.#growth = new Worker(modules.clock ?? systemClock, {
-      run: () => this.#level.enlargeTables(() => this.#reopenForGrowth()),
+      run: () => this.#level.enlargeTables(() => this.#writes.run(() => this.#reopenForGrowth())),
       onError: (err) => modules.telemetry.log.warn({ err }, "could not switch to larger tables"),
     });
   }
@@ -129,7 +138,7 @@ export class CheckedStorage implements Storage {
         this.#isLogTorn = true;
         throw error;
       }
-      this.#growth.wake(GROWTH_CHECK_MS);
+      this.#growth.wake(this.#growthCheckMs);
       if (!this.#isLogTorn) await this.#witness.written(options);
     });
   }
@@ -154,24 +163,8 @@ export class CheckedStorage implements Storage {
     return this.#level.stats();
   }
 
-  /** LevelDB replays its logs as at a start, so they are checked as at a start. */
   reopen(): Promise<void> {
-    return this.#writes.run(async () => {
-      try {
-        await this.#scrubber.prepareReopen();
-        // A flush that completes during the check deletes a log, so a finding counts only if it is repeated.
-        let damage = await this.#findLogDamage();
-        for (let before: string | undefined; damage !== undefined && damage !== before;) {
-          [before, damage] = [damage, await this.#findLogDamage()];
-        }
-        if (damage !== undefined) this.#fail(damage);
-      } catch (error) {
-        throw storageError(error);
-      }
-      if (this.#damage !== undefined) throw this.#damage;
-      await this.#level.reopen();
-      this.#isLogTorn = false;
-    });
+    return this.#writes.run(() => this.#reopen());
   }
 
   async close(): Promise<void> {
@@ -183,12 +176,31 @@ export class CheckedStorage implements Storage {
     });
   }
 
+  /** LevelDB replays its logs as at a start, so they are checked as at a start. */
+  async #reopen(): Promise<void> {
+    try {
+      await this.#scrubber.prepareReopen();
+      // A flush that completes during the check deletes a log, so a finding counts only if it is repeated.
+      let damage = await this.#findLogDamage();
+      for (let before: string | undefined; damage !== undefined && damage !== before;) {
+        [before, damage] = [damage, await this.#findLogDamage()];
+      }
+      if (damage !== undefined) this.#fail(damage);
+    } catch (error) {
+      throw storageError(error);
+    }
+    if (this.#damage !== undefined) throw this.#damage;
+    await this.#level.reopen();
+    this.#isLogTorn = false;
+  }
+
+  /** Runs in the queue of writes, so that a failure ends the storage before the next write can be acknowledged. */
   async #reopenForGrowth(): Promise<void> {
     if (this.#growth.isStopped) return;
     try {
-      await this.reopen();
+      await this.#reopen();
     } catch (error) {
-      if (!this.#level.isOpen) this.#end(storageError(error));
+      if (!this.#level.isUsable) this.#end(storageError(error));
       throw error;
     }
     this.#modules.telemetry.log.info({}, "the database has grown, and now writes larger tables");

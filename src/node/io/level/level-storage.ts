@@ -92,7 +92,11 @@ export class LevelStorage implements Storage {
   #maxFileSize: number;
   #stats = parseLevelStats("");
   #hasFailedWrite = false;
+  /** Writes wait for all of a reopen, and reads only for the part in `#switching`. */
   #reopening: Promise<void> | undefined;
+  #switching: Promise<void> | undefined;
+  /** A reopen has begun to close LevelDB, and has not yet made the new files durable. */
+  #isHalfReopened = false;
   #isDamaged = false;
   #isOrdered = false;
 
@@ -200,7 +204,7 @@ export class LevelStorage implements Storage {
   }
 
   async getMany(keys: readonly Uint8Array[]): Promise<readonly (Uint8Array | undefined)[]> {
-    if (this.#reopening !== undefined) await this.#reopened();
+    if (this.#switching !== undefined) await this.#reopened();
     try {
       const wanted = keys.filter((key) => this.#filter.mayHave(key));
       const values: readonly (Uint8Array | undefined)[] = await this.#gate.read(() =>
@@ -231,7 +235,7 @@ export class LevelStorage implements Storage {
   }
 
   async #scanned<T extends { readonly damaged: boolean }>(scan: () => Promise<T>): Promise<T> {
-    if (this.#reopening !== undefined) await this.#reopened();
+    if (this.#switching !== undefined) await this.#reopened();
     try {
       const page = await this.#tracked(scan());
       this.#isDamaged ||= page.damaged;
@@ -269,10 +273,14 @@ export class LevelStorage implements Storage {
    * log. LevelDB does not report a failure to do so, so this checks that the old log is gone.
    */
   async flush(): Promise<void> {
-    if (this.#reopening !== undefined) await this.#reopened();
+    while (this.#reopening !== undefined) await this.#reopened();
+    await this.#tracked(this.#flush());
+  }
+
+  async #flush(): Promise<void> {
     try {
       const before = await logsIn(this.#path);
-      await this.#tracked(this.#compact({ start: NO_KEY, end: NO_KEY }));
+      await this.#compact({ start: NO_KEY, end: NO_KEY });
       const after = await logsIn(this.#path);
       if (!before.some((log) => after.includes(log))) return;
       throw new StorageError("io", "LevelDB could not write its log to a table");
@@ -331,8 +339,9 @@ export class LevelStorage implements Storage {
     return this.#stats;
   }
 
-  get isOpen(): boolean {
-    return this.#db.status === "open";
+  /** False after a failed reopen that got as far as closing LevelDB: a power cut could then lose even fsynced writes. */
+  get isUsable(): boolean {
+    return !this.#isHalfReopened;
   }
 
   /**
@@ -393,8 +402,9 @@ export class LevelStorage implements Storage {
   /** A compaction that meets corruption or a full disk makes LevelDB reject all further writes. */
   async #compactionObstacle(): Promise<string | undefined> {
     const { freeBytes, compactionBytes = 0 } = await this.space();
+    while (this.#reopening !== undefined) await this.#reopened();
     if (this.#isDamaged) return "part of it is corrupt";
-    if (this.#hasFailedWrite || this.#reopening !== undefined)
+    if (this.#hasFailedWrite)
       return "a write has failed, and the disk must have free space again first";
     const missingMiB = Math.ceil((compactionBytes - freeBytes) / 2 ** 20);
     return missingMiB > 0 ? `that needs ${missingMiB} MiB more free disk space` : undefined;
@@ -416,20 +426,29 @@ export class LevelStorage implements Storage {
 
   async #reopen(): Promise<void> {
     try {
-      await this.#gate.idle();
-      await Promise.allSettled(this.#longCalls);
       await this.#checkCapacity();
-      const maxFileSize = tableBytesFor(this.stats().tableBytes, this.#writeBufferBytes);
-      await this.#db.close();
-      await this.#db.open({ maxFileSize });
-      this.#maxFileSize = maxFileSize;
-      await syncDirectory(this.#path);
+      this.#switching = this.#closeAndOpen();
+      await this.#switching;
       if (this.#isOrdered) await markOrdered(this.#path);
       this.#hasFailedWrite = false;
       this.#filterSaver.changed();
     } catch (error) {
       throw storageError(error);
+    } finally {
+      this.#switching = undefined;
     }
+  }
+
+  async #closeAndOpen(): Promise<void> {
+    await this.#gate.idle();
+    await Promise.allSettled(this.#longCalls);
+    const maxFileSize = tableBytesFor(this.stats().tableBytes, this.#writeBufferBytes);
+    this.#isHalfReopened = true;
+    await this.#db.close();
+    await this.#db.open({ maxFileSize });
+    this.#maxFileSize = maxFileSize;
+    await syncDirectory(this.#path);
+    this.#isHalfReopened = false;
   }
 
   /**

@@ -20,6 +20,9 @@ export const PASS_EVERY_MS = 3_600_000;
 /** A pass is urgent if it covers what the start left unverified, or if a read has met corruption. */
 const BYTES_PER_SECOND = { urgent: 128 * MiB, routine: 4 * MiB } as const;
 
+/** Why a pass runs. All but a routine one are urgent. */
+type Urgency = "routine" | "unverified" | "corruption";
+
 interface TableScrubberModules {
   readonly clientLoad?: Pick<ClientLoad, "checkBusy">;
   readonly clock: Clock;
@@ -42,8 +45,8 @@ export class TableScrubber {
   /** The tables that the next pass is limited to. */
   #unverified: readonly number[] | undefined;
   #hurriedAt = -Infinity;
-  #isUrgent = false;
-  #isNextUrgent = false;
+  #urgency: Urgency = "routine";
+  #nextUrgency: Urgency = "routine";
   #isDamaged = false;
   #hasWarned = false;
 
@@ -59,10 +62,10 @@ export class TableScrubber {
     this.#pacer = new Pacer(this.#verifier, {
       // Once a read has met corruption, finding it matters more than latency.
       clientLoad: {
-        checkBusy: () => this.#hurriedAt === -Infinity && modules.clientLoad?.checkBusy() === true,
+        checkBusy: () => this.#urgency !== "corruption" && modules.clientLoad?.checkBusy() === true,
       },
-      isUrgent: () => this.#isUrgent,
-      perSecond: () => BYTES_PER_SECOND[this.#isUrgent ? "urgent" : "routine"],
+      isUrgent: () => this.#urgency !== "routine",
+      perSecond: () => BYTES_PER_SECOND[this.#urgency === "routine" ? "routine" : "urgent"],
     });
   }
 
@@ -83,7 +86,7 @@ export class TableScrubber {
     this.#verifier.start();
     if (unverified.length === 0) return;
     this.#unverified = unverified;
-    this.#isNextUrgent = true;
+    this.#nextUrgency = "unverified";
     this.#verifier.wake();
   }
 
@@ -92,9 +95,9 @@ export class TableScrubber {
     const now = this.#modules.clock.now();
     if (now - this.#hurriedAt < PASS_EVERY_MS) return;
     this.#hurriedAt = now;
-    this.#isUrgent = true;
+    this.#urgency = "corruption";
     // The current pass may be past the corrupt table.
-    this.#isNextUrgent = true;
+    this.#nextUrgency = "corruption";
     this.#verifier.wake();
   }
 
@@ -149,8 +152,8 @@ export class TableScrubber {
 
   async #verify(): Promise<void> {
     const [database, wanted] = [this.#database, this.#unverified];
-    this.#isUrgent = this.#isNextUrgent;
-    this.#isNextUrgent = false;
+    this.#urgency = this.#nextUrgency;
+    this.#nextUrgency = "routine";
     this.#unverified = undefined;
     const pace = async (bytes: number): Promise<boolean> => {
       await this.#pacer.pace(bytes);
