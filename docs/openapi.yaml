@@ -3856,6 +3856,9 @@ components:
         damaged:
           description: Part of this node's database is corrupt, so the affected partitions cannot be copied from it.
           type: boolean
+        failingWorkers:
+          description: How many of this node's workers are in a crash loop. Absent if none is.
+          type: integer
         salvageLoss:
           description: Present if a salvage may have lost data that no other replica has. It names only buckets that the caller may use.
           type: object

@@ -9,7 +9,7 @@ import { memberProblems, peerViewsOf } from "./member-problems.ts";
 import { mirrorFindings, mirrorsOf, unmirroredNotes } from "./convergence/mirrors.ts";
 import { diskProblems, fullParticipants } from "./limits/disks.ts";
 import { quotaNotes, restrictionsOf } from "./limits/restrictions.ts";
-import { blockedCopyProblems, tombstoneGcNotes } from "./limits/stalls.ts";
+import { blockedCopyProblems, tombstoneGcNotes, workerProblems } from "./limits/stalls.ts";
 import { lowReplicationNotes } from "./low-replication.ts";
 import { damageProblems, resyncProblems, salvageProblems } from "./lost-data.ts";
 import { suspectedPeerProblems } from "./suspected-peers.ts";
@@ -104,6 +104,7 @@ function localProblems(
     salvageProblems,
     (status) => resyncProblems(status, statuses),
     blockedCopyProblems,
+    workerProblems,
   ];
   return checks.flatMap((check) => statuses.flatMap((status) => about(status.node, check(status))));
 }

@@ -8,6 +8,7 @@ interface LiveViewModules {
   readonly isDraining: () => boolean;
   readonly node: ServedNode;
   readonly isDamaged: () => boolean;
+  readonly failingWorkers?: () => number;
 }
 
 /** A view of the node whose properties always return current values. */
@@ -15,10 +16,7 @@ export function liveView(config: Config, modules: LiveViewModules): NodeView {
   const { access, isDamaged, isDraining, node } = modules;
   const status = node.memberStatus;
   return {
-    id: config.id,
-    role: config.role,
-    clusterId: config.clusterId,
-    version: VERSION,
+    ...constantsOf(config),
     get access() {
       return access();
     },
@@ -28,7 +26,6 @@ export function liveView(config: Config, modules: LiveViewModules): NodeView {
     get state() {
       return isDraining() ? "draining" : stateOf(node);
     },
-    clockOffsetMaxMs: config.clockOffsetMaxMs,
     get clockProblem() {
       return node.clockProblem;
     },
@@ -61,6 +58,9 @@ export function liveView(config: Config, modules: LiveViewModules): NodeView {
     },
     get salvageLoss() {
       return status?.salvageLoss;
+    },
+    get failingWorkers() {
+      return modules.failingWorkers?.();
     },
     get isDamaged() {
       return isDamaged();
@@ -96,4 +96,11 @@ function stateOf({ hasClusterConfig, memberStatus }: ServedNode): NodeView["stat
   if (memberStatus?.isMember === false) return "left";
   if (!hasClusterConfig) return "starting";
   return memberStatus?.readOnly === true ? "read-only" : "ready";
+}
+
+function constantsOf(
+  config: Config,
+): Pick<NodeView, "clockOffsetMaxMs" | "clusterId" | "id" | "role" | "version"> {
+  const { clockOffsetMaxMs, clusterId, id, role } = config;
+  return { clockOffsetMaxMs, clusterId, id, role, version: VERSION };
 }

@@ -128,6 +128,7 @@ export async function startNode(
   const access = (): AccessView => ({ clients: config.tlsClients, users: users?.mark });
   const view = liveView(config, {
     access,
+    failingWorkers: () => workers?.failing ?? 0,
     isDamaged: () => storage?.isDamaged === true,
     isDraining: () => draining,
     node,
@@ -384,7 +385,8 @@ async function openMember(
 ): Promise<OpenedNode> {
   const { clusterId, data, id: nodeId } = config;
   const { telemetry, workers } = outside;
-  const options = { ...config, processes: workers?.processes };
+  const ownOperationsMax = workers && (() => workers.operationsLeft(config.operationsMax));
+  const options = { ...config, ownOperationsMax, processes: workers?.processes };
   const rng = systemRng();
   const owner = `${clusterId}/${nodeId}\n`;
   const openOn = async (storage: CheckedStorage): Promise<Node> => {

@@ -60,6 +60,8 @@ export interface NodeOptions
     StoreOptions,
     MaintenanceOptions {
   readonly readQueueMax: number;
+  /** What the workers leave of `operationsMax` now. The sequencer keeps all of it, because it serves them too. */
+  readonly ownOperationsMax?: (() => number) | undefined;
 }
 
 export interface NodeModules extends CommonModules {
@@ -331,7 +333,7 @@ function createRequestParts(
     windowLimits: () => windowLimitsOf(incrementWindowMax, tombstoneGc, clusterConfig()),
   });
   const quotaCounter = new QuotaCounter({ self, clock, clusterConfig, isInSync, store, telemetry });
-  const coordination = createCoordination(options, environment, cluster, {
+  const coordination = createCoordination(withOwnShare(options), environment, cluster, {
     quotaCounter,
     tombstoneGc,
     sequencers: replicas.sequencers(sequencer),
@@ -344,6 +346,18 @@ function createRequestParts(
   cluster.configManager.watch(() => sequencer.waitQueues.review());
   cluster.configManager.watch(() => quotaCounter.onConfig());
   return { replica, replicas, sequencer, coordination, quotaCounter, hedging };
+}
+
+/** The coordinator reads `operationsMax` for each operation, so its limit follows the workers. */
+function withOwnShare(options: NodeOptions): CoordinationOptions {
+  const { ownOperationsMax } = options;
+  if (ownOperationsMax === undefined) return options;
+  return {
+    ...options,
+    get operationsMax() {
+      return ownOperationsMax();
+    },
+  };
 }
 
 /** @param zone the zone that this node was started with, which may differ from the one in the stored configuration */

@@ -130,6 +130,8 @@ export interface NodeView {
   readonly resync: ResyncView | undefined;
   /** Part of the node's database cannot be read, so other replicas cannot copy those partitions from it. */
   readonly isDamaged: boolean;
+  /** How many of the node's workers are in a crash loop. */
+  readonly failingWorkers?: number | undefined;
   /** undefined unless a salvage has left something for an operator to decide. */
   readonly salvageLoss?: SalvageLoss | undefined;
   /** The number of partitions that a rebalance is moving to this node and that are not copied yet. */

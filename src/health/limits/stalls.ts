@@ -32,6 +32,24 @@ export function blockedCopyProblems({ node, arrivingBlockers = [] }: ClusterStat
   });
 }
 
+/** Reports workers that are in a crash loop. */
+export function workerProblems({
+  node,
+  failingWorkers = 0,
+}: ClusterStatus & { readonly failingWorkers?: number }): Problem[] {
+  if (failingWorkers === 0) return [];
+  const which =
+    failingWorkers === 1
+      ? `a worker of ${node} keeps`
+      : `${failingWorkers} workers of ${node} keep`;
+  return [
+    {
+      what: `${which} crashing: the node serves its clients on fewer cores, and each crash closes connections`,
+      advice: `Find the reason in the log of ${node}, at "a worker has ended". SIGKILL usually means too little memory: allow 256 MiB for each worker, or lower --workers. If another release was installed meanwhile, restart the node. With --workers 0 it runs without them.`,
+    },
+  ];
+}
+
 /**
  * How far the GC watermark may be behind, in multiples of `--forget-after-ms`. It is normally one, plus the time for
  * two scrubs, which is days on a large member. So without a known obstacle the second limit applies.

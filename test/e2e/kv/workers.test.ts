@@ -157,6 +157,23 @@ describe("two members, of which n1 has two workers", () => {
     await expect.poll(async () => (await send(served.client, "GET /livez")).by).toMatch(/^n1-w/);
   });
 
+  test("the status reports a worker that is killed three times in a row", async () => {
+    const failing = async (): Promise<unknown> =>
+      ((await (await fetch(`${url}/v1/cluster`)).json()) as { failingWorkers?: number })
+        .failingWorkers;
+    expect(await failing()).toBeUndefined();
+    const [spared] = pids;
+    for (let kills = 0; kills < 3; kills++) {
+      const victim = pids.find((pid) => pid !== spared) as number;
+      process.kill(victim, "SIGKILL");
+      if (kills === 2) await waitFor("the report", () => failing().catch(() => undefined));
+      pids = await waitFor("a replacement", async () => {
+        const ready = await waitForWorkers(url, 2).catch(() => [victim]);
+        return ready.includes(victim) ? undefined : ready;
+      });
+    }
+  });
+
   test("SIGTERM to the process group ends a waiting read and a change stream cleanly", async () => {
     const waiting = send(open(), "GET /v1/kv/default/absent?wait&timeout=30000");
     const headers = { accept: "text/event-stream" };

@@ -56,6 +56,20 @@ test("a replica receives a write that it missed, even if the coordinator-only no
   expect(cluster.valuesOnDisk("key")).toEqual(["value", "value", "value"]);
 });
 
+test("a member admits only the operations that its workers leave to it at that moment", async () => {
+  let share = 1;
+  const options = { operationsMax: 4, ownOperationsMax: () => share };
+  const cluster = await VirtualCluster.open({ options });
+  const admitted = async (): Promise<number> => {
+    const reads = ["a", "b", "c", "d"].map((key) => cluster.node(1).get(key));
+    const results = await cluster.run(Promise.allSettled(reads));
+    return results.filter(({ status }) => status === "fulfilled").length;
+  };
+  expect(await admitted()).toBe(1);
+  share = 4;
+  expect(await admitted()).toBe(4);
+});
+
 test("a coordinator-only node forwards a bucket change to a member and adopts the result", async () => {
   const cluster = await VirtualCluster.open();
   const coordinator = await cluster.coordinator();
@@ -120,6 +134,68 @@ describe("a bucket configuration change takes effect", () => {
     expect(tookMs).toBeLessThan(15_000);
     expect(await timeTtlChange(cluster, cluster.node(1), 61)).toBeLessThan(100);
   });
+});
+
+describe("a change waits for the lease of a partitioned coordinator-only node", () => {
+  /** Starts a coordinator-only node that only n1 and n2 can reach, so that only they know of its lease. */
+  async function leaseFromMajority(cluster: VirtualCluster): Promise<VirtualNode> {
+    const [n1, n2, n3] = [cluster.node(1).id, cluster.node(2).id, cluster.node(3).id];
+    cluster.deliveryPolicy = () => [1];
+    const holder = await cluster.coordinator();
+    cluster.deliveryPolicy = ({ from, to }) =>
+      [from, to].includes(n3) && ![from, to].some((id) => id === n1 || id === n2) ? [] : [1];
+    await cluster.time.advance(LEASE_EXPIRY_MS + 1_000);
+    await cluster.run(holder.put("key", "value"));
+    return holder;
+  }
+
+  async function expectChangeToOutlastLease(cluster: VirtualCluster, cutAt: number): Promise<void> {
+    await cluster.untilConnected();
+    await cluster.time.advance(1_000);
+    expect(cluster.time.now() - cutAt).toBeLessThan(LEASE_EXPIRY_MS / 2);
+    await cluster.run(cluster.node(3).change(withTtl(60)));
+    expect(cluster.time.now() - cutAt).toBeGreaterThanOrEqual(LEASE_EXPIRY_MS);
+  }
+
+  test("after the majority that confirmed it has restarted gracefully", async () => {
+    const cluster = await VirtualCluster.open();
+    cluster.silence([await leaseFromMajority(cluster)]);
+    const cutAt = cluster.time.now();
+    for (const node of [cluster.node(1), cluster.node(2)]) {
+      await cluster.run(node.stop());
+      await cluster.run(node.start());
+    }
+    await expectChangeToOutlastLease(cluster, cutAt);
+  });
+
+  test.each([0, 1])(
+    "after that majority was restored from copies that predate the lease, and restarted %i more times",
+    async (restarts) => {
+      const cluster = await VirtualCluster.open();
+      const majority = [cluster.node(1), cluster.node(2)];
+      // With an earlier lease holder, the copies contain a saved list.
+      await cluster.run((await leaseFromMajority(cluster)).stop());
+      const restores: (() => void)[] = [];
+      for (const node of majority) {
+        await cluster.run(node.stop());
+        const copy = node.disk.copy();
+        restores.push(() => (node.disk = copy));
+        await cluster.run(node.start());
+      }
+      await cluster.untilConnected();
+      cluster.silence([await leaseFromMajority(cluster)]);
+      const cutAt = cluster.time.now();
+      for (const node of majority) node.kill();
+      for (const restore of restores) restore();
+      await cluster.run(Promise.all(majority.map((node) => node.start())));
+      for (const node of restarts === 0 ? [] : majority) {
+        await cluster.time.advance(1_000);
+        await cluster.run(node.stop());
+        await cluster.run(node.start());
+      }
+      await expectChangeToOutlastLease(cluster, cutAt);
+    },
+  );
 });
 
 test.each([

@@ -5,6 +5,8 @@ import type { SharedArrival } from "./request/send-times.ts";
 
 /** A member's worker processes, as its client port uses them. */
 export interface Workers {
+  /** How many run when none has failed. */
+  readonly count: number;
   /** Whether a worker would take a connection now. */
   readonly isAvailable: boolean;
   /** The client connections that the workers have. */

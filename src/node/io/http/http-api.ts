@@ -265,7 +265,8 @@ export class HttpApi {
   }
 
   async #startWorkers(workers: Workers): Promise<void> {
-    const { server, address } = await openRelayServer(this.#options, (request, response) => {
+    const options = { ...this.#options, workers: workers.count };
+    const { server, address } = await openRelayServer(options, (request, response) => {
       const { socket } = request;
       if (!this.#fromWorkers.has(socket)) {
         this.#fromWorkers.add(socket);

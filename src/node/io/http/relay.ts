@@ -49,19 +49,19 @@ interface Relayed {
 
 /** The member's end. It leaves the timeouts and limits of client connections to the workers. */
 export async function openRelayServer(
-  { clientConnectionsMax }: { readonly clientConnectionsMax: number },
+  options: { readonly clientConnectionsMax: number; readonly workers: number },
   serve: (request: IncomingMessage, response: HttpResponder) => void,
 ): Promise<{ readonly server: Server; readonly address: RelayAddress }> {
   const token = randomBytes(TOKEN_BYTES).toString("hex");
   const prefix = Buffer.from(`/${token}/`);
-  const options = {
+  const limits = {
     maxHeaderSize: HEADER_BYTES_MAX,
     headersTimeout: HEADERS_TIMEOUT_MS,
     connectionsCheckingInterval: LATE_CHECK_MS,
     requestTimeout: 0,
     keepAliveTimeout: 0,
   };
-  const server = createServer(options, (request, response) => {
+  const server = createServer(limits, (request, response) => {
     const { socket, url = "" } = request;
     const given = Buffer.from(url.slice(0, prefix.length), "latin1");
     if (given.length !== prefix.length || !timingSafeEqual(given, prefix)) {
@@ -73,7 +73,7 @@ export async function openRelayServer(
     serve(Object.assign(request, head), response as HttpResponder);
   });
   // The descriptors beyond this are for the storage. Each client connection needs at most one, and others are idle.
-  server.maxConnections = clientConnectionsMax + 4 * IDLE_SOCKETS_MAX;
+  server.maxConnections = options.clientConnectionsMax + options.workers * IDLE_SOCKETS_MAX;
   Object.assign(server, { httpAllowHalfOpen: true });
   await listen(server, { host: HOST, port: 0 });
   return { server, address: { port: (server.address() as AddressInfo).port, token } };

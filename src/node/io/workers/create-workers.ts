@@ -74,7 +74,8 @@ function workerConfig(config: Config, count: number, { accepted }: ClusterSecret
       peer.id === config.id ? { ...peer, address: own ?? peer.address } : peer,
     ),
     clientBytesMax: shareOf(config.clientBytesMax / 2),
-    operationsMax: shareOf(config.operationsMax),
+    // The member's share is no larger, because a worker needs room for whole batches.
+    operationsMax: Math.max(1, Math.floor(config.operationsMax / (count + 1))),
     drainNoticeMs: 0,
     // A worker that stops itself reports its missed writes and ends its lease. The member kills it at its own timeout.
     drainTimeoutMs: Math.floor(config.drainTimeoutMs * 0.9),

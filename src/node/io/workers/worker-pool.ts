@@ -18,6 +18,8 @@ const SILENT_TICKS_MAX = { starting: 60, ready: 10 };
 /** The delay before a replacement doubles while workers end within `STABLE_MS` of their start. */
 const BACKOFF_MS = { first: 500, max: 30_000 };
 const STABLE_MS = 10_000;
+/** A crash loop is so many failures in a row, of workers that each ran for less than this. That includes hung starts. */
+const CRASH_LOOP = { failures: 3, runMsMax: 90_000 };
 
 export interface WorkerPoolOptions {
   readonly count: number;
@@ -40,7 +42,10 @@ interface WorkerPoolModules {
 interface Slot {
   worker: WorkerProcess | undefined;
   backoffMs: number;
+  /** When the next worker may start, or when the current one did. */
   startsAt: number;
+  /** See `CRASH_LOOP`. */
+  failures: number;
 }
 
 /** Keeps a member's workers running, and spreads client connections over them. See docs/design/018-workers.md. */
@@ -60,7 +65,7 @@ export class WorkerPool implements Workers {
   constructor(options: WorkerPoolOptions, modules: WorkerPoolModules) {
     this.#options = options;
     this.#modules = modules;
-    const slot = (): Slot => ({ worker: undefined, backoffMs: 0, startsAt: 0 });
+    const slot = (): Slot => ({ worker: undefined, backoffMs: 0, startsAt: 0, failures: 0 });
     this.#slots = Array.from({ length: options.count }, slot);
   }
 
@@ -98,6 +103,19 @@ export class WorkerPool implements Workers {
     return this.#ready.flatMap(({ pid }) => pid ?? []);
   }
 
+  get count(): number {
+    return this.#options.count;
+  }
+
+  /** How many workers are in a crash loop. One leaves it when it is ready and has run for `STABLE_MS`. */
+  get failing(): number {
+    if (this.#obstacle !== undefined) return 0;
+    const isStable = ({ worker, startsAt }: Slot): boolean =>
+      worker?.isReady === true && performance.now() - startsAt >= STABLE_MS;
+    return this.#slots.filter((slot) => slot.failures >= CRASH_LOOP.failures && !isStable(slot))
+      .length;
+  }
+
   /** The member and its workers. */
   get processes(): number {
     return this.#options.count + 1;
@@ -105,6 +123,19 @@ export class WorkerPool implements Workers {
 
   clientBytesLeft(total: number): number {
     return Math.max(1, total - this.#ready.length * this.#options.config.clientBytesMax);
+  }
+
+  /**
+   * What the ready workers leave to the member of `--operations-max`. Before the start all count as ready, so that the
+   * member's batch budget, which is fixed then, fits its smallest share.
+   */
+  operationsLeft(total: number): number {
+    let left = total;
+    for (const { worker } of this.#slots) {
+      if (this.#owner === undefined || worker?.isReady === true)
+        left -= this.#options.config.operationsMax;
+    }
+    return Math.max(1, left);
   }
 
   /** The worker with the fewest connections gets it. Equal ones take turns. */
@@ -208,16 +239,20 @@ export class WorkerPool implements Workers {
     const shared = { config, files: appliedFiles.contents, processes: this.processes, relay };
     const start = { kind: "start", version: VERSION, id, ...shared } as const;
     const startedAt = performance.now();
+    slot.startsAt = startedAt;
     const onEnded = (reason: string): void => {
       const isFailure = slot.worker?.hasStoppedCleanly !== true;
+      const ranMs = performance.now() - startedAt;
       slot.worker = undefined;
+      if (!isFailure || ranMs >= CRASH_LOOP.runMsMax) slot.failures = 0;
       this.#owner?.onChange();
       if (this.#isStopping) return;
       // Only now is it certain that the worker coordinates nothing more. A paused one keeps its lease.
       void release(id);
       this.#ended.push(id);
       if (this.#obstacle !== undefined || !isFailure) return;
-      const delayMs = performance.now() - startedAt < STABLE_MS ? slot.backoffMs : 0;
+      slot.failures += 1;
+      const delayMs = ranMs < STABLE_MS ? slot.backoffMs : 0;
       slot.backoffMs = Math.min(BACKOFF_MS.max, Math.max(BACKOFF_MS.first, 2 * delayMs));
       slot.startsAt = performance.now() + delayMs;
       telemetry.metrics.workerFailures.with().add();

@@ -162,3 +162,12 @@ describe("tombstone garbage collection", () => {
     );
   });
 });
+
+test("workers in a crash loop fail the check, also on a member that is not among the endpoints", () => {
+  const failing = { ...clusterOf(3, { node: "n2" }), failingWorkers: 2 };
+  const { problems, verdict } = assessHealth([report(clusterOf(3))], [failing]);
+  expect(verdict).toBe("unhealthy");
+  expect(problems).toMatchObject([
+    { node: "n2", what: expect.stringContaining("2 workers of n2 keep crashing") },
+  ]);
+});

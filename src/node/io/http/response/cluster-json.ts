@@ -20,7 +20,7 @@ export interface ClusterJson {
 /** The body of `GET /v1/cluster`, without the buckets. Clients get it through `statusVisibleTo`. */
 export function clusterJson(view: NodeView): ClusterJson {
   const { layout, version } = view.clusterConfig;
-  const { arrivingBlockers = [], arrivingProgress } = view;
+  const { arrivingBlockers = [], arrivingProgress, failingWorkers = 0 } = view;
   const since = new Map(view.upgrade.releases.map((member) => [member.id, member.since]));
   return {
     clusterId: view.clusterId,
@@ -42,6 +42,7 @@ export function clusterJson(view: NodeView): ClusterJson {
     tombstoneGc: view.tombstoneGc,
     resync: view.resync ?? null,
     damaged: view.isDamaged,
+    ...(failingWorkers > 0 && { failingWorkers }),
     ...(view.salvageLoss && { salvageLoss: view.salvageLoss }),
     kept: Object.fromEntries(layout.kept),
     transfer: transferJson(view),
