@@ -2408,7 +2408,7 @@ components:
                 type: array
                 items: { type: integer }
               writes:
-                description: The partitions whose writes it need not forward.
+                description: The partitions whose writes it should coordinate.
                 type: array
                 items: { type: integer }
     Usage:

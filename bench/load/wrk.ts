@@ -61,7 +61,8 @@ async function runScript(
   try {
     const script = join(directory, "load.lua");
     await writeFile(script, text);
-    const args = [`-t${threads}`, `-c${connections}`, `-d${seconds}`, "-s", script, url];
+    // By default, wrk counts a response after 2 s as an error and leaves it out of the latencies.
+    const args = [`-t${threads}`, `-c${connections}`, `-d${seconds}`, "-T30", "-s", script, url];
     const cpuBefore = exitedChildrenCpuSeconds();
     const result = parseWrk(await run("wrk", args));
     return { ...result, clientCpuSeconds: exitedChildrenCpuSeconds() - cpuBefore };

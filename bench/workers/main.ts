@@ -24,7 +24,9 @@ const KEY_SET = keySetOf(100);
 /** Without a quota. It is longer with workers, because each process compiles its code separately. */
 const WARM_UP_SECONDS = 5;
 /** For each member. With fewer, the pauses of the quota limit the rate, and not its CPU time. */
-const CONNECTIONS = 64;
+const CONNECTIONS = 48;
+/** With the quota. Background work and compilation that are left over from the warm-up end meanwhile. */
+const SETTLE_SECONDS = 4;
 
 interface Row {
   readonly op: "GET" | "PUT";
@@ -54,6 +56,7 @@ async function measure(workers: number): Promise<readonly Row[]> {
       const [connections, getShare] = [NODES * CONNECTIONS, op === "GET" ? 1 : 0];
       await drive({ ...load, connections, getShare, seconds: WARM_UP_SECONDS + 2 * workers });
       quotas.set(Number(values.cores));
+      await drive({ ...load, connections, getShare, seconds: SETTLE_SECONDS });
       const before = groups.map((pids) => usageOf(pids).cpuSeconds);
       const seconds = Number(values.seconds);
       const { errors, perSecond, requests } = await drive({
@@ -77,10 +80,19 @@ async function measure(workers: number): Promise<readonly Row[]> {
 }
 
 function print(cells: readonly (number | string)[]): void {
-  console.log(cells.map((cell) => String(cell).padStart(16)).join(""));
+  console.log(cells.map((cell) => String(cell).padStart(18)).join(""));
 }
 
-print(["", "workers", "requests/s", "ratio", "members µs/req", "workers µs/req", "errors"]);
+print([
+  "",
+  "workers",
+  "requests/s",
+  "ratio",
+  "members µs/req",
+  "workers µs/req",
+  "members' quota %",
+  "errors",
+]);
 let baseline: readonly Row[] | undefined;
 for (const workers of [0, Number(values.workers)]) {
   const rows = await measure(workers);
@@ -88,6 +100,7 @@ for (const workers of [0, Number(values.workers)]) {
   for (const [at, { op, perSecond, memberMicros, workerMicros, errors }] of rows.entries()) {
     const ratio = (perSecond / (baseline[at]?.perSecond ?? Number.NaN)).toFixed(2);
     const micros = [memberMicros, workerMicros].map(Math.round);
-    print([op, workers, Math.round(perSecond), ratio, ...micros, errors]);
+    const used = Math.round((perSecond * memberMicros) / 1e4 / NODES / Number(values.cores));
+    print([op, workers, Math.round(perSecond), ratio, ...micros, used, errors]);
   }
 }

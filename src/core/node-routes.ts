@@ -13,6 +13,6 @@ export interface NodeRoutes {
   readonly partitionSegments: number;
   /** The partitions that the node stores. */
   readonly reads: readonly number[];
-  /** Those whose writes it need not forward. */
+  /** Those whose writes it should coordinate. */
   readonly writes: readonly number[];
 }

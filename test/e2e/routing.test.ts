@@ -26,6 +26,20 @@ test("given one seed node, a client learns to send each strong write straight to
     // Repeat until the client has learned the route, and all five writes take it.
     await expect.poll(writesReachingProposer, { timeout: 90_000 }).toBe(5);
   }
+  // Each partition of a `siblings` bucket has one node for its writes too, and one of `lww` all three replicas.
+  for (const [mode, nodes] of [
+    ["siblings", 1],
+    ["lww", 3],
+  ] as const) {
+    await client.admin.putBucket(mode, { mode });
+    const writesAt = async (node: string): Promise<number> => {
+      const response = await fetch(`${node}/v1/routing/${mode}`);
+      return ((await response.json()) as { writes?: number[] }).writes?.length ?? 0;
+    };
+    const total = async (): Promise<number> =>
+      (await Promise.all(cluster.urls.map(writesAt))).reduce((a, b) => a + b);
+    await expect.poll(total, { timeout: 30_000 }).toBe(nodes * 256);
+  }
   // Behind a proxy, a client is told not to contact the nodes directly.
   const proxied = await fetch(`${url}/v1/routing/${bucket}`, { headers: { via: "1.1 proxy" } });
   expect(await proxied.json()).toMatchObject({ node: "n1", direct: false });

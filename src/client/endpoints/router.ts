@@ -71,7 +71,7 @@ export class Router {
     );
   }
 
-  /** The only endpoint that runs this write without forwarding it, as in a `strong` bucket. */
+  /** The one endpoint that should get this write, as in a `strong` or `siblings` bucket. */
   proposerOf(target: string): Endpoint | undefined {
     if (!this.#options.tokenAware || this.#endpoints.all.length === 1) return undefined;
     const [, bucket, key64] = KEY_TARGET.exec(target) ?? [];

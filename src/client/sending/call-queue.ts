@@ -24,7 +24,7 @@ const SWEEP_MS_MIN = 10;
  * Otherwise callers that were once served by single requests would never meet in a batch again.
  */
 const BUSY_CALLS = 16;
-/** With this many calls in progress per endpoint, `strong` writes are batched by their proposer. */
+/** With this many calls in progress per endpoint, writes that have a proposer or sequencer are batched by it. */
 const CALLS_PER_PROPOSER_MIN = 32;
 
 /** What a call needs for its next attempt. */

@@ -28,7 +28,7 @@ export function showRouting(exchange: Exchange, { view }: NodeRouteModules): voi
     members: layout.members.map(({ id }) => id),
     partitionSegments: bucket.partitionSegments ?? 0,
     reads,
-    // The first replica is the proposer.
-    writes: bucket.mode === "strong" ? reads.filter((partition) => ranks[partition] === 0) : reads,
+    // The first replica is the proposer. Any replica can sequence a `siblings` write, but each adds to the key's context.
+    writes: bucket.mode === "lww" ? reads : reads.filter((partition) => ranks[partition] === 0),
   } satisfies NodeRoutes);
 }
