@@ -1,4 +1,4 @@
-/** What `npm run bench -- release` measures, and for how long. The whole run takes under eight minutes on two cores. */
+/** What `npm run bench -- release` measures, and for how long. The whole run takes about eight minutes on two cores. */
 import { provideEtcd, type Etcd } from "../contenders/etcd.ts";
 import { CONNECTIONS } from "../load/load.ts";
 import { thisMachine } from "../machine.ts";
@@ -69,12 +69,12 @@ async function concurrentCalls(
     await measure([contender], { mixes: [GET], rounds: 1, seconds: seconds / 5, connections });
   };
   const nodes = await lineup.nodes();
-  await add(await lineup.kvClient(NAMES.strong, nodes, "strong"), NODE_WARM_UP_SECONDS);
-  await add(await lineup.kvClient(NAMES.lww, nodes, "lww"), NODE_WARM_UP_SECONDS / 2);
+  await add(await lineup.kvClient(NAMES.strong, nodes, "strong"), NODE_WARM_UP_SECONDS / 2);
+  await add(await lineup.kvClient(NAMES.lww, nodes, "lww"), NODE_WARM_UP_SECONDS);
   if (parts.includes("previous")) {
     const old = await lineup.nodesAt(before);
-    await add(await lineup.kvClient(NAMES.strongBefore, old, "strong"), NODE_WARM_UP_SECONDS);
-    await add(await lineup.kvClient(NAMES.lwwBefore, old, "lww"), NODE_WARM_UP_SECONDS / 2);
+    await add(await lineup.kvClient(NAMES.strongBefore, old, "strong"), NODE_WARM_UP_SECONDS / 2);
+    await add(await lineup.kvClient(NAMES.lwwBefore, old, "lww"), NODE_WARM_UP_SECONDS);
   }
   let etcdLayout: Results["etcdLayout"];
   if (parts.some((part) => part === "etcd" || part === "clients" || part === "txn")) {
@@ -104,7 +104,13 @@ async function concurrentCalls(
   const mixes = parts.includes("clients") ? [PUT, GET, YCSB_A] : [PUT, GET];
   const seconds = quick ? QUICK_TURN_SECONDS : TURN_SECONDS;
   const samples: Sample[] = [];
-  // One mix after another: a `strong` key that was not written for a minute needs a prepare phase again.
+  // A `strong` key that was not written for a minute needs a prepare phase again. The page shows sustained load, so all
+  // keys are written just before the first round, and the rounds of one mix follow each other.
+  const strong = contenders.filter(
+    ({ name }) => name === NAMES.strong || name === NAMES.strongBefore,
+  );
+  if (!quick)
+    await measure(strong, { mixes: [PUT], rounds: 1, seconds: NODE_WARM_UP_SECONDS, connections });
   for (const mix of mixes)
     samples.push(...(await measure(contenders, { mixes: [mix], rounds, seconds, connections })));
   return { samples, etcdLayout };
