@@ -28,6 +28,8 @@ export interface ClusterStatus {
   readonly clockOffsetMaxMs: number;
   /** Why the node considers itself isolated from the other members; null if it does not. Older nodes omit it. */
   readonly cutOff?: string | null;
+  /** How many of its workers keep crashing; absent if none does. */
+  readonly failingWorkers?: number;
   /** Set while the node is resyncing and its replica serves no reads in some partitions; null if it is in sync. */
   readonly resync: ResyncStatus | null;
   /** Part of the node's database is corrupt, so those partitions cannot be copied from it. Older nodes omit it. */

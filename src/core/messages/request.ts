@@ -399,7 +399,11 @@ function kindByte(request: PeerRequest): number {
   }
 }
 
-/** @throws DecodeError; the sender then gets `damaged-message` or `newer-message` */
+/**
+ * Keys and small records in the result are views of the payload, which must not change afterwards.
+ *
+ * @throws DecodeError; the sender then gets `damaged-message` or `newer-message`
+ */
 export function decodeRequest(payload: Uint8Array): { envelope: Envelope; request: PeerRequest } {
   const reader = new ByteReader(payload);
   const first = reader.u8();

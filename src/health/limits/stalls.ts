@@ -33,10 +33,7 @@ export function blockedCopyProblems({ node, arrivingBlockers = [] }: ClusterStat
 }
 
 /** Reports workers that are in a crash loop. */
-export function workerProblems({
-  node,
-  failingWorkers = 0,
-}: ClusterStatus & { readonly failingWorkers?: number }): Problem[] {
+export function workerProblems({ node, failingWorkers = 0 }: ClusterStatus): Problem[] {
   if (failingWorkers === 0) return [];
   const which =
     failingWorkers === 1

@@ -1,4 +1,5 @@
 // A database that has grown is reopened with larger tables while it is in use.
+import { open, type FileHandle } from "node:fs/promises";
 import { Level } from "level";
 import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { utf8 } from "../../../src/core/encoding/bytes.ts";
@@ -7,7 +8,6 @@ import {
   GROWTH_CHECK_MS,
   GROWTH_JITTER_MS,
 } from "../../../src/node/io/level/checked-storage.ts";
-import { syncDirectory } from "../../../src/node/io/files/sync-directory.ts";
 import { checkAtStartup } from "../../../src/node/io/level/integrity/startup-check.ts";
 import { LevelStorage } from "../../../src/node/io/level/level-storage.ts";
 import { systemClock } from "../../../src/node/io/system-clock.ts";
@@ -15,8 +15,6 @@ import type { Clock } from "../../../src/ports/clock.ts";
 import type { StorageError } from "../../../src/ports/storage.ts";
 import { RecordingTelemetry } from "../../../src/testing/recording-telemetry.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
-
-vi.mock("../../../src/node/io/files/sync-directory.ts", { spy: true });
 
 const MiB = 1024 * 1024;
 const ALL = { after: utf8("k"), before: utf8("l") };
@@ -89,8 +87,12 @@ test("the node is told if the database does not open again", async () => {
 test("no write is acknowledged if the directory cannot be fsynced after the reopen", async () => {
   const write = (): Promise<void> =>
     storage.batch([{ key: utf8("k"), value: utf8("v") }], { sync: true });
+  const handle = await open(path);
+  await handle.close();
+  const opens = vi.spyOn(Level.prototype, "open");
   const queued = await new Promise((resolve) => {
-    vi.mocked(syncDirectory).mockImplementationOnce(() => {
+    vi.spyOn(Object.getPrototypeOf(handle) as FileHandle, "sync").mockImplementation(() => {
+      if (opens.mock.calls.length === 0) return Promise.resolve();
       resolve(write().catch((error: unknown) => error));
       return Promise.reject(new Error("Input/output error"));
     });

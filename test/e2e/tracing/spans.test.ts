@@ -159,7 +159,9 @@ test("100 reads of a batch that are coordinated together share one span", async 
 });
 
 test("a batch of 100 separately coordinated writes gets 64 spans, and reports the other 36 as omitted", async () => {
-  const { request } = await traceBatch({ op: "put", bucket: "siblings", value: SENSITIVE });
+  // Values above 16 KiB are not grouped.
+  const value = SENSITIVE.padEnd(17_000);
+  const { request } = await traceBatch({ op: "put", bucket: "siblings", value });
   expect(request.attributes).toMatchObject({
     "quorate.omitted_spans": 36,
     "http.response.status_code": 207,

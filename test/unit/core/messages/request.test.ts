@@ -81,21 +81,6 @@ describe("peer requests", () => {
     });
   });
 
-  test("a decoded record is a copy, so the receive buffer can be reused", () => {
-    forAll(
-      [envelope, write],
-      (header, request) => {
-        const payload = requestBytes({ envelope: header, request });
-        const decoded = decodeRequest(payload).request;
-        if (decoded.kind !== "write" || request.kind !== "write")
-          throw new Error("expected a write");
-        payload.fill(0);
-        expect(hex(decoded.record.bytes)).toBe(hex(request.record.bytes));
-      },
-      50,
-    );
-  });
-
   test("are rejected if truncated or followed by an extra byte", () => {
     forAll([message, fc.nat(255)], (sent, extraByte) => {
       const payload = requestBytes(sent);
