@@ -15,6 +15,7 @@ import { Round, type RoundModules } from "./round.ts";
 import { queryQuorumSize } from "../../core/buckets/query-quorum-size.ts";
 import type { QuorumSize } from "../../core/quorum/tally.ts";
 import { sleep } from "../../ports/clock.ts";
+import { quorumFailure } from "./replica-selector.ts";
 
 /** A resyncing replica acknowledges writes but answers no queries, so the check may have to wait for a slower one. */
 const PAUSES_MS = [5, 20, 80, 320];
@@ -87,7 +88,8 @@ async function queryWitnesses(
     const pauseMs = PAUSES_MS[tries];
     if (pauseMs === undefined || modules.clock.now() + pauseMs >= deadline.at) {
       const [{ acked }, { needed }] = [quorum, size];
-      const failure = round.failure(end, { acked, needed, did: "confirmed the retry" });
+      const counts = { acked, needed, did: "confirmed the retry" };
+      const failure = quorumFailure(end, counts, round.requests);
       const detail = `the write was stored, but ${failure}`;
       throw writeFailure(plan, { outcome: "unknown", needed, acked, timestamp, detail });
     }

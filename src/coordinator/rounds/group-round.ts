@@ -14,7 +14,7 @@ const LINGER_SHARE = 0.25;
 /** The quorum of the keys that share a replica set. It is given the responses for its own items only. */
 export interface SubgroupQuorum<I, T> extends ReplicaOrder, Quorum<readonly ReplicaResponse<T>[]> {
   readonly items: readonly I[];
-  /** Replaces `items` and `send`, if the items can differ by replica. */
+  /** The items for this replica, if they can differ from `items`. Called just before they are sent. */
   sendTo?(node: NodeId): readonly I[];
 }
 

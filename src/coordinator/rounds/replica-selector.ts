@@ -91,11 +91,6 @@ export class ReplicaSelector {
     }
   }
 
-  /** See {@link quorumFailure}. */
-  failure(end: RoundEnd, counts: QuorumCounts): string {
-    return quorumFailure(end, counts, this.requests);
-  }
-
   /** The replicas' failure reasons in parentheses, for an error detail; empty if there are none. */
   get failures(): string {
     return failuresText(this.requests);

@@ -82,11 +82,6 @@ export class Round<T> {
     });
   }
 
-  /** See {@link ReplicaSelector.failure}. */
-  failure(...facts: Parameters<ReplicaSelector["failure"]>): string {
-    return this.#selector.failure(...facts);
-  }
-
   /** The requests so far, each with the reason if it has failed. */
   get requests(): readonly ReplicaFailure[] {
     return this.#selector.requests;
