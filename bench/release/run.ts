@@ -104,8 +104,8 @@ async function concurrentCalls(
   const mixes = parts.includes("clients") ? [PUT, GET, YCSB_A] : [PUT, GET];
   const seconds = quick ? QUICK_TURN_SECONDS : TURN_SECONDS;
   const samples: Sample[] = [];
-  // A `strong` key needs a prepare phase once a minute. The rounds should not begin with all keys due for one, so these
-  // are written just before the first round, and the rounds of one mix follow each other.
+  // Creating a bucket makes every `strong` key prepare again, and in 0.7.0 so does each minute. The rounds measure the
+  // steady state, so these keys are written just before the first round.
   const strong = contenders.filter(
     ({ name }) => name === NAMES.strong || name === NAMES.strongBefore,
   );

@@ -9,7 +9,10 @@ import { bucketOfRecordKey, partitionOfRecordKey, type RecordKey } from "../core
 import type { KvRecord } from "../core/version/record.ts";
 import type { Content } from "../core/version/version.ts";
 import type {
+  AtomicReadRequest,
   BatchRequest,
+  TransactionRequest,
+  TransactionResult,
   BatchResult,
   ChangesRequest,
   ChangesResult,
@@ -59,6 +62,9 @@ import { WriteIds } from "./write-ids.ts";
 import { checkWritable } from "../core/mirror/mirror.ts";
 import { RecordFeed, type RecordFeedModules } from "./mirror/record-feed.ts";
 import { labelOfWrite } from "../core/key-operations.ts";
+import type { Intent } from "../core/version/strong/intent.ts";
+import { resolveIntent } from "./intents/resolve.ts";
+import { Transactions } from "./transactions/transactions.ts";
 
 export interface CoordinatorOptions extends AdmissionOptions {
   readonly backgroundRepairsMax: number;
@@ -86,6 +92,7 @@ export class Coordinator implements Operations {
   readonly #leadingSlashes: LeadingSlashLog;
   readonly #listings: Listings;
   readonly #quotas: Quotas;
+  readonly #transactions: Transactions;
   readonly #watcher: Watcher;
   readonly #writeBudget: WriteBudget;
   readonly #writeIds = new WriteIds();
@@ -108,6 +115,12 @@ export class Coordinator implements Operations {
       ...this.#modules,
       ...shared,
       operations: { read, write },
+    });
+    this.#transactions = new Transactions(options, {
+      ...this.#modules,
+      ...shared,
+      batches: this.#batches,
+      quotas: this.#quotas,
     });
     this.#changeFeed = new ChangeFeed({
       ...shared,
@@ -305,6 +318,20 @@ export class Coordinator implements Operations {
       if (closeWait !== undefined) return closeWait.then(run);
     }
     return run();
+  }
+
+  transact(request: TransactionRequest): Promise<TransactionResult> {
+    return this.#transactions.transact(request);
+  }
+
+  readAtomically(request: AtomicReadRequest): Promise<readonly ReadResult[]> {
+    return this.#transactions.readAtomically(request);
+  }
+
+  /** Aborts or completes the transaction that the intent belongs to. @throws KvError if one of its keys is unavailable */
+  resolve(key: RecordKey, intent: Intent): Promise<void> {
+    const until = this.#admission.endOf(this.#modules.clock.now(), undefined);
+    return resolveIntent(key, intent, { until }, this.#modules);
   }
 
   async checkNotDelayed(request: SentRequest): Promise<void> {

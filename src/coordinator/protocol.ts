@@ -10,15 +10,15 @@ import type { ReadRequest, ReadResult, WriteRequest, WriteResult } from "../port
 import { KvError } from "../core/errors.ts";
 import type { ReusedNames } from "./admission/reused-names.ts";
 import type { Deadline } from "./rounds/deadline.ts";
-import type { Ended, ForwardModules, ForwardPlan } from "./rounds/forward.ts";
+import type { Ended, ForwardPlan } from "./rounds/forward.ts";
 import type { WriteModules } from "./rounds/assign-timestamp.ts";
 import type { ReadModules } from "./rounds/quorum-read.ts";
 import type { WritePlan } from "./rounds/replicate.ts";
 import type { WriteBackPlan } from "./rounds/write-back.ts";
 import type { Target } from "./target.ts";
-import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import { isFinal } from "../core/layout/finalisation.ts";
 import { FEATURES } from "../core/releases/features.ts";
+import type { StepModules } from "./intents/steps.ts";
 
 /**
  * The replication protocol of a bucket mode. All mode-specific behaviour of the coordinator is behind this interface.
@@ -88,8 +88,7 @@ export interface WriteOperation {
   readonly deadline: Deadline;
 }
 
-export interface ProtocolModules extends ReadModules, WriteModules, ForwardModules {
-  readonly clusterConfig: () => ClusterConfig;
+export interface ProtocolModules extends ReadModules, WriteModules, StepModules {
   readonly generateWriteId: () => WriteId;
   readonly reusedNames: Pick<ReusedNames, "isDelayed" | "settled">;
   readonly sessions: SessionTokens;
@@ -97,16 +96,23 @@ export interface ProtocolModules extends ReadModules, WriteModules, ForwardModul
 }
 
 /** @throws KvError `starting-or-draining` if the attempt may belong to an earlier bucket of this name */
+export function checkNotDelayed(
+  request: WriteOperation["request"],
+  { reusedNames }: Pick<ProtocolModules, "reusedNames">,
+): void {
+  if (!reusedNames.isDelayed(request)) return;
+  const detail = `this request may have been sent before the bucket '${request.bucket}' was created, and meant for a removed one; retry`;
+  const outcome = request.attempt === 1 ? "not-applied" : "unknown";
+  throw new KvError("starting-or-draining", detail, { reason: "paused", outcome });
+}
+
+/** @throws KvError as {@link checkNotDelayed} */
 export function writePlanOf(
   { request, content, target, w, deadline }: WriteOperation,
   modules: Pick<ProtocolModules, "clock" | "clusterConfig" | "generateWriteId" | "reusedNames">,
 ): WritePlan {
   const { ttlSeconds, attempt, update } = request;
-  if (modules.reusedNames.isDelayed(request)) {
-    const detail = `this request may have been sent before the bucket '${request.bucket}' was created, and meant for a removed one; retry`;
-    const outcome = attempt === 1 ? "not-applied" : "unknown";
-    throw new KvError("starting-or-draining", detail, { reason: "paused", outcome });
-  }
+  checkNotDelayed(request, modules);
   const { properties, key, preferenceList, extra, replicas } = target;
   const writeId = request.writeId ?? modules.generateWriteId();
   const isChecked = isFinal(modules.clusterConfig(), FEATURES.attempts.since);

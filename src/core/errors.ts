@@ -134,6 +134,8 @@ export interface ErrorData {
   readonly deleted?: boolean;
   /** Dots of the siblings that the rejected write does not supersede. */
   readonly siblings?: readonly string[];
+  /** The position, from 0, of the transaction's operation whose check or increment failed. */
+  readonly index?: number;
   /** The key's current ETag, after a failed precondition. */
   readonly etag?: string;
   /** The counter's value, which a rejected increment left unchanged. */

@@ -2,11 +2,12 @@ import { KvError } from "./errors.ts";
 
 /**
  * Sets the outcome of a retried write's error to `unknown`: however this attempt failed, an earlier one may have been
- * applied. `condition-unmet` is left unchanged, because its outcome already covers all attempts.
+ * applied. `condition-unmet` and a transaction's rejection are left unchanged, because their outcome already covers
+ * all attempts.
  */
 export function inDoubt<T>(error: T): T | KvError {
   if (!(error instanceof KvError) || error.outcome === "unknown") return error;
-  if (error.code === "condition-unmet") return error;
+  if (error.code === "condition-unmet" || error.data.index !== undefined) return error;
   return new KvError(
     error.code,
     error.message,

@@ -40,6 +40,7 @@ import { Finaliser, type FinaliserOptions } from "./cluster-config/finaliser.ts"
 import { UsageCounter } from "./usage/usage-counter.ts";
 import { LocalConvergence } from "./convergence/local-convergence.ts";
 import type { QuotaCounter } from "./usage/quota-counter.ts";
+import { IntentRecovery } from "./repair/intent-recovery.ts";
 
 export interface MaintenanceOptions
   extends AntiEntropyOptions, TombstoneGcOptions, FinaliserOptions {
@@ -153,8 +154,7 @@ export class Maintenance {
       this.transfers,
       this.treeExchange,
       createRemovedNames(self, modules, this.purger),
-      createDamageRepair(options, modules),
-      new LeaseRevoker(options, { ...modules, repair }),
+      ...createKeyRepairs(options, modules),
     ];
     this.#local = [
       this.compaction,
@@ -205,6 +205,17 @@ function repairOf({
     ownership.clientLoad.onRepair();
     return coordinator.repair(key, replicas);
   };
+}
+
+/** The tasks that each find and repair one kind of key. */
+function createKeyRepairs(options: MaintenanceOptions, modules: MaintenanceModules): Worker[] {
+  const repair = repairOf(modules);
+  const resolve = modules.coordinator.resolve.bind(modules.coordinator);
+  return [
+    createDamageRepair(options, modules),
+    new LeaseRevoker(options, { ...modules, repair }),
+    new IntentRecovery({ ...modules, repair, resolve }),
+  ];
 }
 
 function createSweeper(options: MaintenanceOptions, modules: MaintenanceModules): Sweeper {

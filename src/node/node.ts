@@ -277,8 +277,8 @@ function createRequestParts(
 ): RequestParts {
   const { incrementWindowMax, ownership, timestamps, store } = parts;
   const { self, buggify, clock, clusterConfig, rng, telemetry } = environment;
-  const { guards, membership } = cluster;
-  const { inboundTransfers, tombstoneGc, resync } = ownership;
+  const { guards, membership, running } = cluster;
+  const { tombstoneGc, resync } = ownership;
   const isInSync = (partition: number): boolean => resync.isInSync(partition);
   const replica = new Replica(options, {
     cache: store.cache,
@@ -300,15 +300,14 @@ function createRequestParts(
     stored: store.stored,
     telemetry,
   });
-  const isInbound = (): boolean => !inboundTransfers.isFullyInSync;
-  const local = { clock, clusterConfig, isInbound, membership, replica, running: cluster.running };
+  const isInbound = (): boolean => !ownership.inboundTransfers.isFullyInSync;
+  const local = { clock, clusterConfig, isInbound, membership, replica, running };
   const replicas = new MemberReplicas(self, local);
   // The sequencer and the coordinator share one budget of hedged requests.
   const hedging = new Hedging(options);
   const sequencer = new LocalSequencer(options, {
     buggify,
-    caughtUp: guards.caughtUp,
-    checkClock: guards.checkClock,
+    ...guards,
     clock,
     clusterConfig,
     evictedWrites: store.history,
@@ -324,9 +323,9 @@ function createRequestParts(
     refusalOf: (record, ahead) => store.commits.refusalOf({ record }, "client", ahead),
     renewActor: () => store.renewActor(),
     replicas,
-    awaitLease: guards.awaitLease,
     rng,
-    running: cluster.running,
+    running,
+    sequencersWith: (own) => replicas.sequencers(own),
     hedging,
     timestamps,
     telemetry,

@@ -257,6 +257,24 @@ export const METRICS = {
     help: "Operations on strong keys that shared one proposal with others that waited for the same key: read, write or increment",
     labels: ["op"],
   },
+  transactionRestarts: {
+    kind: "counter",
+    name: "kv_transaction_restarts_total",
+    help: "Times that a transaction released its keys and began again: to avoid a deadlock (conflict), or because it was slow and another node ended it (lost)",
+    labels: ["cause"],
+  },
+  resolvedTransactions: {
+    kind: "counter",
+    name: "kv_transactions_resolved_total",
+    help: "Transactions that this node ended in place of their slow or failed coordinator: aborted or completed",
+    labels: ["outcome"],
+  },
+  stuckIntents: {
+    kind: "gauge",
+    name: "kv_stuck_intents",
+    help: "Keys on this node that a transaction has held for over 3 s, and that it has failed to release",
+    labels: [],
+  },
   knownWrites: {
     kind: "counter",
     name: "kv_known_writes_total",

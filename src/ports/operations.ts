@@ -6,7 +6,7 @@ import type { BucketName, Key, WriteId, NodeId } from "../core/ids.ts";
 import type { Epoch, Member } from "../core/layout/layout.ts";
 import type { KeySelection } from "../core/listing/key-range.ts";
 import type { Condition } from "../core/version/strong/condition.ts";
-import type { Update, WriteEffects } from "../core/version/strong/update.ts";
+import type { Increment, Update, WriteEffects } from "../core/version/strong/update.ts";
 import type { Content, Version, VersionIdentity } from "../core/version/version.ts";
 import type { Span } from "./tracing.ts";
 import type { ListedMetadata } from "../core/listing/listed-metadata.ts";
@@ -247,6 +247,47 @@ export type BatchResult =
   | { readonly kind: "write"; readonly result: WriteResult }
   | { readonly kind: "failed"; readonly error: KvError };
 
+export interface KeyAddress {
+  readonly bucket: BucketName;
+  readonly key: Key;
+}
+
+/** What a transaction does to one key of a `strong` bucket: a check, a write, or both. */
+export interface TransactionOperation extends KeyAddress {
+  readonly condition?: Condition | undefined;
+  readonly write?: TransactionWrite | undefined;
+}
+
+/** As in {@link WriteRequest}. A TTL is never an exclusive lease, and that of an increment applies to a new counter. */
+export type TransactionWrite =
+  | { readonly kind: "put"; readonly content: Content; readonly ttlSeconds?: number | undefined }
+  | { readonly kind: "delete" }
+  | (Pick<Increment, "delta" | "kind" | "max" | "min"> & {
+      readonly ttlSeconds?: number | undefined;
+    });
+
+export interface TransactionRequest
+  extends
+    Traced,
+    Pick<WriteRequest, "arrival" | "attempt" | "sentAfter" | "timeoutMs" | "writeId"> {
+  /** One for each key. */
+  readonly operations: readonly TransactionOperation[];
+}
+
+export interface TransactionResult {
+  readonly writeId: WriteId;
+  /** Every written key gets this version, and so the same ETag. undefined if the transaction has only checks. */
+  readonly version: VersionIdentity | undefined;
+  /** An earlier request with this write id has committed it. */
+  readonly isRepeated: boolean;
+}
+
+export interface AtomicReadRequest extends Traced {
+  /** Distinct keys of `strong` buckets. */
+  readonly keys: readonly KeyAddress[];
+  readonly timeoutMs: number | undefined;
+}
+
 /** Where a key is stored. A node computes this without contacting any other. */
 export interface Placement {
   readonly partition: number;
@@ -309,6 +350,15 @@ export interface Operations {
    * the items.
    */
   batch(request: BatchRequest): Promise<readonly BatchResult[]>;
+  /**
+   * Applies all writes if all checks hold, and otherwise none, at one moment and at most once per write id.
+   *
+   * @throws KvError `condition-unmet`, `counter-limit`, `counter-overflow` or `not-a-counter` with the `index` of the
+   * operation, and then no attempt with this write id has committed; otherwise as a write does
+   */
+  transact(request: TransactionRequest): Promise<TransactionResult>;
+  /** What the keys held at one moment during the call, in their order. @throws KvError `batch-too-large`, or as a read */
+  readAtomically(request: AtomicReadRequest): Promise<readonly ReadResult[]>;
   /**
    * Waits until this node has the newest cluster configuration that it knows of. Reads and writes do this
    * automatically.

@@ -51,7 +51,7 @@ export interface AdmissionModules {
 
 /** Identifies a request before its bucket has been looked up. */
 export interface AdmissionRequest {
-  readonly op: OperationLabel | "explain" | "list" | "changes";
+  readonly op: OperationLabel | "transaction" | "explain" | "list" | "changes";
   readonly bucket: BucketName;
 }
 
@@ -77,6 +77,8 @@ interface OperationFacts extends Pick<AdmissionRequest, "op"> {
   /** The outcome when this attempt did nothing: `unknown` if an earlier one may have been applied. */
   readonly refused: Outcome;
 }
+
+const WRITING: ReadonlySet<AdmissionRequest["op"]> = new Set(["write", "delete", "transaction"]);
 
 /** Admits client operations to this node and counts those in flight. */
 export class Admission {
@@ -207,7 +209,7 @@ export class Admission {
       // `explain` is a diagnostic, so it must also work while the clock is unsafe.
       if (op !== "explain") this.#modules.checkClock();
       const result = await operation(deadline);
-      running.checkNotOvertaken(cohort, op === "write" || op === "delete" ? "unknown" : refused);
+      running.checkNotOvertaken(cohort, WRITING.has(op) ? "unknown" : refused);
       return result;
     } catch (error) {
       failure = refused === "unknown" ? inDoubt(error) : error;

@@ -22,7 +22,7 @@ export interface OperationLogOptions {
 }
 
 export interface EndedOperation {
-  readonly op: OperationLabel | "explain" | "list" | "changes" | "mint";
+  readonly op: OperationLabel | "transaction" | "explain" | "list" | "changes" | "mint";
   readonly mode: Mode | undefined;
   /** undefined: the operation concerned many keys. */
   readonly key: RecordKey | undefined;

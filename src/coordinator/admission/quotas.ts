@@ -114,13 +114,8 @@ export class Quotas {
     const byBucket = this.#limitedWrites(items);
     if (byBucket.size === 0) return run(request);
     const check = this.#begin(items[0]?.user, timeoutMs);
-    const verdicts = new Map<BatchItem | SizedWrite, Verdict | undefined>();
     try {
-      // In a fixed order, so that two batches cannot each hold the allowance that the other waits for.
-      for (const [bucket, writes] of [...byBucket].toSorted(([a], [b]) => (a < b ? -1 : 1))) {
-        const found = await this.#admit(bucket, writes, check);
-        for (const [at, write] of writes.entries()) verdicts.set(write, found[at]);
-      }
+      const verdicts = await this.#admitAll(byBucket, check);
       const admitted = items.flatMap((item) => {
         const verdict = verdicts.get(item) ?? "admitted";
         if (verdict === "unless-growing") return [{ ...item, mustNotGrow: true }];
@@ -143,6 +138,42 @@ export class Quotas {
     } finally {
       for (const [quota, bytes] of check.reserved) quota.leave(bytes);
     }
+  }
+
+  /** Calls `run` only if no quota rejects any of the writes. @throws KvError `quota-exceeded`, `overloaded` */
+  async transaction<T>(
+    writes: readonly WriteRequest[],
+    timeoutMs: number | undefined,
+    run: (writes: readonly WriteRequest[], timeoutMs: number | undefined) => Promise<T>,
+  ): Promise<T> {
+    const items = writes.map((write) => ({ ...write, kind: "write" }) as const);
+    const byBucket = this.#limitedWrites(items);
+    if (byBucket.size === 0) return run(writes, timeoutMs);
+    const check = this.#begin(items[0]?.user, timeoutMs);
+    try {
+      const verdicts = await this.#admitAll(byBucket, check);
+      const admitted = items.map((item) => {
+        const verdict = verdicts.get(item);
+        if (verdict === "full" || verdict instanceof KvError) throw this.#rejection(verdict, item);
+        return verdict === "unless-growing" ? { ...item, mustNotGrow: true } : item;
+      });
+      return await run(admitted, this.#leftOf(timeoutMs, check.until));
+    } finally {
+      for (const [quota, bytes] of check.reserved) quota.leave(bytes);
+    }
+  }
+
+  async #admitAll(
+    byBucket: ReadonlyMap<BucketName, readonly SizedWrite[]>,
+    check: Check,
+  ): Promise<ReadonlyMap<BatchItem | SizedWrite, Verdict | undefined>> {
+    const verdicts = new Map<SizedWrite, Verdict | undefined>();
+    // In a fixed order, so that two requests cannot each hold the allowance that the other waits for.
+    for (const [bucket, writes] of [...byBucket].toSorted(([a], [b]) => (a < b ? -1 : 1))) {
+      const found = await this.#admit(bucket, writes, check);
+      for (const [at, write] of writes.entries()) verdicts.set(write, found[at]);
+    }
+    return verdicts;
   }
 
   /** @returns a verdict for each write */

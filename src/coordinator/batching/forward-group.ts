@@ -95,6 +95,7 @@ function settle(
       const attempt = attemptOf(plan, quorum, end, selector);
       if (attempt.kind === "refused")
         run.drop({ at: key.at, item: { ...key.item, refusedBy: replicas[0] } });
+      else if (attempt.kind === "locked") run.drop(key);
       else
         run.settle(key, {
           kind: "write",

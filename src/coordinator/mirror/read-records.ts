@@ -13,6 +13,7 @@ import type { KvRecord } from "../../core/version/record.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { ChangesModules, ChangesPlan } from "../changes/plan.ts";
 import { resolveChanges } from "../changes/resolve-changes.ts";
+import { encodeStrong } from "../../core/version/strong/strong-record.ts";
 
 export const PAGE_BYTES_MAX = 4 * 1024 * 1024;
 const PAGE_MS_MAX = 1_000;
@@ -81,7 +82,7 @@ export async function readRecords(
       return { key, records: [...stored.values()] };
     });
     const resolved = await resolveRecords(versions, plan, modules);
-    records.push(...resolved);
+    records.push(...resolved.map(withoutIntent));
     bytes += sizeOf(resolved);
     count += reads.length;
   }
@@ -143,6 +144,16 @@ export async function resolveRecords(
   const [failure] = open.values();
   if (failure !== undefined) throw failure;
   return [...agreed, ...[...merged].flatMap(([key, record]) => (record ? [{ key, record }] : []))];
+}
+
+/** A transaction is decided at its own site. The peer gets each version once its key has it. */
+function withoutIntent({ key, record }: KeyedRecord): KeyedRecord {
+  if (record.mode !== "strong" || record.intent === undefined) return { key, record };
+  const { promised, accepted, held, window } = record;
+  return {
+    key,
+    record: encodeStrong(key, { promised, accepted, held, window, intent: undefined }),
+  };
 }
 
 export function sizeOf(records: readonly KeyedRecord[]): number {

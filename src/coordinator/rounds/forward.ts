@@ -1,5 +1,5 @@
 import type { CausalContext } from "../../core/causal/causal-context.ts";
-import type { KvError } from "../../core/errors.ts";
+import { KvError } from "../../core/errors.ts";
 import type { NodeId } from "../../core/ids.ts";
 import {
   USUAL_W,
@@ -13,13 +13,18 @@ import type { Sequencers } from "../../ports/sequencer.ts";
 import { when, writeFailure, type WritePlan, type Written } from "./replicate.ts";
 import { Round, type RoundEnd, type RoundModules } from "./round.ts";
 
+/** With less time left, a write that asks again for a locked key could end with an unknown outcome. */
+const LOCKED_LEFT_MS_MIN = 50;
+
 export interface ForwardModules extends RoundModules {
   readonly sequencers: Sequencers;
 }
 
 /** Everything that a sequencer needs to run the operation. */
 export interface ForwardPlan
-  extends WritePlan, Pick<SequencerRequest, "intent" | "context" | "condition" | "mustNotGrow"> {}
+  extends
+    WritePlan,
+    Pick<SequencerRequest, "intent" | "context" | "condition" | "mustNotGrow" | "step"> {}
 
 export interface Forwarded extends Written {
   readonly context: CausalContext;
@@ -29,7 +34,7 @@ export interface Forwarded extends Written {
 /** `unmet`: the condition did not hold, and nothing was written. */
 export type Ended =
   | ({ readonly kind: "written" } & Forwarded)
-  | Extract<SequencerResponse, { kind: "unmet" }>;
+  | Extract<SequencerResponse, { kind: "unmet" | "step" }>;
 
 /**
  * Forwards a write to the first reachable replica in `order`, which acts as its sequencer. The next replica is tried
@@ -51,7 +56,11 @@ export async function forward(
     const now = clock.now();
     // Too little time is left for another replica, which would only delay operations that can still succeed.
     if (refusal !== undefined && plan.deadline.endsAt - now < (now - begun) / 2) break;
-    const attempt = await forwardTo(plan, replica, modules);
+    let attempt = await forwardTo(plan, replica, modules);
+    while (attempt.kind === "locked") {
+      if (plan.deadline.endsAt - clock.now() < LOCKED_LEFT_MS_MIN) throw lockedError(plan);
+      attempt = await forwardTo(plan, replica, modules);
+    }
     if (attempt.kind !== "refused") return attempt;
     refusal ??= attempt.refusal;
   }
@@ -69,6 +78,8 @@ export function afterRefusal(
 
 type Attempt =
   | Ended
+  /** The replica has waited a while for a transaction to release the key, and applied nothing. */
+  | { readonly kind: "locked" }
   /** The replica provably applied nothing. */
   | { readonly kind: "refused"; readonly refusal: KvError | undefined };
 
@@ -108,7 +119,7 @@ export function sequencerRequestOf(
 ): SequencerRequest {
   const { key, identity, content, ttlSeconds, durability } = plan;
   const w = plan.isUsualW === true ? USUAL_W : plan.w;
-  const { intent, context, condition, update, sentAfter, isRetry, mustNotGrow } = plan;
+  const { intent, context, condition, update, sentAfter, isRetry, mustNotGrow, step } = plan;
   const withEffects = update !== undefined || replicas.knows(replica, "write-effects");
   return {
     intent,
@@ -125,6 +136,7 @@ export function sequencerRequestOf(
     sentAfter,
     isRetry,
     mustNotGrow,
+    step,
   };
 }
 
@@ -141,14 +153,19 @@ export function attemptOf(
     const version = { timestamp, writeId: identity.writeId };
     return { kind: "written", version, acked, context: seen, effects };
   }
-  if (quorum.end?.kind === "unmet") return quorum.end;
-  if (quorum.end !== undefined) throw quorum.end.error;
+  if (quorum.end?.kind === "failed") throw quorum.end.error;
+  if (quorum.end !== undefined) return quorum.end;
   // A read or repair is safe to repeat on another replica, whatever this one did.
   const outcome = intent === "write" ? quorum.failedOutcome() : "not-applied";
   if (outcome === "unknown" || end === "deadline") {
     throw unconfirmed(plan, { outcome, end, failures: round.failures });
   }
   return { kind: "refused", refusal: quorum.refusal };
+}
+
+function lockedError({ identity: { writeId } }: ForwardPlan): KvError {
+  const detail = "timed out while transactions held the key; nothing was written; retry";
+  return new KvError("overloaded", detail, { writeId, retryAfterMs: LOCKED_LEFT_MS_MIN });
 }
 
 function unconfirmed(

@@ -11,7 +11,7 @@ import type { TurnRequest } from "../../core/messages/turn.ts";
 import { bucketOfRecordKey, partitionOfRecordKey } from "../../core/record-key.ts";
 import { FEATURES } from "../../core/releases/features.ts";
 import { sleep, type Instant } from "../../ports/clock.ts";
-import type { Sequencer } from "../../ports/sequencer.ts";
+import type { Sequencer, Sequencers } from "../../ports/sequencer.ts";
 import type { Span } from "../../ports/tracing.ts";
 import { OperationLog, type OperationLogOptions } from "../admission/operation-log.ts";
 import type { RunningOperations } from "../admission/running-operations.ts";
@@ -39,6 +39,7 @@ import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import { attemptAgeMsMax } from "../../core/attempts/attempt.ts";
 import { RECENT_MS } from "../../core/version/recent-writes.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
+import { IntentQueues } from "../intents/intent-queues.ts";
 
 /** How long a stopping node waits for the writes that it is sequencing. */
 const CLOSE_MS_MAX = 2_000;
@@ -56,6 +57,8 @@ interface LocalSequencerModules
   /** Whether the local disk would accept such a version. */
   readonly hasSpaceFor: (write: WriteClass) => boolean;
   readonly running: RunningOperations;
+  /** The sequencers of all members, given this node's own. */
+  readonly sequencersWith: (local: Sequencer) => Sequencers;
 }
 
 /**
@@ -69,6 +72,7 @@ export class LocalSequencer implements Sequencer {
   readonly #strong: Combiner;
   readonly #proposer: Proposer;
   readonly #locks: KeyLocks;
+  readonly #intents: IntentQueues;
   readonly #log: OperationLog;
   /** By bucket, because a forwarded write does not name its user. */
   readonly #inflight = new TenantShares();
@@ -89,6 +93,7 @@ export class LocalSequencer implements Sequencer {
     this.#strong = new Combiner({ ...modules, proposer, lock });
     this.waitQueues = new WaitQueues(modules);
     this.#locks = new KeyLocks(modules.clock);
+    this.#intents = new IntentQueues({ ...modules, sequencers: modules.sequencersWith(this) });
   }
 
   /**
@@ -125,7 +130,9 @@ export class LocalSequencer implements Sequencer {
     const { clock, telemetry } = this.#modules;
     if (this.#isStopping) return onResponse({ kind: "refused", reason: "stopping" });
     const tenant = bucketOfRecordKey(request.key);
-    if (!this.#inflight.admits(tenant, 1, this.#operationsMax)) {
+    // The end of a transaction is never refused: it frees the operations that wait for its keys.
+    const isEnding = request.step !== undefined && request.step.kind !== "lock";
+    if (!isEnding && !this.#inflight.admits(tenant, 1, this.#operationsMax)) {
       telemetry.metrics.refused.with("operationsMax").add();
       return onResponse({ kind: "refused", reason: "overloaded" });
     }
@@ -152,7 +159,18 @@ export class LocalSequencer implements Sequencer {
     deadline.halve();
     let value: SequencerResponse;
     try {
-      value = await this.#run(request, deadline);
+      if (request.step === undefined) {
+        value = await this.#run(request, deadline);
+        if (value.kind === "locked")
+          value = await this.#intents.wait(
+            request,
+            deadline,
+            () => this.#run(request, deadline),
+            value,
+          );
+      } else {
+        value = await this.#intents.runStep(request, deadline, () => this.#run(request, deadline));
+      }
     } catch (error) {
       value = { kind: "failed", error: this.#known(error, deadline) };
       // Callers expect a response to an admitted request only after their call has returned.
@@ -247,6 +265,7 @@ export class LocalSequencer implements Sequencer {
     if (this.#isTooOld(plan))
       throw notSequenced(plan, "got it too late to rule out that a retry was applied");
     if (properties.mode === "strong") return this.#strong.sequence(plan);
+    if (plan.step !== undefined) throw notSequenced(plan, "has the bucket in another mode");
     const acquired = this.#lock(plan);
     return acquired instanceof Promise
       ? acquired.then((unlock) => this.#siblings.sequence(plan, unlock))
@@ -288,6 +307,7 @@ function planOf(
     sentAfter,
     isRetry,
     mustNotGrow,
+    step,
   }: SequencerRequest,
   { properties, replicas }: { readonly properties: Bucket; readonly replicas: ReplicaSet },
   { version, finality, mirrors }: ClusterConfig,
@@ -310,6 +330,7 @@ function planOf(
     sentAfter,
     isRetry,
     mustNotGrow,
+    step,
     durability,
     r: replicas.r,
     w: wOf({ w, intent }, replicas),

@@ -6,6 +6,7 @@ import { notSequenced, type SequencerPlan } from "../key-sequencer.ts";
 import { IncrementBatch, type IncrementModules, type IncrementPlan } from "./increment-batch.ts";
 import type { Proposer } from "./proposer.ts";
 import { WriteBatch } from "./write-batch.ts";
+import { StepBatch } from "./step-batch.ts";
 
 /** Limit on the operations in one proposal. It is well below the increments' window, so that retries are recognised. */
 const COMBINED_MAX = 256;
@@ -50,7 +51,11 @@ export class Combiner {
 
   sequence(plan: SequencerPlan): Promise<SequencerResponse> {
     const isIncrementing = isIncrement(plan);
-    if (plan.intent === "repair" || (isIncrementing && plan.condition !== undefined)) {
+    if (
+      plan.intent === "repair" ||
+      plan.step !== undefined ||
+      (isIncrementing && plan.condition !== undefined)
+    ) {
       return this.#runAlone(plan);
     }
     const group = this.#openFor(plan).get(plan.keyId);
@@ -146,6 +151,8 @@ export class Combiner {
     const plan = plans.reduce((a, b) => (b.deadline.endsAt > a.deadline.endsAt ? b : a));
     if (plan !== plans[0]) plan.deadline.halve();
     const { proposer, telemetry } = this.#modules;
+    if (plan.step !== undefined)
+      return proposer.propose(plan, new StepBatch(plan, plan.step, this.#modules));
     const areIncrements = plans.every(isIncrement);
     if (plans.length > 1) {
       for (const { intent } of plans) {

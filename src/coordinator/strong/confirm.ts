@@ -1,6 +1,6 @@
 import { KvError } from "../../core/errors.ts";
 import type { WriteId } from "../../core/ids.ts";
-import type { Intent } from "../../core/messages/sequencer.ts";
+import type { SequencerIntent } from "../../core/messages/sequencer.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { writeIdentity } from "../../core/version/write-identity.ts";
 import { forward, type ForwardModules } from "../rounds/forward.ts";
@@ -33,7 +33,7 @@ export interface RegisterRead {
 export async function confirmRegister(
   { key, preferenceList, extra, w, deadline, isUsualW = true }: ConfirmPlan,
   modules: RegisterReadModules,
-  intent: Exclude<Intent, "write"> = "read",
+  intent: Exclude<SequencerIntent, "write"> = "read",
 ): Promise<RegisterRead> {
   const about = { content: undefined, ttlSeconds: undefined };
   const identity = writeIdentity({ writeId: modules.generateWriteId(), ...about });

@@ -27,7 +27,7 @@ import {
   type BatchMember,
   type OperationBatch,
 } from "./operation-batch.ts";
-import type { Prepared } from "./prepared.ts";
+import { lockedBy, type Prepared } from "./prepared.ts";
 
 export interface IncrementPlan extends SequencerPlan {
   readonly update: Increment;
@@ -37,11 +37,12 @@ export interface IncrementModules extends Pick<WriteModules, "telemetry" | "time
   readonly windowLimits: () => WindowLimits;
 }
 
-type Register = Pick<Prepared, "held" | "history" | "window">;
+type Register = Pick<Prepared, "held" | "history" | "intent" | "window">;
 
 type Outcome =
   | { readonly kind: "counted" | "known"; readonly timestamp: HlcTimestamp; readonly value: number }
   | { readonly kind: "unmet" }
+  | NonNullable<ReturnType<typeof lockedBy>>
   | Rejection;
 
 interface Member extends BatchMember {
@@ -60,6 +61,7 @@ interface Counter {
   readonly history: Register["history"] | undefined;
   readonly recent: RecentWrites;
   readonly present: Version | undefined;
+  readonly locked: ReturnType<typeof lockedBy>;
   value: number | undefined;
 }
 
@@ -89,7 +91,7 @@ export class IncrementBatch implements OperationBatch {
     // The usual case, which is not worth decoding the window for.
     const adds = ({ increment, plan }: Member): boolean =>
       plan.condition === undefined && sumOf(value, increment).kind === "counted";
-    if (this.#members.some(adds)) return false;
+    if (lockedBy(register) === undefined && this.#members.some(adds)) return false;
     const counter = this.#counterIn(register, present);
     return this.#members.every((member) => {
       const outcome = evaluate(member, counter);
@@ -142,6 +144,7 @@ export class IncrementBatch implements OperationBatch {
   responses(decided: StrongRecord, acked: number): readonly SequencerResponse[] {
     return this.#members.map(({ plan, outcome = UNMET, expiresAt }) => {
       if (outcome.kind === "unmet") return { kind: "unmet", record: decided, acked };
+      if (outcome.kind === "locked") return outcome;
       if (outcome.kind === "known") this.#modules.telemetry.metrics.knownWrites.with().add();
       if (!("timestamp" in outcome)) {
         return { kind: "failed", error: incrementError(outcome, plan, expiresAt) };
@@ -158,7 +161,7 @@ export class IncrementBatch implements OperationBatch {
     return this.#members.map((member) => failureOf(member, error, outcome));
   }
 
-  #counterIn({ held, window, history }: Register, present: Version | undefined): Counter {
+  #counterIn({ held, window, history, intent }: Register, present: Version | undefined): Counter {
     // The upgrade may be finalised during the proposal, whose prepare phase has then asked no history.
     const hasHistory = this.increments !== undefined;
     return {
@@ -169,6 +172,7 @@ export class IncrementBatch implements OperationBatch {
       history: hasHistory ? history : undefined,
       recent: held?.recent ?? EMPTY_BYTES,
       present,
+      locked: lockedBy({ intent }),
       value: counterOf(present?.content),
     };
   }
@@ -178,11 +182,12 @@ const UNMET: Outcome = { kind: "unmet" };
 
 function evaluate(
   member: Member,
-  { window, history, recent, present, value }: Counter,
+  { window, history, recent, present, locked, value }: Counter,
 ): Outcome | { readonly kind: "new"; readonly value: number } {
   if (findRecent(recent, member.identity.idHash) !== undefined) return { kind: "reused" };
   const verdict = lookUp(window, member, history && (() => history(member.plan)));
   if (verdict.kind !== "new") return verdict;
+  if (locked !== undefined) return locked;
   if (!isMet(member.plan.condition, present)) return UNMET;
   if (member.plan.mustNotGrow === true && !addsNothing(member.plan, present))
     return { kind: "bucket-full" };

@@ -9,10 +9,13 @@ import type { AssignedTimestamp } from "../rounds/assign-timestamp.ts";
 import type { ForwardPlan } from "../rounds/forward.ts";
 import { writeFailure } from "../rounds/replicate.ts";
 import type { Prepared } from "./prepared.ts";
+import type { Intent } from "../../core/version/strong/intent.ts";
 
 /** The register's next value. */
 export interface Applied {
-  readonly held: LwwRecord;
+  readonly held: LwwRecord | undefined;
+  /** Absent if the intent stays as it is. */
+  readonly intent?: Intent | "none";
   /** Set if increments were applied. */
   readonly window?: Uint8Array;
 }
@@ -29,6 +32,8 @@ export interface OperationBatch {
   readonly preparePurpose?: WritePurpose;
   /** The members that are added to the key's recent writes if they are applied. */
   readonly writes?: readonly ForwardPlan[];
+  /** It may add a recent write that is not among `writes`. */
+  readonly listsWrite?: boolean;
   /** The members that are added to its write-id window, once the cluster keeps increments in the write history. */
   readonly increments?: readonly ForwardPlan[] | undefined;
   /** Whether no member needs a proposal, provided that the register is still decided. */

@@ -1,4 +1,4 @@
-import { msOfTimestamp } from "../../core/hlc.ts";
+import { msOfTimestamp, type HlcTimestamp } from "../../core/hlc.ts";
 import { PackedCache, type Packing } from "../../core/limits/packed-cache.ts";
 import { decodeSound } from "../../core/version/record.ts";
 import {
@@ -12,14 +12,13 @@ import {
 import { kindOfLease, leasedIn } from "../../core/version/strong/lease.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { SequencerPlan } from "../key-sequencer.ts";
-import type { WriteModules } from "../rounds/assign-timestamp.ts";
-import type { Decided } from "./proposal.ts";
+import type { Decided, ProposalModules } from "./proposal.ts";
 
 /** Memory limit. Above it the oldest are evicted, which costs the next operation on their keys one more round. */
 const BYTES_MAX = 16 * 1024 * 1024;
 /**
- * An older pre-promised ballot is not used. A register is garbage-collected by the age of its ballot, which must
- * therefore be close to the time of its last proposal.
+ * The age limit of a ballot whose proposal may store an old timestamp: an expiry's tombstone, a mirrored version, or the
+ * write of an overdue transaction. Only the ballot then keeps the register from being garbage-collected before subscribers have seen the change.
  */
 const AGE_MS_MAX = 60_000;
 
@@ -29,8 +28,8 @@ export interface PrePromised extends Omit<Decided, "votes"> {
   readonly preemptedBy: Ballot;
 }
 
-type KeyPlan = Pick<SequencerPlan, "configVersion" | "keyId">;
-type Modules = Pick<WriteModules, "clock" | "timestamps">;
+type KeyPlan = Pick<SequencerPlan, "configVersion" | "keyId" | "mirror">;
+type Modules = Pick<ProposalModules, "clock" | "timestamps" | "windowLimits">;
 
 /**
  * The ballots with which a proposer can skip the prepare phase.
@@ -52,18 +51,24 @@ export class PrePromisedBallots {
   }
 
   /** Removes and returns the key's ballot. The caller must hold the key's lock. */
-  take({ configVersion, keyId }: KeyPlan): PrePromised | undefined {
+  take({ configVersion, keyId, mirror }: KeyPlan): PrePromised | undefined {
     if (configVersion !== this.#configVersion) this.#cache.clear();
     this.#configVersion = configVersion;
     const last = this.#cache.take(keyId);
     if (last === undefined) return undefined;
-    const { clock, timestamps } = this.#modules;
+    const { clock, timestamps, windowLimits } = this.#modules;
     // `leaseEndsAt` is late by the delay of the promises that it came from, which must not prolong a one-time token.
     const leased = leasedIn(last.record);
     const isDue = leased?.expiresAt !== undefined && leased.expiresAt <= clock.wallMs();
     if (isDue && kindOfLease(leased.lease) === "inferred") return undefined;
-    const promisedAtMs = msOfTimestamp(timestampOfBallot(last.record.promised));
-    return msOfTimestamp(timestamps.reading()) - promisedAtMs <= AGE_MS_MAX ? last : undefined;
+    const promisedAt = timestampOfBallot(last.record.promised);
+    // Acceptors reject a ballot at or below their write fence.
+    if (promisedAt <= windowLimits().agedUpTo) return undefined;
+    const isOld = (timestamp: HlcTimestamp): boolean =>
+      msOfTimestamp(timestamps.reading()) - msOfTimestamp(timestamp) > AGE_MS_MAX;
+    const { intent } = last.record;
+    const mayStoreOld = (leased ?? mirror) !== undefined || (intent && isOld(intent.timestamp));
+    return mayStoreOld === true && isOld(promisedAt) ? undefined : last;
   }
 
   /** Returns a ballot that was taken but not used. */

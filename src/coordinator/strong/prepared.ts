@@ -5,6 +5,9 @@ import { encodeRecord, type LwwRecord } from "../../core/version/lww/lww-record.
 import { timestampOfBallot, type Ballot } from "../../core/version/strong/ballot.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { RegisterHistory } from "./register-history.ts";
+import { findRecent, newestListed, type KnownWrite } from "../../core/version/recent-writes.ts";
+import { locksKey, type Intent } from "../../core/version/strong/intent.ts";
+import type { ForwardPlan } from "../rounds/forward.ts";
 
 /** The result of the prepare phase: a majority has promised this ballot and has accepted nothing newer than `held`. */
 export interface Prepared {
@@ -12,6 +15,7 @@ export interface Prepared {
   /** undefined: the key was never written, or its register was garbage-collected. */
   readonly held: LwwRecord | undefined;
   readonly window: Uint8Array | undefined;
+  readonly intent: Intent | undefined;
   /** By when the lease in `held` ends, by this node's `awakeNow`; undefined if it has none, or that is unknown. */
   readonly leaseEndsAt: number | undefined;
   /** A majority has accepted `held` under one ballot. */
@@ -27,8 +31,28 @@ export interface Prepared {
  * never mistaken for one that had expired by the GC watermark.
  */
 export function timestampOn({ ballot, held }: Prepared, own: HlcTimestamp): HlcTimestamp {
-  const newest = Math.max(held?.timestamp ?? 0, timestampOfBallot(ballot) - 1) as HlcTimestamp;
+  // A rejected transaction is listed without a version.
+  const stored = held === undefined ? 0 : Math.max(held.timestamp, newestListed(held.recent));
+  const newest = Math.max(stored, timestampOfBallot(ballot) - 1) as HlcTimestamp;
   return timestampAfter({ own, newest });
+}
+
+/** An earlier attempt of the write that was applied to the register. */
+export function knownBefore(
+  { held, history }: Prepared,
+  plan: ForwardPlan,
+): KnownWrite | undefined {
+  const listed = held && findRecent(held.recent, plan.identity.idHash);
+  if (listed !== undefined) return listed;
+  const earlier = history(plan);
+  return earlier.kind === "applied" ? earlier.write : undefined;
+}
+
+/** The outcome of any new write while a transaction holds the key. */
+export function lockedBy({
+  intent,
+}: Pick<Prepared, "intent">): { readonly kind: "locked"; readonly intent: Intent } | undefined {
+  return locksKey(intent) ? { kind: "locked", intent } : undefined;
 }
 
 /** The tombstone that replaces an expired value. */

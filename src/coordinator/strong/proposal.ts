@@ -33,6 +33,7 @@ import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";
 import { hasRoomFor, isFull } from "../../core/version/recent-writes.ts";
 import type { EvictedWrites } from "../../ports/write-history.ts";
 import { reportedHistory, reportedIncrements } from "./register-history.ts";
+import { locksKey } from "../../core/version/strong/intent.ts";
 
 /** How long a proposer waits for promises beyond the majority, if it needs their histories. */
 const LATE_PROMISE_POLLS = 10;
@@ -123,8 +124,11 @@ export class Proposal {
     const isOwn = last !== undefined && found?.accepted === last.record.accepted;
     const prepared = {
       ballot,
-      held: withoutCollectable(key, found?.held, bucketWatermark(mirror, highestWatermark())),
+      held: locksKey(found?.intent)
+        ? found.held
+        : withoutCollectable(key, found?.held, bucketWatermark(mirror, highestWatermark())),
       window,
+      intent: found?.intent,
       leaseEndsAt: leaseLeftMs === undefined ? undefined : awakeNow(clock) + leaseLeftMs,
       isDecided: isOwn || quorum.isUnanimous,
       history: areIncrements
@@ -153,11 +157,12 @@ export class Proposal {
     const { buggify, clock, evictedWrites } = this.#modules;
     const { key, deadline } = this.#plan;
     const recent = prepared.held?.recent ?? EMPTY_BYTES;
-    const { writes = [], increments } = this.#batch;
+    const { writes = [], increments, listsWrite } = this.#batch;
+    const listed = listsWrite === true ? 1 : writes.length;
     // Only decided writes may be evicted: see `RegisterHistory`.
     const mayEvict =
       increments === undefined
-        ? writes.length > 0 && !hasRoomFor(recent, writes.length)
+        ? listed > 0 && !hasRoomFor(recent, listed)
         : prepared.window !== undefined;
     if (!prepared.isDecided && mayEvict) {
       const confirmation = this.#acceptOf(prepared.ballot, prepared);
@@ -172,16 +177,17 @@ export class Proposal {
     // Once a client has seen the version as expired, no node may return it, whatever its clock says.
     const found = expired === undefined ? prepared : { ...prepared, held: expiryOf(key, expired) };
     const applied = this.#batch.apply(found, present, {
-      timestamp: timestampOn(prepared, timestamp),
+      timestamp: timestampOn(found, timestamp),
       latest,
     });
     const next = (applied ?? found).held;
     // The window outlives the counter: a retry must be recognised after a PUT, a DELETE or the expiry, too.
     const window = applied?.window ?? withoutAged(prepared.window, this.#modules.windowLimits);
+    const intent = applied?.intent === "none" ? undefined : (applied?.intent ?? prepared.intent);
     const leaseEndsAt = leaseEndOf(next, prepared, awakeNow(clock));
     if (buggify("pause-before-write")) await sleep(clock, BUGGIFY_PAUSE_MS);
     deadline.extend();
-    const request = this.#acceptOf(prepared.ballot, { held: next, window });
+    const request = this.#acceptOf(prepared.ballot, { held: next, window, intent });
     const votes = await this.#vote(request);
     if (votes === undefined) return undefined;
     const { record } = request;
@@ -194,11 +200,11 @@ export class Proposal {
 
   #acceptOf(
     ballot: Ballot,
-    { held, window }: Pick<Prepared, "held" | "window">,
+    { held, window, intent }: Pick<Prepared, "held" | "intent" | "window">,
   ): Extract<VoteRequest, { kind: "accept" }> {
     const { key } = this.#plan;
     const promised = ballotAfter(ballot);
-    const record = encodeStrong(key, { promised, accepted: ballot, held, window });
+    const record = encodeStrong(key, { promised, accepted: ballot, held, window, intent });
     return { kind: "accept", key, record, purpose: this.#batch.purpose };
   }
 
@@ -216,12 +222,13 @@ export class Proposal {
   }
 
   /** Both are undefined for a tombstone, and for a key that was never written. */
-  #currentIn({ held, leaseEndsAt }: Prepared): {
+  #currentIn({ held, intent, leaseEndsAt }: Prepared): {
     readonly expired: LwwRecord | undefined;
     readonly present: Version | undefined;
   } {
-    // Only a mirror's source decides that a value has expired, because it may be renewing it.
-    if (held?.expires === true && isWritable(this.#plan.mirror)) {
+    // Only a mirror's source decides that a value has expired, because it may be renewing it. An expiry is a write,
+    // so it also waits for a transaction that has checked the value.
+    if (held?.expires === true && isWritable(this.#plan.mirror) && !locksKey(intent)) {
       const { clock } = this.#modules;
       const leftMs = leaseEndsAt === undefined ? undefined : leaseEndsAt - awakeNow(clock);
       const hasExpired = expiresInMs(held.version, { leftMs, wallMs: clock.wallMs() }) <= 0;

@@ -96,9 +96,18 @@ export class Proposer {
       increments !== undefined || isFull(record.recent)
         ? historyOf(members, last, { evictedWrites, clock, fence: windowLimits().agedUpTo })
         : NOTHING_EVICTED;
-    const { promised: ballot, held, window } = record;
+    const { promised: ballot, held, window, intent } = record;
     return (
-      history && { ballot, held, window, leaseEndsAt, isDecided: true, history, proposerSince }
+      history && {
+        ballot,
+        held,
+        window,
+        intent,
+        leaseEndsAt,
+        isDecided: true,
+        history,
+        proposerSince,
+      }
     );
   }
 }

@@ -12,6 +12,8 @@ import type { Target } from "../target.ts";
 import { confirmRegister, type RegisterRead, type RegisterReadModules } from "./confirm.ts";
 import { queryRegister, type RegisterPlan } from "./query-register.ts";
 import { hasLapsed, isWritable } from "../../core/mirror/mirror.ts";
+import { mayHideWrite } from "../../core/version/strong/intent.ts";
+import { isUndecided } from "../intents/resolve.ts";
 
 /**
  * Query twice before proposing. A write in flight has usually arrived by the second query, whereas a proposal queues
@@ -26,7 +28,19 @@ export async function read(
   const session = KeySession.of(request, target, modules);
   const { key, preferenceList, extra, replicas } = target;
   const plan = { key, preferenceList, extra, w: replicas.w, deadline };
-  return resultOf(await readRegister(plan, target, modules), target, session, modules.timestamps);
+  let found = await readRegister(plan, target, modules);
+  const intent = asRegister(found.record)?.intent;
+  const limits = { until: deadline.endsAt, span: deadline.span };
+  // If the second read finds an intent, that is a later one. The version under it was current just before it was placed.
+  if (mayHideWrite(intent) && !(await isUndecided(key, intent, limits, modules).catch(unconfirmed)))
+    found = await readRegister(plan, target, modules);
+  return resultOf(found, target, session, modules.timestamps);
+}
+
+function unconfirmed(error: unknown): never {
+  if (!(error instanceof KvError) || error.code === "internal") throw error;
+  const detail = `a transaction is writing the key, and its outcome could not be read: ${error.message}`;
+  throw new KvError("read-unconfirmed", detail, {}, { cause: error });
 }
 
 /** As `Protocol.readFrom`. */
@@ -40,6 +54,7 @@ export function readFrom(
   for (const { node, response } of replies) quorum.add(node, quorum.classify(response));
   if (quorum.verdict() !== "met" || needsProposal(quorum, target, timestamps)) return undefined;
   const { record, acked } = quorum.decided;
+  if (mayHideWrite(asRegister(record)?.intent)) return undefined;
   return resultOf(
     { record, needed: replicas.w, acked: acked - extra },
     target,
@@ -103,7 +118,7 @@ function needsProposal(
 /** Whether no other proposal can still replace the decided one as if it had never existed. */
 function isUncontested({ decided }: RegisterQuorum): boolean {
   const register = asRegister(decided.record);
-  return register?.held === undefined || register.isUncontested;
+  return register === undefined || register.isEmpty || register.isUncontested;
 }
 
 /**

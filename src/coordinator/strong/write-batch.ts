@@ -23,7 +23,7 @@ import type { SequencerPlan } from "../key-sequencer.ts";
 import { versionOf, type AssignedTimestamp } from "../rounds/assign-timestamp.ts";
 import type { ForwardPlan } from "../rounds/forward.ts";
 import { writeFailure } from "../rounds/replicate.ts";
-import type { Prepared } from "./prepared.ts";
+import { knownBefore, lockedBy, type Prepared } from "./prepared.ts";
 import { effectsOf, planOver } from "./next-version.ts";
 import {
   failureOf,
@@ -33,6 +33,7 @@ import {
   type OperationBatch,
 } from "./operation-batch.ts";
 import type { IncrementModules } from "./increment-batch.ts";
+import type { Intent } from "../../core/version/strong/intent.ts";
 
 type Outcome =
   | {
@@ -42,6 +43,7 @@ type Outcome =
     }
   /** `found` is the key's state at the member's turn, which later members may replace. */
   | { readonly kind: "unmet"; readonly found: LwwRecord | undefined }
+  | { readonly kind: "locked"; readonly intent: Intent }
   | { readonly kind: "failed"; readonly error: KvError };
 
 interface Member extends BatchMember {
@@ -69,12 +71,15 @@ export class WriteBatch implements OperationBatch {
   }
 
   changesNothing(prepared: Prepared, present: Version | undefined): boolean {
-    return this.#members.every(
+    const locked = lockedBy(prepared);
+    const isUnchanged = this.#members.every(
       ({ plan }) =>
         plan.intent !== "repair" &&
-        !writesOver(plan, present) &&
+        (locked !== undefined || !writesOver(plan, present)) &&
         knownBefore(prepared, plan) === undefined,
     );
+    if (isUnchanged) for (const member of this.#members) member.outcome = locked;
+    return isUnchanged;
   }
 
   apply(
@@ -94,6 +99,7 @@ export class WriteBatch implements OperationBatch {
       const known =
         knownBefore(prepared, plan) ?? (held === prepared.held ? undefined : knownIn(held, plan));
       member.outcome = known ? recognise(member, known, present) : evictionOf(member, prepared);
+      member.outcome ??= lockedBy(prepared);
       if (member.outcome !== undefined) continue;
       if (!writesOver(plan, present)) {
         member.outcome = { kind: "unmet", found: held };
@@ -130,7 +136,7 @@ export class WriteBatch implements OperationBatch {
         const found = outcome === undefined ? decided.held : outcome.found;
         return { kind: "unmet", record: reportOf(plan.key, decided, found), acked };
       }
-      if (outcome.kind === "failed") return outcome;
+      if (outcome.kind === "failed" || outcome.kind === "locked") return outcome;
       if (outcome.kind === "known") this.#modules.telemetry.metrics.knownWrites.with().add();
       const effects = plan.withEffects === true ? outcome.effects : undefined;
       const { timestamp } = outcome;
@@ -150,13 +156,6 @@ function writesOver(plan: ForwardPlan, present: Version | undefined): boolean {
 
 function knownIn(held: LwwRecord | undefined, { identity }: ForwardPlan): KnownWrite | undefined {
   return held && findRecent(held.recent, identity.idHash);
-}
-
-function knownBefore({ held, history }: Prepared, plan: ForwardPlan): KnownWrite | undefined {
-  const listed = knownIn(held, plan);
-  if (listed !== undefined) return listed;
-  const earlier = history(plan);
-  return earlier.kind === "applied" ? earlier.write : undefined;
 }
 
 /** Fails a write whose condition holds, unless no other attempt of it can have been applied. */
@@ -216,5 +215,5 @@ function reportOf(
 ): StrongRecord {
   const content = found?.version.content && { ...found.version.content, value: EMPTY_BYTES };
   const held = found && encodeRecord(key, { ...found.version, content }, found.recent);
-  return encodeStrong(key, { promised, accepted, held });
+  return encodeStrong(key, { promised, accepted, intent: undefined, held });
 }

@@ -15,6 +15,7 @@ import {
 import { afterRefusal, forward, type Ended, type ForwardPlan } from "../rounds/forward.ts";
 import { proposingOrder } from "../rounds/round.ts";
 import { KeySession } from "../sessions/key-session.ts";
+import { assert } from "../../core/assert.ts";
 
 /**
  * Atomically checks the condition and writes a `strong` key.
@@ -60,6 +61,7 @@ function writeResultOf(
   session?: KeySession,
 ): WriteResult {
   if (decided.kind === "unmet") throw unmetError(plan, decided.record);
+  assert(decided.kind === "written", "only a step has the result of a step");
   const { version, acked, effects } = decided;
   const isWaiting = request.wait !== undefined;
   // Its client would otherwise believe that it holds a lock that another may hold by now.

@@ -18,7 +18,7 @@ export function recordHash(key: RecordKey, stored: KvRecord | MetadataRecord | u
   if (stored === undefined) return NO_HASH;
   const record = stored.kind === "metadata" ? stored.record : stored;
   if (record.mode === "strong") {
-    return record.held === undefined ? NO_HASH : combine(hash32(key), crc32OfText(record.accepted));
+    return record.isEmpty ? NO_HASH : combine(hash32(key), crc32OfText(record.accepted));
   }
   const tail = stored.kind === "metadata" ? stored.checksum : stored.bytes;
   return combine(mix32(u32At(tail, tail.length - CHECKSUM_BYTES)), record.timestamp);

@@ -20,16 +20,18 @@ import { ttlMsOf, type Content } from "../version/version.ts";
 import { writeIdentity, type WriteIdentity } from "../version/write-identity.ts";
 import { errorBytes, parseError, parseJson } from "./error.ts";
 import { lastRegister } from "./vote.ts";
+import type { Intent } from "../version/strong/intent.ts";
+import type { Step, StepResult } from "./transaction-step.ts";
 
 /**
  * The operation requested from a sequencer. `read` and `repair` (`strong` buckets only) change nothing and return the
  * key's record. A `read` re-proposes it only if no majority agrees; a `repair` always does, to all replicas.
  */
-export type Intent = "write" | "read" | "repair";
+export type SequencerIntent = "write" | "read" | "repair";
 
 /** A complete write to a `siblings` or `strong` key, sent to the replica that sequences it. */
 export interface SequencerRequest {
-  readonly intent: Intent;
+  readonly intent: SequencerIntent;
   readonly key: RecordKey;
   readonly identity: WriteIdentity;
   /** undefined: a delete or an update. */
@@ -55,6 +57,8 @@ export interface SequencerRequest {
   readonly isRetry?: boolean | undefined;
   /** With the feature `growth-checks`: the bucket has reached its quota. */
   readonly mustNotGrow?: boolean | undefined;
+  /** With the feature `transactions`. The content and the update are then only staged. */
+  readonly step?: Step | undefined;
 }
 
 /** The result of the write on the sequencer. */
@@ -69,6 +73,9 @@ export type SequencerResponse =
     }
   /** The condition failed. `record` is the key's state, as a linearizable read would return it. */
   | { readonly kind: "unmet"; readonly acked: number; readonly record: StrongRecord | undefined }
+  | { readonly kind: "step"; readonly result: StepResult }
+  /** A transaction holds the key, and nothing was written. Only the sequencer itself learns the intent. */
+  | { readonly kind: "locked"; readonly intent: Intent | undefined }
   | { readonly kind: "failed"; readonly error: KvError };
 
 export const USUAL_W = 0;
@@ -89,7 +96,7 @@ const FLAG_MUST_NOT_GROW = 32;
 const SENT_AFTER_BIAS_MS = 2 ** 48;
 
 /** On the wire an intent other than a write is a condition that no key can meet. */
-const CONDITIONS: Readonly<Record<Exclude<Intent, "write">, Condition>> = {
+const CONDITIONS: Readonly<Record<Exclude<SequencerIntent, "write">, Condition>> = {
   read: { ifMatch: [] },
   repair: REPAIR,
 };
@@ -97,6 +104,10 @@ const CONDITIONS: Readonly<Record<Exclude<Intent, "write">, Condition>> = {
 const RESULT_WRITTEN = 3;
 const RESULT_FAILED = 5;
 const RESULT_UNMET = 6;
+const RESULT_STEP = 10;
+const RESULT_LOCKED = 12;
+/** In place of the length of an update: a step follows, and then the update. */
+const STEP_MARK = 0xffff;
 
 /**
  * Appends what follows the key: flags, W, send time, write id, content headers, ttl, context, condition, update, value, and a
@@ -106,7 +117,8 @@ const RESULT_UNMET = 6;
 export function encodeSequencerRequest(writer: ByteWriter, request: SequencerRequest): void {
   const { intent, content, ttlSeconds, context } = request;
   const condition = intent === "write" ? request.condition : CONDITIONS[intent];
-  const withEffects = request.withEffects === true || request.update !== undefined;
+  const withEffects =
+    request.withEffects === true || (request.update ?? request.step) !== undefined;
   const start = writer.length;
   writer.u8(
     (content === undefined ? FLAG_NO_CONTENT : 0) |
@@ -131,6 +143,7 @@ export function encodeSequencerRequest(writer: ByteWriter, request: SequencerReq
   if (ttlSeconds !== undefined) writer.u64(Math.ceil(ttlMsOf(ttlSeconds) / ttlUnitMs(withEffects)));
   if (context !== undefined) writeContext(writer, context);
   if (condition !== undefined) writeJson(writer, condition);
+  if (request.step !== undefined) writeStep(writer, request.step);
   if (withEffects) writeJson(writer, request.update);
   if (content !== undefined) writer.bytes(content.value);
   writeChecksum(writer, request.key, start);
@@ -151,6 +164,7 @@ export function decodeSequencerRequest(bytes: Uint8Array, key: RecordKey): Seque
   const ttlSeconds = flags & FLAG_TTL ? (reader.u64() * ttlUnitMs(withEffects)) / 1_000 : undefined;
   const context = flags & FLAG_CONTEXT ? readContext(reader) : undefined;
   const decoded = flags & FLAG_CONDITION ? (readJson(reader) as Condition) : undefined;
+  const step = withEffects ? readStep(reader) : undefined;
   const update = withEffects ? (readJson(reader) as Update | undefined) : undefined;
   const intent = decoded === undefined ? "write" : intentOf(decoded);
   const condition = intent === "write" ? decoded : undefined;
@@ -176,6 +190,7 @@ export function decodeSequencerRequest(bytes: Uint8Array, key: RecordKey): Seque
     sentAfter,
     isRetry: sentAfter === undefined ? undefined : (flaggedW & FLAG_RETRY) !== 0,
     mustNotGrow: flaggedW & FLAG_MUST_NOT_GROW ? true : undefined,
+    step,
   };
 }
 
@@ -198,6 +213,12 @@ export function encodeSequencerResult(writer: ByteWriter, response: SequencerRes
     if (response.record !== undefined) writer.bytes(response.record.bytes);
     return;
   }
+  if (response.kind === "step") {
+    writer.u8(RESULT_STEP);
+    writer.bytes(utf8(JSON.stringify(response.result)));
+    return;
+  }
+  if (response.kind === "locked") return writer.u8(RESULT_LOCKED);
   writer.u8(RESULT_FAILED);
   writer.bytes(errorBytes(response.error));
 }
@@ -221,8 +242,26 @@ export function decodeSequencerResult(
     const acked = reader.u8();
     return { kind: "ok", value: { kind: "unmet", acked, record: lastRegister(reader, key) } };
   }
+  if (kind === RESULT_STEP)
+    return { kind: "ok", value: { kind: "step", result: parseJson(reader.rest()) as StepResult } };
+  if (kind === RESULT_LOCKED) return { kind: "ok", value: { kind: "locked", intent: undefined } };
   if (kind !== RESULT_FAILED) return decodeFailure(reader, kind);
   return { kind: "ok", value: { kind: "failed", error: parseError(reader.rest()) } };
+}
+
+/** A commit step lists up to 100 keys, so its length takes four bytes. */
+function writeStep(writer: ByteWriter, step: Step): void {
+  const bytes = utf8(JSON.stringify(step));
+  writer.u16(STEP_MARK);
+  writer.u32(bytes.length);
+  writer.bytes(bytes);
+}
+
+function readStep(reader: ByteReader): Step | undefined {
+  const { at, source } = reader;
+  if (source[at] !== 0xff || source[at + 1] !== 0xff) return undefined;
+  reader.skip(2);
+  return parseJson(reader.bytes(reader.u32())) as Step;
 }
 
 function writeJson(writer: ByteWriter, value: object | undefined): void {
@@ -236,7 +275,7 @@ function readJson(reader: ByteReader): unknown {
   return length === 0 ? undefined : parseJson(reader.bytes(length));
 }
 
-function intentOf(condition: Condition): Intent {
+function intentOf(condition: Condition): SequencerIntent {
   if (condition.ifMatch?.length === 0) return "read";
   return isRepair(condition) ? "repair" : "write";
 }

@@ -98,6 +98,8 @@ export const FEATURES = {
   "site-promotions": { since: "0.8.0", sent: "final" },
   /** A mirror's checkpoint has marks that reveal a restored site. An earlier member could lower them. */
   "restore-marks": { since: "0.8.0", sent: "final" },
+  /** Intents in registers (`MODE_INTENT`), and the steps of transactions: `messages/transaction-step.ts`. */
+  transactions: { since: "0.8.0", sent: "final" },
   /** Change feeds: `messages/changes.ts`. The bucket property that enables them is also persisted. */
   changes: { since: "0.4.0", sent: "final" },
   /** Coordinator-only nodes: `messages/coordinator-heartbeat.ts`. */

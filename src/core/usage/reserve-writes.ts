@@ -28,6 +28,8 @@ export function reserveWriteOf(request: Requested): ReserveWrite | undefined {
 
 /** Classifies a record by its last write, so that replicas need no flag from the coordinator. */
 export function reserveWriteIn(record: KvRecord): ReserveWrite | undefined {
+  if (record.mode === "strong" && record.intent?.kind === "pending" && record.intent.staged)
+    return record.intent.staged.isDeleted ? "delete" : undefined;
   const values = record.versions.filter(({ content }) => content !== undefined);
   if (record.mode === "strong" && values.some(isLease))
     return values.every(isSmall) ? "lease" : undefined;

@@ -9,8 +9,8 @@ import type { Version } from "./version.ts";
 
 /**
  * Whether a replica may garbage-collect the record. It may if the record is not above the watermark, and is a tombstone
- * or a value that has expired by every member's clock. A register may also be empty, and must have promised no ballot
- * above the watermark. A `siblings` record must have had no write above it, not even one that added no version.
+ * or a value that has expired by every member's clock. A register may also be empty, and must have no intent and no
+ * promise above the watermark. A `siblings` record must have had no write above it, not even one that added no version.
  *
  * @param clusterWatermark the cluster GC watermark (docs/glossary.md): a past reading of the slowest member's clock. Up
  * to this timestamp, every replica has every write and accepts no new one, so no older version can reappear. For a
@@ -24,8 +24,10 @@ export function isCollectable(record: KvRecord, clusterWatermark: HlcTimestamp):
       version.expiresAt !== undefined && !isExpiredEverywhere(version, clusterWatermark);
     if (record.lastWriteAt > clusterWatermark || record.versions.some(isYoung)) return false;
   }
-  if (record.mode === "strong" && timestampOfBallot(record.promised) > clusterWatermark)
-    return false;
+  if (record.mode === "strong") {
+    if (record.intent !== undefined || timestampOfBallot(record.promised) > clusterWatermark)
+      return false;
+  }
   return hasNoValue(record, clusterWatermark);
 }
 

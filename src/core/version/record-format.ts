@@ -14,3 +14,5 @@ export const MODE_SIBLINGS_RETRIED = 5;
 /** The two kinds of `siblings` record with a prunable version vector. Written only with the feature `siblings-gc`. */
 export const MODE_SIBLINGS_PRUNABLE = 6;
 export const MODE_SIBLINGS_PRUNABLE_RETRIED = 7;
+/** A register with the intent of a transaction. Written only with the feature `transactions`. */
+export const MODE_INTENT = 8;

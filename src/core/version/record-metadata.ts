@@ -6,6 +6,7 @@ import { encodeStrong } from "./strong/strong-record.ts";
 import { Sibling } from "./siblings/sibling.ts";
 import { encodeSiblings } from "./siblings/siblings-record.ts";
 import type { Version } from "./version.ts";
+import { withoutStaged } from "./strong/intent.ts";
 
 /**
  * The record without its values. Merging metadata yields the same versions as merging the full records, because values
@@ -22,7 +23,13 @@ export function metadataOf(key: RecordKey, record: KvRecord, withRecent = false)
     const { promised, accepted, held } = record;
     const metadata = held && encodeRecord(key, withoutValue(held.version), recent);
     const window = withRecent ? record.window : undefined;
-    return encodeStrong(key, { promised, accepted, held: metadata, window });
+    return encodeStrong(key, {
+      promised,
+      accepted,
+      held: metadata,
+      window,
+      intent: withoutStaged(record.intent),
+    });
   }
   const entries = record.entries.map((entry) => ({
     ...entry,

@@ -19,6 +19,7 @@ import {
   FORMAT,
   FORMAT_WITHOUT_RECENT,
   MODE_COUNTER,
+  MODE_INTENT,
   MODE_LWW,
   MODE_STRONG,
 } from "./record-format.ts";
@@ -95,7 +96,7 @@ export function decodeSound(bytes: Uint8Array): KvRecord {
   const format = reader.u8();
   const mode = reader.u8();
   if (format === FORMAT && isSiblingsMode(mode)) return decodeSiblings(bytes, reader);
-  const isRegister = mode === MODE_STRONG || mode === MODE_COUNTER;
+  const isRegister = mode === MODE_STRONG || mode === MODE_COUNTER || mode === MODE_INTENT;
   if (format === FORMAT && isRegister) return decodeStrong(bytes, reader);
   const formatKnown = format === FORMAT || format === FORMAT_WITHOUT_RECENT;
   if (formatKnown && mode === MODE_LWW) return decodeLww(bytes, reader);

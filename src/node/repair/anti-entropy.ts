@@ -26,6 +26,7 @@ import type { SyncBarrier } from "./sync-barrier.ts";
 import type { TombstoneGc, TombstoneGcOptions } from "../tombstone-gc/tombstone-gc.ts";
 import { Repairs } from "./repairs.ts";
 import { bucketWatermark } from "../../core/mirror/mirror.ts";
+import { locksKey } from "../../core/version/strong/intent.ts";
 
 /** Keys per page. Pages are small because comparing one blocks the event loop. */
 const PAGE_KEYS = 250;
@@ -327,6 +328,7 @@ export class AntiEntropy extends Worker {
     if (pages.length === 0 && group.partitions.length > 1) await this.#compareEachPartition(group);
     const { entries, through } = mergePages(pages);
     const due = entries.filter(({ values }) => {
+      if (values.some((record) => this.#holdsBackWatermark(record))) this.#isComplete = false;
       const state = damaged > 0 ? "different" : this.#classify(group, values, pages.length);
       metrics.antiEntropyKeys.with(state).add();
       return state !== "alike";
@@ -336,6 +338,15 @@ export class AntiEntropy extends Worker {
       { intact: pages.length, damaged },
     );
     return { keys: entries.length, through };
+  }
+
+  /**
+   * A transaction's versions get the timestamp of its intents, however late they are applied. The watermark promises
+   * that no older version is still to come, so it must not pass an intent. A mirror would drop that version.
+   */
+  #holdsBackWatermark(record: KvRecord): boolean {
+    const intent = record.mode === "strong" ? record.intent : undefined;
+    return locksKey(intent) && intent.timestamp <= this.#modules.tombstoneGc.highestFence;
   }
 
   /**

@@ -5,7 +5,7 @@ import { awakeNow, type Clock } from "../../ports/clock.ts";
 import { StorageError } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { Worker } from "../background/worker.ts";
-import { leaseIndexPages } from "../store/leases/lease-index.ts";
+import { LEASE_INDEX } from "../store/indexes/key-index.ts";
 import type { Store } from "../store/store.ts";
 import { Repairs } from "./repairs.ts";
 import { isWritable, mirrorOfKey } from "../../core/mirror/mirror.ts";
@@ -18,7 +18,7 @@ const REPEAT_MS = 2_000;
 interface LeaseRevokerModules {
   readonly clock: Clock;
   readonly clusterConfig: () => ClusterConfig;
-  readonly store: Pick<Store, "commits" | "leases" | "storage" | "stored">;
+  readonly store: Pick<Store, "commits" | "intents" | "leases" | "storage" | "stored">;
   readonly repair: (key: RecordKey, replicas: number) => Promise<number>;
   readonly telemetry: Telemetry;
 }
@@ -69,7 +69,7 @@ export class LeaseRevoker extends Worker {
   async #restoreTimers(): Promise<boolean> {
     const { commits, leases, storage, stored } = this.#modules.store;
     try {
-      for await (const keys of leaseIndexPages(storage)) {
+      for await (const keys of LEASE_INDEX.pages(storage)) {
         if (this.isStopped) return false;
         const records = await stored.getMany(keys);
         const stale: RecordKey[] = [];
@@ -98,7 +98,8 @@ export class LeaseRevoker extends Worker {
     const isStrong = clusterConfig().buckets.get(bucketOfRecordKey(key))?.mode === "strong";
     const bytes =
       isStrong && isWritable(mirrorOfKey(clusterConfig(), key)) ? await repair(key, 1) : 0;
-    store.leases.dismiss(key, begun - REPEAT_MS);
+    // A transaction postpones the expiry.
+    if (!store.intents.has(key)) store.leases.dismiss(key, begun - REPEAT_MS);
     return bytes;
   }
 }

@@ -75,8 +75,8 @@ function addRecords(
   commits: readonly KeyCommit[],
   which: "all" | "changed",
 ): void {
-  for (const { changes, write, indexWrite } of commits) {
+  for (const { changes, write, indexWrites } of commits) {
     if (write !== undefined && (changes || which === "all")) writes.push(write);
-    if (indexWrite !== undefined) writes.push(indexWrite);
+    if (indexWrites !== undefined) writes.push(...indexWrites);
   }
 }

@@ -33,7 +33,8 @@ import {
 } from "./commit-requests.ts";
 import type { GcWatermark } from "./gc-watermark.ts";
 import { KeyCommit, type QueuedWrite } from "./key-commit.ts";
-import { isInLeaseIndex, leaseIndexWrite } from "./leases/lease-index.ts";
+import { indexWritesOf } from "./indexes/key-index.ts";
+import type { OpenIntents } from "./indexes/open-intents.ts";
 import type { LeaseTimers } from "./leases/lease-timers.ts";
 import type { Quarantine } from "./quarantine.ts";
 import type { RecordCache } from "./record-cache.ts";
@@ -101,6 +102,7 @@ interface CommitQueueModules {
   readonly clusterConfig?: () => MirrorConfig;
   readonly watermark: GcWatermark;
   readonly history: WriteHistory;
+  readonly intents: OpenIntents;
   readonly leases: LeaseTimers;
   readonly quarantine: Quarantine;
   readonly space: SpaceWatch;
@@ -338,7 +340,7 @@ export class CommitQueue {
 
   /** A copy gets its own batch, so nothing can be written into the range between the check and the write. */
   async #commitCopy({ after, entries, onDone }: WaitingCopy): Promise<void> {
-    const { leases, quarantine, storage } = this.#modules;
+    const { intents, leases, quarantine, storage } = this.#modules;
     const stored = await keysInRange(storage, after, entries);
     if (stored === undefined || !quarantine.isEmpty) return onDone(entries);
     const isStored = (key: RecordKey): boolean => stored.size > 0 && stored.has(latin1Text(key));
@@ -348,9 +350,10 @@ export class CommitQueue {
     const copied: CopiedRecord[] = [];
     for (const { key, record } of entries) {
       if (isStored(key)) continue;
+      intents.note(key, undefined, record);
       leases.note(key, undefined, record);
       writes.push({ key, value: record.bytes, replacedBytes: 0 });
-      if (isInLeaseIndex(record)) writes.push(leaseIndexWrite(key, record));
+      writes.push(...(indexWritesOf(key, undefined, record) ?? []));
       copied.push({ key, merged: record, replacedHash: NO_HASH, isCopy: true, isNews: true });
     }
     const onWritten = (error: unknown): void => onDone(error === undefined ? rest : entries);
@@ -531,6 +534,7 @@ export class CommitQueue {
    */
   #fail(error: unknown, writers: readonly QueuedWrite[], puts: readonly WaitingPut[]): void {
     const isFull = storageErrorKind(error) === "no-space";
+    this.#modules.intents.isComplete = false;
     this.#modules.leases.reset();
     this.#modules.trees.suspend();
     if (isFull) this.#modules.space.filled(error);

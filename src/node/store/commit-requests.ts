@@ -151,6 +151,7 @@ export function queuedMaintenanceOf(
                 promised: stored.promised,
                 accepted: NO_BALLOT,
                 held: undefined,
+                intent: undefined,
               })
             : stored,
       };

@@ -12,7 +12,8 @@ import { unconfirmedBytes } from "../../core/version/unconfirmed.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { StorageWrite } from "../../ports/storage.ts";
 import type { Span } from "../../ports/tracing.ts";
-import { isInLeaseIndex, leaseIndexWrite } from "./leases/lease-index.ts";
+import { indexWritesOf } from "./indexes/key-index.ts";
+import type { OpenIntents } from "./indexes/open-intents.ts";
 import type { LeaseTimers } from "./leases/lease-timers.ts";
 import type { StoredMetadata } from "./stored-records.ts";
 import type { StoredSizes } from "./quotas/stored-sizes.ts";
@@ -58,6 +59,7 @@ const TOO_LATE: ReplicaResponse<"applied"> = { kind: "refused", reason: "expired
 export type Mergeable = Exclude<StoredMetadata, { kind: "failed" | "newer" }>;
 
 interface KeyCommitModules {
+  readonly intents: Pick<OpenIntents, "note">;
   readonly leases: LeaseTimers;
   readonly history: Pick<WriteHistory, "noteArrived" | "noteGap" | "noteReplaced">;
 }
@@ -83,8 +85,8 @@ export class KeyCommit {
   replacedCharge: Charge | undefined;
   /** Only the stored record's metadata was merged, but its values may survive. Merge again with the full record. */
   needsValues = false;
-  /** The change to the lease index, if `merged` needs one. */
-  indexWrite: StorageWrite | undefined;
+  /** The changes to the indexes of leases and intents, if `merged` needs any. */
+  indexWrites: readonly StorageWrite[] | undefined;
 
   readonly #modules: KeyCommitModules;
 
@@ -151,9 +153,9 @@ export class KeyCommit {
     if (isRewritten) this.#replacedBytes = undefined;
     this.changes = this.merged !== before || this.endsQuarantine || isRewritten;
     this.isNews = this.changes && !isSameToReaders(before, this.merged);
-    const isIndexed = isRewritten || isInLeaseIndex(before) || isInLeaseIndex(this.merged);
-    this.indexWrite =
-      this.changes && isIndexed ? leaseIndexWrite(this.key, this.merged) : undefined;
+    this.indexWrites = this.changes
+      ? indexWritesOf(this.key, isRewritten ? "unknown" : before, this.merged)
+      : undefined;
     this.needsValues =
       stored.kind === "metadata"
         ? !replaces(this.merged, stored.metadata.record)
@@ -171,6 +173,7 @@ export class KeyCommit {
   /** A lease starts here, because a promise in the same batch already reports what is left of it. */
   #advance(merged: KvRecord | undefined): void {
     this.#modules.leases.note(this.key, this.merged, merged);
+    this.#modules.intents.note(this.key, this.merged, merged);
     this.#modules.history.noteReplaced(this.key, this.merged, merged);
     this.merged = merged;
   }

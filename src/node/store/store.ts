@@ -23,6 +23,7 @@ import { findClusterConfig } from "./stored-config.ts";
 import { StoredRecords } from "./stored-records.ts";
 import { TreeStore } from "./trees/tree-store.ts";
 import { WriteHistory } from "./history/write-history.ts";
+import { OpenIntents } from "./indexes/open-intents.ts";
 
 export interface StoreOptions extends CommitQueueOptions, SpaceWatchOptions {
   readonly id: NodeId;
@@ -61,6 +62,7 @@ interface StoreParts {
   readonly changeLog: ChangeLog;
   readonly commits: CommitQueue;
   readonly history: WriteHistory;
+  readonly intents: OpenIntents;
   readonly leases: LeaseTimers;
   readonly trees: TreeStore;
   /** The cluster configuration was found on disk, so no change that this node acknowledged is missing. */
@@ -85,6 +87,7 @@ export class Store implements StoreParts {
   readonly changeLog: ChangeLog;
   readonly commits: CommitQueue;
   readonly history: WriteHistory;
+  readonly intents: OpenIntents;
   readonly leases: LeaseTimers;
   readonly trees: TreeStore;
   readonly hadConfig: boolean;
@@ -100,6 +103,7 @@ export class Store implements StoreParts {
     this.changeLog = parts.changeLog;
     this.commits = parts.commits;
     this.history = parts.history;
+    this.intents = parts.intents;
     this.leases = parts.leases;
     this.trees = parts.trees;
     this.hadConfig = parts.hadConfig;
@@ -122,6 +126,7 @@ export class Store implements StoreParts {
     const cache = new RecordCache(options, { telemetry });
     const quarantine = new Quarantine({ cache, telemetry });
     const stored = new StoredRecords({ clock, quarantine, storage, telemetry });
+    const intents = new OpenIntents(clock);
     const leases = new LeaseTimers({ clock, telemetry });
     const trees = new TreeStore();
     await trees.load(storage);
@@ -134,6 +139,7 @@ export class Store implements StoreParts {
         await storage.reopen();
         // The failed batch may be in the storage now, while the cache holds what was there before it.
         cache.clear();
+        intents.isComplete = false;
         leases.needsRestore = true;
         await trees.load(storage);
         await directory.renew();
@@ -157,6 +163,7 @@ export class Store implements StoreParts {
       watermark,
       history,
       journal: directory,
+      intents,
       leases,
       onStorageError,
       quarantine,
@@ -174,6 +181,7 @@ export class Store implements StoreParts {
       watermark,
       hadConfig,
       history,
+      intents,
       leases,
       quarantine,
       space,

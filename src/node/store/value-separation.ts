@@ -164,7 +164,7 @@ export class ValueSeparatingStorage implements MetadataStorage {
         ? decodeRecord(key, value)
         : undefined;
     // An unconfirmed record, written over a corrupt one, is not separated.
-    if (record?.kind !== "record" || this.#isMostlyWindow(record)) {
+    if (record?.kind !== "record" || this.#staysTogether(record)) {
       // The replaced bytes may be under either key.
       return [write, { key: valueKey(key), value: undefined, replacedBytes }];
     }
@@ -174,9 +174,13 @@ export class ValueSeparatingStorage implements MetadataStorage {
     ];
   }
 
-  /** A counter's write-id window is part of its metadata, so separating a small value would write the window twice. */
-  #isMostlyWindow(record: KvRecord): boolean {
+  /**
+   * A counter's write-id window is part of its metadata, so separating a small value would write the window twice. An
+   * intent lasts milliseconds, and its staged value must not count as the key's.
+   */
+  #staysTogether(record: KvRecord): boolean {
     if (record.mode !== "strong") return false;
+    if (record.intent !== undefined) return true;
     return record.bytes.length - (record.window?.length ?? 0) < this.#bytesMin;
   }
 }

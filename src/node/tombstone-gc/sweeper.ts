@@ -263,7 +263,9 @@ export class Sweeper extends Worker {
     const properties = buckets.get(bucket);
     if ((properties !== undefined && isPlacedBy(key, properties)) || this.#modules.isBehind())
       return false;
-    return record.timestamp > NO_TIMESTAMP && record.timestamp <= clusterWatermark;
+    const intent = record.mode === "strong" ? record.intent : undefined;
+    const timestamp = Math.max(record.timestamp, intent?.timestamp ?? NO_TIMESTAMP);
+    return timestamp > NO_TIMESTAMP && timestamp <= clusterWatermark;
   }
 }
 

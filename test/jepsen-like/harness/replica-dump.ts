@@ -92,7 +92,7 @@ function recordOf(
 
 /** Omits later promises, whose proposals never arrived. */
 function acceptedBytes(address: RecordKey, { accepted, held }: StrongRecord): Uint8Array {
-  return encodeStrong(address, { promised: accepted, accepted, held }).bytes;
+  return encodeStrong(address, { intent: undefined, promised: accepted, accepted, held }).bytes;
 }
 
 function digestOf(bytes: Uint8Array): string {

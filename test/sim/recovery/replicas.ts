@@ -155,7 +155,12 @@ function registerState(
   { accepted, held, version }: StrongRecord,
   { key, address, world }: { key: string; address: RecordKey; world: World },
 ): RecordState {
-  const { bytes } = encodeStrong(address, { promised: accepted, accepted, held });
+  const { bytes } = encodeStrong(address, {
+    intent: undefined,
+    promised: accepted,
+    accepted,
+    held,
+  });
   if (version === undefined) return { ...ABSENT, digest: hex(bytes) };
   const { identity = "", timestamp = 0, expired } = world.etags.shown(key, version);
   const tombstone = expired || version.content === undefined;

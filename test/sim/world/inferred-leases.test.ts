@@ -23,7 +23,12 @@ function storeLease(kind: LeaseKind, run = { hasPreviousRelease: false }) {
   const content = { value: EMPTY_BYTES, contentType: undefined, contentEncoding: undefined };
   const version = { ...identity, content, expiresAt: 2_000, lease: leaseOf(identity, 2_000, kind) };
   const held = encodeRecord(KEY, version, EMPTY_BYTES);
-  const { bytes } = encodeStrong(KEY, { promised: ballotOf(dot), accepted: ballotOf(dot), held });
+  const { bytes } = encodeStrong(KEY, {
+    intent: undefined,
+    promised: ballotOf(dot),
+    accepted: ballotOf(dot),
+    held,
+  });
   const leases = new InferredLeases(run);
   leases.noteStored(N1, KEY, bytes);
   return { leases, bytes, read: { version: identityOf(version), timestamp: 1, end: 10_000 } };

@@ -14,8 +14,9 @@ import {
 import { decodeLww, LwwRecord } from "../lww/lww-record.ts";
 import type { RecentWrites } from "../recent-writes.ts";
 import type { Version } from "../version.ts";
-import { FORMAT, MODE_COUNTER, MODE_LWW, MODE_STRONG } from "../record-format.ts";
+import { FORMAT, MODE_COUNTER, MODE_INTENT, MODE_LWW, MODE_STRONG } from "../record-format.ts";
 import { assert } from "../../assert.ts";
+import { intentBytes, readIntent, writeIntent, type Intent } from "./intent.ts";
 
 const WINDOW_LENGTH_BYTES = 2;
 /** Bytes that a register (a {@link StrongRecord}) adds to the record that it holds and to its window. */
@@ -26,8 +27,8 @@ export const STRONG_OVERHEAD_BYTES = 2 + 2 * BALLOT_BYTES + WINDOW_LENGTH_BYTES 
  * Replicated State Machines without logs", 2018, section 2.2). All replicas that accepted a proposal store
  * exactly the bytes that its proposer made:
  *
- *     format 2 | mode 3 or 4 | promised, 20 | accepted, 20 | in mode 4: length, 2, and window
- *     | held: a record of one version, or nothing | CRC-32 of record key and everything before, 4
+ *     format 2 | mode 3, 4 or 8 | promised, 20 | accepted, 20 | in modes 4 and 8: length, 2, and window
+ *     | in mode 8: intent | held: a record of one version, or nothing | CRC-32 of record key and everything before, 4
  */
 export class StrongRecord {
   readonly kind = "record";
@@ -41,6 +42,7 @@ export class StrongRecord {
   readonly held: LwwRecord | undefined;
   /** The encoded `IncrementWindow`, which only proposers decode; undefined if there is none. */
   readonly window: Uint8Array | undefined;
+  readonly intent: Intent | undefined;
 
   /** Only for the codec below: `bytes` must be the encoding of `state`. */
   constructor(bytes: Uint8Array, state: RegisterState) {
@@ -49,6 +51,12 @@ export class StrongRecord {
     this.accepted = state.accepted;
     this.held = state.held;
     this.window = state.window;
+    this.intent = state.intent;
+  }
+
+  /** An empty register counts as no record. One with an intent is not empty, even if its key was never written. */
+  get isEmpty(): boolean {
+    return this.held === undefined && this.intent === undefined;
   }
 
   get timestamp(): HlcTimestamp {
@@ -67,9 +75,9 @@ export class StrongRecord {
     return this.held?.versions ?? [];
   }
 
-  /** Each ballot has one value, so the two ballots identify the entire state. An empty register counts as no record. */
+  /** Each ballot has one value, so the two ballots identify the entire state. */
   get digest(): string {
-    return this.held === undefined ? "" : this.accepted + this.promised;
+    return this.isEmpty ? "" : this.accepted + this.promised;
   }
 
   /**
@@ -87,22 +95,30 @@ export interface RegisterState {
   readonly accepted: Ballot;
   readonly held: LwwRecord | undefined;
   readonly window?: Uint8Array | undefined;
+  /** Required, because whoever copies a register without it breaks a transaction. */
+  readonly intent: Intent | undefined;
 }
 
 export function encodeStrong(key: RecordKey, state: RegisterState): StrongRecord {
-  const { promised, accepted, held, window = EMPTY_BYTES } = state;
+  const { promised, accepted, held, window = EMPTY_BYTES, intent } = state;
   assert(promised >= accepted, "a register has promised the ballot that it accepted");
   assert(held === undefined || accepted !== NO_BALLOT, "a value comes with an accepted ballot");
-  const windowBytes = window.length === 0 ? -WINDOW_LENGTH_BYTES : window.length;
-  const writer = new ByteWriter(STRONG_OVERHEAD_BYTES + windowBytes + (held?.bytes.length ?? 0));
+  const mode = intent ? MODE_INTENT : window.length === 0 ? MODE_STRONG : MODE_COUNTER;
+  const extraBytes =
+    mode === MODE_STRONG
+      ? -WINDOW_LENGTH_BYTES
+      : window.length + (intent ? intentBytes(intent) : 0);
+  const writer = new ByteWriter(STRONG_OVERHEAD_BYTES + extraBytes + (held?.bytes.length ?? 0));
   writer.u8(FORMAT);
-  writer.u8(window.length === 0 ? MODE_STRONG : MODE_COUNTER);
+  writer.u8(mode);
   writeBallot(writer, promised);
   writeBallot(writer, accepted);
-  if (window.length > 0) {
+  if (mode !== MODE_STRONG) {
     writer.u16(window.length);
     writer.bytes(window);
   }
+  const windowEnd = writer.length;
+  if (intent !== undefined) writeIntent(writer, intent);
   const heldAt = writer.length;
   if (held !== undefined) writer.bytes(held.bytes);
   writeChecksum(writer, key);
@@ -113,7 +129,8 @@ export function encodeStrong(key: RecordKey, state: RegisterState): StrongRecord
     accepted,
     held:
       held && new LwwRecord(bytes.subarray(heldAt, -CHECKSUM_BYTES), held.timestamp, held.recentAt),
-    window: window.length === 0 ? undefined : bytes.subarray(heldAt - window.length, heldAt),
+    window: window.length === 0 ? undefined : bytes.subarray(windowEnd - window.length, windowEnd),
+    intent,
   });
 }
 
@@ -127,11 +144,13 @@ export function decodeStrong(bytes: Uint8Array, reader: ByteReader): StrongRecor
   const promised = readBallot(reader);
   const accepted = readBallot(reader);
   if (promised < accepted) throw new DecodeError("accepted ballot exceeds the promised ballot");
-  const window = bytes[1] === MODE_COUNTER ? reader.bytes(reader.u16()) : undefined;
+  const windowBytes = bytes[1] === MODE_STRONG ? 0 : reader.u16();
+  const window = windowBytes === 0 ? undefined : reader.bytes(windowBytes);
+  const intent = bytes[1] === MODE_INTENT ? readIntent(reader, storedIn) : undefined;
   const held = reader.ended ? undefined : storedIn(reader.rest());
   if (held !== undefined && accepted === NO_BALLOT)
     throw new DecodeError("value without an accepted ballot");
-  return new StrongRecord(bytes, { promised, accepted, held, window });
+  return new StrongRecord(bytes, { promised, accepted, held, window, intent });
 }
 
 /** The record within a register. The register's checksum covers it too, so its own is not checked. */

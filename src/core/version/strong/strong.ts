@@ -4,7 +4,13 @@ import { NO_BALLOT, type Ballot } from "./ballot.ts";
 import type { KvRecord } from "../record.ts";
 import { encodeStrong, type StrongRecord } from "./strong-record.ts";
 
-const NOTHING = { promised: NO_BALLOT, accepted: NO_BALLOT, held: undefined, window: undefined };
+const NOTHING = {
+  promised: NO_BALLOT,
+  accepted: NO_BALLOT,
+  held: undefined,
+  window: undefined,
+  intent: undefined,
+};
 
 /** An acceptor's state after a request; undefined if an earlier promise rejects it, and nothing changes. */
 type Next = StrongRecord | undefined;
@@ -14,9 +20,9 @@ type Next = StrongRecord | undefined;
  * above the promised one, so that two proposals which share a ballot by mistake cannot both get it.
  */
 export function promise(key: RecordKey, stored: StrongRecord | undefined, ballot: Ballot): Next {
-  const { promised, accepted, held, window } = stored ?? NOTHING;
+  const { promised, accepted, held, window, intent } = stored ?? NOTHING;
   return ballot > promised
-    ? encodeStrong(key, { promised: ballot, accepted, held, window })
+    ? encodeStrong(key, { promised: ballot, accepted, held, window, intent })
     : undefined;
 }
 
@@ -41,8 +47,8 @@ export function mergeStrong(
   const newer = incoming.accepted > stored.accepted ? incoming : stored;
   const promised = incoming.promised > stored.promised ? incoming.promised : stored.promised;
   if (newer.promised === promised) return newer;
-  const { accepted, held, window } = newer;
-  return encodeStrong(key, { promised, accepted, held, window });
+  const { accepted, held, window, intent } = newer;
+  return encodeStrong(key, { promised, accepted, held, window, intent });
 }
 
 export function asRegister(record: KvRecord | undefined): StrongRecord | undefined {

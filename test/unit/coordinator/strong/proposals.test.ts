@@ -197,7 +197,12 @@ class ProposerFixture implements Replicas {
       ({ register }) => register?.promised ?? NO_BALLOT,
     );
     const accepted = ballotAfter(highest.toSorted().at(-1) ?? NO_BALLOT);
-    const register = encodeStrong(KEY, { promised: ballotAfter(accepted), accepted, held });
+    const register = encodeStrong(KEY, {
+      intent: undefined,
+      promised: ballotAfter(accepted),
+      accepted,
+      held,
+    });
     for (const number of numbers) this.replica(number).register = register;
   }
 

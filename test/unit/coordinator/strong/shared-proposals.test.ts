@@ -190,9 +190,9 @@ describe("a batch of writes to a strong bucket (N=3)", () => {
     const keys = KEYS.filter((key) => proposerOf(cluster, key) === proposer).slice(0, 2);
     await runBatch(
       cluster,
-      keys.map((key) => put(key, new Uint8Array(600_000))),
+      keys.map((key) => ({ ...put(key, new Uint8Array(600_000)), ttlSeconds: 3_600 })),
     );
-    // After 60 s without a write, a key needs a prepare phase again, whose responses carry its value.
+    // After 60 s, a key with a TTL needs a prepare phase again, whose responses carry its value.
     await cluster.time.advance(61_000);
     expect(
       await outcomes(
@@ -203,4 +203,17 @@ describe("a batch of writes to a strong bucket (N=3)", () => {
     ).toEqual(keys);
     expect(requestCounts(cluster, "vote-many", "promise")).toEqual([2, 2]);
   });
+});
+
+test("only a key with a TTL needs another prepare phase after five minutes (N=3)", async () => {
+  const cluster = await open();
+  const items = [put("plain", "a"), { ...put("expiring", "a"), ttlSeconds: 3_600 }];
+  await runBatch(cluster, items);
+  await cluster.time.advance(300_000);
+  const prepares = [];
+  for (const item of items) {
+    await runBatch(cluster, [item]);
+    prepares.push(...requestCounts(cluster, "promise"));
+  }
+  expect(prepares).toEqual([0, 2]);
 });

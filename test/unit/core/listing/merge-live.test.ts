@@ -56,7 +56,12 @@ function strongRecord(key: Key, { timestamp, actor, writeId }: Version): KvRecor
   };
   const accepted = ballotOf({ timestamp, actor });
   const held = newLwwRecord(recordKey(BUCKET, key), version);
-  return encodeStrong(recordKey(BUCKET, key), { promised: accepted, accepted, held });
+  return encodeStrong(recordKey(BUCKET, key), {
+    intent: undefined,
+    promised: accepted,
+    accepted,
+    held,
+  });
 }
 
 const MODES: readonly (readonly [string, RecordOf])[] = [

@@ -27,7 +27,7 @@ function acceptedAt(ms: number, promisedMs = ms) {
   const content = { value: utf8(`v${ms}`), contentType: undefined, contentEncoding: undefined };
   const dot = { timestamp: timestampOfMs(ms), actor: ACTOR };
   const held = newLwwRecord(KEY, { ...dot, writeId: "w" as never, content, expiresAt: undefined });
-  return encodeStrong(KEY, { promised, accepted: ballot, held });
+  return encodeStrong(KEY, { intent: undefined, promised, accepted: ballot, held });
 }
 
 const clock = timestampOfMs(9);

@@ -193,7 +193,13 @@ describe("a counter's record with a deduplication window", () => {
   const version = { timestamp, actor, writeId: parseWriteId("w2"), content, expiresAt: undefined };
   const accepted = ballotOf(version);
   const held = encodeRecord(key, version, EMPTY_BYTES);
-  const register = encodeStrong(key, { promised: accepted, accepted, held, window });
+  const register = encodeStrong(key, {
+    intent: undefined,
+    promised: accepted,
+    accepted,
+    held,
+    window,
+  });
 
   test("has a pinned on-disk encoding", () => {
     const ballot = "0001234567890abc00112233445566778899aabb";
@@ -210,7 +216,12 @@ describe("a counter's record with a deduplication window", () => {
 
   test("keeps the window after a Paxos promise and after a merge", () => {
     const later = ballotAfter(accepted);
-    const empty = encodeStrong(key, { promised: later, accepted, held: undefined });
+    const empty = encodeStrong(key, {
+      intent: undefined,
+      promised: later,
+      accepted,
+      held: undefined,
+    });
     expect(promise(key, register, later)?.window).toEqual(window);
     expect(mergeStrong(key, register, empty).window).toEqual(window);
   });

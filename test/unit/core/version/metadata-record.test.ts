@@ -41,7 +41,12 @@ const recordsOf = (value: string): Readonly<Record<KvRecord["mode"], KvRecord>> 
     [{ actor, discarded: timestampOfMs(3), siblings: [Sibling.of(version(value))] }],
     RECENT,
   ),
-  strong: encodeStrong(KEY, { promised: ballotAfter(accepted), accepted, held: lww(value) }),
+  strong: encodeStrong(KEY, {
+    intent: undefined,
+    promised: ballotAfter(accepted),
+    accepted,
+    held: lww(value),
+  }),
 });
 
 describe.each(["lww", "siblings", "strong"] as const)(

@@ -42,7 +42,7 @@ const register = fc.tuple(collidingBallot, collidingBallot).map(([a, b]) => {
   const content = { value: utf8(accepted), contentType: undefined, contentEncoding: undefined };
   const writeId = parseWriteId("w");
   const held = newLwwRecord(KEY, { timestamp: at, actor, writeId, content, expiresAt: undefined });
-  return encodeStrong(KEY, { promised, accepted, held });
+  return encodeStrong(KEY, { intent: undefined, promised, accepted, held });
 });
 
 describe("Paxos ballots", () => {
@@ -65,7 +65,7 @@ describe("a key's Paxos acceptor state", () => {
       (a, b, fields, at) => {
         const held = fields && newLwwRecord(KEY, fields);
         const state = { promised: a > b ? a : b, accepted: a > b ? b : a, held };
-        const { bytes } = encodeStrong(KEY, state);
+        const { bytes } = encodeStrong(KEY, { ...state, intent: undefined });
         const record = decodeRecord(KEY, bytes);
         expect(record).toMatchObject({ mode: "strong", promised: state.promised });
         expect(record).toMatchObject({ accepted: state.accepted, version: held?.version });
@@ -81,7 +81,7 @@ describe("a key's Paxos acceptor state", () => {
     const [one = NO_BALLOT] = ones;
     expect(digestOf(promise(KEY, undefined, one))).toBe(NO_RECORD);
     const state = { promised: one, accepted: one, held: undefined };
-    expect(digestOf(encodeStrong(KEY, state))).toBe(NO_RECORD);
+    expect(digestOf(encodeStrong(KEY, { ...state, intent: undefined }))).toBe(NO_RECORD);
   });
 
   test("rejects ballots below its promise, and never promises or accepts the same ballot twice", () => {
@@ -90,6 +90,7 @@ describe("a key's Paxos acceptor state", () => {
       // `promise` and `accept` return the new state, or undefined for a rejection.
       expect(promise(KEY, promised, b) === undefined).toBe(b <= a);
       const proposal = encodeStrong(KEY, {
+        intent: undefined,
         promised: ballotAfter(b),
         accepted: b,
         held: undefined,
@@ -158,7 +159,7 @@ function chosenValues(seed: number): readonly (readonly string[])[] {
     const fields = { ...dotted, writeId, content, expiresAt: undefined };
     const held = encodeRecord(KEY, fields, new Uint8Array(0));
     const promised = ballotAfter(accepted);
-    const proposal = encodeStrong(KEY, { promised, accepted, held });
+    const proposal = encodeStrong(KEY, { intent: undefined, promised, accepted, held });
     const votes = reachableAcceptors().filter((at) => {
       const record = accept(acceptors[at], proposal);
       if (record !== undefined) acceptors[at] = record;

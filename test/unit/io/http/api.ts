@@ -130,6 +130,8 @@ export function startApi(overrides: {
         list: () => Promise.reject(new Error("list is not stubbed")),
         changes: () => Promise.reject(new Error("changes is not stubbed")),
         batch: () => Promise.reject(new Error("batch is not stubbed")),
+        transact: () => Promise.reject(new Error("transact is not stubbed")),
+        readAtomically: () => Promise.reject(new Error("readAtomically is not stubbed")),
         checkNotDelayed: async () => {},
         caughtUp: () => undefined,
         locate: () => {

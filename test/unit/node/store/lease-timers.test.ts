@@ -13,7 +13,7 @@ import { recordOf } from "../../../../src/core/version/record.ts";
 import { ballotOf } from "../../../../src/core/version/strong/ballot.ts";
 import { leaseOf, type LeaseKind } from "../../../../src/core/version/strong/lease.ts";
 import { encodeStrong } from "../../../../src/core/version/strong/strong-record.ts";
-import { isInLeaseIndex } from "../../../../src/node/store/leases/lease-index.ts";
+import { LEASE_INDEX } from "../../../../src/node/store/indexes/key-index.ts";
 import { LeaseTimers } from "../../../../src/node/store/leases/lease-timers.ts";
 import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 import { encoded } from "../../core/messages/support.ts";
@@ -33,7 +33,12 @@ function leasedRecord(writeId: string, { key = KEY, kind = "requested" as LeaseK
     lease: leaseOf(identity, 5_000, kind),
   };
   const held = encodeRecord(key, version, EMPTY_BYTES);
-  return encodeStrong(key, { promised: ballotOf(dot), accepted: ballotOf(dot), held });
+  return encodeStrong(key, {
+    intent: undefined,
+    promised: ballotOf(dot),
+    accepted: ballotOf(dot),
+    held,
+  });
 }
 
 async function open() {
@@ -110,7 +115,10 @@ test.each([
     const record = leasedRecord("w1", { kind });
     timers.note(KEY, undefined, record);
     await time.advance(5_000);
-    expect([isInLeaseIndex(record), timers.sweep(500).length > 0]).toEqual([isRevoked, isRevoked]);
+    expect([LEASE_INDEX.includes(record), timers.sweep(500).length > 0]).toEqual([
+      isRevoked,
+      isRevoked,
+    ]);
   },
 );
 

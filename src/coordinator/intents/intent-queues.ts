@@ -1,0 +1,148 @@
+import type { SequencerRequest, SequencerResponse } from "../../core/messages/sequencer.ts";
+import { waitsForIntents } from "../../core/messages/transaction-step.ts";
+import {
+  keyTextOf,
+  locksKey,
+  PATIENCE_MS_MAX,
+  type Intent,
+  type KeyText,
+} from "../../core/version/strong/intent.ts";
+import type { RecordKey } from "../../core/record-key.ts";
+import type { Deadline } from "../rounds/deadline.ts";
+import { leaveToRecovery, resolveIntent } from "./resolve.ts";
+import type { StepModules } from "./steps.ts";
+
+/**
+ * After this long, the proposer responds with `locked`, and the coordinator asks again. It is below the time after
+ * which the failure detector suspects a silent node.
+ */
+const WAIT_MS_MAX = 200;
+const RESOLVE_MS_MAX = 2_000;
+
+interface Waiter {
+  /** When its transaction began; -Infinity for a write outside transactions, which holds up no one. */
+  readonly sinceMs: number;
+  /** Set while it sleeps. */
+  wake: (() => void) | undefined;
+}
+
+interface Queue {
+  /** Oldest first. */
+  readonly waiters: Waiter[];
+  /** The id of the intent that was last seen on the key. */
+  holder: string | undefined;
+}
+
+/**
+ * Lets the operations at a proposer wait for intents, without holding the key's lock, which the release needs. When an
+ * intent is released, all plain writes go first, and then the oldest transaction. The queues affect only order and
+ * latency, so they can live in memory. The sequencer's `operationsMax` limits their length.
+ */
+export class IntentQueues {
+  readonly #modules: StepModules;
+  readonly #queues = new Map<KeyText, Queue>();
+  /** By the intent's id and key. */
+  readonly #resolving = new Set<string>();
+
+  constructor(modules: StepModules) {
+    this.#modules = modules;
+  }
+
+  /** Runs a step of a transaction, in its turn if it is a lock. */
+  async runStep(
+    request: SequencerRequest,
+    deadline: Deadline,
+    run: () => Promise<SequencerResponse>,
+  ): Promise<SequencerResponse> {
+    const { key, step } = request;
+    const queue = step?.kind === "lock" ? this.#queues.get(keyTextOf(key)) : undefined;
+    // A repeated lock must not queue behind those that wait for its own intent.
+    const isHolder = step?.kind === "lock" && queue?.holder?.startsWith(step.id) === true;
+    const waits = waitsForIntents(step);
+    if (queue !== undefined && !waits && !isHolder)
+      return { kind: "step", result: { isApplied: false } };
+    const response = await (waits && !isHolder ? this.wait(request, deadline, run) : run());
+    if (response.kind === "step") this.#wake(key, response.result.intent);
+    return response;
+  }
+
+  /**
+   * Runs the operation whenever it has a chance, until no intent blocks it or the wait is over.
+   *
+   * @param blocked its response, if it has just run
+   */
+  async wait(
+    { key, step }: SequencerRequest,
+    deadline: Deadline,
+    run: () => Promise<SequencerResponse>,
+    blocked?: SequencerResponse,
+  ): Promise<SequencerResponse> {
+    const { clock } = this.#modules;
+    const until = clock.now() + Math.min(WAIT_MS_MAX, (deadline.endsAt - clock.now()) / 4);
+    const sinceMs = (step?.kind === "lock" ? step.waitsSinceMs : undefined) ?? -Infinity;
+    const waiter: Waiter = { sinceMs, wake: undefined };
+    const id = keyTextOf(key);
+    const queue = this.#queues.get(id) ?? { waiters: [], holder: undefined };
+    const { waiters } = queue;
+    const at = waiters.findLastIndex((other) => other.sinceMs <= sinceMs) + 1;
+    waiters.splice(at, 0, waiter);
+    this.#queues.set(id, queue);
+    try {
+      // The first in the queue also notices a release that another proposer has made.
+      const isTurn = at === 0 || sinceMs === -Infinity;
+      let response = blocked ?? (isTurn ? await run() : LOCKED);
+      while (response.kind === "locked") {
+        queue.holder = response.intent?.id ?? queue.holder;
+        if (response.intent !== undefined) this.#resolveIfOverdue(key, response.intent);
+        if (!(await this.#sleep(waiter, until))) return LOCKED;
+        deadline.halve();
+        response = await run();
+      }
+      return response;
+    } finally {
+      waiters.splice(waiters.indexOf(waiter), 1);
+      if (waiters.length === 0) this.#queues.delete(id);
+    }
+  }
+
+  /** @returns whether it was woken in time */
+  #sleep(waiter: Waiter, until: number): Promise<boolean> {
+    const { clock } = this.#modules;
+    return new Promise((resolve) => {
+      const end = (isWoken: boolean): void => {
+        timer.cancel();
+        waiter.wake = undefined;
+        resolve(isWoken);
+      };
+      const timer = clock.after(Math.max(0, until - clock.now()), () => end(false));
+      waiter.wake = () => end(true);
+    });
+  }
+
+  /** @param intent the key's intent after a step */
+  #wake(key: RecordKey, intent: Intent | undefined): void {
+    const queue = this.#queues.get(keyTextOf(key));
+    if (queue === undefined) return;
+    queue.holder = intent?.id;
+    if (locksKey(intent)) return;
+    for (const { sinceMs, wake } of queue.waiters) {
+      if (sinceMs === -Infinity || intent === undefined) wake?.();
+      if (sinceMs > -Infinity) return;
+    }
+  }
+
+  #resolveIfOverdue(key: RecordKey, intent: Intent): void {
+    const { clock } = this.#modules;
+    const id = intent.id + keyTextOf(key);
+    const leftMs = intent.overdueAtMs - clock.wallMs();
+    // If too much time is left, the clocks were set back.
+    if ((leftMs > 0 && leftMs <= PATIENCE_MS_MAX) || this.#resolving.has(id)) return;
+    const limits = { until: clock.now() + RESOLVE_MS_MAX };
+    this.#resolving.add(id);
+    void resolveIntent(key, intent, limits, this.#modules)
+      .catch(leaveToRecovery)
+      .finally(() => this.#resolving.delete(id));
+  }
+}
+
+const LOCKED: SequencerResponse = { kind: "locked", intent: undefined };

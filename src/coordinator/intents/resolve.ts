@@ -1,0 +1,98 @@
+import { KvError } from "../../core/errors.ts";
+import type { RecordKey } from "../../core/record-key.ts";
+import {
+  keyOfText,
+  keyTextOf,
+  type CommitRecord,
+  type Intent,
+  type PendingIntent,
+} from "../../core/version/strong/intent.ts";
+import { runStep, type StepModules, type StepScope } from "./steps.ts";
+
+type Limits = Omit<StepScope, "configVersion">;
+
+/**
+ * Ends the transaction that an intent belongs to, without its coordinator: aborts it unless it has committed, and
+ * otherwise completes it. Any node may do this at any time, with a copy of the intent of any age, because only the
+ * decided state of the primary key counts.
+ *
+ * @throws KvError if one of the keys is unavailable
+ */
+export async function resolveIntent(
+  key: RecordKey,
+  intent: Intent,
+  limits: Limits,
+  modules: StepModules,
+): Promise<void> {
+  const { id, configVersion } = intent;
+  const scope = { ...limits, configVersion };
+  const named = intent.kind === "pending" ? intent.primary : undefined;
+  const primary = named === undefined ? key : keyOfText(named);
+  const abort = await runStep({ key: primary, step: { kind: "release", id } }, scope, modules);
+  const record = commitRecordOf(id, abort.intent);
+  const resolved = modules.telemetry.metrics.resolvedTransactions;
+  if (abort.isApplied) resolved.with("aborted").add();
+  if (named !== undefined && record?.secondaries.includes(keyTextOf(key)) !== true)
+    await runStep({ key, step: { kind: "release", id } }, scope, modules);
+  if (record !== undefined && (await complete(primary, record, scope, modules)))
+    resolved.with("completed").add();
+}
+
+/**
+ * For a reader that finds a staged write on a secondary key: applies or drops it if the transaction has ended. A
+ * running transaction is left alone.
+ *
+ * @returns whether the transaction is still undecided, so that the key's version was current when it was read
+ * @throws KvError if the key or its primary is unavailable
+ */
+export async function isUndecided(
+  key: RecordKey,
+  { id, configVersion, primary = keyTextOf(key) }: PendingIntent,
+  limits: Limits,
+  modules: StepModules,
+): Promise<boolean> {
+  const scope = { ...limits, configVersion };
+  const query = { key: keyOfText(primary), step: { kind: "query" } } as const;
+  const { intent } = await runStep(query, scope, modules);
+  if (intent?.kind === "pending" && intent.id === id) return true;
+  const committedAt = commitRecordOf(id, intent)?.timestamp;
+  await runStep({ key, step: { kind: "release", id, committedAt } }, scope, modules);
+  return false;
+}
+
+/**
+ * Gives every secondary key its new version, and then removes the commit record.
+ *
+ * Invariant: the record is removed only after all of these releases are decided. Without the record an intent counts as
+ * aborted, so a key that still had one would lose its part of a committed transaction.
+ *
+ * @returns whether this call removed the record
+ * @throws KvError if a key may still lack its version
+ */
+export async function complete(
+  primary: RecordKey,
+  { id, timestamp: committedAt, secondaries }: CommitRecord,
+  scope: StepScope,
+  modules: StepModules,
+): Promise<boolean> {
+  const step = { kind: "release", id, committedAt } as const;
+  await all(secondaries.map((key) => runStep({ key: keyOfText(key), step }, scope, modules)));
+  const forgotten = runStep({ key: primary, step: { kind: "forget", id } }, scope, modules);
+  return (await forgotten.catch(leaveToRecovery))?.isApplied === true;
+}
+
+export function commitRecordOf(id: string, intent: Intent | undefined): CommitRecord | undefined {
+  return intent?.kind === "committed" && intent.id === id ? intent : undefined;
+}
+
+/** For `catch` after a step that only cleans up. The key's replicas find what it has left. */
+export function leaveToRecovery(error: unknown): undefined {
+  if (error instanceof KvError) return undefined;
+  throw error;
+}
+
+/** Like `Promise.all`, but no step is still running when it rejects. */
+export async function all<T>(steps: readonly Promise<T>[]): Promise<readonly T[]> {
+  await Promise.allSettled(steps);
+  return Promise.all(steps);
+}

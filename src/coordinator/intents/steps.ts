@@ -1,0 +1,112 @@
+import { assert } from "../../core/assert.ts";
+import { bucketNotFound } from "../../core/buckets/bucket.ts";
+import { KvError } from "../../core/errors.ts";
+import type { WriteId } from "../../core/ids.ts";
+import type { Step, StepResult } from "../../core/messages/transaction-step.ts";
+import {
+  bucketOfRecordKey,
+  isPlacedBy,
+  partitionOfRecordKey,
+  type RecordKey,
+} from "../../core/record-key.ts";
+import { writeIdentity } from "../../core/version/write-identity.ts";
+import { sleep, type Instant } from "../../ports/clock.ts";
+import type { Span } from "../../ports/tracing.ts";
+import type { AdmissionModules } from "../admission/admission.ts";
+import { checkLease } from "../admission/lease-check.ts";
+import { Deadline } from "../rounds/deadline.ts";
+import { forward, type ForwardModules, type ForwardPlan } from "../rounds/forward.ts";
+import { proposingOrder } from "../rounds/round.ts";
+
+/** The timeout of a step's first try. By then a frozen proposer is suspected, and the next try avoids it. */
+const FIRST_TRY_MS = 750;
+const FAILURES_MAX = 3;
+const PAUSE_MS = 10;
+/** The write id of steps that stage no write. */
+const NO_WRITE_ID = "step" as WriteId;
+
+export interface StepModules
+  extends ForwardModules, Pick<AdmissionModules, "awaitLease" | "clusterConfig"> {}
+
+/** What the steps of one transaction, or of one attempt to resolve it, have in common. */
+export interface StepScope {
+  /** As in `Intent`. */
+  readonly configVersion: number;
+  readonly until: Instant;
+  readonly span?: Span | undefined;
+}
+
+/** The write that a step stages or looks up. */
+export type StepWrite = Pick<
+  ForwardPlan,
+  "content" | "identity" | "isRetry" | "mustNotGrow" | "sentAfter" | "ttlSeconds" | "update"
+>;
+
+const NO_WRITE: StepWrite = {
+  content: undefined,
+  ttlSeconds: undefined,
+  identity: writeIdentity({ writeId: NO_WRITE_ID, content: undefined, ttlSeconds: undefined }),
+};
+
+/**
+ * Has the key's proposer run the step. Steps are idempotent, so one without a response is sent again.
+ *
+ * @throws KvError of the last try; `bucket-not-found` for a lock or a lookup in a removed bucket
+ */
+export async function runStep(
+  { key, step, write }: { key: RecordKey; step: Step; write?: StepWrite | undefined },
+  scope: StepScope,
+  modules: StepModules,
+): Promise<StepResult> {
+  const { clock } = modules;
+  for (let failures = 0; ;) {
+    const timeoutMs = Math.min(FIRST_TRY_MS * 2 ** failures, scope.until - clock.now());
+    const deadline = new Deadline(clock, timeoutMs, timeoutMs, scope.span);
+    try {
+      return await tryStep({ ...(write ?? NO_WRITE), key, step, deadline }, scope, modules);
+    } catch (error) {
+      if (!(error instanceof KvError) || error.retry === "no") throw error;
+      // Waiting for a lock is limited only by the timeout.
+      if (error.code !== "overloaded") failures += 1;
+      if (failures >= FAILURES_MAX || clock.now() + 2 * PAUSE_MS >= scope.until) throw error;
+    } finally {
+      deadline.cancel();
+    }
+    await sleep(clock, PAUSE_MS);
+  }
+}
+
+async function tryStep(
+  request: StepWrite & { key: RecordKey; step: Step; deadline: Deadline },
+  { configVersion }: StepScope,
+  modules: StepModules,
+): Promise<StepResult> {
+  const { key, step, deadline } = request;
+  const { buckets, layout, version } = modules.clusterConfig();
+  const name = bucketOfRecordKey(key);
+  const bucket = buckets.get(name);
+  if (bucket?.mode !== "strong" || !isPlacedBy(key, bucket)) {
+    if (version < configVersion)
+      throw new KvError("write-unavailable", `this node does not know the bucket '${name}' yet`);
+    if (step.kind === "lock" || step.kind === "reject") throw bucketNotFound(name);
+    // The bucket was removed, and its intents with it.
+    return { isApplied: false };
+  }
+  const { list, extra, r, w } = layout.replicaSet(partitionOfRecordKey(key), bucket);
+  const plan: ForwardPlan = Object.assign(request, {
+    intent: step.kind === "lock" && step.writes ? "write" : "read",
+    attempt: 1,
+    context: undefined,
+    condition: undefined,
+    durability: "sync",
+    preferenceList: list,
+    extra,
+    r,
+    w,
+    isUsualW: true,
+  } as const);
+  const ended = await forward(plan, proposingOrder(modules.replicas, list), modules);
+  assert(ended.kind === "step", "a proposer responds to a step with its result");
+  await checkLease({ version, outcome: "unknown", until: deadline.endsAt }, modules);
+  return ended.result;
+}

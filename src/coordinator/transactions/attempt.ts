@@ -1,0 +1,217 @@
+/**
+ * Two-phase commit over CASPaxos registers, as in Percolator (Peng and Dabek, OSDI 2010). An attempt locks each key with
+ * an intent, starting with its primary key. One proposal on that key then commits it, and the others follow.
+ *
+ * Invariant: a transaction has committed exactly if its commit step found its intent on the primary key. Three rules
+ * keep every other key in agreement with that:
+ *
+ * 1. The primary's intent is decided before any other is placed, and its id is never placed again. So a primary that has
+ *    neither the intent nor the commit record proves that the transaction cannot commit any more.
+ * 2. Only that proof drops another key's intent, or the knowledge that no commit step was sent. So at the commit, all
+ *    keys are locked and all checks still hold. The transaction takes effect at that moment.
+ * 3. The commit record stays until every key has its new version (`complete`).
+ *
+ * Without the first rule, a waiter could find no intent on the primary, drop the one that blocks it, and the primary's
+ * intent could arrive afterwards and commit without that key.
+ */
+
+import { assert } from "../../core/assert.ts";
+import { KvError } from "../../core/errors.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
+import type { LockStep, Rejection, StepResult } from "../../core/messages/transaction-step.ts";
+import type { RecordKey } from "../../core/record-key.ts";
+import type { Condition } from "../../core/version/strong/condition.ts";
+import { keyTextOf } from "../../core/version/strong/intent.ts";
+import type { Instant } from "../../ports/clock.ts";
+import { all, commitRecordOf, complete, leaveToRecovery } from "../intents/resolve.ts";
+import { runStep, type StepModules, type StepScope, type StepWrite } from "../intents/steps.ts";
+
+/** One key of a transaction. */
+export interface Participant {
+  /** Its position in the request. */
+  readonly index: number;
+  readonly key: RecordKey;
+  readonly condition: Condition | undefined;
+  /** undefined if the key is only checked. */
+  readonly write: StepWrite | undefined;
+}
+
+export interface TransactionPlan extends StepScope {
+  /** In the order of locking, which is the same for all transactions. The first is the primary. */
+  readonly participants: readonly Participant[];
+  /** The written key whose write history recognises retries; undefined if nothing is written. */
+  readonly anchor: Participant | undefined;
+  readonly contentHash: number;
+  readonly beganAtMs: number;
+  /** The time after this is left for the commit, or for releasing the locks. */
+  readonly locksUntil: Instant;
+}
+
+export type AttemptEnd =
+  | { readonly kind: "committed"; readonly timestamp: HlcTimestamp }
+  | {
+      readonly kind: "rejected";
+      readonly index: number;
+      readonly rejection: Rejection;
+      /** The anchor knew of no earlier attempt. */
+      readonly isFirst: boolean;
+    }
+  /** The anchor knows the write id, or cannot rule it out. */
+  | { readonly kind: "repeated"; readonly earlier: Exclude<Earlier, "absent"> }
+  /** It met another intent while it held later keys, so waiting could have been a deadlock. */
+  | { readonly kind: "conflict" }
+  /** Another node has ended it. That node may also have completed it, which the next attempt learns from the anchor. */
+  | { readonly kind: "lost" };
+
+export type Earlier = NonNullable<StepResult["earlier"]>;
+
+/** One attempt to lock the keys of a transaction and to commit it. */
+export class Attempt {
+  /** Whether it may have committed, whatever `run` returns or throws. */
+  hasSentCommit = false;
+  readonly #plan: TransactionPlan;
+  readonly #modules: StepModules;
+  readonly #patienceMs: number;
+  readonly #primary: Participant;
+  /** Only the start of the id, until the primary is locked. */
+  #id: string;
+  /** The keys that may have an intent of this attempt. */
+  readonly #touched = new Set<Participant>();
+  #timestamp = NO_TIMESTAMP;
+  #isFirst = false;
+
+  /** @param name unique among all attempts of all nodes */
+  constructor(
+    { name, patienceMs }: { name: string; patienceMs: number },
+    plan: TransactionPlan,
+    modules: StepModules,
+  ) {
+    const [primary] = plan.participants;
+    assert(primary !== undefined, "a transaction has a key");
+    this.#primary = primary;
+    this.#id = `${name}/`;
+    this.#patienceMs = patienceMs;
+    this.#plan = plan;
+    this.#modules = modules;
+  }
+
+  /**
+   * @param order `sequential` waits for each key in turn, which is slower but cannot end in a conflict
+   * @param whileLocked runs when all keys are locked. A commit proves that they stayed locked meanwhile.
+   * @throws KvError if a key is unavailable, or stays locked for too long
+   */
+  async run(
+    order: "parallel" | "sequential",
+    whileLocked?: () => Promise<void>,
+  ): Promise<AttemptEnd> {
+    try {
+      const end = await this.#lockAll(order);
+      if (end !== undefined) return end;
+      await whileLocked?.();
+      return await this.#commit();
+    } finally {
+      if (!this.hasSentCommit) await this.#release([...this.#touched]);
+    }
+  }
+
+  /**
+   * An attempt waits only for a key that comes after all those it holds, so waits cannot form a cycle.
+   * @returns undefined if all keys are locked
+   */
+  async #lockAll(order: "parallel" | "sequential"): Promise<AttemptEnd | undefined> {
+    const primaryEnd = await this.#lock(this.#primary, "wait");
+    if (primaryEnd !== undefined) return primaryEnd;
+    let left = this.#plan.participants.slice(1);
+    if (order === "parallel" && left.length > 1) {
+      const ends = await all(left.map((participant) => this.#lock(participant, "try")));
+      const end = ends.find((one) => one?.kind === "repeated") ?? firstRejection(ends);
+      if (end !== undefined)
+        return end.kind === "rejected" ? { ...end, isFirst: this.#isFirst } : end;
+      const busyAt = ends.findIndex((one) => one !== undefined);
+      if (busyAt < 0) return undefined;
+      if (ends.includes(undefined, busyAt)) return { kind: "conflict" };
+      left = left.slice(busyAt);
+    }
+    for (const participant of left) {
+      const end = await this.#lock(participant, "wait");
+      if (end !== undefined) return end;
+    }
+    return undefined;
+  }
+
+  /** @returns undefined if the key is locked now */
+  async #lock(participant: Participant, mode: "try" | "wait"): Promise<AttemptEnd | undefined> {
+    const { anchor, beganAtMs, configVersion, contentHash, locksUntil, span } = this.#plan;
+    const { index, key, condition, write } = participant;
+    const step: LockStep = {
+      kind: "lock",
+      id: this.#id,
+      primary: participant === this.#primary ? undefined : keyTextOf(this.#primary.key),
+      condition,
+      writes: write !== undefined,
+      isAnchor: participant === anchor,
+      contentHash,
+      configVersion,
+      patienceMs: this.#patienceMs,
+      waitsSinceMs: mode === "wait" ? beganAtMs : undefined,
+    };
+    this.#touched.add(participant);
+    const scope = { configVersion, until: locksUntil, span };
+    const { intent, earlier, rejection } = await runStep(
+      { key, step, write },
+      scope,
+      this.#modules,
+    );
+    if (intent?.kind === "pending" && intent.id.startsWith(this.#id)) {
+      this.#id = intent.id;
+      this.#isFirst ||= step.isAnchor;
+      if (intent.writes && intent.timestamp > this.#timestamp) this.#timestamp = intent.timestamp;
+      return undefined;
+    }
+    this.#touched.delete(participant);
+    if (earlier !== undefined && earlier !== "absent") return { kind: "repeated", earlier };
+    this.#isFirst ||= earlier === "absent";
+    if (rejection === undefined) return { kind: "conflict" };
+    return { kind: "rejected", index, rejection, isFirst: this.#isFirst };
+  }
+
+  async #commit(): Promise<AttemptEnd> {
+    const [plan, id, timestamp] = [this.#plan, this.#id, this.#timestamp];
+    const { key } = this.#primary;
+    const others = plan.participants.slice(1);
+    const secondaries = others.flatMap((one) => (one.write ? [keyTextOf(one.key)] : []));
+    this.hasSentCommit = true;
+    const step = { kind: "commit", id, timestamp, secondaries } as const;
+    const { intent, isApplied } = await runStep({ key, step }, plan, this.#modules);
+    const record = commitRecordOf(id, intent);
+    if (record === undefined && !isApplied) {
+      await this.#release(others);
+      return { kind: "lost" };
+    }
+    // Listings, the change feed and mirrors ignore intents, so an acknowledged transaction must have left none.
+    await all<unknown>([
+      this.#release(others.filter(({ write }) => write === undefined)),
+      ...(record === undefined ? [] : [complete(key, record, plan, this.#modules)]),
+    ]).catch((error: unknown) => {
+      if (!(error instanceof KvError)) throw error;
+      const detail = `the transaction has committed, but not all of its keys have confirmed it: ${error.message}`;
+      throw new KvError("write-unknown", detail, {}, { cause: error });
+    });
+    return { kind: "committed", timestamp };
+  }
+
+  async #release(participants: readonly Participant[]): Promise<void> {
+    const step = { kind: "release", id: this.#id } as const;
+    await Promise.all(
+      participants.map(({ key }) =>
+        runStep({ key, step }, this.#plan, this.#modules).catch(leaveToRecovery),
+      ),
+    );
+  }
+}
+
+/** The rejection that comes first in the request. */
+function firstRejection(ends: readonly (AttemptEnd | undefined)[]): AttemptEnd | undefined {
+  const rejected = ends.filter((end) => end?.kind === "rejected");
+  return rejected.toSorted((a, b) => a.index - b.index)[0];
+}

@@ -1,0 +1,185 @@
+import { hasCode, KvError, type ErrorData } from "../../core/errors.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
+import { inDoubt } from "../../core/in-doubt.ts";
+import { REJECTION_REASONS, type Rejection } from "../../core/messages/transaction-step.ts";
+import { mayHideWrite, PATIENCE_MS_MAX } from "../../core/version/strong/intent.ts";
+import { Attempt, type AttemptEnd, type Earlier, type TransactionPlan } from "./attempt.ts";
+import { all, isUndecided } from "../intents/resolve.ts";
+import { runStep, type StepModules } from "../intents/steps.ts";
+
+/** How long others wait for a first attempt: half of the default timeout, so that they outlast a failed coordinator. */
+const PATIENCE_MS = 1_000;
+
+export interface TransactionModules extends StepModules {
+  /** Returns text that is unique across nodes and restarts. */
+  readonly generateWriteId: () => string;
+}
+
+export interface Committed {
+  readonly timestamp: HlcTimestamp;
+  /** An attempt of an earlier request committed it. */
+  readonly isRepeated: boolean;
+}
+
+/**
+ * Repeats attempts until the transaction has committed or is rejected. It commits at most once per write id: every
+ * attempt must lock the anchor, which lists the id as part of the commit.
+ *
+ * @param whileLocked as in `Attempt.run`; it may run several times
+ * @throws KvError with `index` if a check or a bound fails; otherwise as a write does
+ */
+export async function runTransaction(
+  plan: TransactionPlan,
+  modules: TransactionModules,
+  whileLocked?: () => Promise<void>,
+): Promise<Committed> {
+  let mayHaveCommitted = false;
+  let patienceMs = PATIENCE_MS;
+  try {
+    for (let order: "parallel" | "sequential" = "parallel"; ;) {
+      const attempt = new Attempt({ name: modules.generateWriteId(), patienceMs }, plan, modules);
+      const end = await attempt.run(order, whileLocked).finally(() => {
+        mayHaveCommitted ||= attempt.hasSentCommit && plan.anchor !== undefined;
+      });
+      if (end.kind === "committed") return { timestamp: end.timestamp, isRepeated: false };
+      if (end.kind === "repeated") return await repeat(end.earlier, plan, modules);
+      if (end.kind === "rejected") return await reject(end, plan, modules);
+      modules.telemetry.metrics.transactionRestarts.with(end.kind).add();
+      order = end.kind === "conflict" ? "sequential" : "parallel";
+      if (end.kind === "lost") patienceMs = PATIENCE_MS_MAX;
+      if (modules.clock.now() >= plan.locksUntil) {
+        const detail = "the transaction timed out while other transactions held its keys; retry";
+        throw new KvError("overloaded", detail);
+      }
+    }
+  } catch (error) {
+    throw mayHaveCommitted ? unknown(error) : notApplied(error);
+  }
+}
+
+function unknown(error: unknown): unknown {
+  if (!hasCode(error, "write-unavailable")) return inDoubt(error);
+  return new KvError("write-unknown", error.message, {}, { cause: error });
+}
+
+/** A step with an unknown outcome has at most placed an intent, which cannot commit by itself. */
+function notApplied(error: unknown): unknown {
+  if (!(error instanceof KvError) || error.outcome !== "unknown") return error;
+  if (error.code === "internal" || error instanceof EarlierAttemptError) return error;
+  const code = error.code === "write-unknown" ? "write-unavailable" : error.code;
+  return new KvError(
+    code,
+    error.message,
+    { ...error.data, outcome: "not-applied" },
+    { cause: error },
+  );
+}
+
+/** An earlier request has committed the transaction, or may have. */
+class EarlierAttemptError extends KvError {
+  constructor(detail: string) {
+    super("write-unknown", detail);
+  }
+}
+
+/**
+ * An earlier attempt's own write may be what made the check fail, so the anchor has the last word. On a retry it also
+ * records the rejection, because the first attempt may still be on its way, and the check may hold again by then.
+ */
+async function reject(
+  { index, rejection, isFirst }: Extract<AttemptEnd, { kind: "rejected" }>,
+  plan: TransactionPlan,
+  modules: StepModules,
+): Promise<Committed> {
+  const { anchor } = plan;
+  const isRetry = anchor?.write?.isRetry === true;
+  if (anchor?.write !== undefined && (isRetry || !isFirst)) {
+    const code = 1 + index * REJECTION_REASONS.length + REJECTION_REASONS.indexOf(rejection.reason);
+    const contentHash = isRetry ? (plan.contentHash + code) >>> 0 : undefined;
+    const write = { ...anchor.write, content: undefined, update: undefined };
+    const step = { kind: "reject", contentHash } as const;
+    const { earlier = "absent" } = await runStep({ key: anchor.key, step, write }, plan, modules);
+    if (earlier !== "absent") return repeat(earlier, plan, modules);
+  }
+  throw rejectionError(index, rejection);
+}
+
+/**
+ * The outcome of the earlier attempt. The anchor lists a commit under the transaction's hash, and a rejection under that
+ * hash plus a code of its index and reason.
+ */
+async function repeat(
+  earlier: Exclude<Earlier, "absent">,
+  plan: TransactionPlan,
+  modules: StepModules,
+): Promise<Committed> {
+  if (typeof earlier === "string") {
+    const detail =
+      "the replicas cannot tell whether another attempt of this transaction has committed, so this one has not; read its keys to find out";
+    throw earlier === "in-doubt"
+      ? new EarlierAttemptError(detail)
+      : new KvError("write-unavailable", detail);
+  }
+  const code = (earlier.contentHash - plan.contentHash) >>> 0;
+  if (code === 0) {
+    await catchUp(plan, modules);
+    modules.telemetry.metrics.knownWrites.with().add();
+    return { timestamp: earlier.timestamp, isRepeated: true };
+  }
+  const index = Math.floor((code - 1) / REJECTION_REASONS.length);
+  const reason = REJECTION_REASONS[(code - 1) % REJECTION_REASONS.length];
+  if (reason !== undefined && index < plan.participants.length)
+    throw rejectionError(index, { reason }, "earlier");
+  throw new KvError("write-id-reused", "the write id was already used for a different write");
+}
+
+/** A retry, too, is acknowledged only when every key has its new version. */
+async function catchUp(plan: TransactionPlan, modules: StepModules): Promise<void> {
+  const written = plan.participants.filter(({ write }) => write !== undefined);
+  try {
+    await all(
+      written.map(async ({ key }) => {
+        const { intent } = await runStep({ key, step: { kind: "query" } }, plan, modules);
+        if (mayHideWrite(intent)) await isUndecided(key, intent, plan, modules);
+      }),
+    );
+  } catch (error) {
+    if (!(error instanceof KvError)) throw error;
+    throw new EarlierAttemptError(
+      `the transaction has committed, but not all of its keys have confirmed it: ${error.message}`,
+    );
+  }
+}
+
+function rejectionError(
+  index: number,
+  { reason, etag, value }: Rejection,
+  when?: "earlier",
+): KvError {
+  const data: ErrorData = {
+    index,
+    ...(etag !== undefined && { etag }),
+    ...(value !== undefined && { value }),
+  };
+  const failed = (what: string): string =>
+    `operation ${index} of the transaction failed${when ? " in an earlier attempt" : ""}: ${what}; nothing was written`;
+  const counter = value === undefined ? "the counter" : `the counter, which is ${value},`;
+  switch (reason) {
+    case "condition": {
+      const found = etag === undefined ? "" : `, and the key's current ETag is ${etag}`;
+      return new KvError("condition-unmet", failed(`its check does not hold${found}`), data);
+    }
+    case "below-min":
+      return new KvError("counter-limit", failed(`${counter} would fall below min`), data);
+    case "above-max":
+      return new KvError("counter-limit", failed(`${counter} would exceed max`), data);
+    case "overflow": {
+      const what = `${counter} would exceed ±${Number.MAX_SAFE_INTEGER}`;
+      return new KvError("counter-overflow", failed(what), data);
+    }
+    case "not-a-counter": {
+      const what = "only decimal text, such as 42, can be incremented";
+      return new KvError("not-a-counter", failed(what), data);
+    }
+  }
+}

@@ -1,0 +1,320 @@
+import { VALUE_BYTES_MAX } from "../../core/buckets/bucket.ts";
+import { compareBytes, utf8 } from "../../core/encoding/bytes.ts";
+import { hash32 } from "../../core/encoding/hash.ts";
+import { KvError, type Outcome } from "../../core/errors.ts";
+import type { BucketName, WriteId } from "../../core/ids.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { isFinal, notFinal } from "../../core/layout/finalisation.ts";
+import { ByteBudget } from "../../core/limits/byte-budget.ts";
+import { checkWritable, isWritable } from "../../core/mirror/mirror.ts";
+import { FEATURES } from "../../core/releases/features.ts";
+import {
+  keyTextOf,
+  TRANSACTION_BYTES_MAX,
+  TRANSACTION_KEYS_MAX,
+} from "../../core/version/strong/intent.ts";
+import { writeIdentity } from "../../core/version/write-identity.ts";
+import type { Instant } from "../../ports/clock.ts";
+import type {
+  AtomicReadRequest,
+  KeyAddress,
+  ReadResult,
+  Traced,
+  TransactionOperation,
+  TransactionRequest,
+  TransactionResult,
+  WriteRequest,
+} from "../../ports/operations.ts";
+import { AdmissionQueue } from "../admission/admission-queue.ts";
+import type { Admission, AdmissionOptions } from "../admission/admission.ts";
+import type { Quotas } from "../admission/quotas.ts";
+import type { WriteBudget } from "../admission/write-budget.ts";
+import type { Batches } from "../batching/batches.ts";
+import { checkNotDelayed, type ProtocolModules } from "../protocol.ts";
+import type { Deadline } from "../rounds/deadline.ts";
+import { targetOf, type Target } from "../target.ts";
+import type { Participant, TransactionPlan } from "./attempt.ts";
+import { runTransaction } from "./run-transaction.ts";
+import type { StepWrite } from "../intents/steps.ts";
+
+/** The share of `operationsMax` that the keys of running transactions may use. Further transactions are queued. */
+const OPERATIONS_SHARE = 0.25;
+/** The share of its timeout in which a transaction must get its locks. */
+const LOCKING_SHARE = 0.75;
+
+interface TransactionsModules extends ProtocolModules {
+  readonly admission: Admission;
+  readonly batches: Pick<Batches, "run">;
+  readonly quotas: Pick<Quotas, "transaction">;
+  readonly writeBudget: WriteBudget;
+}
+
+type Placed<T> = T & { readonly index: number; readonly target: Target };
+
+/** Validates, admits and plans transactions and atomic reads. */
+export class Transactions {
+  readonly #modules: TransactionsModules;
+  readonly #queue: AdmissionQueue;
+
+  constructor(options: AdmissionOptions, modules: TransactionsModules) {
+    this.#modules = modules;
+    const keysMax = Math.max(TRANSACTION_KEYS_MAX, options.operationsMax * OPERATIONS_SHARE);
+    const about = { ...options, bound: "transactionKeysMax", what: "transactions" };
+    this.#queue = new AdmissionQueue(about, new ByteBudget(keysMax), modules);
+  }
+
+  /** As `Operations.transact`. */
+  async transact(request: TransactionRequest): Promise<TransactionResult> {
+    const { admission, clock, clusterConfig, quotas, writeBudget } = this.#modules;
+    const { operations, user } = request;
+    const refused = request.attempt === 1 ? "not-applied" : "unknown";
+    const writeId = request.writeId ?? this.#modules.generateWriteId();
+    const sentAfter = request.sentAfter ?? clock.now();
+    await this.#awaitConfig(operations, refused, admission.endOf(clock.now(), request.timeoutMs));
+    const size = checkWrites(place(operations, clusterConfig()), clusterConfig(), refused);
+    const writes = operations.flatMap((one) => writeRequestOf(one, request) ?? []);
+    for (const write of writes) await this.#modules.reusedNames.settled(write);
+    const run = async (admitted: readonly WriteRequest[], timeoutMs: number | undefined) => {
+      const placed = place(operations, clusterConfig());
+      const pending = admitted.values();
+      const stepWrites = placed.map(({ write }): StepWrite | undefined => {
+        const next = write && pending.next().value;
+        if (next === undefined) return undefined;
+        checkNotDelayed(next, this.#modules);
+        const { content, update, ttlSeconds, mustNotGrow } = next;
+        const identity = writeIdentity({ writeId, content, ttlSeconds, update });
+        const isRetry = request.attempt > 1;
+        return { content, update, ttlSeconds, mustNotGrow, identity, sentAfter, isRetry };
+      });
+      return this.#run(placed, stepWrites, { ...request, timeoutMs, refused });
+    };
+    const { timestamp, isRepeated } = await quotas
+      .transaction(writes, request.timeoutMs, (admitted, afterQuotaMs) =>
+        this.#queue.run({ size: operations.length, timeoutMs: afterQuotaMs, refused, user }, (ms) =>
+          writeBudget.run({ size, timeoutMs: ms, refused, user }, (leftMs) =>
+            run(admitted, leftMs),
+          ),
+        ),
+      )
+      .catch((error: unknown) => {
+        throw withWriteId(error, writeId);
+      });
+    return { writeId, version: writes.length > 0 ? { timestamp, writeId } : undefined, isRepeated };
+  }
+
+  /**
+   * As `Operations.readAtomically`. If two reads of all keys, one after the other, find the same versions, the keys had
+   * them all at the moment in between. Otherwise the keys are locked for a third read.
+   */
+  async readAtomically(request: AtomicReadRequest): Promise<readonly ReadResult[]> {
+    const { admission, clock, clusterConfig } = this.#modules;
+    const { keys, user } = request;
+    const until = admission.endOf(clock.now(), request.timeoutMs);
+    await this.#awaitConfig(keys, "not-applied", until);
+    // A mirror's target receives each key separately, so no order of reads could make it show whole transactions.
+    const own = place(keys, clusterConfig()).filter(
+      ({ target: { mirror } }) => mirror?.role !== "target" || isWritable(mirror),
+    );
+    let last = await this.#readAll(request, until);
+    if (own.length <= 1) return last;
+    const before = last;
+    last = await this.#readAll(request, until);
+    if (own.every(({ index }) => isSameVersion(before[index], last[index]))) return last;
+    const refused = "not-applied";
+    const waits = { size: own.length, timeoutMs: until - clock.now(), refused, user } as const;
+    const readAgain = async (): Promise<void> => void (last = await this.#readAll(request, until));
+    await this.#queue
+      .run(waits, (timeoutMs) => this.#run(own, [], { ...request, timeoutMs, refused }, readAgain))
+      .catch((error: unknown) => {
+        throw asReadError(error);
+      });
+    return last;
+  }
+
+  async #readAll(request: AtomicReadRequest, until: Instant): Promise<readonly ReadResult[]> {
+    const { batches, clock } = this.#modules;
+    const traced = tracedOf(request);
+    const items = request.keys.map(
+      ({ bucket, key }) => ({ kind: "read", bucket, key, r: undefined, ...traced }) as const,
+    );
+    const results = await batches.run({ items, timeoutMs: Math.max(1, until - clock.now()) });
+    return results.map((result) => {
+      if (result.kind === "read") return result.result;
+      if (result.kind === "failed" && result.error.code !== "batch-too-large") throw result.error;
+      throw new KvError("batch-too-large", "the values are too large for one atomic read");
+    });
+  }
+
+  async #awaitConfig(keys: readonly KeyAddress[], refused: Outcome, until: Instant): Promise<void> {
+    const { admission } = this.#modules;
+    for (const bucket of new Set(keys.map((one) => one.bucket))) {
+      const wanted = { op: "transaction", bucket } as const;
+      await admission.caughtUp(refused, until, wanted);
+      await admission.awaitLease(refused, until, wanted);
+    }
+  }
+
+  /** @param writes by the index of their operation */
+  #run(
+    placed: readonly Placed<Pick<TransactionOperation, "bucket" | "condition">>[],
+    writes: readonly (StepWrite | undefined)[],
+    request: Traced & { readonly timeoutMs: number | undefined; readonly refused: Outcome },
+    whileLocked?: () => Promise<void>,
+  ): ReturnType<typeof runTransaction> {
+    const { admission, clock } = this.#modules;
+    const { timeoutMs, refused } = request;
+    const logged = { ...tracedOf(request), bucket: placed[0]?.bucket as BucketName };
+    const about = { op: "transaction", mode: "strong", key: undefined, request: logged } as const;
+    return admission.run({ ...about, timeoutMs, begun: clock.now(), refused }, (deadline) =>
+      runTransaction(this.#planOf(placed, writes, deadline), this.#modules, whileLocked),
+    );
+  }
+
+  #planOf(
+    placed: readonly Placed<Pick<TransactionOperation, "condition">>[],
+    writes: readonly (StepWrite | undefined)[],
+    { endsAt, span }: Deadline,
+  ): TransactionPlan {
+    const { clock, clusterConfig } = this.#modules;
+    // The primary key stores the outcome, so it comes from a bucket with the most replicas.
+    const participants = placed
+      .toSorted(
+        ({ target: a }, { target: b }) =>
+          b.properties.n - a.properties.n || compareBytes(a.key, b.key),
+      )
+      .map(({ index, target: { key }, condition }) => ({
+        index,
+        key,
+        condition,
+        write: writes[index],
+      }));
+    // N may change between two attempts, but they must choose the same anchor.
+    const [anchor] = participants
+      .filter(({ write }) => write !== undefined)
+      .toSorted((a, b) => compareBytes(a.key, b.key));
+    return {
+      participants,
+      anchor,
+      contentHash: hashOf(participants),
+      configVersion: clusterConfig().version,
+      beganAtMs: clock.wallMs(),
+      locksUntil: clock.now() + (endsAt - clock.now()) * LOCKING_SHARE,
+      until: endsAt,
+      span,
+    };
+  }
+}
+
+/** @throws KvError if the keys cannot be in one transaction */
+function place<T extends KeyAddress>(keys: readonly T[], config: ClusterConfig): Placed<T>[] {
+  if (!isFinal(config, FEATURES.transactions.since))
+    throw notFinal("transactions are available", "transactions");
+  if (keys.length === 0 || keys.length > TRANSACTION_KEYS_MAX) {
+    const detail = `a transaction takes 1 to ${TRANSACTION_KEYS_MAX} keys, not ${keys.length}`;
+    throw new KvError(keys.length === 0 ? "request-invalid" : "batch-too-large", detail);
+  }
+  const indexes = new Map<string, number>();
+  return keys.map((one, index) => {
+    const { bucket, key } = one;
+    const target = targetOf(config, { bucket, key });
+    const { mode } = target.properties;
+    if (mode !== "strong") {
+      const detail = `bucket '${bucket}' has mode ${mode}, but transactions need strong buckets: kv bucket create NAME --mode strong`;
+      throw new KvError("bucket-mode-unfit", detail);
+    }
+    const first = indexes.get(keyTextOf(target.key));
+    if (first !== undefined) {
+      const detail = `operations ${first} and ${index} name the same key; give each key one operation, which may both check and write`;
+      throw new KvError("request-invalid", detail);
+    }
+    indexes.set(keyTextOf(target.key), index);
+    return { ...one, index, target };
+  });
+}
+
+/** @returns the size of all values @throws KvError `bucket-read-only`, `value-too-large`, `batch-too-large` */
+function checkWrites(
+  placed: readonly Placed<TransactionOperation>[],
+  config: ClusterConfig,
+  refused: Outcome,
+): number {
+  let total = 0;
+  for (const { bucket, index, target, write } of placed) {
+    // A mirror would change a key that is only checked, too, whatever intent it has.
+    checkWritable(config, bucket, refused);
+    const bytes = write?.kind === "put" ? write.content.value.length : 0;
+    const bytesMax = Math.min(target.properties.valueBytesMax, VALUE_BYTES_MAX);
+    if (bytes > bytesMax) {
+      const detail = `the value of operation ${index} has ${bytes} bytes, but bucket '${bucket}' allows ${bytesMax}`;
+      throw new KvError("value-too-large", detail);
+    }
+    total += bytes;
+  }
+  if (total <= TRANSACTION_BYTES_MAX) return total;
+  const detail = `the transaction's values have ${total} bytes, but at most ${TRANSACTION_BYTES_MAX} are allowed`;
+  throw new KvError("batch-too-large", detail);
+}
+
+/** The operation's write as quotas see it. */
+function writeRequestOf(
+  { bucket, key, write }: TransactionOperation,
+  request: TransactionRequest,
+): WriteRequest | undefined {
+  if (write === undefined) return undefined;
+  const { attempt, arrival, sentAfter, timeoutMs, writeId } = request;
+  return {
+    ...tracedOf(request),
+    bucket,
+    key,
+    content: write.kind === "put" ? write.content : undefined,
+    update:
+      write.kind === "increment"
+        ? {
+            kind: "increment",
+            delta: write.delta,
+            min: write.min,
+            max: write.max,
+            attempt: "first",
+          }
+        : undefined,
+    ttlSeconds: write.kind === "delete" ? undefined : write.ttlSeconds,
+    w: undefined,
+    durability: undefined,
+    attempt,
+    arrival,
+    sentAfter,
+    timeoutMs,
+    writeId,
+  };
+}
+
+/** Tells a retry from another use of its write id. */
+function hashOf(participants: readonly Participant[]): number {
+  return participants
+    .toSorted((a, b) => a.index - b.index)
+    .reduce((hash, { key, condition, write }) => {
+      const fields = [condition?.ifMatch, condition?.ifNoneMatch, write?.identity.contentHash];
+      return hash32(utf8(JSON.stringify(fields)), hash32(key, hash));
+    }, 0);
+}
+
+function tracedOf({ user, requestId, traceparent, span }: Traced): Traced {
+  return { user, requestId, traceparent, span };
+}
+
+/** Tombstones count, because a key that was written and deleted in between has changed. */
+function isSameVersion(a: ReadResult | undefined, b: ReadResult | undefined): boolean {
+  return a?.version?.timestamp === b?.version?.timestamp;
+}
+
+function withWriteId(error: unknown, writeId: WriteId): unknown {
+  if (!(error instanceof KvError)) return error;
+  return new KvError(error.code, error.message, { ...error.data, writeId }, { cause: error });
+}
+
+function asReadError(error: unknown): unknown {
+  if (!(error instanceof KvError) || !["write-unavailable", "no-space"].includes(error.code))
+    return error;
+  const detail = `the keys kept changing, and could not be locked: ${error.message}`;
+  return new KvError("read-unavailable", detail, {}, { cause: error });
+}

@@ -1,0 +1,97 @@
+import type { HlcTimestamp } from "../hlc.ts";
+import type { KnownWrite } from "../version/recent-writes.ts";
+import type { Condition } from "../version/strong/condition.ts";
+import type { Intent, KeyText } from "../version/strong/intent.ts";
+
+/**
+ * One atomic change of a register on behalf of a transaction. It travels as JSON in a `SequencerRequest`, which also has
+ * the write id and the value. Every step may be repeated, and may arrive at any later time.
+ */
+export type Step = LockStep | CommitStep | ReleaseStep | ForgetStep | QueryStep | RejectStep;
+
+/** Evaluates the key's check, and places an intent unless the key has one. */
+export interface LockStep {
+  readonly kind: "lock";
+  /** The intent's id. On the primary key it is only the start of the id, which the proposer completes. */
+  readonly id: string;
+  /** undefined on the primary key. */
+  readonly primary?: KeyText | undefined;
+  readonly condition?: Condition | undefined;
+  /** Whether to stage the request's put, delete or increment. */
+  readonly writes: boolean;
+  /** Whether to look for earlier attempts of the transaction in this key's write history. */
+  readonly isAnchor: boolean;
+  /** The hash of the whole transaction. */
+  readonly contentHash: number;
+  readonly configVersion: number;
+  /** How long others wait for the intent before they end the transaction. */
+  readonly patienceMs: number;
+  /** If set, the step waits for another intent. The transaction that began first, by this wall time, goes first. */
+  readonly waitsSinceMs?: number | undefined;
+}
+
+/** On the primary key: commits the transaction, if its intent is still there. */
+export interface CommitStep {
+  readonly kind: "commit";
+  readonly id: string;
+  readonly timestamp: HlcTimestamp;
+  readonly secondaries: readonly KeyText[];
+}
+
+/** Removes a pending intent whose id starts with `id`. On the primary key, this aborts the transaction. */
+export interface ReleaseStep {
+  readonly kind: "release";
+  readonly id: string;
+  /** Set if the transaction has committed, so that the staged version takes effect. */
+  readonly committedAt?: HlcTimestamp | undefined;
+}
+
+/** On the primary key: removes the commit record. */
+export interface ForgetStep {
+  readonly kind: "forget";
+  readonly id: string;
+}
+
+/** Changes nothing. */
+export interface QueryStep {
+  readonly kind: "query";
+}
+
+/** Looks for earlier attempts of a transaction whose check has failed. */
+export interface RejectStep {
+  readonly kind: "reject";
+  /** If set, and there is none, the write id is listed with this hash, so that no delayed attempt can commit. */
+  readonly contentHash?: number | undefined;
+}
+
+export const REJECTION_REASONS = [
+  "condition",
+  "below-min",
+  "above-max",
+  "overflow",
+  "not-a-counter",
+] as const;
+
+/** Why a key cannot take part in the transaction. */
+export interface Rejection {
+  readonly reason: (typeof REJECTION_REASONS)[number];
+  /** The key's ETag, if its check failed and it has a value. */
+  readonly etag?: string | undefined;
+  /** The counter's value, if an increment failed. */
+  readonly value?: number | undefined;
+}
+
+export interface StepResult {
+  /** The key's intent after the step, without its staged version. */
+  readonly intent?: Intent | undefined;
+  /** true proves that this step changed the register. After false, an earlier copy of it may have. */
+  readonly isApplied: boolean;
+  readonly rejection?: Rejection | undefined;
+  /** What the write history says about the transaction's write id, if the step looked it up. */
+  readonly earlier?: KnownWrite | "absent" | "in-doubt" | "forgotten" | undefined;
+}
+
+export function waitsForIntents(step: Step | undefined): boolean {
+  if (step?.kind === "lock") return step.waitsSinceMs !== undefined;
+  return step === undefined || step.kind === "reject";
+}

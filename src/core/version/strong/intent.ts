@@ -1,0 +1,127 @@
+import { latin1, latin1Text } from "../../encoding/bytes.ts";
+import { DecodeError, type ByteReader, type ByteWriter } from "../../encoding/codec.ts";
+import type { HlcTimestamp } from "../../hlc.ts";
+import type { RecordKey } from "../../record-key.ts";
+import type { LwwRecord } from "../lww/lww-record.ts";
+
+/** The most keys of one transaction or atomic read. */
+export const TRANSACTION_KEYS_MAX = 100;
+/** The most bytes in the values that one transaction writes. */
+export const TRANSACTION_BYTES_MAX = 1024 * 1024;
+
+/** The longest that a transaction can make others wait for a key. */
+export const PATIENCE_MS_MAX = 3_000;
+
+/** A record key in Latin-1, so that it survives JSON. */
+export type KeyText = string & { readonly __brand: "KeyText" };
+
+/** What a register stores about the one transaction that uses its key (docs/design/019-transactions.md). */
+export type Intent = PendingIntent | CommitRecord;
+
+interface IntentBase {
+  /** Identifies the intent on the transaction's primary key. No id is ever placed there twice. */
+  readonly id: string;
+  /** When whoever waits for the key ends the transaction, by the proposer's wall clock. Safety does not depend on it. */
+  readonly overdueAtMs: number;
+  /** All of the transaction's buckets exist in this version of the cluster configuration. */
+  readonly configVersion: number;
+}
+
+/** Locks its key: the value stays as it is until the intent is released. */
+export interface PendingIntent extends IntentBase {
+  readonly kind: "pending";
+  /** Above the key's version. The transaction commits at the highest timestamp of its intents. */
+  readonly timestamp: HlcTimestamp;
+  /** The key that decides the transaction; undefined on that key itself. */
+  readonly primary: KeyText | undefined;
+  /** false if the key is only checked. */
+  readonly writes: boolean;
+  /** The next version. Only a complete record has it: metadata and step results leave it out. */
+  readonly staged?: LwwRecord | undefined;
+}
+
+/** Replaces the primary's intent at the commit, and stays until every other key has its new version. */
+export interface CommitRecord extends IntentBase {
+  readonly kind: "committed";
+  /** That of all versions that the transaction writes. */
+  readonly timestamp: HlcTimestamp;
+  /** The other keys that it writes. */
+  readonly secondaries: readonly KeyText[];
+}
+
+export function keyTextOf(key: RecordKey): KeyText {
+  return latin1Text(key) as KeyText;
+}
+
+export function keyOfText(text: KeyText): RecordKey {
+  return latin1(text) as RecordKey;
+}
+
+/** Whether writes and the expiry must wait. A commit record delays only other transactions. */
+export function locksKey(intent: Intent | undefined): intent is PendingIntent {
+  return intent?.kind === "pending";
+}
+
+/** Whether the transaction may have committed already, so that the register's version may be outdated. */
+export function mayHideWrite(intent: Intent | undefined): intent is PendingIntent {
+  return intent?.kind === "pending" && intent.writes && intent.primary !== undefined;
+}
+
+export function withoutStaged(intent: Intent | undefined): Intent | undefined {
+  return intent?.kind === "pending" ? { ...intent, staged: undefined } : intent;
+}
+
+const KIND_CHECK = 1;
+const KIND_WRITE = 2;
+const KIND_COMMITTED = 3;
+
+/**
+ *     kind | id | overdue at, 8 | configuration version, 4 | timestamp, 8 | count, and as many keys with their lengths
+ *     | length, 4, and the staged record
+ */
+export function writeIntent(writer: ByteWriter, intent: Intent): void {
+  const isPending = intent.kind === "pending";
+  writer.u8(isPending ? (intent.writes ? KIND_WRITE : KIND_CHECK) : KIND_COMMITTED);
+  writer.shortText(intent.id);
+  writer.u64(intent.overdueAtMs);
+  writer.u32(intent.configVersion);
+  writer.u64(intent.timestamp);
+  const keys = keysIn(intent);
+  writer.u8(keys.length);
+  for (const key of keys) {
+    writer.u16(key.length);
+    writer.text(key);
+  }
+  const staged = isPending ? intent.staged : undefined;
+  writer.u32(staged?.bytes.length ?? 0);
+  if (staged !== undefined) writer.bytes(staged.bytes);
+}
+
+export function intentBytes(intent: Intent): number {
+  const staged = intent.kind === "pending" ? (intent.staged?.bytes.length ?? 0) : 0;
+  const keys = keysIn(intent).reduce((sum, key) => sum + 2 + key.length, 0);
+  return 1 + 1 + intent.id.length + 8 + 4 + 8 + 1 + keys + 4 + staged;
+}
+
+function keysIn(intent: Intent): readonly KeyText[] {
+  if (intent.kind === "committed") return intent.secondaries;
+  return intent.primary === undefined ? [] : [intent.primary];
+}
+
+/** @throws DecodeError */
+export function readIntent(reader: ByteReader, decode: (bytes: Uint8Array) => LwwRecord): Intent {
+  const kind = reader.u8();
+  const id = reader.shortText();
+  const overdueAtMs = reader.u64();
+  const configVersion = reader.u32();
+  const timestamp = reader.u64() as HlcTimestamp;
+  const keys = Array.from({ length: reader.u8() }, () => reader.text(reader.u16()) as KeyText);
+  const bytes = reader.bytes(reader.u32());
+  if (kind === KIND_COMMITTED)
+    return { kind: "committed", id, overdueAtMs, configVersion, timestamp, secondaries: keys };
+  if (kind !== KIND_CHECK && kind !== KIND_WRITE) throw new DecodeError("unknown kind of intent");
+  const staged = bytes.length === 0 ? undefined : decode(bytes);
+  const [primary] = keys;
+  const writes = kind === KIND_WRITE;
+  return { kind: "pending", id, overdueAtMs, configVersion, timestamp, primary, writes, staged };
+}
