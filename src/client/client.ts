@@ -139,6 +139,9 @@ import { deleteCall, putCall, type Identity, type WriteCall } from "./calls/writ
 import { IncrementHistory } from "./calls/increment-history.ts";
 import { incrementCall, refundIncrement } from "./calls/increment-call.ts";
 import { touchCall } from "./calls/touch-call.ts";
+import type { CommitOptions, TransactionBuilder } from "./transactions/builder.ts";
+import type { TransactionResult } from "./transactions/requests.ts";
+import { Transactions, type KeyInBucket } from "./transactions/transactions.ts";
 import type { CompactionStatus } from "../core/compaction.ts";
 import type { RepairStatus } from "../core/convergence.ts";
 import type { ClusterUsage } from "../core/usage/cluster-usage.ts";
@@ -162,6 +165,7 @@ export type {
 export type { Counted, IncrementOptions, IncrementResult, Limited, RefundOptions };
 export type { CountOptions, DeletePrefixOptions, DeletePrefixProgress, DeletePrefixResult };
 export type { Touched, TouchOptions, TouchResult };
+export type { CommitOptions, KeyInBucket, TransactionBuilder, TransactionResult };
 export type { Merge, Merged, Value };
 export type { Absent, Conflict, Found, ReadResult, Sibling, SiblingContent };
 export type { ClientModules, ClientOptions, ClientSettings, Readiness, WriteResult };
@@ -212,6 +216,7 @@ export class KvClient implements AsyncDisposable {
   readonly #runner: CallRunner;
   readonly #updates: KeyUpdates;
   readonly #leases: Leases;
+  readonly #transactions: Transactions;
   readonly #increments: IncrementHistory;
   readonly #listings = new ListResumption();
   readonly #admin = new Admin(
@@ -233,6 +238,7 @@ export class KvClient implements AsyncDisposable {
     this.#modules = allModules;
     this.#runner = new CallRunner({ sites, limits, closing }, allModules);
     this.#updates = new KeyUpdates(this.#runner.newKeyQueue(), allModules);
+    this.#transactions = new Transactions(limits, { ...allModules, runner: this.#runner });
     this.#leases = new Leases(closing, {
       ...allModules,
       limits,
@@ -453,6 +459,19 @@ export class KvClient implements AsyncDisposable {
         update(ownKey, merge, { ...context, backoff }),
       ),
     );
+  }
+
+  /** Starts a transaction on keys of `strong` buckets: add checks and writes, and then call `commit`. */
+  transaction(): TransactionBuilder {
+    return this.#transactions.builder();
+  }
+
+  /** Reads up to 100 keys of `strong` buckets as they were at one moment. The results are in the order of the keys. */
+  getAtomically(
+    keys: readonly KeyInBucket[],
+    options: CallOptions = {},
+  ): Promise<readonly (Found | Absent)[]> {
+    return this.#transactions.read(keys, options);
   }
 
   /**

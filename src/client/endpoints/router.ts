@@ -58,12 +58,14 @@ export class Router {
   preferred({
     method,
     target,
+    keys,
   }: {
     readonly method: string;
     readonly target: string;
+    readonly keys?: readonly { readonly path: string }[];
   }): readonly Endpoint[] | undefined {
     if (!this.#options.tokenAware || this.#endpoints.all.length === 1) return undefined;
-    const [, bucket, key64] = KEY_TARGET.exec(target) ?? [];
+    const [, bucket, key64] = KEY_TARGET.exec(keys?.[0]?.path ?? target) ?? [];
     if (bucket === undefined || key64 === undefined) return undefined;
     const table = this.#tableOf(bucket);
     return (

@@ -1,4 +1,4 @@
-import type { Call } from "./call.ts";
+import { isWrite, type Call } from "./call.ts";
 import type { KeyQueue, KeyRequest } from "./key-queue.ts";
 
 /**
@@ -6,13 +6,16 @@ import type { KeyQueue, KeyRequest } from "./key-queue.ts";
  * both queues at once, so their orders agree and cannot deadlock.
  */
 export function inOrder<T>(
-  { method, target, timeoutMs, signal, session }: Call<unknown>,
+  call: Call<unknown>,
   keys: KeyQueue | undefined,
   send: () => Promise<T>,
 ): Promise<T> {
+  const { target, timeoutMs, signal, session } = call;
   if (keys === undefined) return session === undefined ? send() : session.inTurn(send, signal);
   const [path = target] = target.split("?", 1);
-  const request: KeyRequest = { access: method === "GET" ? "read" : "write", timeoutMs, signal };
+  const request: KeyRequest = { access: isWrite(call) ? "write" : "read", timeoutMs, signal };
+  const paths = call.keys?.map((key) => key.path);
+  if (paths !== undefined) return keys.runOnAll(paths, request, send);
   if (session === undefined) return keys.run(path, request, send);
   const sessionIsFree = session.inTurn(() => Promise.resolve());
   const result = keys.run(path, request, () => sessionIsFree.then(send));

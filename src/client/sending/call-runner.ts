@@ -6,7 +6,7 @@ import type { HttpResponse } from "../responses/response.ts";
 import { activeTraceHeaders, type TraceHeaders } from "./active-trace.ts";
 import type { CallContext } from "./attempt.ts";
 import { BoundedWaits } from "./bounded-waits.ts";
-import type { Call, Performed } from "./call.ts";
+import { isWrite, type Call, type Performed } from "./call.ts";
 import { inOrder } from "./call-order.ts";
 import { CallQueue } from "./call-queue.ts";
 import { Discovery } from "../endpoints/discovery.ts";
@@ -97,10 +97,10 @@ export class CallRunner {
    */
   performOnKey<T>(call: Call<T>, readBody?: ReadBody): Promise<Performed<T>> {
     // Only an update's first read is ordered. Its later calls have a running deadline, and write only over what it read.
-    const keys = call.sharedStart?.begunAt === undefined ? this.#keys : undefined;
+    const isOrdered = call.sharedStart?.begunAt === undefined || call.keys !== undefined;
+    const keys = isOrdered ? this.#keys : undefined;
     // The next call could overtake a write that was abandoned in flight.
-    const finishesAttempt =
-      keys !== undefined && call.method !== "GET" && call.signal !== undefined;
+    const finishesAttempt = keys !== undefined && isWrite(call) && call.signal !== undefined;
     return this.#perform(finishesAttempt ? { ...call, finishesAttempt } : call, keys, readBody);
   }
 

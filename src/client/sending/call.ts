@@ -16,6 +16,8 @@ export interface Call<T> {
   readonly target: string;
   /** With the option `sites`: the bucket whose site gets the call, if `target` names none of its keys. */
   readonly bucket?: string | undefined;
+  /** The distinct keys of a transaction or an atomic read, with their URL paths. */
+  readonly keys?: readonly { readonly bucket: string; readonly path: string }[];
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array | string | undefined;
   /** Whether it changes the cluster; undefined: a PUT or DELETE without a write id does. */

@@ -83,6 +83,27 @@ export class KeyQueue {
     });
   }
 
+  /** Like {@link run}, for distinct keys. Such tasks cannot deadlock, because each joins all of its queues at once. */
+  runOnAll<T>(ids: readonly string[], request: KeyRequest, task: () => Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      let missing = ids.length;
+      let end: (result?: Promise<T>) => void;
+      const ended = new Promise<T | undefined>((settle) => (end = settle));
+      const hold = (): Promise<T | undefined> => {
+        if (--missing === 0) end(task());
+        return ended;
+      };
+      Promise.all(ids.map((id) => this.run(id, request, hold))).then(
+        ([result]) => resolve(result as T),
+        (error: unknown) => {
+          // If the wait for one key has failed, the task never starts, and this releases the other keys.
+          end();
+          reject(error);
+        },
+      );
+    });
+  }
+
   #open(id: string): KeyState {
     const key: KeyState = {
       id,

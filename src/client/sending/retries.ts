@@ -1,5 +1,5 @@
 import { RETRY_HORIZON_MS } from "../../core/attempts/attempt.ts";
-import { KvError } from "../../core/errors.ts";
+import { hasCode, KvError } from "../../core/errors.ts";
 import type { Endpoint } from "../endpoints/endpoints.ts";
 import { gatewayWaitMs, loopPauseMs } from "../responses/retry-after.ts";
 import { NODE_LOCAL_ERRORS, type BucketSite, type CallContext, type Failed } from "./attempt.ts";
@@ -282,9 +282,17 @@ function marginMs(
   return Math.min(timeoutMs * MARGIN.share, maxMs);
 }
 
+/** Whether a check or an increment of a transaction has failed. */
+export function isRejection(error: unknown): error is KvError {
+  return (
+    hasCode(error, "condition-unmet", "counter-limit", "counter-overflow", "not-a-counter") &&
+    error.data.index !== undefined
+  );
+}
+
 /**
- * Converts the outcome of the last attempt into the outcome of the whole write. `condition-unmet` needs no conversion,
- * because the node has taken the earlier attempts into account.
+ * Converts the outcome of the last attempt into the outcome of the whole write. `condition-unmet` and the rejection of a
+ * transaction need no conversion, because the node has taken the earlier attempts into account.
  */
 export function finalError(
   error: KvError,
@@ -296,7 +304,7 @@ export function finalError(
 ): KvError {
   const { writes, mayBeApplied, writeId } = about;
   if (!writes) return error;
-  const coversAllAttempts = error.code === "condition-unmet";
+  const coversAllAttempts = error.code === "condition-unmet" || isRejection(error);
   const outcome = mayBeApplied && !coversAllAttempts ? "unknown" : error.outcome;
   return new KvError(
     error.code,

@@ -44,7 +44,7 @@ export class Sites {
 
   /** @returns undefined if the call concerns no bucket's keys */
   of(call: Call<unknown>): BucketSite | undefined {
-    const name = call.bucket ?? BUCKET_TARGET.exec(call.target)?.[1];
+    const name = call.bucket ?? call.keys?.[0]?.bucket ?? BUCKET_TARGET.exec(call.target)?.[1];
     if (name === undefined) return undefined;
     let bucket = this.#buckets.get(name);
     if (bucket !== undefined) return bucket;

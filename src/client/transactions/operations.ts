@@ -1,0 +1,144 @@
+import { DEFAULT_BUCKET } from "../../core/buckets/bucket.ts";
+import { base64, base64url, utf8Text } from "../../core/encoding/bytes.ts";
+import { checkNames, checkOptions, copyOfKey } from "../arguments.ts";
+import { contentOf } from "../calls/content.ts";
+import { copyOfBytes } from "../calls/copies.ts";
+import { keyBytes, targetOf } from "../calls/target.ts";
+import { textBytes } from "../text-bytes.ts";
+
+export type Key = string | Uint8Array;
+
+export interface Address {
+  readonly bucket: string;
+  readonly key: Key;
+  /** The key's URL path, which identifies it. */
+  readonly path: string;
+}
+
+/** The options of all kinds of operation. */
+export interface OperationOptions {
+  /** A `strong` bucket. Default `default`. */
+  readonly bucket?: string | undefined;
+  /** Commit only if the key's current version has this ETag (`*`: any version). */
+  readonly ifMatch?: string | undefined;
+  /** Commit only if the key has no value. */
+  readonly ifAbsent?: boolean | undefined;
+  readonly contentType?: string | undefined;
+  readonly contentEncoding?: string | undefined;
+  /** Time to live in seconds; for an increment, only if it creates the counter. Defaults to the bucket's. */
+  readonly ttlSeconds?: number | undefined;
+  /** The integer to add, which may be negative. Default 1. */
+  readonly by?: number | undefined;
+  /** The lowest result to allow. */
+  readonly min?: number | undefined;
+  /** The highest result to allow. */
+  readonly max?: number | undefined;
+}
+
+export const OPTION_NAMES = {
+  check: ["bucket"],
+  put: ["bucket", "ifMatch", "ifAbsent", "contentType", "contentEncoding", "ttlSeconds"],
+  delete: ["bucket", "ifMatch"],
+  increment: ["bucket", "ifMatch", "by", "min", "max", "ttlSeconds"],
+} as const;
+
+interface Write extends OperationOptions {
+  readonly op: "put" | "delete" | "increment";
+  readonly value?: Uint8Array;
+  readonly index: number;
+}
+
+/** All that a transaction does to one key. Each `index` is the position of the caller's operation. */
+export interface Operation extends Address {
+  /** `etag` is null if the key must be absent. */
+  readonly check?: { readonly etag: string | null; readonly index: number };
+  readonly write?: Write;
+}
+
+export function addressOf(key: Key, bucket: string = DEFAULT_BUCKET): Address {
+  return { path: targetOf(key, bucket, {}), bucket, key: copyOfKey(key) };
+}
+
+/** Validates a transaction's operations and merges those of the same key, because a node accepts one per key. */
+export class Operations {
+  readonly #byPath = new Map<string, Operation>();
+  #count = 0;
+
+  get all(): readonly Operation[] {
+    return [...this.#byPath.values()];
+  }
+
+  writeOf({ path }: Address): Write | undefined {
+    return this.#byPath.get(path)?.write;
+  }
+
+  check(address: Address, etag: string | null): void {
+    this.#add(address, [etag], undefined);
+  }
+
+  write(op: Write["op"], key: Key, options: OperationOptions, value?: unknown): void {
+    checkNames(options, OPTION_NAMES[op]);
+    checkOptions(options);
+    const { bucket, ifMatch, ifAbsent } = options;
+    const etags = [ifMatch, ifAbsent === true ? null : undefined].filter((e) => e !== undefined);
+    const write = { ...options, ...(op === "put" && storedOf(value, options)) };
+    this.#add(addressOf(key, bucket), etags, { ...write, op, index: this.#count });
+  }
+
+  #add(address: Address, etags: readonly (string | null)[], next: Write | undefined): void {
+    let { check, write } = this.#byPath.get(address.path) ?? {};
+    for (const etag of etags) {
+      check ??= { etag, index: this.#count };
+      if (check.etag !== etag)
+        throw new TypeError("a transaction cannot have two different conditions on one key");
+    }
+    if (next !== undefined) write = write === undefined ? next : merged(write, next);
+    this.#byPath.set(address.path, {
+      ...address,
+      ...(check && { check }),
+      ...(write && { write }),
+    });
+    this.#count += 1;
+  }
+}
+
+function storedOf(value: unknown, options: OperationOptions) {
+  const { body, contentType } = contentOf(value, options);
+  return { value: typeof body === "string" ? textBytes(body) : copyOfBytes(body), contentType };
+}
+
+/** The later of two puts or deletes wins. Increments add up, unless that could hide that the first crosses a bound. */
+function merged(first: Write, second: Write): Write {
+  if (first.op !== "increment" && second.op !== "increment") return second;
+  const [a, b] = [Number(first.by ?? 1), Number(second.by ?? 1)];
+  const isAlike = (["op", "min", "max", "ttlSeconds"] as const).every(
+    (name) => first[name] === second[name],
+  );
+  if (isAlike && (a * b >= 0 || (first.min ?? first.max) === undefined))
+    return { ...first, by: a + b };
+  throw new TypeError(
+    "a transaction can combine an increment only with other increments of that key that have the same TTL, bounds and direction",
+  );
+}
+
+export function wireKey({ bucket, key }: Address): object {
+  const text = typeof key === "string" ? key : utf8Text(key);
+  return text === undefined ? { bucket, key64: base64url(keyBytes(key)) } : { bucket, key: text };
+}
+
+export function wireOperation({ check, write, ...address }: Operation): object {
+  return {
+    op: write?.op ?? "check",
+    ...wireKey(address),
+    ifMatch: check?.etag ?? undefined,
+    ifNoneMatch: check?.etag === null ? "*" : undefined,
+    value64: write?.value && base64(write.value),
+    contentType: write?.contentType,
+    contentEncoding: write?.contentEncoding ?? undefined,
+    ttl: write?.ttlSeconds,
+    // JSON would turn NaN and Infinity into null, which hides them from the error message.
+    by: write?.by?.toString(),
+    min: write?.min?.toString(),
+    max: write?.max?.toString(),
+  };
+}
