@@ -588,6 +588,84 @@ paths:
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
         "503": { $ref: "#/components/responses/Problem503" }
+  /v1/transaction:
+    parameters:
+      - $ref: "#/components/parameters/RequestId"
+      - $ref: "#/components/parameters/Traceparent"
+      - $ref: "#/components/parameters/Timeout"
+    post:
+      operationId: transact
+      tags: [keys]
+      summary: Check and write up to 100 keys of `strong` buckets, all or nothing
+      description: |
+        Each key may appear once, and the values may have 1 MiB in total. A transaction commits at most once per write
+        id. If a check or an increment fails, nothing is written, and the problem names the operation in `index`,
+        `bucket` and `key` or `key64`. Its outcome `not-applied` then covers all attempts. Use a new write id for the
+        next transaction.
+      parameters:
+        - $ref: "#/components/parameters/WriteId"
+        - $ref: "#/components/parameters/Attempt"
+        - $ref: "#/components/parameters/ContentDigest"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: { $ref: "#/components/schemas/Transaction" }
+      responses:
+        "200": { $ref: "#/components/responses/Committed" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "404": { $ref: "#/components/responses/Problem404" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "409": { $ref: "#/components/responses/Problem409" }
+        "412": { $ref: "#/components/responses/Problem412" }
+        "413": { $ref: "#/components/responses/Problem413" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "422": { $ref: "#/components/responses/Problem422" }
+        "429": { $ref: "#/components/responses/Problem429" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
+        "504": { $ref: "#/components/responses/Problem504" }
+        "507": { $ref: "#/components/responses/Problem507" }
+  /v1/transaction/read:
+    parameters:
+      - $ref: "#/components/parameters/RequestId"
+      - $ref: "#/components/parameters/Traceparent"
+      - $ref: "#/components/parameters/Timeout"
+    post:
+      operationId: readAtomically
+      tags: [keys]
+      summary: Read up to 100 keys of `strong` buckets at one moment
+      description: |
+        Each key may appear once. The results are in the order of the keys, and each is like that of a `get` in a
+        batch. The request needs only read access and is always safe to retry. `KV-Write-Id` and `KV-Attempt` have no
+        effect.
+      parameters:
+        - $ref: "#/components/parameters/WriteId"
+        - $ref: "#/components/parameters/Attempt"
+        - $ref: "#/components/parameters/ContentDigest"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: { $ref: "#/components/schemas/AtomicRead" }
+      responses:
+        "200": { $ref: "#/components/responses/AtomicReadResults" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "404": { $ref: "#/components/responses/Problem404" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "409": { $ref: "#/components/responses/Problem409" }
+        "413": { $ref: "#/components/responses/Problem413" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "429": { $ref: "#/components/responses/Problem429" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
+        "504": { $ref: "#/components/responses/Problem504" }
   /v1/changes/{bucket}:
     parameters:
       - $ref: "#/components/parameters/Bucket"
@@ -2235,6 +2313,26 @@ components:
       content:
         application/json:
           schema: { $ref: "#/components/schemas/BatchResults" }
+    Committed:
+      description: The transaction has committed
+      headers:
+        KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
+        Server-Timing: { $ref: "#/components/headers/Server-Timing" }
+        traceparent: { $ref: "#/components/headers/traceparent" }
+        Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+      content:
+        application/json:
+          schema: { $ref: "#/components/schemas/Committed" }
+    AtomicReadResults:
+      description: One result per key
+      headers:
+        KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
+        Server-Timing: { $ref: "#/components/headers/Server-Timing" }
+        traceparent: { $ref: "#/components/headers/traceparent" }
+        Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+      content:
+        application/json:
+          schema: { $ref: "#/components/schemas/BatchResults" }
     Keys:
       description: A page of keys
       headers:
@@ -2879,6 +2977,68 @@ components:
                 properties:
                   { needed: { type: integer }, acked: { type: integer }, epoch: { type: integer } }
               error: { $ref: "#/components/schemas/Problem" }
+    Transaction:
+      type: object
+      required: [operations]
+      additionalProperties: false
+      properties:
+        operations:
+          type: array
+          minItems: 1
+          maxItems: 100
+          items: { $ref: "#/components/schemas/TransactionOperation" }
+    TransactionOperation:
+      description: |
+        Requires `key` or `key64`. A check also requires `ifMatch` or `ifNoneMatch`, and a put `value` or `value64`.
+      type: object
+      required: [op]
+      additionalProperties: false
+      properties:
+        op: { enum: [check, put, delete, increment] }
+        bucket: { type: string, default: default }
+        key: { type: string }
+        key64: { description: Unpadded base64url., type: string }
+        ifMatch: { type: string, description: As the header `If-Match`. }
+        ifNoneMatch: { type: string, description: As the header `If-None-Match`. }
+        value: { type: string, description: For put. }
+        value64: { type: string, description: For put. Base64. }
+        contentType: { type: string, description: For put. }
+        contentEncoding: { type: string, description: For put. }
+        ttl:
+          $ref: "#/components/schemas/Ttl"
+          description: For put, and for an increment that creates its counter.
+        by: { $ref: "#/components/schemas/Counter", description: For increment. Default 1. }
+        min: { $ref: "#/components/schemas/Counter", description: For increment. }
+        max: { $ref: "#/components/schemas/Counter", description: For increment. }
+    Committed:
+      type: object
+      required: [writeId]
+      additionalProperties: false
+      properties:
+        writeId: { $ref: "#/components/schemas/WriteId" }
+        etag:
+          {
+            description: The ETag of every written key. Absent if there are only checks.,
+            type: string,
+          }
+        fencingToken: { description: As the header `KV-Fencing-Token`., type: integer }
+    AtomicRead:
+      type: object
+      required: [keys]
+      additionalProperties: false
+      properties:
+        keys:
+          type: array
+          minItems: 1
+          maxItems: 100
+          items:
+            description: Requires `key` or `key64`.
+            type: object
+            additionalProperties: false
+            properties:
+              bucket: { type: string, default: default }
+              key: { type: string }
+              key64: { description: Unpadded base64url., type: string }
     Held:
       description: The content of a key, either one value or siblings.
       type: object
@@ -4207,6 +4367,12 @@ components:
         outcome: { enum: [not-applied, unknown] }
         retry: { enum: ["no", same-write-id, after] }
         writeId: { $ref: "#/components/schemas/WriteId" }
+        index:
+          description: The position, from 0, of the transaction's operation whose check or increment failed.
+          type: integer
+        bucket: { description: "With `index`: that operation's bucket.", type: string }
+        key: { description: "With `index`: that operation's key, if it is UTF-8.", type: string }
+        key64: { description: "With `index`: any other key, as unpadded base64url.", type: string }
         needed: { type: integer }
         acked: { type: integer }
         retryAfterMs: { type: integer }

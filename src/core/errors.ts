@@ -136,7 +136,7 @@ export interface ErrorData {
   readonly siblings?: readonly string[];
   /** The position, from 0, of the transaction's operation whose check or increment failed. */
   readonly index?: number;
-  /** Set by the client: the bucket and key of the call or operation that failed. */
+  /** The bucket and key of the call or operation that failed. A node sets them only together with `index`. */
   readonly bucket?: string;
   readonly key?: string | Uint8Array;
   /** The key's current ETag, after a failed precondition. */

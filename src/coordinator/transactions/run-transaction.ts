@@ -130,7 +130,10 @@ async function repeat(
   const reason = REJECTION_REASONS[(code - 1) % REJECTION_REASONS.length];
   if (reason !== undefined && index < plan.participants.length)
     throw rejectionError(index, { reason }, "earlier");
-  throw new KvError("write-id-reused", "the write id was already used for a different write");
+  throw new KvError(
+    "write-id-reused",
+    "a different write or transaction already has this id; send a new one",
+  );
 }
 
 /** A retry, too, is acknowledged only when every key has its new version. */

@@ -154,7 +154,8 @@ export class Exchange {
   }
 
   get #isRead(): boolean {
-    const { method } = this.request;
+    const { method, url = "" } = this.request;
+    if (method === "POST") return url.startsWith("/v1/transaction/read");
     return method === "GET" || method === "HEAD";
   }
 

@@ -100,7 +100,8 @@ export class RelayClient {
   /** Closes the client's connection if the member fails to respond, because the outcome is then unknown. */
   async relay(exchange: Exchange, certificateRejection: string | undefined): Promise<void> {
     const { socket, url = "" } = exchange.request;
-    if (url.startsWith("/v1/batch")) exchange.checkCapacity();
+    if (url.startsWith("/v1/batch") || url.startsWith("/v1/transaction/read"))
+      exchange.checkCapacity();
     // The connection is silent during a measurement. node:http resets this after the response.
     if (url.startsWith("/v1/debug/"))
       socket.setTimeout((socket.timeout ?? 0) + DEBUG_SECONDS_MAX * 1_000);

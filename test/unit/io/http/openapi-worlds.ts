@@ -99,6 +99,8 @@ export async function failingNode(error: unknown, clockProblem?: string): Promis
       list: fail,
       changes: fail,
       batch: fail,
+      transact: fail,
+      readAtomically: fail,
       caughtUp: fail,
     },
     mirrors: {

@@ -105,6 +105,9 @@ function bodyOf({ method, path }: Operation): string | undefined {
   if (path === "/v1/plan") return method === "POST" ? '{"leave": ["n1"]}' : undefined;
   if (path.includes("{node}")) return '{"action": "resume"}';
   if (path === "/v1/batch") return '{"operations": []}';
+  if (path === "/v1/transaction")
+    return '{"operations": [{"op": "delete", "bucket": "strong", "key": "k"}]}';
+  if (path === "/v1/transaction/read") return '{"keys": [{"bucket": "strong", "key": "k"}]}';
   if (path.endsWith("/replication")) return utf8Text(encodeSiteRequest({ kind: "state" }));
   if (path === "/v1/mirrors/{bucket}" && method === "POST") return '{"action": "pause"}';
   if (path === "/v1/mirrors" && method === "POST")
@@ -519,6 +522,27 @@ describe("a real node", () => {
     expect(new Set(Object.keys(api.schema("BatchOperation")["properties"] ?? {}))).toEqual(fields);
   });
 
+  test("runs transactions and atomic reads", async () => {
+    const transact = (status: number, one: object, headers = {}) => {
+      const body = JSON.stringify({ operations: [{ bucket: "strong", key: "txn", ...one }] });
+      return expectResponse(operationById("transact"), status, { body, headers });
+    };
+    await transact(200, { op: "check", ifNoneMatch: "*" });
+    await transact(200, { op: "put", value: "a" }, { "kv-write-id": "txn" });
+    await transact(422, { op: "put", value: "b" }, { "kv-write-id": "txn" });
+    await transact(412, { op: "check", ifNoneMatch: "*" });
+    await transact(409, { op: "increment" });
+    await transact(404, { op: "delete", bucket: "none" });
+    await transact(413, { op: "put", value: "x".repeat(2 ** 20 + 1) });
+    const read = (status: number, keys: readonly object[]) =>
+      expectResponse(operationById("readAtomically"), status, { body: JSON.stringify({ keys }) });
+    const strong = (key: unknown) => ({ bucket: "strong", key: String(key) });
+    await read(200, ["txn", "nothing"].map(strong));
+    await read(404, [{ bucket: "none", key: "k" }]);
+    await read(409, [{ key: "k" }]);
+    await read(413, [...Array.from({ length: 101 }).keys()].map(strong));
+  });
+
   test("creates, updates, shows and removes buckets", async () => {
     const [list, headList] = [operationById("listBuckets"), operationById("headBuckets")];
     const [get, head] = [operationById("getBucket"), operationById("headBucket")];
@@ -773,7 +797,8 @@ describe("a real node", () => {
         const overrides = requestWith(parameter, operation);
         if (overrides === undefined) continue;
         const { body, status } = await callOperation(withBody(operation), node.port, overrides);
-        const isAnywhere = anywhere.includes(parameter.name) && operation.id !== "batch";
+        const isAnywhere =
+          anywhere.includes(parameter.name) && !/^\/v1\/(batch|transaction)/.test(operation.path);
         const described =
           isAnywhere || operation.parameters.some((it) => `${it.in} ${it.name}` === id);
         const refused = status === 400 && /"(parameter|header)-invalid"/.test(body);

@@ -21,11 +21,11 @@ const LENGTH = /^(?:0|[1-9]\d{0,8})$/;
 /** Limit on the request line and headers together. */
 const HEAD_LENGTH_MAX = 4 * 1024;
 /**
- * Matches requests for a key, a listing or a batch. Excludes `wait`: a long poll must notice when its client
- * disconnects, and a paused socket hides that.
+ * Matches requests for a key, a listing, a batch or a transaction. Excludes `wait`: a long poll must notice when its
+ * client disconnects, and a paused socket hides that.
  */
 const REQUEST_LINE = new RegExp(
-  String.raw`^(GET|${WRITE_METHODS.join("|")}) (/v1/(?:batch|kv(?:64)?/[\w.~%!$&'()*+,;=:@/-]+)(?:\?(?!(?:.*&)?wait\b)[\w.~%!$&'()*+,;=:@/?-]*)?) HTTP/1\.1$`,
+  String.raw`^(GET|${WRITE_METHODS.join("|")}) (/v1/(?:batch|transaction(?:/read)?|kv(?:64)?/[\w.~%!$&'()*+,;=:@/-]+)(?:\?(?!(?:.*&)?wait\b)[\w.~%!$&'()*+,;=:@/?-]*)?) HTTP/1\.1$`,
 );
 const EMPTY_LINE = "\r\n\r\n";
 
@@ -89,8 +89,8 @@ export class RequestReader {
     if (method === undefined || url === undefined) return undefined;
     const known = this.#headersOf(text.slice(lineEnd + 2, headersEnd));
     if (known === undefined) return undefined;
-    // Left to node:http: a PUT or batch without a known, non-zero length, any other request with a body, large bodies.
-    const hasBody = method === "PUT" || (method === "POST" && url.startsWith("/v1/batch"));
+    // Left to node:http: a large body, one of unknown length, and one that is missing or unexpected.
+    const hasBody = method === "PUT" || (method === "POST" && !url.startsWith("/v1/kv"));
     if (known.bodyBytes > 0 !== hasBody || known.bodyBytes > UNCOUNTED_BYTES_MAX) {
       return undefined;
     }

@@ -1,9 +1,8 @@
 import { isUtf8 } from "node:buffer";
 import { base64url } from "../../../../core/encoding/bytes.ts";
-import type { Key } from "../../../../core/ids.ts";
 
 /** A key that is valid UTF-8, as most are, is given as text. */
-export function keyJson(key: Key): { key: string } | { key64: string } {
+export function keyJson(key: Uint8Array): { key: string } | { key64: string } {
   const text = textOf(key);
   return text === undefined ? { key64: base64url(key) } : { key: text };
 }

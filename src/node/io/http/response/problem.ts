@@ -1,5 +1,6 @@
 import { ERROR_DOCS } from "../../../../core/error-docs.ts";
 import type { KvError } from "../../../../core/errors.ts";
+import { keyJson } from "./key-json.ts";
 
 export const PROBLEM_TYPE = "application/problem+json";
 
@@ -10,7 +11,7 @@ export function problemBody(error: KvError, requestId: string): string {
 
 export function problemJson(error: KvError, requestId: string): object {
   const { reason, retryAfterMs, writeId, needed, acked, deleted, siblings, etag } = error.data;
-  const { value, expiresAt } = error.data;
+  const { value, expiresAt, index, bucket, key } = error.data;
   return {
     type: `/v1/errors/${error.code}`,
     title: ERROR_DOCS[error.code].title,
@@ -22,6 +23,8 @@ export function problemJson(error: KvError, requestId: string): object {
     outcome: error.outcome,
     retry: error.retry,
     writeId,
+    index,
+    ...(index !== undefined && key instanceof Uint8Array && { bucket, ...keyJson(key) }),
     needed,
     acked,
     retryAfterMs,

@@ -1,13 +1,11 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { BATCH_BYTES_MAX, BATCH_ITEMS_MAX } from "../../../../core/limits/batch-limits.ts";
-import { utf8Text } from "../../../../core/encoding/bytes.ts";
 import { KvError } from "../../../../core/errors.ts";
 import { inDoubt } from "../../../../core/in-doubt.ts";
 import { fieldsOf } from "../../../../core/encoding/json-fields.ts";
-import { hasMoreJsonParts } from "../../../../core/encoding/json-parts.ts";
 import type { BatchItem, BatchResult, Operations } from "../../../../ports/operations.ts";
 import type { Diagnostics } from "../../debug/diagnostics.ts";
-import { BatchItemParser } from "./batch-items.ts";
+import { BatchItemParser, itemsOf } from "../request/batch-items.ts";
 import { readBody } from "../request/body.ts";
 import { checkDigests } from "../request/digests.ts";
 import type { Exchange } from "../exchange.ts";
@@ -16,8 +14,6 @@ import { attemptOf, checkKvHeaders, parseQuery, writeIdOf } from "../request/par
 import { batchBody } from "../response/batch-body.ts";
 import { splitTarget } from "../request/target.ts";
 
-/** A put with every field has 33 JSON parts, so 64 per operation is ample. */
-const JSON_PARTS_MAX = 64 * BATCH_ITEMS_MAX;
 /** Yield to the event loop after parsing this many operations, unless the whole body is small. */
 const ITEMS_PER_TURN = 32;
 const ONE_TURN_BYTES_MAX = 128 * 1024;
@@ -43,10 +39,11 @@ export async function handleBatch(
   const body = await readBody(exchange, {
     bytesMax: BATCH_BYTES_MAX,
     timeoutMs,
-    tooLarge: () => tooLarge(`${BATCH_BYTES_MAX} bytes`),
+    tooLarge: () =>
+      new KvError("batch-too-large", `the batch has more than ${BATCH_BYTES_MAX} bytes`),
   });
   checkDigests(request, body);
-  const requested = operationsOf(body);
+  const requested = itemsOf(body, { what: "batch", field: "operations", max: BATCH_ITEMS_MAX });
   charge(exchange, requested, attempt);
   const { sentAfter } = exchange;
   const parser = new BatchItemParser(
@@ -100,26 +97,6 @@ export async function handleBatch(
   );
 }
 
-/** @throws KvError `request-invalid`, `batch-too-large`; no operation has started */
-function operationsOf(body: Uint8Array): readonly unknown[] {
-  if (body.length > JSON_PARTS_MAX && hasMoreJsonParts(body, JSON_PARTS_MAX)) {
-    throw tooLarge(`${BATCH_ITEMS_MAX} operations, or more fields than they can have`);
-  }
-  let json: unknown;
-  try {
-    json = JSON.parse(utf8Text(body) ?? "");
-  } catch {
-    throw new KvError("request-invalid", "the body is not JSON");
-  }
-  const fields = fieldsOf(json);
-  const operations: unknown = fields?.get("operations");
-  if (!Array.isArray(operations) || fields?.size !== 1) {
-    throw new KvError("request-invalid", 'the body must have the form {"operations": [...]}');
-  }
-  if (operations.length > BATCH_ITEMS_MAX) throw tooLarge(`${BATCH_ITEMS_MAX} operations`);
-  return operations;
-}
-
 /** Only the body says how many operations a batch has, and whether some are retries. @throws KvError `rate-limited` */
 function charge(
   { access }: Exchange,
@@ -131,10 +108,6 @@ function charge(
   } catch (error) {
     throw requested.some((one) => isRepeated(one, attempt)) ? inDoubt(error) : error;
   }
-}
-
-function tooLarge(limit: string): KvError {
-  return new KvError("batch-too-large", `the batch has more than ${limit}`);
 }
 
 /** An error in one operation is the result of that operation alone. */

@@ -33,6 +33,7 @@ import { isListTarget, splitTarget } from "../request/target.ts";
 import { handlePlan, handleTransferLimit } from "./plan-route.ts";
 import { handleCompaction, handleRepair } from "./maintenance-routes.ts";
 import { showRouting } from "./routing-route.ts";
+import { handleAtomicRead, handleTransaction } from "./transaction-routes.ts";
 import { handleUpgrade } from "./upgrade-route.ts";
 import { KEY_METHODS } from "../../../../core/key-operations.ts";
 
@@ -96,6 +97,8 @@ export const ROUTES: readonly Route[] = [
     isHere: ({ dev }) => dev.all !== undefined,
   },
   { path: "/v1/batch", methods: ["POST"], handle: handleBatch, isForWorkers: true },
+  { path: "/v1/transaction", methods: ["POST"], handle: handleTransaction, isForWorkers: true },
+  { path: "/v1/transaction/read", methods: ["POST"], handle: handleAtomicRead, isForWorkers: true },
   { path: "/v1/errors/{code}", methods: READ, handle: showError, isOpen: true },
   { path: "/v1/cluster", methods: READ, handle: showCluster },
   { path: "/v1/nodes", methods: READ, handle: showNodes },

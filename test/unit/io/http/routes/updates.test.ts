@@ -6,7 +6,7 @@ import { parseWriteId } from "../../../../../src/core/ids.ts";
 import { etagOf } from "../../../../../src/core/version/etag.ts";
 import { ttlSecondsOf } from "../../../../../src/core/version/ttl-text.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
-import { BatchItemParser } from "../../../../../src/node/io/http/routes/batch-items.ts";
+import { BatchItemParser } from "../../../../../src/node/io/http/request/batch-items.ts";
 import type { WriteRequest } from "../../../../../src/ports/operations.ts";
 import { send, type RawRequest } from "../../../../support/http/raw-http.ts";
 import { startApi } from "../api.ts";

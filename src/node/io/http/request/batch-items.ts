@@ -1,6 +1,8 @@
 import { DEFAULT_BUCKET } from "../../../../core/buckets/bucket.ts";
-import { fromBase64, fromBase64url } from "../../../../core/encoding/bytes.ts";
+import { fromBase64, fromBase64url, utf8Text } from "../../../../core/encoding/bytes.ts";
 import { hash64 } from "../../../../core/encoding/hash.ts";
+import { fieldsOf } from "../../../../core/encoding/json-fields.ts";
+import { hasMoreJsonParts } from "../../../../core/encoding/json-parts.ts";
 import { KvError, excerpt } from "../../../../core/errors.ts";
 import {
   parseBucketName,
@@ -12,15 +14,15 @@ import {
 import { BATCH_ITEMS_MAX } from "../../../../core/limits/batch-limits.ts";
 import type { Content } from "../../../../core/version/version.ts";
 import type { BatchItem, RequestArrival, Traced } from "../../../../ports/operations.ts";
-import { checkLeaseCondition, parseCondition } from "../request/conditions.ts";
+import { checkLeaseCondition, parseCondition } from "./conditions.ts";
 import {
   checkContentHeader,
   parseAttempt,
   parseInteger,
   parseQuery,
   type Parameters,
-} from "../request/parameters.ts";
-import { touchOf, incrementOf, type Attempts } from "../request/updates.ts";
+} from "./parameters.ts";
+import { touchOf, incrementOf, type Attempts } from "./updates.ts";
 import {
   alternatives,
   isKeyOperation,
@@ -65,6 +67,34 @@ type FieldName =
   | "after";
 /** The longest write id of a batch that leaves room for a position. */
 const ID_PREFIX_LENGTH_MAX = WRITE_ID_LENGTH_MAX - `:${BATCH_ITEMS_MAX - 1}`.length;
+
+/** A put with every field has 33 JSON parts, so 64 per operation is ample. */
+const JSON_PARTS_MAX = 64 * BATCH_ITEMS_MAX;
+
+/**
+ * The array in a body of the form `{"FIELD": [...]}`.
+ * @throws KvError `request-invalid`, `batch-too-large`
+ */
+export function itemsOf(
+  body: Uint8Array,
+  { what, field, max }: { what: string; field: string; max: number },
+): readonly unknown[] {
+  const tooMany = `the ${what} has more than ${max} ${field}`;
+  if (body.length > JSON_PARTS_MAX && hasMoreJsonParts(body, JSON_PARTS_MAX))
+    throw new KvError("batch-too-large", `${tooMany}, or more fields than they can have`);
+  let json: unknown;
+  try {
+    json = JSON.parse(utf8Text(body) ?? "");
+  } catch {
+    throw new KvError("request-invalid", "the body is not JSON");
+  }
+  const fields = fieldsOf(json);
+  const items: unknown = fields?.get(field);
+  if (!Array.isArray(items) || fields?.size !== 1)
+    throw new KvError("request-invalid", `the body must have the form {"${field}": [...]}`);
+  if (items.length > max) throw new KvError("batch-too-large", tooMany);
+  return items;
+}
 
 /** The `KV-Write-Id` and `KV-Attempt` of a batch; undefined where the header is absent. */
 export interface BatchHeaders {
@@ -168,7 +198,7 @@ export class BatchItemParser {
   }
 }
 
-function isObject(json: unknown): json is Fields {
+export function isObject(json: unknown): json is Fields {
   return typeof json === "object" && json !== null && !Array.isArray(json);
 }
 

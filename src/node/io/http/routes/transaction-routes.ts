@@ -1,0 +1,98 @@
+import { KvError } from "../../../../core/errors.ts";
+import { BATCH_BYTES_MAX } from "../../../../core/limits/batch-limits.ts";
+import { etagOf } from "../../../../core/version/etag.ts";
+import { TRANSACTION_KEYS_MAX } from "../../../../core/version/strong/intent.ts";
+import type { KeyAddress, Operations } from "../../../../ports/operations.ts";
+import type { Diagnostics } from "../../debug/diagnostics.ts";
+import type { Exchange } from "../exchange.ts";
+import { itemsOf } from "../request/batch-items.ts";
+import { readBody } from "../request/body.ts";
+import { checkConditionals } from "../request/conditions.ts";
+import { checkDigests } from "../request/digests.ts";
+import { attemptOf, checkKvHeaders, parseQuery, writeIdOf } from "../request/parameters.ts";
+import { splitTarget } from "../request/target.ts";
+import { parseKeys, parseOperations } from "../request/transaction-items.ts";
+import { batchBody } from "../response/batch-body.ts";
+
+const JSON_HEADERS = ["Content-Type", "application/json", "Cache-Control", "no-store"];
+
+interface TransactionRouteModules {
+  readonly operations: Pick<Operations, "readAtomically" | "transact">;
+  readonly diagnostics: Pick<Diagnostics, "hotKeys">;
+}
+
+/** `POST /v1/transaction`: checks and writes of several keys, all or nothing. */
+export async function handleTransaction(
+  exchange: Exchange,
+  modules: TransactionRouteModules,
+): Promise<void> {
+  const { access, request, requestId, sentAfter, traceparent, span, user } = exchange;
+  const writeId = writeIdOf(request);
+  const attempt = attemptOf(request);
+  const { items, timeoutMs } = await receive(exchange, "transaction", "operations");
+  const operations = parseOperations(items);
+  for (const { bucket, key, write } of operations)
+    access.authorize({ role: write === undefined ? "reader" : "writer", bucket, key });
+  for (const { bucket, key, write } of operations)
+    modules.diagnostics.hotKeys.count(bucket, key, write === undefined ? "reads" : "writes");
+  const sent = { writeId, attempt, sentAfter, arrival: exchange, timeoutMs };
+  const result = await modules.operations
+    .transact({ operations, ...sent, requestId, traceparent, span, user })
+    .catch((error: unknown) => {
+      throw withKey(error, operations);
+    });
+  const { version } = result;
+  const written = version && { etag: etagOf(version), fencingToken: version.timestamp };
+  const json = JSON.stringify({ writeId: result.writeId, ...written });
+  exchange.respond(200, [...JSON_HEADERS], `${json}\n`);
+}
+
+/** `POST /v1/transaction/read`: what several keys held at one moment, as the results of a batch. */
+export async function handleAtomicRead(
+  exchange: Exchange,
+  { diagnostics, operations }: TransactionRouteModules,
+): Promise<void> {
+  const { access, requestId, traceparent, span, user } = exchange;
+  exchange.checkCapacity();
+  const { items, timeoutMs } = await receive(exchange, "atomic read", "keys");
+  const keys = parseKeys(items);
+  for (const { bucket, key } of keys) access.authorize({ role: "reader", bucket, key });
+  for (const { bucket, key } of keys) diagnostics.hotKeys.count(bucket, key, "reads");
+  const traced = { requestId, traceparent, span, user };
+  const found = await operations.readAtomically({ keys, timeoutMs, ...traced });
+  const results = found.map((result) => ({ kind: "read", result }) as const);
+  const body = await batchBody(results, requestId);
+  for (const { bucket, key } of keys) access.recheck({ role: "reader", bucket, key });
+  exchange.respond(200, [...JSON_HEADERS], body);
+}
+
+/** Reads the body's array, and charges one operation for each item. */
+async function receive(
+  exchange: Exchange,
+  what: string,
+  field: string,
+): Promise<{ items: readonly unknown[]; timeoutMs: number | undefined }> {
+  const { request } = exchange;
+  checkKvHeaders(request, "batch");
+  checkConditionals(request, "write");
+  const { timeoutMs } = parseQuery(splitTarget(request.url ?? "").query, "batch");
+  const body = await readBody(exchange, {
+    bytesMax: BATCH_BYTES_MAX,
+    timeoutMs,
+    tooLarge: () =>
+      new KvError("batch-too-large", `the ${what} has more than ${BATCH_BYTES_MAX} bytes`),
+  });
+  checkDigests(request, body);
+  const items = itemsOf(body, { what, field, max: TRANSACTION_KEYS_MAX });
+  exchange.access.charge(Math.max(1, items.length));
+  return { items, timeoutMs: exchange.remainingOf(timeoutMs) };
+}
+
+/** Adds the key to the rejection of one operation. */
+function withKey(error: unknown, operations: readonly KeyAddress[]): unknown {
+  if (!(error instanceof KvError)) return error;
+  const failed = operations[error.data.index ?? -1];
+  if (failed === undefined) return error;
+  const { bucket, key } = failed;
+  return new KvError(error.code, error.message, { ...error.data, bucket, key }, { cause: error });
+}
