@@ -1,0 +1,25 @@
+/** The rules of docs/design/019-transactions.md. The model can omit any one of them. */
+export const RULES = [
+  "the primary is locked first",
+  "the primary's id is never placed again",
+  "a checked key gets an intent",
+  "the commit record stays until every key has its version",
+  "a release never replaces a later version",
+  "a read of an absent key heeds its intent",
+  "expiry waits for an intent",
+  "an atomic read reads twice",
+  "an atomic read compares tombstones",
+  "a rejection asks the anchor",
+  "the rejection of a retry is recorded",
+  "the anchor does not depend on the lock order",
+  "a retry is acknowledged only when every key has its version",
+  "a register with an intent is not collected",
+  "a lock from before the GC watermark is refused",
+  "a resync discards what its sources have collected",
+  "recovery asks the primary, whatever its own copy says",
+  "replicas end overdue transactions",
+  "an attempt waits only for a key after those it holds",
+  "a frozen source refuses new intents",
+  "a promotion waits for the source's intents",
+] as const;
+export type Rule = (typeof RULES)[number];
