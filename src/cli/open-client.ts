@@ -18,7 +18,7 @@ export async function openClient(
   try {
     return new client.KvClient(
       { ...options, endpoints: endpointsOf(flags), ...credentials },
-      modules,
+      { ...modules, plainErrors: true },
     );
   } catch (error) {
     // Without the usual advice for this code, which is about the options of a node.

@@ -71,6 +71,7 @@ const KINDS: ReadonlyMap<string, Kind> = new Map([
   ["contentEncoding", TEXT_OR_NONE],
   ["ttlSeconds", COUNT],
   ["roundsMax", COUNT],
+  ["keepTtl", FLAG],
   ["by", COUNT],
   ["min", COUNT],
   ["max", COUNT],
@@ -88,6 +89,7 @@ export const INCREMENT_ONLY: readonly string[] = ["by", "min", "max"];
 export const LIST_ONLY: readonly string[] = ["start", "end", "reverse", "segment", "limit"];
 
 export const PUT_ONLY: readonly string[] = ["ifAbsent", "wait", "lease"];
+export const UNFIT_FOR_PUT: readonly string[] = ["keepTtl", ...INCREMENT_ONLY];
 export const UNFIT_FOR_DELETE: readonly string[] = [...PUT_ONLY, ...INCREMENT_ONLY];
 
 /**

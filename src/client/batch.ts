@@ -197,7 +197,7 @@ function tooLarge(limit: string): KvError {
 
 /** The fields of an operation that are not options. */
 const PARTS = ["op", "key", "value"];
-const UNFIT_FOR_PUT = ["wait", ...INCREMENT_ONLY];
+const UNFIT_FOR_PUT = ["wait", "keepTtl", ...INCREMENT_ONLY];
 const UNFIT_FOR_GET = [...UNFIT_FOR_PUT, "lease"];
 
 /** @throws TypeError for an unknown operation or option */

@@ -10,7 +10,10 @@ import {
   type JsonBucketOptions,
   type JsonChange,
   type JsonEntry,
+  type JsonPage,
+  type JsonUpdateResult,
 } from "./json-bucket.ts";
+import { Failures, subjectOf } from "./failures.ts";
 import { ADAPTER_HOST, type AdapterHost } from "./adapter-host.ts";
 import {
   checkOptions,
@@ -20,6 +23,7 @@ import {
   INCREMENT_ONLY,
   PUT_ONLY,
   UNFIT_FOR_DELETE,
+  UNFIT_FOR_PUT,
 } from "./arguments.ts";
 import { batchableRead, batchableWrite } from "./calls/batchable.ts";
 import {
@@ -141,7 +145,12 @@ import { incrementCall, refundIncrement } from "./calls/increment-call.ts";
 import { touchCall } from "./calls/touch-call.ts";
 import type { CommitOptions, TransactionBuilder } from "./transactions/builder.ts";
 import type { TransactionResult } from "./transactions/requests.ts";
-import { Transactions, type KeyInBucket } from "./transactions/transactions.ts";
+import type { Transaction } from "./transactions/transaction.ts";
+import {
+  Transactions,
+  type KeyInBucket,
+  type TransactOptions,
+} from "./transactions/transactions.ts";
 import type { CompactionStatus } from "../core/compaction.ts";
 import type { RepairStatus } from "../core/convergence.ts";
 import type { ClusterUsage } from "../core/usage/cluster-usage.ts";
@@ -165,6 +174,7 @@ export type {
 export type { Counted, IncrementOptions, IncrementResult, Limited, RefundOptions };
 export type { CountOptions, DeletePrefixOptions, DeletePrefixProgress, DeletePrefixResult };
 export type { Touched, TouchOptions, TouchResult };
+export type { JsonPage, JsonUpdateResult, Transaction, TransactOptions };
 export type { CommitOptions, KeyInBucket, TransactionBuilder, TransactionResult };
 export type { Merge, Merged, Value };
 export type { Absent, Conflict, Found, ReadResult, Sibling, SiblingContent };
@@ -215,6 +225,7 @@ export class KvClient implements AsyncDisposable {
   readonly #modules: ClientModules;
   readonly #runner: CallRunner;
   readonly #updates: KeyUpdates;
+  readonly #failures: Failures;
   readonly #leases: Leases;
   readonly #transactions: Transactions;
   readonly #increments: IncrementHistory;
@@ -238,7 +249,9 @@ export class KvClient implements AsyncDisposable {
     this.#modules = allModules;
     this.#runner = new CallRunner({ sites, limits, closing }, allModules);
     this.#updates = new KeyUpdates(this.#runner.newKeyQueue(), allModules);
-    this.#transactions = new Transactions(limits, { ...allModules, runner: this.#runner });
+    this.#failures = new Failures({ ...limits, plainErrors: modules.plainErrors === true });
+    const parts = { runner: this.#runner, updates: this.#updates, failures: this.#failures };
+    this.#transactions = new Transactions(limits, { ...allModules, ...parts });
     this.#leases = new Leases(closing, {
       ...allModules,
       limits,
@@ -260,29 +273,34 @@ export class KvClient implements AsyncDisposable {
 
   /** Returns a handle for an existing bucket whose values are JSON of type `T`. It sends no request. */
   jsonBucket<T = unknown>(name: string, options: JsonBucketOptions<T> = {}): JsonBucket<T> {
-    return new JsonBucket(name, options, this);
+    return new JsonBucket(name, options, this, this.#failures);
   }
 
   /** Reads a key. The result's `kind` is `value`, `absent`, or `siblings` (concurrent values for you to merge). */
   async get(key: string | Uint8Array, options: GetOptions = {}): Promise<ReadResult> {
-    const { bucket, r, version } = options;
-    const target = targetOf(key, bucket, { r, version });
-    checkOptions(options);
-    const timeoutMs = options.timeoutMs ?? this.#limits.timeoutMs;
-    const { value } = await this.#runner.performOnKey({
-      method: "GET",
-      target,
-      headers: {},
-      body: undefined,
-      writeId: undefined,
-      timeoutMs,
-      signal: options.signal,
-      sharedStart: options[SHARED_START],
-      session: options.session,
-      batchable: this.#limits.autoBatch ? batchableRead(key, options, timeoutMs) : undefined,
-      interpret: interpretReading,
-    });
-    return value;
+    const subject = subjectOf("get", key, options);
+    try {
+      const { bucket, r, version } = options;
+      const target = targetOf(key, bucket, { r, version });
+      checkOptions(options);
+      const timeoutMs = options.timeoutMs ?? this.#limits.timeoutMs;
+      const { value } = await this.#runner.performOnKey({
+        method: "GET",
+        target,
+        headers: {},
+        body: undefined,
+        writeId: undefined,
+        timeoutMs,
+        signal: options.signal,
+        sharedStart: options[SHARED_START],
+        session: options.session,
+        batchable: this.#limits.autoBatch ? batchableRead(key, options, timeoutMs) : undefined,
+        interpret: interpretReading,
+      });
+      return value;
+    } catch (error) {
+      throw this.#failures.named(error, subject);
+    }
   }
 
   /**
@@ -306,6 +324,7 @@ export class KvClient implements AsyncDisposable {
     const waiting = { timeoutMs: Math.max(timeoutMs, WATCH_MIN_MS), signal };
     const outwait = (error: unknown) => outwaitGateway(error, signal, this.#modules);
     let reading = await this.get(key, options);
+    const subject = subjectOf("watch", key, { bucket, signal });
     const shown = new ShownVersions();
     for (;;) {
       if (shown.add(reading)) {
@@ -315,7 +334,8 @@ export class KvClient implements AsyncDisposable {
       yield reading;
       const call = watchCall(targetOf(key, bucket, { r, wait: "" }), reading);
       let next: ReadResult | undefined;
-      while (next === undefined) next = await this[IDEMPOTENT](call, waiting).catch(outwait);
+      const poll = () => this[IDEMPOTENT](call, waiting).catch(outwait);
+      while (next === undefined) next = await this.#failures.naming(subject, poll);
       reading = next;
     }
   }
@@ -347,23 +367,34 @@ export class KvClient implements AsyncDisposable {
     value: Value,
     options: PutOptions = {},
   ): Promise<WriteResult> {
-    checkOptions(options, INCREMENT_ONLY);
-    const runner = this.#runner;
-    const readBody = isStream(value) ? () => streamBytes(value) : undefined;
-    const call = putCall(key, readBody ? new Uint8Array() : value, this.#writing(options));
-    if (typeof call.body === "object") call.body = copyOfBytes(call.body);
-    if (options.wait === true) return runner.operation(() => this.#waitingPut(call, readBody));
-    const writing = readBody
-      ? runner.performOnKey(call, readBody)
-      : this.#write(key, options, call);
-    return writtenResult(await writing, call.writeId);
+    const subject = subjectOf("put", key, options);
+    try {
+      checkOptions(options, UNFIT_FOR_PUT);
+      const runner = this.#runner;
+      const readBody = isStream(value) ? () => streamBytes(value) : undefined;
+      const call = putCall(key, readBody ? new Uint8Array() : value, this.#writing(options));
+      if (typeof call.body === "object") call.body = copyOfBytes(call.body);
+      if (options.wait === true)
+        return await runner.operation(() => this.#waitingPut(call, readBody));
+      const writing = readBody
+        ? runner.performOnKey(call, readBody)
+        : this.#write(key, options, call);
+      return writtenResult(await writing, call.writeId);
+    } catch (error) {
+      throw this.#failures.named(error, subject);
+    }
   }
 
   /** Deletes a key by writing a tombstone. Also succeeds if the key is absent; in mode `strong`, see `removed`. */
   async delete(key: string | Uint8Array, options: DeleteOptions = {}): Promise<WriteResult> {
-    checkOptions(options, UNFIT_FOR_DELETE);
-    const call = deleteCall(key, this.#writing(options));
-    return writtenResult(await this.#write(key, options, call), call.writeId);
+    const subject = subjectOf("delete", key, options);
+    try {
+      checkOptions(options, UNFIT_FOR_DELETE);
+      const call = deleteCall(key, this.#writing(options));
+      return writtenResult(await this.#write(key, options, call), call.writeId);
+    } catch (error) {
+      throw this.#failures.named(error, subject);
+    }
   }
 
   /**
@@ -387,12 +418,17 @@ export class KvClient implements AsyncDisposable {
    * deleted value. The key gets a new ETag. Requires mode `strong`.
    */
   async touch(key: string | Uint8Array, options: TouchOptions): Promise<TouchResult> {
-    checkTouchOptions(options);
-    const call = touchCall(key, this.#writing(options));
-    const { writeId } = call;
-    const { value, attempts, mayBeApplied } = await this.#runner.performOnKey(call);
-    if (value.kind === "absent") return unappliedResult(value, { mayBeApplied, writeId });
-    return { ...value, writeId, attempts };
+    const subject = subjectOf("touch", key, options);
+    try {
+      checkTouchOptions(options);
+      const call = touchCall(key, this.#writing(options));
+      const { writeId } = call;
+      const { value, attempts, mayBeApplied } = await this.#runner.performOnKey(call);
+      if (value.kind === "absent") return unappliedResult(value, { mayBeApplied, writeId });
+      return { ...value, writeId, attempts };
+    } catch (error) {
+      throw this.#failures.named(error, subject);
+    }
   }
 
   /**
@@ -404,16 +440,22 @@ export class KvClient implements AsyncDisposable {
     key: string | Uint8Array,
     options: IncrementOptions = {},
   ): Promise<IncrementResult> {
-    checkOptions(options, PUT_ONLY);
-    const writing = this.#writing(options);
-    const { writeId } = writing;
-    const increment = { ...options, key };
-    const { value, attempts, mayBeApplied } = await this.#increments.track(
-      (begin) => this.#runner.performOnKey(incrementCall(key, writing, begin(increment, writeId))),
-      (sent) => [sent.value],
-    );
-    if (value.kind === "limited") return unappliedResult(value, { mayBeApplied, writeId });
-    return { ...value, writeId, attempts };
+    const subject = subjectOf("increment", key, options);
+    try {
+      checkOptions(options, PUT_ONLY);
+      const writing = this.#writing(options);
+      const { writeId } = writing;
+      const increment = { ...options, key };
+      const { value, attempts, mayBeApplied } = await this.#increments.track(
+        (begin) =>
+          this.#runner.performOnKey(incrementCall(key, writing, begin(increment, writeId))),
+        (sent) => [sent.value],
+      );
+      if (value.kind === "limited") return unappliedResult(value, { mayBeApplied, writeId });
+      return { ...value, writeId, attempts };
+    } catch (error) {
+      throw this.#failures.named(error, subject);
+    }
   }
 
   /**
@@ -454,16 +496,30 @@ export class KvClient implements AsyncDisposable {
     const { waits } = this.#runner;
     const ownKey = copyOfKey(key);
     const context = { options: { ...options, timeoutMs }, calls: this, modules, waits };
-    return this.#runner.operation(() =>
+    const run = () =>
       this.#updates.run(targetOf(key, bucket, {}), { timeoutMs, signal }, (backoff) =>
         update(ownKey, merge, { ...context, backoff }),
-      ),
-    );
+      );
+    const subject = subjectOf("update", key, options);
+    return this.#failures.naming(subject, () => this.#runner.operation(run));
   }
 
   /** Starts a transaction on keys of `strong` buckets: add checks and writes, and then call `commit`. */
   transaction(): TransactionBuilder {
     return this.#transactions.builder();
+  }
+
+  /**
+   * Calls `work`, and commits its writes if no key that it has read has changed; otherwise calls it again. So `work`
+   * must have no effects except through `tx`. `timeoutMs` covers all rounds.
+   * @returns the result of the round that committed
+   * @throws what `work` throws, once its reads are checked; KvError `contention`, or as `commit` does
+   */
+  transact<T>(
+    work: (tx: Transaction) => T | Promise<T>,
+    options: TransactOptions = {},
+  ): Promise<T> {
+    return this.#transactions.transact(work, options);
   }
 
   /** Reads up to 100 keys of `strong` buckets as they were at one moment. The results are in the order of the keys. */
@@ -561,7 +617,9 @@ export class KvClient implements AsyncDisposable {
     checkOptions(options);
     const timeoutMs = options.timeoutMs ?? this.#limits.timeoutMs;
     const modules = { ...this.#modules, runner: this.#runner, increments: this.#increments };
-    return sendBatch(operations, { timeoutMs, signal: options.signal }, modules);
+    const { signal } = options;
+    const send = () => sendBatch(operations, { timeoutMs, signal }, modules);
+    return this.#failures.naming({ operation: "batch", signal }, send);
   }
 
   /**
@@ -618,7 +676,9 @@ export class KvClient implements AsyncDisposable {
   listPage(options?: ListOptions): Promise<ListPage>;
   async listPage(options: ListOptions = {}): Promise<ListPage> {
     const fetch = (page: ListOptions) => this.#read(listTargetOf(page), page, interpreterOf(page));
-    return this.#runner.hasSites ? this.#listings.page(options, fetch) : fetch(options);
+    return this.#failures.naming(subjectOf("list", undefined, options), () =>
+      this.#runner.hasSites ? this.#listings.page(options, fetch) : fetch(options),
+    );
   }
 
   /**
@@ -641,7 +701,9 @@ export class KvClient implements AsyncDisposable {
   ): AsyncGenerator<ChangeEvent<Change>, never, undefined> {
     const indefinitely = { timeoutMs: Infinity, signal: this.#untilClosed(options.signal) };
     return subscribe(copyOfOptions(options), (query) =>
-      this[IDEMPOTENT](changesCall(bucket, query), indefinitely),
+      this.#failures.naming({ operation: "changes", bucket, ...indefinitely }, () =>
+        this[IDEMPOTENT](changesCall(bucket, query), indefinitely),
+      ),
     );
   }
 
@@ -655,7 +717,9 @@ export class KvClient implements AsyncDisposable {
     const call = changesCall(bucket, options);
     const { waitMs = 0, timeoutMs = this.#limits.timeoutMs } = options;
     const signal = waitMs > 0 ? this.#untilClosed(options.signal) : options.signal;
-    return this[IDEMPOTENT](call, { timeoutMs: timeoutMs + waitMs, signal });
+    return this.#failures.naming({ operation: "changes", bucket, signal }, () =>
+      this[IDEMPOTENT](call, { timeoutMs: timeoutMs + waitMs, signal }),
+    );
   }
 
   /** @deprecated Use `admin.buckets`. */

@@ -20,13 +20,14 @@ import type {
   WatchOptions,
 } from "./calls/call-options.ts";
 import { JSON_TYPE, strictJsonText } from "./calls/content.ts";
-import { percentText } from "./calls/target.ts";
 import type { ChangedValue } from "./calls/changes-page.ts";
-import type { KeyValue } from "./calls/list-page.ts";
+import type { KeyValue, ValuesPage } from "./calls/list-page.ts";
+import type { Failures } from "./failures.ts";
 import type { DeletePrefixOptions, DeletePrefixResult } from "./prefix/delete-prefix.ts";
 import type { CountOptions } from "./prefix/scan.ts";
 import { contentsOf, type ReadResult, type SiblingContent } from "./responses/reading.ts";
 import type { TouchResult, WriteResult } from "./responses/results.ts";
+import { SCOPE, type Scope } from "./transactions/scope.ts";
 import type { ChangeEvent } from "./updating/subscribe.ts";
 
 type Key = string | Uint8Array;
@@ -42,6 +43,7 @@ interface Client {
   update(key: Key, merge: Merge, options: UpdateOptions): Promise<WriteResult | undefined>;
   listKeys(options: ListEntriesOptions): AsyncIterable<Key>;
   listEntries(options: ListEntriesOptions): AsyncIterable<KeyValue>;
+  listPage(options: ListEntriesOptions & { values: true }): Promise<ValuesPage>;
   watch(key: Key, options: WatchOptions): AsyncIterable<ReadResult>;
   changes(bucket: string, options: { values: true }): AsyncIterable<ChangeEvent<ChangedValue>>;
 }
@@ -66,6 +68,17 @@ export interface JsonEntry<T> {
   readonly expiresAt: string | undefined;
 }
 
+export interface JsonPage<T> {
+  readonly entries: readonly JsonEntry<T>[];
+  /** The cursor for the next page; undefined on the last page. */
+  readonly cursor: string | undefined;
+}
+
+export interface JsonUpdateResult<T> extends WriteResult {
+  /** The value that was written. undefined if the key was deleted. */
+  readonly value: T | undefined;
+}
+
 export interface JsonChange<T> extends ChangeEvent {
   /** undefined if the key was deleted or has expired. */
   readonly value: T | undefined;
@@ -79,8 +92,9 @@ export class JsonBucket<T = unknown> {
   readonly name: string;
   readonly #merge: JsonBucketOptions<T>["merge"];
   readonly #client: Client;
+  readonly #failures: Failures;
 
-  constructor(name: string, options: JsonBucketOptions<T>, client: Client) {
+  constructor(name: string, options: JsonBucketOptions<T>, client: Client, failures: Failures) {
     checkWord("a bucket's name", name);
     checkNames(options, ["merge"]);
     if (options.merge !== undefined && typeof options.merge !== "function") {
@@ -89,6 +103,7 @@ export class JsonBucket<T = unknown> {
     this.name = parseBucketName(name);
     this.#merge = options.merge;
     this.#client = client;
+    this.#failures = failures;
   }
 
   /** Returns the key's value, or undefined if it has none. */
@@ -104,6 +119,23 @@ export class JsonBucket<T = unknown> {
   async put(key: Key, value: T, options: InBucket<PutOptions> = {}): Promise<WriteResult> {
     const scoped = { ...this.#scoped(options), contentType: JSON_TYPE };
     return this.#client.put(key, strictJsonText(value), scoped);
+  }
+
+  /**
+   * Compare-and-set: writes only if the key is still as `getEntry` returned it, which includes being absent. Requires
+   * mode `strong`.
+   * @throws KvError `condition-unmet` otherwise
+   */
+  async putIfUnchanged(
+    key: Key,
+    value: T,
+    entry: Pick<JsonEntry<T>, "etag"> | undefined,
+    options: Omit<InBucket<PutOptions>, "ifMatch" | "ifAbsent"> = {},
+  ): Promise<WriteResult> {
+    checkOptions(options, ["ifMatch", "ifAbsent"]);
+    if (entry !== undefined && typeof entry?.etag !== "string")
+      throw new TypeError(`putIfUnchanged takes the result of getEntry, not ${shown(entry)}`);
+    return this.put(key, value, { ...options, ifMatch: entry?.etag, ifAbsent: !entry });
   }
 
   async delete(key: Key, options: InBucket<DeleteOptions> = {}): Promise<WriteResult> {
@@ -131,13 +163,15 @@ export class JsonBucket<T = unknown> {
   /**
    * Read-modify-write without lost updates. Requires mode `siblings` or `strong`.
    * @param modify returns the new value, `null` to delete the key, or `undefined` to leave it. It may run more than once.
+   * @returns the write with its `value`, or undefined if nothing was written
    */
   async update(
     key: Key,
     modify: (current: T | undefined) => T | null | undefined | Promise<T | null | undefined>,
     options: InBucket<UpdateOptions> = {},
-  ): Promise<WriteResult | undefined> {
+  ): Promise<JsonUpdateResult<T> | undefined> {
     const ownKey = copyOfKey(key);
+    let json: string | null = null;
     const merge = async (contents: readonly SiblingContent[]) => {
       const current = this.#decode(ownKey, contents);
       const returned = modify(current);
@@ -145,9 +179,19 @@ export class JsonBucket<T = unknown> {
       const next = isThenable(returned) ? await returned : returned;
       // Returning another client's stored null unchanged must not delete the key.
       if (next === undefined || (next === null && current === null)) return undefined;
-      return next === null ? null : strictJsonText(next);
+      json = next === null ? null : strictJsonText(next);
+      return json;
     };
-    return this.#client.update(key, merge, { ...this.#scoped(options), contentType: JSON_TYPE });
+    const scoped = { ...this.#scoped(options), contentType: JSON_TYPE };
+    const written = await this.#client.update(key, merge, scoped);
+    return written && { ...written, value: json === null ? undefined : JSON.parse(json) };
+  }
+
+  /** Returns one page of entries, starting at `cursor`. A short or empty page is not necessarily the last. */
+  async listPage(options: InBucket<ListEntriesOptions> = {}): Promise<JsonPage<T>> {
+    const page = await this.#client.listPage({ ...this.#scoped(options), values: true });
+    const entries = page.entries.flatMap((result) => this.#entry(result.key, result) ?? []);
+    return { entries, cursor: page.cursor };
   }
 
   listKeys(options: InBucket<ListEntriesOptions> = {}): AsyncGenerator<Key, void> {
@@ -166,6 +210,15 @@ export class JsonBucket<T = unknown> {
   /** Subscribes to the bucket's change feed, with values. */
   changes(options: InBucket<ChangesOptions> = {}): AsyncGenerator<JsonChange<T>, void> {
     return this.#changes(copyOfOptions(options));
+  }
+
+  /** Internal: what `in` of a transaction needs. */
+  [SCOPE](): Scope<T | undefined> {
+    return {
+      options: (options) => this.#scoped(options),
+      encode: (value) => ({ value: strictJsonText(value), contentType: JSON_TYPE }),
+      decode: (key, entry) => this.#decode(key, contentsOf(entry)),
+    };
   }
 
   async *#listKeys(options: InBucket<ListEntriesOptions>): AsyncGenerator<Key, void> {
@@ -210,24 +263,24 @@ export class JsonBucket<T = unknown> {
   }
 
   #decode(key: Key, contents: readonly SiblingContent[]): T | undefined {
-    const subject = `key '${typeof key === "string" ? key : percentText(key)}' in bucket '${this.name}'`;
+    const subject = (): string => this.#failures.placeOf(this.name, key);
     let values: readonly T[];
     try {
       // Older nodes also return tombstones as siblings.
       values = contents.map((content) => content.json<T>()).filter((value) => value !== undefined);
     } catch (cause) {
-      throw new TypeError(`${subject} is not JSON: read it with the client's get()`, { cause });
+      throw new TypeError(`${subject()} is not JSON: read it with the client's get()`, { cause });
     }
     const rounded = contents.flatMap((content) => roundedIntegers(content.text() ?? ""))[0];
     if (rounded !== undefined)
       throw new TypeError(
-        `${subject} has ${rounded}, which would be rounded: use the client's get()`,
+        `${subject()} has ${rounded}, which would be rounded: use the client's get()`,
       );
     if (values.length <= 1) return values[0];
     const merged = this.#merge?.(values);
     if (merged !== undefined && merged !== null && !(merged instanceof Promise)) return merged;
     const advice = "pass jsonBucket() a synchronous merge function that returns one value";
-    throw new TypeError(`${subject} has ${values.length} siblings: ${advice}`);
+    throw new TypeError(`${subject()} has ${values.length} siblings: ${advice}`);
   }
 }
 

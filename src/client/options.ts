@@ -59,6 +59,8 @@ export interface ClientOptions {
    * `isRetry: true`. By default any such id may be a retry, which needs the replicas' write history.
    */
   readonly exclusiveWriteIds?: boolean | undefined;
+  /** With false, errors name the operation and the bucket but not the key, which may be personal data. Default true. */
+  readonly keysInErrors?: boolean | undefined;
   /**
    * Maximum concurrent calls per endpoint. Further calls are queued. Default: 64 connections, which carry up to 1,024
    * calls in batches.
@@ -107,6 +109,7 @@ const FLAGS = {
   discoverNodes: false,
   ordered: false,
   exclusiveWriteIds: false,
+  keysInErrors: true,
 };
 type Flags = Readonly<typeof FLAGS>;
 
@@ -257,6 +260,8 @@ export interface ClientModules {
   readonly mintWriteId: () => string;
   /** Called when a node has told a call to pause for the user's rate limit. */
   readonly onRateLimited?: (pauseMs: number) => void;
+  /** Messages do not start with the operation, bucket and key, because the caller shows these itself. */
+  readonly plainErrors?: boolean;
 }
 
 export const MODULES: ClientModules = {

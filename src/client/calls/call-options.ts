@@ -197,4 +197,6 @@ export interface UpdateOptions extends Omit<PutOptions, SetByUpdate> {
   readonly r?: QuorumChoice | undefined;
   /** Maximum number of read-merge-write rounds. Default 100. */
   readonly roundsMax?: number | undefined;
+  /** The new value expires when the old one would have, by this machine's clock. `ttlSeconds` then applies to a new key only. */
+  readonly keepTtl?: boolean | undefined;
 }

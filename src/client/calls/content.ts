@@ -83,12 +83,22 @@ function jsonText(value: unknown): string {
   let json: string | undefined;
   try {
     json = hasJson ? JSON.stringify(value) : undefined;
+    // A replacer is several times slower, so it runs only if something may have been lost.
+    if (json?.includes("{}") === true) JSON.stringify(value, keptField);
   } catch (error) {
     throw new TypeError(`the value cannot be written as JSON: ${String(error)}`, { cause: error });
   }
   if (json !== undefined) return json;
   const detail = `a value must be a string, bytes, or an object or array (stored as JSON), not ${shown(value)}`;
   throw new TypeError(value === null ? `${detail}; use delete() to remove a key` : detail);
+}
+
+/** A replacer for `JSON.stringify` that rejects a Map, a Set and other built-in objects that would become `{}`. */
+function keptField(name: string, field: unknown): unknown {
+  if (typeof field !== "object" || isJsonType(field) || ArrayBuffer.isView(field)) return field;
+  if (JSON.stringify(field) !== "{}") return field;
+  const advice = "convert it to an array or a plain object";
+  throw new TypeError(`${shown(field)} (at '${name}') would be stored as {}: ${advice}`);
 }
 
 /** @throws TypeError for a value that would not read back as the same type, such as NaN, a Map or a Date */

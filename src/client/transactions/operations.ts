@@ -1,6 +1,6 @@
 import { DEFAULT_BUCKET } from "../../core/buckets/bucket.ts";
 import { base64, base64url, utf8Text } from "../../core/encoding/bytes.ts";
-import { checkNames, checkOptions, copyOfKey } from "../arguments.ts";
+import { copyOfKey } from "../arguments.ts";
 import { contentOf } from "../calls/content.ts";
 import { copyOfBytes } from "../calls/copies.ts";
 import { keyBytes, targetOf } from "../calls/target.ts";
@@ -42,7 +42,7 @@ export const OPTION_NAMES = {
   increment: ["bucket", "ifMatch", "by", "min", "max", "ttlSeconds"],
 } as const;
 
-interface Write extends OperationOptions {
+export interface Write extends OperationOptions {
   readonly op: "put" | "delete" | "increment";
   readonly value?: Uint8Array;
   readonly index: number;
@@ -51,7 +51,7 @@ interface Write extends OperationOptions {
 /** All that a transaction does to one key. Each `index` is the position of the caller's operation. */
 export interface Operation extends Address {
   /** `etag` is null if the key must be absent. */
-  readonly check?: { readonly etag: string | null; readonly index: number };
+  readonly check?: { readonly etag: string | null; readonly index?: number };
   readonly write?: Write;
 }
 
@@ -62,10 +62,33 @@ export function addressOf(key: Key, bucket: string = DEFAULT_BUCKET): Address {
 /** Validates a transaction's operations and merges those of the same key, because a node accepts one per key. */
 export class Operations {
   readonly #byPath = new Map<string, Operation>();
+  readonly #source: "builder" | "function";
   #count = 0;
+  #isClosed = false;
+
+  constructor(source: "builder" | "function") {
+    this.#source = source;
+  }
 
   get all(): readonly Operation[] {
     return [...this.#byPath.values()];
+  }
+
+  /** The writes of a function, together with the checks of its reads. */
+  withChecks(checks: readonly Operation[]): readonly Operation[] {
+    const all = new Map(this.#byPath);
+    for (const checked of checks) all.set(checked.path, { ...all.get(checked.path), ...checked });
+    return [...all.values()];
+  }
+
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  /** A write that came too late would be lost silently. */
+  checkOpen(): void {
+    if (this.#isClosed)
+      throw new TypeError("the transaction has ended: await all of its work inside its function");
   }
 
   writeOf({ path }: Address): Write | undefined {
@@ -77,10 +100,11 @@ export class Operations {
   }
 
   write(op: Write["op"], key: Key, options: OperationOptions, value?: unknown): void {
-    checkNames(options, OPTION_NAMES[op]);
-    checkOptions(options);
+    this.checkOpen();
     const { bucket, ifMatch, ifAbsent } = options;
     const etags = [ifMatch, ifAbsent === true ? null : undefined].filter((e) => e !== undefined);
+    if (etags.length > 0 && this.#source === "function")
+      throw new TypeError("transact takes no ifMatch or ifAbsent: read the key with tx.get()");
     const write = { ...options, ...(op === "put" && storedOf(value, options)) };
     this.#add(addressOf(key, bucket), etags, { ...write, op, index: this.#count });
   }

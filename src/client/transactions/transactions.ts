@@ -1,19 +1,39 @@
 import { KvError } from "../../core/errors.ts";
 import { parseWriteId } from "../../core/ids.ts";
 import { checkNames, checkOptions, isTextOrBytes, shown } from "../arguments.ts";
-import type { CallOptions } from "../calls/call-options.ts";
+import type { CallOptions, UpdateOptions } from "../calls/call-options.ts";
+import type { Failures, Subject } from "../failures.ts";
 import type { ClientLimits, ClientModules } from "../options.ts";
 import type { Absent, Found } from "../responses/reading.ts";
 import type { CallRunner } from "../sending/call-runner.ts";
+import { isRejection } from "../sending/retries.ts";
+import {
+  contention,
+  isOvertaken,
+  newDeadline,
+  retryConflicts,
+  ROUNDS_MAX,
+  type Deadline,
+} from "../updating/conflict-retries.ts";
+import type { KeyUpdates } from "../updating/key-updates.ts";
 import { TransactionBuilder, type CommitOptions } from "./builder.ts";
-import { addressOf, Operations, type Key, type Operation } from "./operations.ts";
+import { addressOf, Operations, type Address, type Key, type Operation } from "./operations.ts";
+import { ReadSet } from "./read-set.ts";
 import { commit, readAtomically, type Limits, type TransactionResult } from "./requests.ts";
+import { UNSCOPED } from "./scope.ts";
+import { Transaction } from "./transaction.ts";
+
+const OUT_OF_TIME = "the function took up the whole timeout; nothing was written";
 
 /** A key of the call's bucket, or of another one. */
 export type KeyInBucket = Key | { readonly bucket?: string | undefined; readonly key: Key };
+export type TransactOptions = Pick<UpdateOptions, "timeoutMs" | "signal" | "roundsMax">;
+export type Work<T> = (tx: Transaction) => T | Promise<T>;
 
 interface Modules extends ClientModules {
   readonly runner: CallRunner;
+  readonly updates: KeyUpdates;
+  readonly failures: Failures;
 }
 
 /** Performs the client's transactions and atomic reads. */
@@ -27,13 +47,16 @@ export class Transactions {
   }
 
   builder(): TransactionBuilder {
-    return new TransactionBuilder(new Operations(), (all, options) => this.#commit(all, options));
+    return new TransactionBuilder(new Operations("builder"), UNSCOPED, (all, options) =>
+      this.#commit(all, options),
+    );
   }
 
   async read(
     keys: readonly KeyInBucket[],
     options: CallOptions,
   ): Promise<readonly (Found | Absent)[]> {
+    const { runner, failures } = this.#modules;
     const limits = this.#limitsOf(options, ["bucket"]);
     if (!Array.isArray(keys))
       throw new TypeError(`getAtomically takes a list of keys, not ${shown(keys)}`);
@@ -42,17 +65,117 @@ export class Transactions {
         ? addressOf(one, options.bucket)
         : addressOf(one.key, one.bucket ?? options.bucket),
     );
-    return readAtomically(addresses, limits, this.#modules.runner);
+    const subject = subjectOfAll("getAtomically", addresses, limits);
+    return failures.naming(subject, () => readAtomically(addresses, limits, runner));
+  }
+
+  async transact<T>(work: Work<T>, options: TransactOptions): Promise<T> {
+    const { runner, failures } = this.#modules;
+    const limits = { ...this.#limitsOf(options, ["roundsMax"]), roundsMax: options.roundsMax };
+    if (typeof work !== "function")
+      throw new TypeError(`transact takes a function, not ${shown(work)}`);
+    const last: LastRequest = { keys: [] };
+    let ended: PromiseSettledResult<T>;
+    try {
+      ended = await runner.operation(() => this.#runRounds(work, limits, last));
+    } catch (error) {
+      throw failures.named(...explained(error, last.keys, limits));
+    }
+    if (ended.status === "rejected") throw ended.reason;
+    return ended.value;
   }
 
   async #commit(all: readonly Operation[], options: CommitOptions): Promise<TransactionResult> {
-    const { runner, mintWriteId } = this.#modules;
+    const { runner, failures, mintWriteId } = this.#modules;
     const limits = this.#limitsOf(options, ["writeId", "isRetry"]);
     const writeId = parseWriteId(options.writeId ?? mintWriteId());
     try {
       return await commit(all, { ...limits, writeId, isRetry: options.isRetry }, runner);
     } catch (error) {
-      throw error instanceof KvError ? withOperation(error, all) : error;
+      throw failures.named(...explained(error, all, limits));
+    }
+  }
+
+  /**
+   * The keys are unknown before the first round. After a conflict, the transaction queues for the contended key like an
+   * `update`, so that one client's transactions do not keep conflicting with each other, and share that key's backoff.
+   */
+  async #runRounds<T>(
+    work: Work<T>,
+    { roundsMax = ROUNDS_MAX, ...limits }: Limits & Pick<TransactOptions, "roundsMax">,
+    last: LastRequest,
+  ): Promise<PromiseSettledResult<T>> {
+    const { updates, now } = this.#modules;
+    const what = "transaction";
+    const runRound = (deadline: Deadline) => this.#runRound(work, { ...limits, ...deadline }, last);
+    const first = newDeadline(limits.timeoutMs, now);
+    try {
+      return await runRound(first);
+    } catch (error) {
+      if (!isOvertaken(error)) throw error;
+      const spent = { rounds: 1, ms: limits.timeoutMs - first.leftMs() };
+      if (roundsMax <= 1) throw contention(error, { what, ...spent });
+      return updates.run(last.keys[error.data.index ?? 0]?.path ?? "", limits, (backoff) =>
+        retryConflicts(
+          runRound,
+          { ...limits, what, roundsMax, spent },
+          { ...this.#modules, backoff },
+        ),
+      );
+    }
+  }
+
+  /**
+   * The function may have read different keys at different times, and so have seen a state that never existed. Nothing
+   * that follows from its reads is reported before they are checked: no result, exception or failed increment.
+   * @returns how the function ended. Its exception is a value here, so that it is never taken for a conflict.
+   */
+  async #runRound<T>(
+    work: Work<T>,
+    { leftMs, ...limits }: Limits & Deadline,
+    last: LastRequest,
+  ): Promise<PromiseSettledResult<T>> {
+    const { runner, mintWriteId } = this.#modules;
+    limits.signal?.throwIfAborted();
+    const operations = new Operations("function");
+    const reads = new ReadSet((keys) => readAtomically((last.keys = keys), limits, runner));
+    const send = (all: readonly Operation[]) =>
+      commit(all, { ...limits, writeId: mintWriteId() }, runner).finally(() => (last.keys = all));
+    const running = (async () => work(new Transaction(operations, UNSCOPED, reads)))();
+    const ended = await this.#settled(running, reads, { leftMs, ...limits }).finally(() =>
+      operations.close(),
+    );
+    const { checks, failure } = reads;
+    if (ended.status === "rejected" && failure !== undefined && ended.reason === failure.error)
+      throw failure.error;
+    const all = ended.status === "rejected" ? checks : operations.withChecks(checks);
+    try {
+      await send(all);
+    } catch (error) {
+      if (!isRejection(error) || error.code === "condition-unmet") throw error;
+      await send(checks);
+      last.keys = all;
+      throw error;
+    }
+    return ended;
+  }
+
+  /** Waits for the function until the deadline, which moves while a read is queued or rate-limited. */
+  async #settled<T>(
+    running: Promise<T>,
+    reads: ReadSet,
+    { leftMs, signal, sharedStart }: Limits & Deadline,
+  ): Promise<PromiseSettledResult<T>> {
+    const { waits } = this.#modules.runner;
+    const settled = Promise.allSettled([running]).then(([ended]) => ended);
+    for (;;) {
+      try {
+        return await waits.wait(settled, { timeoutMs: leftMs(), signal, detail: OUT_OF_TIME });
+      } catch (error) {
+        signal?.throwIfAborted();
+        await reads.settled();
+        if (sharedStart.begunAt === undefined || leftMs() <= 1) throw reads.failure?.error ?? error;
+      }
     }
   }
 
@@ -63,11 +186,31 @@ export class Transactions {
   }
 }
 
-/** A node numbers the merged operations, and the caller its own. */
-function withOperation(error: KvError, all: readonly Operation[]): KvError {
-  const operation = all[error.data.index ?? -1];
-  if (operation === undefined) return error;
-  const { bucket, key, check, write } = operation;
-  const { index = 0 } = (error.code === "condition-unmet" ? check : write) ?? check ?? {};
-  return new KvError(error.code, error.message, { ...error.data, index, bucket, key });
+/** The keys of the latest request of a `transact`, to which the `index` of its error refers. */
+interface LastRequest {
+  keys: readonly Operation[];
+}
+
+/** Finds the operation that an error is about. A node numbers the merged operations, and the caller its own. */
+function explained(error: unknown, all: readonly Operation[], limits: Limits): [unknown, Subject] {
+  const subject = subjectOfAll("transaction", all, limits);
+  if (!(error instanceof KvError) || error === limits.signal?.reason) return [error, subject];
+  const { code, message, cause } = error;
+  const { index: sentIndex, ...data } = error.data;
+  const failed = all[sentIndex ?? Number(/\boperation (\d+)/.exec(message)?.[1])];
+  if (failed === undefined) return [error, subject];
+  const { bucket, key, check, write } = failed;
+  const about = { ...subject, bucket, key };
+  if (code === "contention") return [new KvError(code, message, data, { cause }), about];
+  const { index = 0 } = (code === "condition-unmet" ? check : write) ?? check ?? {};
+  const detail = message.replace(/\boperation \d+/, `operation ${index}`);
+  const operation = index === write?.index ? write.op : "check";
+  const own = sentIndex === undefined ? data : { ...data, index };
+  return [new KvError(code, detail, own), { ...about, operation }];
+}
+
+function subjectOfAll(name: string, keys: readonly Address[], { signal }: Limits): Subject {
+  const [bucket, ...others] = new Set(keys.map((key) => key.bucket));
+  if (others.length === 0) return { operation: name, bucket, signal };
+  return { operation: `${name} in buckets '${[bucket, ...others].join("', '")}'`, signal };
 }

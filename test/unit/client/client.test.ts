@@ -118,7 +118,9 @@ describe("unexpected responses", () => {
     const client = new KvClient({ endpoints: [node.url] });
     const error = await errorOf(client.get("k"));
     expect(error.code).toBe("answer-invalid");
-    expect(error.message).toBe("status 404, text/html: <h1>Not found</h1>");
+    expect(error.message).toBe(
+      "get of key 'k' in bucket 'default': status 404, text/html: <h1>Not found</h1>",
+    );
     expect(node.requests).toHaveLength(1);
     await client.close();
   });
@@ -167,7 +169,8 @@ describe("unexpected responses", () => {
     const client = new KvClient({ endpoints: [node.url] });
     expect(await errorOf(client.put("k", "v"))).toMatchObject({
       code: "answer-invalid",
-      message: "the response has the unknown error code 'too-new': of the future",
+      message:
+        "put of key 'k' in bucket 'default': the response has the unknown error code 'too-new': of the future",
       outcome: "not-applied",
     });
     await client.close();
@@ -215,7 +218,7 @@ describe("node status and shutdown", () => {
     const inFlight = client.put("k", "v");
     await client.close();
     expect((await inFlight).attempts).toBe(1);
-    expect((await errorOf(client.get("k"))).message).toBe("the client is closed");
+    expect((await errorOf(client.get("k"))).message).toMatch(/: the client is closed$/);
     expect(node.requests).toHaveLength(1);
   });
 });

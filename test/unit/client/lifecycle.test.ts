@@ -29,7 +29,7 @@ test("close() waits for running and queued update() calls, and new ones are reje
   const client = new KvClient({ endpoints: node.url });
   const update = () => client.update("k", () => "merged");
   const [, , , late] = await Promise.all([update(), update(), client.close(), errorOf(update())]);
-  expect(late.message).toBe("the client is closed");
+  expect(late.message).toMatch(/: the client is closed$/);
   expect(node.requests.map(({ method }) => method)).toEqual(["GET", "PUT", "GET", "PUT"]);
 });
 

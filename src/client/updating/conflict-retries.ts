@@ -1,0 +1,87 @@
+import { hasCode, KvError } from "../../core/errors.ts";
+import type { ClientModules } from "../options.ts";
+import type { SharedStart } from "../sending/call.ts";
+import type { ContentionBackoff } from "../sending/contention-backoff.ts";
+
+/** High, so that the timeout normally ends the rounds first. */
+export const ROUNDS_MAX = 100;
+
+/** The deadline that all calls of all rounds share. It starts with the first request. */
+export interface Deadline {
+  readonly sharedStart: SharedStart;
+  readonly leftMs: () => number;
+}
+
+interface Rounds {
+  readonly what: "update" | "transaction";
+  readonly timeoutMs: number;
+  readonly roundsMax?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+  /** What a round that was lost before this call has used of the limits. */
+  readonly spent?: { readonly rounds: number; readonly ms: number };
+}
+
+export function newDeadline(timeoutMs: number, now: () => number, spentMs?: number): Deadline {
+  const sharedStart = { begunAt: spentMs === undefined ? undefined : now() - spentMs };
+  return { sharedStart, leftMs: () => (sharedStart.begunAt ?? now()) + timeoutMs - now() };
+}
+
+/**
+ * Runs rounds of reading and writing until one succeeds. It starts another only if the write was rejected because of a
+ * concurrent write: only then can another round not apply the change twice.
+ */
+export async function retryConflicts<T>(
+  runRound: (deadline: Deadline) => Promise<T>,
+  { what, timeoutMs, roundsMax = ROUNDS_MAX, signal, spent }: Rounds,
+  { now, sleep, backoff }: ClientModules & { readonly backoff: ContentionBackoff },
+): Promise<T> {
+  const firstMs = backoff.begin(now());
+  if (firstMs > 0) await sleep(firstMs, signal);
+  const deadline = newDeadline(timeoutMs, now, spent?.ms);
+  const { leftMs } = deadline;
+  let lostAt = spent === undefined ? -Infinity : now();
+  for (let round = 1 + (spent?.rounds ?? 0); ; round++) {
+    const begunAt = now();
+    try {
+      const result = await runRound(deadline);
+      backoff.win(now());
+      return result;
+    } catch (error) {
+      const isLost = isOvertaken(error);
+      // Timers may end a millisecond early.
+      const isOutOfTime = leftMs() <= 1;
+      if (isLost && !isOutOfTime && round < roundsMax) {
+        if (error.code === "condition-unmet") lostAt = now();
+        const pauseMs = backoff.lose({ round, tookMs: now() - begunAt });
+        // Pause for at most half of the remaining time.
+        await sleep(Math.min(pauseMs, leftMs() / 2), signal);
+        continue;
+      }
+      const wasBusy = isOutOfTime && isUnwritten(error) && now() - lostAt < timeoutMs / 2;
+      if (hasCode(error, "condition-unmet") ? isLost : wasBusy) {
+        throw contention(error as KvError, { what, rounds: round, ms: timeoutMs - leftMs() });
+      }
+      throw error;
+    }
+  }
+}
+
+/** Reports `contention` instead of `condition-unmet`, because the caller did not set a condition. */
+export function contention(
+  cause: KvError,
+  { what, rounds, ms }: Pick<Rounds, "what"> & { readonly rounds: number; readonly ms: number },
+): KvError {
+  const detail = `the ${what} conflicted with other writers for ${rounds} rounds in ${Math.round(ms)} ms; retry, or raise timeoutMs or roundsMax`;
+  return new KvError("contention", detail, cause.data, { cause });
+}
+
+/** Another write came after the read, or the read's context was signed with a secret that has since been rotated. */
+export function isOvertaken(error: unknown): error is KvError {
+  return (
+    isUnwritten(error) && hasCode(error, "condition-unmet", "too-many-siblings", "context-invalid")
+  );
+}
+
+function isUnwritten(error: unknown): error is KvError {
+  return error instanceof KvError && error.outcome === "not-applied";
+}
