@@ -16,7 +16,9 @@ frontend public from front
     acl write method ${WRITE_METHODS.join(" ")}
     acl post method POST
     acl batch path /v1/batch
+    acl transaction path /v1/transaction
     acl replication path_reg ^/v1/mirrors/[a-z0-9][a-z0-9._-]*/replication$
+    acl reading_post path_reg ^/v1/(transaction/read|mirrors/[a-z0-9][a-z0-9._-]*/replication)$
     acl large req.body_size gt 1048576
     acl large req.body_len gt 1048576
     acl has_write_id req.fhdr(KV-Write-Id) -m len ge 1
@@ -29,16 +31,16 @@ frontend public from front
     acl first_attempt req.fhdr(KV-Attempt) -m str 1
     # A write without a KV-Write-Id (the idempotency key) gets one. KV-Attempt: 1 tells the node that the id is new.
     http-request set-header KV-Attempt 1 if post !large !has_write_id !has_attempt
-    # An increment or a batch that says it is a retry gets no id: a new one would make an increment count twice.
+    # An increment, batch or transaction that says it is a retry gets no id: with a new one it could be applied twice.
     http-request set-header KV-Write-Id %[uuid()] if post !large !has_write_id first_attempt
     http-request set-header KV-Write-Id %[uuid()] if write !post !has_write_id
     # Only a valid write id is echoed in a problem document, so it needs no escaping.
-    http-request set-var(txn.own_write_id) req.fhdr(KV-Write-Id) if write !batch !replication { req.fhdr(KV-Write-Id) -m reg ^[A-Za-z0-9._:-]{1,64}$ }
+    http-request set-var(txn.own_write_id) req.fhdr(KV-Write-Id) if write !batch !reading_post { req.fhdr(KV-Write-Id) -m reg ^[A-Za-z0-9._:-]{1,64}$ }
     http-request set-var-fmt(txn.write_id_member) '"writeId":"%[var(txn.own_write_id)]",' if { var(txn.own_write_id) -m found }
     http-request set-var(txn.outcome) str(not-applied)
     http-request set-var(txn.retry) str(after)
-    http-request set-var(txn.outcome) str(unknown) if write !replication
-    http-request set-var(txn.retry) str(same-write-id) if write !replication
+    http-request set-var(txn.outcome) str(unknown) if write !reading_post
+    http-request set-var(txn.retry) str(same-write-id) if write !reading_post
 
     # Keys are not logged, because they may contain personal data. The node's log has their hash.
     http-request set-var(txn.logged_path) path
@@ -72,9 +74,9 @@ const DEFAULTS = `defaults front
     # HAProxy's own errors, with the titles of docs/errors.md. X-Own distinguishes its own 503 from a node's. The
     # frontend removes this header.
     http-error ${rejection("request-invalid", "HAProxy could not parse the request")}
-    http-error ${rejection("route-not-found", "HAProxy proxies only /v1/kv/{bucket}/{key} and /v1/kv64/{bucket}/{base64url}, without explain, /v1/changes/{bucket}, /v1/mirrors/{bucket}/replication, /v1/batch and /v1/errors/{code}")}
+    http-error ${rejection("route-not-found", "HAProxy proxies only /v1/kv/{bucket}/{key} and /v1/kv64/{bucket}/{base64url}, without explain, /v1/changes/{bucket}, /v1/mirrors/{bucket}/replication, /v1/batch, /v1/transaction, /v1/transaction/read and /v1/errors/{code}")}
     http-error ${rejection("request-timeout", "the headers must arrive within 10 s, the body within 60 s")}
-    http-error ${rejection("value-too-large", "HAProxy accepts at most 1 MiB for a value and 4 MiB for a batch")}
+    http-error ${rejection("value-too-large", "HAProxy accepts at most 1 MiB for a value and 4 MiB for a batch or transaction")}
     ${FAILURE_REPLIES}`;
 
 const ROUTES = String.raw`    # ---- routes --------------------------------------------------------------------------------------
@@ -84,11 +86,11 @@ const ROUTES = String.raw`    # ---- routes ------------------------------------
     http-request return ${rejection("headers-too-large", "all headers together must stay within 16 KiB")} if { req.hdrs,length gt 16384 }
     # Matches the raw target, which is also what a node receives and takes literally: dot segments and escapes
     # lead nowhere else. "explain", however it is escaped, is for operators, who query a node directly.
-    http-request deny deny_status 404 unless batch || replication || { path_beg /v1/kv/ /v1/kv64/ /v1/changes/ /v1/errors/ }
+    http-request deny deny_status 404 unless batch || transaction || reading_post || { path_beg /v1/kv/ /v1/kv64/ /v1/changes/ /v1/errors/ }
     http-request deny deny_status 404 if { url -m reg -i ^[^?]*\?(.*&)?(e|%65)(x|%78)(p|%70)(l|%6c)(a|%61)(i|%69)(n|%6e)(=|&|$) }
     http-request deny deny_status 400 unless { req.hdr(Host) -m found }
     http-request deny deny_status 400 if read { req.hdr(Transfer-Encoding) -m found }
-    http-request deny deny_status 413 if large !batch || { req.body_size gt 4194304 }
+    http-request deny deny_status 413 if large !batch !transaction || { req.body_size gt 4194304 }
 
     # The long timeout applies to a "timeout" above 2,400 ms (the TypeScript client's default), and to one that is not
     # a plain number, because a node may still parse it as one. If the node cannot, it rejects the request immediately.
@@ -106,8 +108,8 @@ const ROUTES = String.raw`    # ---- routes ------------------------------------
     # This id groups the attempts of one request.
     http-request set-header X-Request-Tries %[uuid()] if write
 
-    # A batch that is large or has no write id gets one attempt, with the long timeout.
-    http-request set-var(txn.once) bool(true) if batch large || batch !has_write_id
+    # A batch or transaction that is large or has no write id gets one attempt, with the long timeout.
+    http-request set-var(txn.once) bool(true) if large || batch !has_write_id || transaction !has_write_id
     http-request set-var(txn.patient) bool(true) if { var(txn.once) -m bool }
 
     http-after-response set-status 502 if { res.hdr(X-Own) 503 }
@@ -115,5 +117,5 @@ const ROUTES = String.raw`    # ---- routes ------------------------------------
 
     use_backend stream if { var(txn.stream) -m bool } { method GET }
     use_backend any if { nbsrv(read) eq 0 }
-    use_backend write if write !replication
+    use_backend write if write !reading_post
     default_backend read`;

@@ -9,10 +9,10 @@ const PROBLEMS: readonly (readonly [ErrorCode, string])[] = [
   ["request-invalid", "nginx could not parse the request"],
   [
     "route-not-found",
-    "nginx proxies only /v1/kv/{bucket}/{key} and /v1/kv64/{bucket}/{base64url}, without explain, /v1/changes/{bucket}, /v1/mirrors/{bucket}/replication, /v1/batch and /v1/errors/{code}",
+    "nginx proxies only /v1/kv/{bucket}/{key} and /v1/kv64/{bucket}/{base64url}, without explain, /v1/changes/{bucket}, /v1/mirrors/{bucket}/replication, /v1/batch, /v1/transaction, /v1/transaction/read and /v1/errors/{code}",
   ],
   ["method-not-allowed", `use ${alternatives(KEY_METHODS)} for a key`],
-  ["value-too-large", "a value is limited to 1 MiB and a batch to 4 MiB"],
+  ["value-too-large", "a value is limited to 1 MiB and a batch or transaction to 4 MiB"],
   ["uri-too-long", "the request line must stay within 8 KiB"],
   ["headers-too-large", "each header must stay within 8 KiB, all together within 32 KiB"],
   [
@@ -49,6 +49,7 @@ const REQUEST_MAPS = String.raw`    # ---- request classification --------------
     # The nodes decide which methods a route allows, and respond to CORS preflight requests.
     map "$kv_method $request_uri" $kv_op {
         "~^POST /v1/batch(\?|$)" batch;
+        "~^POST /v1/transaction/read(\?|$)" atomic_read;
         "~^POST /v1/mirrors/" read;
         "~^(${WRITE_METHODS.join("|")}) " write;
         default read;
@@ -71,7 +72,8 @@ const REQUEST_MAPS = String.raw`    # ---- request classification --------------
     }
     map "$kv_op$kv_patience|$http_transfer_encoding|$http_quorate_read_only|$kv_write_id" $kv_handler {
         "~*^read\w*\|chunked" malformed; # in @read, the 400 for a broken chunk could not become a problem document
-        "~^read" read$kv_patience;
+        "~*^atomic_read\w*\|chunked" write$kv_patience;
+        "~^(atomic_)?read" read$kv_patience;
         "~^batch.*\|$" once;
         "~^batch\|\w*\|1\|" read_batch; # the reads that the TypeScript client coalesces
         default write$kv_patience;
@@ -84,7 +86,7 @@ const REQUEST_MAPS = String.raw`    # ---- request classification --------------
         default $request_id;
     }
     # A write without a KV-Write-Id (the idempotency key) gets one, so that a retry is recognised as the same write.
-    # An increment or a batch that says it is a retry gets no id: a new one would make an increment count twice.
+    # An increment, batch or transaction that says it is a retry gets no id: with a new one it could be applied twice.
     map "$kv_method $http_kv_attempt|$http_kv_write_id" $kv_write_id {
         "~^POST 1?\|$" $request_id;
         "~^(${WRITE_METHODS.filter((method) => method !== "POST").join("|")}) [^|]*\|$" $request_id;

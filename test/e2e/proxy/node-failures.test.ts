@@ -134,6 +134,36 @@ describeEachProxy("in front of real nodes", (program) => {
     expect(await (await fetch(directUrl(delayed.path))).text()).toBe("newer");
   });
 
+  test("when a node is killed between a commit and its response, the transaction commits once", async () => {
+    await cluster.recoverNodes();
+    await fetch(directUrl("/v1/buckets/bank"), { method: "PUT", body: '{"mode": "strong"}' });
+    let isKilled = false;
+    await using relay = await FakeNode.open(async (request) => {
+      const response = await forwardRequest(request, cluster.node("n1").url).catch(() => undefined);
+      if (request.method !== "POST" || response?.status !== 200) return response ?? "reset";
+      await cluster.node("n1").kill();
+      isKilled = true;
+      return "reset";
+    });
+    const { port } = (await start(program, relay)).proxy;
+    const post = async (target: string, json: object): Promise<unknown> => {
+      const response = await send({ port, method: "POST", target, body: JSON.stringify(json) });
+      expect(response.status, response.body).toBe(200);
+      return JSON.parse(response.body);
+    };
+    const keys = ["from", "to"].map((key) => ({ bucket: "bank", key: program.program + key }));
+    const operations = keys.map((key, at) => ({ ...key, op: "increment", by: at === 0 ? -1 : 1 }));
+    let count = 0;
+    do {
+      await post("/v1/transaction", { operations });
+      count += 1;
+      // oxlint-disable-next-line no-unmodified-loop-condition -- the relay sets it
+    } while (!isKilled);
+    expect(await post("/v1/transaction/read", { keys })).toMatchObject({
+      results: [{ value: `-${count}` }, { value: `${count}` }],
+    });
+  });
+
   test("batched increments without write ids are applied once while one node hangs and another drains", async () => {
     const { nodes, proxy } = await start(program);
     const [hung, drained, other] = nodes;
