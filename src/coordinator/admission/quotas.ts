@@ -157,7 +157,12 @@ export class Quotas {
         if (verdict === "full" || verdict instanceof KvError) throw this.#rejection(verdict, item);
         return verdict === "unless-growing" ? { ...item, mustNotGrow: true } : item;
       });
-      return await run(admitted, this.#leftOf(timeoutMs, check.until));
+      const limited = admitted.find(({ mustNotGrow }) => mustNotGrow);
+      return await run(admitted, this.#leftOf(timeoutMs, check.until)).catch((error: unknown) => {
+        // After a commit step, the outcome is unknown and must stay so.
+        const hasGrown = hasCode(error, "quota-exceeded") && error.outcome === "not-applied";
+        throw hasGrown && limited !== undefined ? this.#rejection("full", limited) : error;
+      });
     } finally {
       for (const [quota, bytes] of check.reserved) quota.leave(bytes);
     }

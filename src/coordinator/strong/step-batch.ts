@@ -51,12 +51,12 @@ interface Effect extends Pick<StepResult, "earlier" | "rejection"> {
 
 /** The proposal of one step of a transaction. `coordinator/transactions/attempt.ts` explains why the steps are safe. */
 export class StepBatch implements OperationBatch {
-  readonly purpose: WritePurpose;
   readonly preparePurpose: WritePurpose;
   readonly writes: readonly ForwardPlan[];
   readonly listsWrite: boolean;
   readonly #plan: ForwardPlan;
   readonly #step: Step;
+  readonly #stages: boolean;
   readonly #modules: Modules;
   /** That of the latest round. */
   #effect: Effect = {};
@@ -67,11 +67,15 @@ export class StepBatch implements OperationBatch {
     this.#step = step;
     this.#modules = modules;
     // A nearly full disk or a mirror's state may refuse a new intent, but not the end of one.
-    const stages = step.kind === "lock" && step.writes;
-    this.purpose = stages ? "client" : "repair";
-    this.preparePurpose = stages && reserveWriteOf(plan) === undefined ? "client" : "repair";
+    this.#stages = step.kind === "lock" && step.writes;
+    this.preparePurpose = this.#stages && reserveWriteOf(plan) === undefined ? "client" : "repair";
     this.writes = step.kind === "reject" || (step.kind === "lock" && step.isAnchor) ? [plan] : [];
     this.listsWrite = step.kind === "commit" || (step.kind === "release" && !!step.committedAt);
+  }
+
+  /** A rejected lock only proposes the same value again. */
+  get purpose(): WritePurpose {
+    return this.#stages && this.#effect.change !== undefined ? "client" : this.preparePurpose;
   }
 
   changesNothing(prepared: Prepared, present: Version | undefined): boolean {

@@ -116,6 +116,8 @@ interface CommitQueueModules {
   readonly onStorageError: (error: unknown) => void;
 }
 
+type ProposedWrite = Pick<QueuedWrite, "record"> & Partial<Pick<QueuedWrite, "key">>;
+
 /**
  * The only path by which a node writes records (group commit). It takes the queued writes, reads the old records that
  * are not cached, merges, writes one batch with at most one fsync, and then responds to all writers. The next batch
@@ -165,7 +167,7 @@ export class CommitQueue {
    * @param ahead the writes that will be queued before it
    */
   refusalOf(
-    write: Pick<QueuedWrite, "record">,
+    write: ProposedWrite,
     purpose: WritePurpose | MaintenanceWrite,
     ahead: Backlog = NO_BACKLOG,
   ): Refusal | undefined {
@@ -284,11 +286,11 @@ export class CommitQueue {
   }
 
   /** A promise has no record. Proposers send it as a repair if the proposal is a delete or a lease. */
-  #fitsReserve(
-    { record }: Pick<QueuedWrite, "record">,
-    purpose: WritePurpose | MaintenanceWrite,
-  ): boolean {
-    const { space } = this.#modules;
+  #fitsReserve({ key, record }: ProposedWrite, purpose: WritePurpose | MaintenanceWrite): boolean {
+    const { intents, space } = this.#modules;
+    // An intent must be able to end with less space than it was placed with, or its key could not even be deleted.
+    if (purpose === "repair" && key !== undefined && intents.has(key))
+      return space.admits("upkeep");
     if (record === undefined) return purpose === "repair" && space.admits("delete");
     const kind = reserveWriteIn(record);
     return kind !== undefined && space.admits(kind);
