@@ -83,7 +83,8 @@ function callOf(keys: readonly Address[], body: object) {
     const detail = `there are ${keys.length} keys, but at most ${TRANSACTION_KEYS_MAX} are allowed`;
     throw new KvError("batch-too-large", detail);
   }
-  const headers = { "content-type": "application/json" };
+  // A node must be able to tell a first attempt from a retry that is not marked. Retries overwrite the number.
+  const headers = { "content-type": "application/json", "kv-attempt": "1" };
   const bytes = textBytes(JSON.stringify(body));
   return { method: "POST", headers, body: bytes, keys, writeId: undefined } as const;
 }

@@ -54,6 +54,11 @@ const operations: Partial<Operations> = {
     await duringWait();
     return items.map(() => ({ kind: "failed", error: EXECUTED }));
   },
+  transact: () => Promise.reject(EXECUTED),
+  readAtomically: async () => {
+    await duringWait();
+    return [];
+  },
 };
 
 beforeEach(async () => {
@@ -132,6 +137,42 @@ describe.each([
       results: [{ status }, { status: EXECUTED.status }],
     });
   });
+
+  test("while an atomic read runs, it is denied", async () => {
+    duringWait = () => setUsers(changed);
+    const body = '{"keys": [{"key": "a"}, {"bucket": "other", "key": "b"}]}';
+    expect((await send("POST /v1/transaction/read", { body })).status).toBe(status);
+  });
+});
+
+test.each([
+  ["reader", { op: "check", bucket: "app" }, EXECUTED.status],
+  ["reader", { op: "delete", bucket: "app" }, 403],
+  ["writer", { op: "delete", bucket: "app" }, EXECUTED.status],
+  ["writer", { op: "check", bucket: "other" }, 403],
+])("a %s of bucket app that ends a transaction with %j gets %i", async (role, last, status) => {
+  await setUsers({ ada: { ...ADA, role, buckets: ["app"] } });
+  const both = [
+    { op: "check", bucket: "app", key: "a", ifMatch: "*" },
+    { ...last, key: "b", ifMatch: "*" },
+  ];
+  const body = JSON.stringify({ operations: both });
+  expect((await send("POST /v1/transaction", { body })).status).toBe(status);
+  expect(audited("denied")).toMatchObject(status === 403 ? [{ bucket: last.bucket }] : []);
+});
+
+test.each([
+  ["/v1/transaction", "operations", { op: "delete" }, "unknown"],
+  ["/v1/transaction/read", "keys", {}, "not-applied"],
+])("each key of %s counts towards the rate limit", async (path, field, fields, outcome) => {
+  await setUsers({ ada: { ...ADA, requestsPerSecond: 1 } });
+  const items = Array.from({ length: 100 }, (_, at) => ({ ...fields, key: `k${at}` }));
+  const body = JSON.stringify({ [field]: items });
+  expect((await send(`POST ${path}`, { body })).status).not.toBe(429);
+  const headers = { ...AUTHORIZED, "kv-write-id": "w", "kv-attempt": "2" };
+  const retry = await send(`POST ${path}`, { body, headers });
+  expect(await retry.json()).toMatchObject({ code: "rate-limited", outcome });
+  expect(Number(retry.headers.get("retry-after"))).toBeGreaterThan(50);
 });
 
 test.each([

@@ -2,7 +2,7 @@ import { KvError } from "../../../../core/errors.ts";
 import { BATCH_BYTES_MAX } from "../../../../core/limits/batch-limits.ts";
 import { etagOf } from "../../../../core/version/etag.ts";
 import { TRANSACTION_KEYS_MAX } from "../../../../core/version/strong/intent.ts";
-import type { KeyAddress, Operations } from "../../../../ports/operations.ts";
+import type { KeyAddress, Operations, TransactionOperation } from "../../../../ports/operations.ts";
 import type { Diagnostics } from "../../debug/diagnostics.ts";
 import type { Exchange } from "../exchange.ts";
 import { itemsOf } from "../request/batch-items.ts";
@@ -10,6 +10,7 @@ import { readBody } from "../request/body.ts";
 import { checkConditionals } from "../request/conditions.ts";
 import { checkDigests } from "../request/digests.ts";
 import { attemptOf, checkKvHeaders, parseQuery, writeIdOf } from "../request/parameters.ts";
+import type { RequestHead } from "../request/request-head.ts";
 import { splitTarget } from "../request/target.ts";
 import { parseKeys, parseOperations } from "../request/transaction-items.ts";
 import { batchBody } from "../response/batch-body.ts";
@@ -28,13 +29,13 @@ export async function handleTransaction(
 ): Promise<void> {
   const { access, request, requestId, sentAfter, traceparent, span, user } = exchange;
   const writeId = writeIdOf(request);
-  const attempt = attemptOf(request);
   const { items, timeoutMs } = await receive(exchange, "transaction", "operations");
   const operations = parseOperations(items);
   for (const { bucket, key, write } of operations)
     access.authorize({ role: write === undefined ? "reader" : "writer", bucket, key });
   for (const { bucket, key, write } of operations)
     modules.diagnostics.hotKeys.count(bucket, key, write === undefined ? "reads" : "writes");
+  const attempt = attemptFor(operations, request);
   const sent = { writeId, attempt, sentAfter, arrival: exchange, timeoutMs };
   const result = await modules.operations
     .transact({ operations, ...sent, requestId, traceparent, span, user })
@@ -86,6 +87,23 @@ async function receive(
   const items = itemsOf(body, { what, field, max: TRANSACTION_KEYS_MAX });
   exchange.access.charge(Math.max(1, items.length));
   return { items, timeoutMs: exchange.remainingOf(timeoutMs) };
+}
+
+/**
+ * A write id without `KV-Attempt` is a first attempt, except with an increment. As for a single increment, it must
+ * then be ruled out that the id was used before, even if the replicas have forgotten some writes.
+ * @throws KvError `header-invalid`
+ */
+function attemptFor(operations: readonly TransactionOperation[], request: RequestHead): number {
+  const { "kv-attempt": marked, "kv-write-id": writeId } = request.headers;
+  const attempt = attemptOf(request);
+  if (writeId === undefined && attempt > 1) {
+    const detail =
+      "a retried transaction needs the KV-Write-Id of its first attempt, or it could commit twice";
+    throw new KvError("header-invalid", detail);
+  }
+  if (writeId === undefined || marked !== undefined) return attempt;
+  return operations.some(({ write }) => write?.kind === "increment") ? 2 : 1;
 }
 
 /** Adds the key to the rejection of one operation. */

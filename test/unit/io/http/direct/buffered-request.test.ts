@@ -31,6 +31,8 @@ test("the HTTP fast path parses a simple GET, PUT or DELETE of a key", () => {
 test("the HTTP fast path parses a small POST /v1/batch, but not similar methods and paths", () => {
   const rest = ` HTTP/1.1\r\n${HOST}Content-Length: 2\r\n\r\n{}`;
   expect(parse(`POST /v1/batch?timeout=9${rest}`)?.takeBody()).toHaveLength(2);
+  for (const path of ["/v1/transaction", "/v1/transaction/read"])
+    expect(parse(`POST ${path}${rest}`)?.takeBody()).toHaveLength(2);
   for (const line of ["POST /v1/batches", "GET /v1/batch", "POST /v1/kv/b/k"]) {
     expect(parse(line + rest)).toBeUndefined();
   }
