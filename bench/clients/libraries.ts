@@ -1,7 +1,8 @@
 /** Each store's usual Node client. A process imports only the library that it measures. */
 import { pathToFileURL } from "node:url";
 import type * as Quorate from "../../src/client/client.ts";
-import type { Store } from "./store.ts";
+import { VALUE_BYTES, valueOf, type Store } from "./store.ts";
+import { keyName, keySetOf } from "../load/keys.ts";
 
 interface QuorateConnection {
   readonly library: "KvClient";
@@ -9,6 +10,8 @@ interface QuorateConnection {
   readonly module: string;
   readonly options: Quorate.ClientOptions;
   readonly bucket: string;
+  /** A `transaction` also writes two other keys of the set, as etcd's `Txn` does. */
+  readonly write?: "put" | "transaction";
 }
 
 export type Connection =
@@ -24,7 +27,7 @@ export function openStore(connection: Connection): Promise<Store> {
   return openRedis(connection.port);
 }
 
-async function openQuorate({ module, options, bucket }: QuorateConnection): Promise<Store> {
+async function openQuorate({ module, options, bucket, write }: QuorateConnection): Promise<Store> {
   const { KvClient } = (await import(pathToFileURL(module).href)) as typeof Quorate;
   const client = new KvClient(options);
   const inBucket = { bucket };
@@ -33,9 +36,22 @@ async function openQuorate({ module, options, bucket }: QuorateConnection): Prom
       const reading = await client.get(key, inBucket);
       return reading.kind === "value" ? reading.text() : undefined;
     },
-    put: (key, value) => client.put(key, value, inBucket),
+    put(key, value) {
+      if (write !== "transaction") return client.put(key, value, inBucket);
+      const transaction = client.transaction();
+      for (const each of keysBeside(key)) transaction.put(each, valueOf(each), inBucket);
+      return transaction.commit();
+    },
     close: () => client.close(),
   };
+}
+
+/** The key and two others, a third of its set apart. */
+function keysBeside(key: string): readonly string[] {
+  const keySet = keySetOf(VALUE_BYTES);
+  const first = Number(key.slice(keySet.prefix.length));
+  const stride = Math.floor(keySet.count / 3);
+  return [0, 1, 2].map((nth) => keyName(keySet, (first + nth * stride) % keySet.count));
 }
 
 async function openEtcd(url: string): Promise<Store> {

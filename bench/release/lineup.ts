@@ -81,6 +81,22 @@ export class Lineup implements AsyncDisposable {
     return this.#filled(name, pids, { library: "KvClient", module, bucket, options });
   }
 
+  /** One HTTP request for each write, on the keys that `kvClient` has stored in the `strong` bucket. */
+  async requests(name: string, nodes: Nodes, write: "put" | "transaction"): Promise<Driven> {
+    const options = { endpoints: nodes.urls, autoBatch: false };
+    const client = {
+      library: "KvClient",
+      module: nodes.client,
+      bucket: "strong",
+      options,
+      write,
+    } as const;
+    return {
+      ...drivenBy(this.#own(new ClientProcess(name, client)), name, nodes.pids),
+      writesOnly: true,
+    };
+  }
+
   /** Starts etcd and stores the keys. */
   async etcd(): Promise<Etcd> {
     const etcd = this.#own(await startEtcd());

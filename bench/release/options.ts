@@ -3,8 +3,8 @@ import { PREVIOUS_COMMIT } from "../../test/support/previous-release/release.ts"
 import { atLeastOne } from "../options.ts";
 
 /** The parts that the performance page shows. */
-const PAGE_PARTS = ["etcd", "clients", "single", "lone"] as const;
-const PARTS = [...PAGE_PARTS, "previous", "txn"] as const;
+const PAGE_PARTS = ["etcd", "txn", "clients", "single", "lone"] as const;
+const PARTS = [...PAGE_PARTS, "previous"] as const;
 export type Part = (typeof PARTS)[number];
 
 export interface ReleaseOptions {

@@ -6,6 +6,8 @@ import type { Sample } from "./rounds.ts";
 export const NAMES = {
   grpc: "etcd, gRPC",
   txn: "etcd, `Txn` of 3 keys",
+  transaction: "Quorate, transaction of 3 keys",
+  unbatched: "Quorate, single `strong` PUT",
   strong: "Quorate, `strong`",
   lww: "Quorate, `lww`",
   async: "Quorate, `lww`, `async`",

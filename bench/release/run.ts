@@ -90,7 +90,14 @@ async function concurrentCalls(
       pids: etcd.pids,
       drive: (turn) => (turn.mix === GET ? reads : writes).drive(turn),
     });
-    if (parts.includes("txn")) await add(lineup.grpc(NAMES.txn, etcd, writes.urls, "Txn"));
+    if (parts.includes("txn")) {
+      await add(lineup.grpc(NAMES.txn, etcd, writes.urls, "Txn"));
+      await add(await lineup.requests(NAMES.unbatched, nodes, "put"), NODE_WARM_UP_SECONDS / 4);
+      await add(
+        await lineup.requests(NAMES.transaction, nodes, "transaction"),
+        NODE_WARM_UP_SECONDS / 2,
+      );
+    }
     if (parts.includes("clients")) await add(lineup.etcd3(NAMES.etcd3, etcd), 3);
   }
   if (parts.includes("clients")) {
@@ -106,11 +113,15 @@ async function concurrentCalls(
   const samples: Sample[] = [];
   // Creating a bucket makes every `strong` key prepare again, and in 0.7.0 so does each minute. The rounds measure the
   // steady state, so these keys are written just before the first round.
-  const strong = contenders.filter(
-    ({ name }) => name === NAMES.strong || name === NAMES.strongBefore,
-  );
+  const strong: readonly string[] = [NAMES.strong, NAMES.strongBefore];
+  const rewritten = contenders.filter(({ name }) => strong.includes(name));
   if (!quick)
-    await measure(strong, { mixes: [PUT], rounds: 1, seconds: NODE_WARM_UP_SECONDS, connections });
+    await measure(rewritten, {
+      mixes: [PUT],
+      rounds: 1,
+      seconds: NODE_WARM_UP_SECONDS,
+      connections,
+    });
   for (const mix of mixes)
     samples.push(...(await measure(contenders, { mixes: [mix], rounds, seconds, connections })));
   return { samples, etcdLayout };

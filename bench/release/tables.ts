@@ -15,6 +15,7 @@ export function blocksOf(results: Results): Readonly<Record<string, string>> {
   return {
     run: runText(results),
     etcd: etcdTable(results),
+    transactions: transactionsTable(results.series.concurrent),
     clients: clientsTable(results.series.concurrent),
     single: singleTable(results.series.single),
     lone: loneTable(results),
@@ -71,11 +72,24 @@ function etcdTable({ series: { concurrent: samples }, etcdLayout }: Results): st
   ].join("\n");
 }
 
-function clientsTable(samples: readonly Sample[]): string {
-  const { async, tls, etcd3, nats, redis, strongBefore, lwwBefore, txn } = NAMES;
+function transactionsTable(samples: readonly Sample[]): string {
+  const { txn, transaction, unbatched } = NAMES;
   return tableOf(
     samples,
-    [async, tls, etcd3, nats, redis, strongBefore, lwwBefore, txn],
+    [unbatched, transaction, txn],
+    [
+      ["calls/s", cell(samples, PUT, "perSecond")],
+      ["CPU µs per call", cell(samples, PUT, "serverMicros")],
+      ["CPU ÷ single PUT", ratioCell(samples, PUT, "serverMicros", () => unbatched)],
+    ],
+  );
+}
+
+function clientsTable(samples: readonly Sample[]): string {
+  const { async, tls, etcd3, nats, redis, strongBefore, lwwBefore } = NAMES;
+  return tableOf(
+    samples,
+    [async, tls, etcd3, nats, redis, strongBefore, lwwBefore],
     [
       ["writes/s", cell(samples, PUT, "perSecond")],
       ["CPU µs per write", cell(samples, PUT, "serverMicros")],

@@ -213,3 +213,20 @@ test("a put commits on a key that has just expired, although its version is ahea
   await cluster.run(transact(cluster.node(1), [put("a", "new")]));
   expect(valueOf(await cluster.run(cluster.node(1).get("a")))).toBe("new");
 });
+
+test("the stored bytes level off under sustained transactions", async () => {
+  // Only the write history grows, for ten minutes.
+  const cluster = await openStrong({ options: { forgetAfterMs: 60_000 } });
+  const node = cluster.node(1);
+  const bytesAfter = async (minutes: number): Promise<number> => {
+    for (let count = 0; count < 30 * minutes; count++) {
+      await cluster.run(transact(node, [add("a", -1), add("b", 1), put("c", "value")]));
+      await cluster.time.advance(2_000);
+    }
+    // The journal of the Merkle trees is a ring, which takes longer to fill.
+    const entries = node.disk.entries().filter(([key]) => key[0] !== "h".charCodeAt(0));
+    return entries.reduce((sum, [key, value]) => sum + key.length + value.length, 0);
+  };
+  const level = await bytesAfter(12);
+  expect(await bytesAfter(4)).toBeLessThan(level * 1.1);
+});
