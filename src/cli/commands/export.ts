@@ -32,7 +32,7 @@ interface ExportFlags extends KeyFlags, Choice {
 export function addExport(program: KvCommand, shell: Shell): void {
   const command = program
     .command("export")
-    .argument("<FILE>", "file to write, - for stdout")
+    .argument("<FILE>", "JSON Lines file to write, - for stdout")
     .summary("write the values of listed keys to a file")
     .description(DESCRIPTION)
     .requiredOption("--keys <FILE>", "file of the keys to export, - for stdin");
@@ -49,7 +49,8 @@ export function addExport(program: KvCommand, shell: Shell): void {
 }
 
 const DESCRIPTION = `Reads the values of the keys that --keys lists, and writes them as rows that
-kv import can read.
+kv import can read. FILE gets JSON Lines, whatever its name is, because a table
+cannot hold binary values and siblings.
 
 The --keys file has one JSON object per line, as printed by kv ls -o jsonl. If
 -b is given, the keys are read from that bucket, whatever the lines name:
@@ -80,6 +81,8 @@ async function exportTo(
   await using keys = await openRowFile(flags.keys, { choice, keysOnly: true, shell, onNote });
   const { bytes, entries, readAs } = keys;
   if (readAs !== undefined) await output.note(readAs);
+  const warning = formatWarning(file);
+  if (warning !== undefined) await output.warn(warning);
   await using client = await RowClient.open(flags, { concurrency, signal });
   const sink = await openSink(file, shell);
   // Rows on the same terminal would garble the progress bar.
@@ -115,6 +118,13 @@ async function exportTo(
   } finally {
     progress.close();
   }
+}
+
+function formatWarning(file: string): string | undefined {
+  const extension = /\.(csv|tsv|xlsx?)$/i.exec(file)?.[1]?.toLowerCase();
+  if (extension === undefined) return undefined;
+  const filter = `[.key, .value] | ${extension === "tsv" ? "@tsv" : "@csv"}`;
+  return `'${file}' gets JSON Lines, despite its name; for a table of text values, export to - and pipe that into: jq -r '${filter}'`;
 }
 
 function unread({ stopped, failed }: ExportTally): string {

@@ -68,9 +68,12 @@ function plain(name: string): string {
   return name.toLowerCase().replaceAll(/[^a-z\d]/g, "");
 }
 
+/** Case matters only among columns that differ in nothing else. */
 function indexOf(names: readonly string[], wanted: string): number {
-  const at = names.indexOf(wanted);
-  if (at !== -1) return at;
+  if (names.includes(wanted)) return names.indexOf(wanted);
+  const alike = names.filter((name) => name.toLowerCase() === wanted.toLowerCase());
+  if (alike.length > 1) throw unclear(`'${wanted}' could mean any of the columns ${listed(alike)}`);
+  if (alike[0] !== undefined) return names.indexOf(alike[0]);
   throw unclear(`there is no column '${wanted}', but there are: ${listed(names)}`);
 }
 

@@ -44,6 +44,14 @@ describe("kv export", () => {
     expect(read?.query.get("r")).toBe("all");
   });
 
+  test("warns that a file named .csv gets JSON Lines", async () => {
+    await using node = await FakeNode.open(withReadiness(storesValues()));
+    const options = { env: { KV_ENDPOINTS: node.url }, stdin: '{"key":"a"}' };
+    const result = await kv(["export", join(folder, "out.CSV"), "--keys", "-"], options);
+    expect(result.exitCode).toBe(0);
+    expect(result.stderr).toMatch(/out\.CSV' gets JSON Lines.*@csv/);
+  });
+
   test("rows exported from 'default' are imported into it even if KV_BUCKET names another bucket", async () => {
     await using node = await FakeNode.open(withReadiness(storesValues()));
     const env = { KV_ENDPOINTS: node.url };

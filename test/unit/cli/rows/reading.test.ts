@@ -162,6 +162,15 @@ describe("columns in kv import:", () => {
     );
   });
 
+  test("a column's name matches in any case, unless that is ambiguous", async () => {
+    const choice = { keyColumn: "sku", valueColumn: "name" };
+    expect((await read("SKU,Name\n7,tea\n", choice)).rows).toEqual(["7=tea"]);
+    expect((await read("SKU,sku,name\n7,8,tea\n", choice)).rows).toEqual(["8=tea"]);
+    expect((await read("SKU,Sku,name\n7,8,tea\n", choice)).fatalError).toBe(
+      "'sku' could mean any of the columns 'SKU', 'Sku'",
+    );
+  });
+
   test("with only a key column, the value is the whole row as JSON", async () => {
     const { rows } = await read(people, { keyColumn: "id" });
     expect(rows).toEqual(['7={"id":"7","name":"Ann, B.","age":"41"}']);
