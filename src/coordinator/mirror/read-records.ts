@@ -82,7 +82,7 @@ export async function readRecords(
       return { key, records: [...stored.values()] };
     });
     const resolved = await resolveRecords(versions, plan, modules);
-    records.push(...resolved.map(withoutIntent));
+    records.push(...resolved);
     bytes += sizeOf(resolved);
     count += reads.length;
   }
@@ -143,7 +143,8 @@ export async function resolveRecords(
   const { open } = await resolveChanges(differing, { replicasOf, now: NO_TIMESTAMP }, { settle });
   const [failure] = open.values();
   if (failure !== undefined) throw failure;
-  return [...agreed, ...[...merged].flatMap(([key, record]) => (record ? [{ key, record }] : []))];
+  const settled = [...merged].flatMap(([key, record]) => (record ? [{ key, record }] : []));
+  return [...agreed, ...settled].map(withoutIntent);
 }
 
 /** A transaction is decided at its own site. The peer gets each version once its key has it. */
