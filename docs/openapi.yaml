@@ -1465,6 +1465,72 @@ paths:
         "414": { $ref: "#/components/responses/Problem414" }
         "431": { $ref: "#/components/responses/Problem431" }
         "500": { $ref: "#/components/responses/Problem500" }
+  /v1/pause:
+    parameters:
+      - $ref: "#/components/parameters/RequestId"
+      - $ref: "#/components/parameters/Traceparent"
+      - $ref: "#/components/parameters/Timeout"
+    post:
+      operationId: pauseWrites
+      tags: [operators]
+      summary: Pause writes to strong buckets for a consistent backup, and end the transactions in flight
+      description: |
+        Requires the role `operator`. Writes wait for at most a second. A repeated request does not extend the pause,
+        and starts no new one until as much time has passed again. A member may miss the pause, so a caller must check
+        the change feeds, as `kv backup create --consistent` does.
+      responses:
+        "200":
+          description: Every transaction that had locked a key at the time `at` has ended
+          headers:
+            KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
+            Server-Timing: { $ref: "#/components/headers/Server-Timing" }
+            traceparent: { $ref: "#/components/headers/traceparent" }
+            Cache-Control: { $ref: "#/components/headers/Cache-Control" }
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [at, clockErrorMs, buckets]
+                additionalProperties: false
+                properties:
+                  at: { type: string, format: date-time }
+                  clockErrorMs:
+                    { type: integer, description: How far a member's clock may be behind `at`. }
+                  buckets:
+                    type: array
+                    items: { type: string }
+                    description: The strong buckets, except those that a mirror writes.
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "409": { $ref: "#/components/responses/Problem409" }
+        "413": { $ref: "#/components/responses/Problem413" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
+    delete:
+      operationId: resumeWrites
+      tags: [operators]
+      summary: End the pause early
+      description: Requires the role `operator`.
+      responses:
+        "204":
+          description: The members that responded accept writes again
+          headers:
+            KV-Request-Id: { $ref: "#/components/headers/KV-Request-Id" }
+            Server-Timing: { $ref: "#/components/headers/Server-Timing" }
+            traceparent: { $ref: "#/components/headers/traceparent" }
+        "400": { $ref: "#/components/responses/Problem400" }
+        "401": { $ref: "#/components/responses/Problem401" }
+        "403": { $ref: "#/components/responses/Problem403" }
+        "408": { $ref: "#/components/responses/Problem408" }
+        "409": { $ref: "#/components/responses/Problem409" }
+        "414": { $ref: "#/components/responses/Problem414" }
+        "431": { $ref: "#/components/responses/Problem431" }
+        "500": { $ref: "#/components/responses/Problem500" }
+        "503": { $ref: "#/components/responses/Problem503" }
   /v1/mirrors:
     parameters:
       - $ref: "#/components/parameters/MirrorTimeout"

@@ -13,6 +13,8 @@ import { createWhenReleased } from "./cluster-config/removed-bucket-names.ts";
 import type { Reports } from "./peers/reports.ts";
 import type { Mirrors } from "../ports/mirrors.ts";
 import type { Clock } from "../ports/clock.ts";
+import { ClusterPause } from "./pause/cluster-pause.ts";
+import type { PauseMember } from "./pause/pause-member.ts";
 
 const CONFIRMATION_MS_MAX = 2_000;
 
@@ -23,17 +25,27 @@ export interface BaseNodeParts {
   /** A member proposes configuration changes itself. A coordinator-only node forwards them to a member. */
   readonly changes: Pick<ConfigChanges, "change">;
   readonly mirrors: Mirrors;
+  readonly pauseMember?: PauseMember;
   readonly purger?: BucketPurger;
 }
 
 /** The part of `ServedNode` that is the same for members and coordinator-only nodes. It is documented there. */
 export abstract class BaseNode {
+  readonly writePause: ClusterPause;
   readonly #parts: BaseNodeParts;
   readonly #joinCheck: JoinCheck;
 
   protected constructor(parts: BaseNodeParts) {
     const { changes, cluster, environment } = parts;
     this.#parts = parts;
+    const { guards, membership } = cluster;
+    this.writePause = new ClusterPause({
+      ...environment,
+      ...guards,
+      isPrompt: (node) => node === environment.self || membership.isAtLeast(node, "prompt"),
+      member: parts.pauseMember,
+      transport: membership.transport,
+    });
     this.#joinCheck = new JoinCheck({
       changes,
       clock: environment.clock,
@@ -83,6 +95,12 @@ export abstract class BaseNode {
     if (change.kind === "put" && change.expect !== "present") {
       const modules = { ...environment, purger, transport: cluster.membership.transport };
       return createWhenReleased(send, { name: change.name, timeoutMs }, modules);
+    }
+    if (change.kind === "remove") {
+      const begun = this.clock.now();
+      return this.writePause.removing(change.name, () =>
+        send(timeoutMs && Math.max(1, timeoutMs - (this.clock.now() - begun))),
+      );
     }
     const changed = await send(timeoutMs);
     await this.#joinCheck.check(change, changed);

@@ -86,6 +86,8 @@ export function liveView(config: Config, modules: LiveViewModules): NodeView {
     member: (id) => node.member(id),
     reports: () => node.reports.others(),
     compaction: (action, timeoutMs) => node.compaction(action, timeoutMs),
+    pause: () => node.writePause.pause(),
+    resume: () => node.writePause.resume(),
     convergence: (action, timeoutMs) => node.convergence(action, timeoutMs),
     usage: (timeoutMs) => node.usage(timeoutMs),
     bucket: (name) => node.clusterConfig.buckets.get(name),

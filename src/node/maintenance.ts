@@ -74,6 +74,7 @@ export class Maintenance {
   readonly convergence: LocalConvergence;
   readonly enrolment: VoterEnrolment;
   readonly finaliser: Finaliser;
+  readonly intents: IntentRecovery;
   readonly purger: BucketPurger;
   readonly stage: Stage;
   readonly transfers: Transfers;
@@ -126,6 +127,8 @@ export class Maintenance {
     replicas.watch((peer, key) => this.missed(peer, key));
     this.#sweeper = createSweeper(options, modules);
     this.purger = createPurger(modules);
+    const resolve = coordinator.resolve.bind(coordinator);
+    this.intents = new IntentRecovery({ ...modules, repair, resolve });
     this.finaliser = new Finaliser(options, {
       changes,
       clock,
@@ -155,6 +158,7 @@ export class Maintenance {
       this.treeExchange,
       createRemovedNames(self, modules, this.purger),
       ...createKeyRepairs(options, modules),
+      this.intents,
     ];
     this.#local = [
       this.compaction,
@@ -210,12 +214,7 @@ function repairOf({
 /** The tasks that each find and repair one kind of key. */
 function createKeyRepairs(options: MaintenanceOptions, modules: MaintenanceModules): Worker[] {
   const repair = repairOf(modules);
-  const resolve = modules.coordinator.resolve.bind(modules.coordinator);
-  return [
-    createDamageRepair(options, modules),
-    new LeaseRevoker(options, { ...modules, repair }),
-    new IntentRecovery({ ...modules, repair, resolve }),
-  ];
+  return [createDamageRepair(options, modules), new LeaseRevoker(options, { ...modules, repair })];
 }
 
 function createSweeper(options: MaintenanceOptions, modules: MaintenanceModules): Sweeper {

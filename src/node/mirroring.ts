@@ -101,6 +101,7 @@ export class Mirroring {
         return arePrompt && layout.transfer === undefined && ownership.resync.isFullyInSync;
       },
       areCoordinatorsLagging: () => membership.propagation.areCoordinatorsLagging,
+      drainIntents: (bucket) => maintenance.intents.drain(bucket),
       retainedBytes: (bucket) => maintenance.retainedBytes(bucket),
       store,
     });

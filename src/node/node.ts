@@ -25,6 +25,7 @@ import { Ownership, type OwnershipOptions } from "./ownership.ts";
 import { Coordinators } from "./membership/coordinators.ts";
 import { announceLeave } from "./membership/coordinator-heartbeat.ts";
 import type { MembershipOptions } from "./membership/membership.ts";
+import { PauseMember } from "./pause/pause-member.ts";
 import { Peering, type PeeringOptions } from "./peering.ts";
 import { Handshakes } from "./peers/handshakes.ts";
 import { MemberReplicas } from "./peers/member-replicas.ts";
@@ -99,6 +100,7 @@ interface ControlParts {
   readonly changes: ConfigChanges;
   readonly maintenance: Maintenance;
   readonly mirroring: Mirroring;
+  readonly pauseMember: PauseMember;
   readonly peering: Peering;
   readonly gauges: StateGauges;
   readonly usage: UsageReports;
@@ -126,6 +128,7 @@ export class Node extends BaseNode implements ServedNode {
       coordination: requests.coordination,
       changes: control.changes,
       mirrors: control.mirroring.service,
+      pauseMember: control.pauseMember,
       purger: control.maintenance.purger,
     });
     this.#parts = parts;
@@ -405,6 +408,7 @@ function createControlParts(
     changes,
     maintenance,
   });
+  const pauseMember = createPauseMember(parts, maintenance);
   const peering = new Peering(options, {
     ballots,
     changes,
@@ -416,6 +420,7 @@ function createControlParts(
     handshakes,
     membership,
     mirrorMember: mirroring.member,
+    pauseMember,
     sequencer,
     replica,
     reports,
@@ -435,7 +440,15 @@ function createControlParts(
     store,
     telemetry,
   });
-  return { changes, maintenance, mirroring, peering, gauges, usage };
+  return { changes, maintenance, mirroring, pauseMember, peering, gauges, usage };
+}
+
+function createPauseMember(
+  { environment, persistent, requests }: Omit<NodeParts, "control">,
+  { intents }: Maintenance,
+): PauseMember {
+  const isInSync = (partition: number): boolean => persistent.ownership.resync.isInSync(partition);
+  return new PauseMember({ ...environment, intents, isInSync, pause: requests.sequencer.pause });
 }
 
 function createConfigurationChanges(

@@ -22,6 +22,7 @@ import { PeerServer } from "./peers/peer-server.ts";
 import type { Reports } from "./peers/reports.ts";
 import type { UsageReports } from "./usage/usage-reports.ts";
 import type { QuotaCounter } from "./usage/quota-counter.ts";
+import type { PauseMember } from "./pause/pause-member.ts";
 import type { MirrorMember } from "./mirror/mirror-member.ts";
 
 export interface PeeringOptions extends IdleModeOptions {
@@ -39,6 +40,7 @@ interface PeeringModules {
   readonly handshakes: Handshakes;
   readonly membership: Membership;
   readonly mirrorMember: Pick<MirrorMember, "respond">;
+  readonly pauseMember: Pick<PauseMember, "respond">;
   readonly sequencer: Sequencer;
   readonly replica: PeerHandler;
   readonly reports: Reports;
@@ -89,6 +91,7 @@ export class Peering {
       onGc: (action) => maintenance.respondToGc(action),
       onSizes: (bucket) => modules.quotaCounter.respond(bucket),
       onMirror: (json) => modules.mirrorMember.respond(json),
+      onPause: (json) => modules.pauseMember.respond(json),
       onPurge: () => maintenance.purger.respond(),
       onUsage: () => modules.usage.respond(),
       onPeerReport: (report) => reports.receive(report),

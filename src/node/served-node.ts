@@ -8,6 +8,7 @@ import type {
   CopyBlocker,
   CopyView,
   MemberView,
+  NodeView,
   ResyncView,
   SalvageLoss,
   TombstoneGcView,
@@ -29,6 +30,7 @@ export interface ServedNode {
   /** The clock by which `operations` reads instants. */
   readonly clock: Clock;
   readonly mirrors: Mirrors;
+  readonly writePause: Pick<NodeView, "pause" | "resume">;
   /** The status reports of all nodes, including this one. */
   readonly reports: Reports;
   readonly clusterConfig: ClusterConfig;

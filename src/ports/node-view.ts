@@ -154,7 +154,22 @@ export interface NodeView {
   convergence(action: ConvergenceAction, timeoutMs?: number): Promise<RepairStatus>;
   /** Requests the progress of a compaction from all members, and may start one. Takes at most 1.5 seconds. */
   compaction(action: CompactionAction, timeoutMs?: number): Promise<CompactionStatus>;
+  /**
+   * Pauses writes to `strong` buckets for at most a second, and ends the transactions in flight. A member may miss the
+   * pause, so only the second part is guaranteed.
+   * @throws KvError `members-missing`, `upgrade-incomplete`
+   */
+  pause(): Promise<Paused>;
+  /** Ends the pause early. @throws KvError `upgrade-incomplete` */
+  resume(): Promise<void>;
   bucket(name: BucketName): BucketProperties | undefined;
+}
+
+export interface Paused {
+  /** Every transaction that had locked a key by this time has ended. */
+  readonly atMs: number;
+  /** The `strong` buckets, except those that a mirror writes. */
+  readonly buckets: readonly BucketName[];
 }
 
 /** What a salvage may have lost, and no other replica can supply. */

@@ -26,6 +26,7 @@ export class BackupWriter {
   }
 
   async begin(kind: Kind): Promise<void> {
+    if (kind.bucket === this.#kind.bucket && kind.isNews === this.#kind.isNews) return;
     await this.#end();
     this.#kind = kind;
   }

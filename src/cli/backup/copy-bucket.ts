@@ -1,8 +1,8 @@
 import { completeReadQuorum } from "../../client/calls/bucket-calls.ts";
 import { setImmediate } from "node:timers/promises";
-import type { Bucket, ChangedValue, KeyValue, KvClient } from "../../client/client.ts";
+import type { Bucket, ChangedValue, ChangesPage, KeyValue, KvClient } from "../../client/client.ts";
 import { utf8 } from "../../core/encoding/bytes.ts";
-import { hasCode } from "../../core/errors.ts";
+import { hasCode, KvError } from "../../core/errors.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { ROW_TIMEOUT_MS } from "../rows/row-client.ts";
 import type { Content, Row } from "../rows/row.ts";
@@ -38,7 +38,8 @@ export class BucketCopier {
   #cursor: string | undefined;
   /** All keys were listed, not only changes. */
   #isFullCopy = false;
-  #listedMs = 0;
+  #fullCopyReason: string | undefined;
+  #fromMs = 0;
   #rows = 0;
 
   constructor(bucket: Bucket, modules: CopyModules) {
@@ -52,25 +53,47 @@ export class BucketCopier {
     if (since === undefined) await this.#list();
   }
 
-  /** Adds the changes made since `begin`. */
-  async finish(): Promise<Copied> {
+  get copied(): Copied {
+    return {
+      isWhole: this.#isFullCopy,
+      rows: this.#rows,
+      cursor: this.#cursor,
+      fromMs: this.#fromMs,
+      fullCopyReason: this.#fullCopyReason,
+    };
+  }
+
+  /** Adds the changes made since `begin`, or since the last call. */
+  async finish(): Promise<void> {
     try {
-      return await this.#finish();
+      await this.#finish();
     } catch (error) {
       if (!hasCode(error, "cursor-too-old", "cursor-invalid", "changes-off")) throw error;
       await this.#list();
       // The node's advice is for subscribers; an operator must not read it as "discard your backup".
-      const fullCopyReason = error.message.replace(/: [^:]*without a cursor$/, "");
-      return { ...(await this.#finish()), fullCopyReason };
+      this.#fullCopyReason = error.message.replace(/: [^:]*without a cursor$/, "");
+      await this.#finish();
     }
   }
 
-  async #finish(): Promise<Copied> {
+  /** The changes after those that were appended. */
+  async nextPage(): Promise<ChangesPage<ChangedValue>> {
+    const [{ name }, since] = [this.#bucket, this.#cursor];
+    if (since === undefined)
+      throw new KvError("changes-off", `bucket '${name}' had no change feed when it was copied`);
+    return this.#modules.client.changesPage(name, { since, values: true, ...this.#limits() });
+  }
+
+  async append({ changes, cursor }: ChangesPage<ChangedValue>): Promise<void> {
+    await this.#modules.writer.begin({ bucket: this.#bucket.name, isNews: true });
+    for (const change of changes) await this.#add(change.key, contentsOf(change));
+    this.#cursor = cursor;
+  }
+
+  async #finish(): Promise<void> {
     // A bucket that was removed during its listing may have been created again.
     if (this.#cursor === undefined && !this.#isFullCopy) await this.#list();
-    const since = this.#cursor;
-    const caughtUp = since === undefined ? { fromMs: this.#listedMs } : await this.#catchUp(since);
-    return { isWhole: this.#isFullCopy, rows: this.#rows, ...caughtUp };
+    if (this.#cursor !== undefined) await this.#catchUp();
   }
 
   async #list(): Promise<void> {
@@ -78,7 +101,7 @@ export class BucketCopier {
     const bucket = this.#bucket.name;
     await writer.forget(bucket);
     this.#rows = 0;
-    this.#listedMs = await time.before();
+    this.#fromMs = await time.before();
     this.#cursor = await this.#cursorNow();
     await writer.begin({ bucket, isNews: false });
     const options = {
@@ -107,21 +130,14 @@ export class BucketCopier {
   }
 
   /** Adds changes until the feed has caught up with the time of the last request. */
-  async #catchUp(since: string): Promise<Pick<Copied, "fromMs" | "cursor">> {
-    const { client, time, writer } = this.#modules;
+  async #catchUp(): Promise<void> {
     const { name } = this.#bucket;
     const deadline = performance.now() + CATCH_UP_MS_MAX;
-    await writer.begin({ bucket: name, isNews: true });
-    for (let cursor = since; ;) {
-      const fromMs = await time.before();
-      const page = await client.changesPage(name, {
-        since: cursor,
-        values: true,
-        ...this.#limits(),
-      });
-      for (const change of page.changes) await this.#add(change.key, contentsOf(change));
-      cursor = page.cursor;
-      if (page.isCurrent) return { cursor, fromMs };
+    for (;;) {
+      this.#fromMs = await this.#modules.time.before();
+      const page = await this.nextPage();
+      await this.append(page);
+      if (page.isCurrent) return;
       if (performance.now() < deadline) continue;
       throw new CliError(
         EXIT.unavailable,

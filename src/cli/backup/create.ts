@@ -9,11 +9,13 @@ import { ROW_TIMEOUT_MS } from "../rows/row-client.ts";
 import type { Sink } from "../rows/sink.ts";
 import { BackupWriter } from "./backup-writer.ts";
 import type { Chain } from "./chain.ts";
+import { checkBuckets, copyConsistently, type ConsistentModules } from "./consistent.ts";
 import { BucketCopier, type Copied } from "./copy-bucket.ts";
 import {
   FORMAT,
   type ClusterName,
   type Manifest,
+  type MirrorPoint,
   type Needed,
   type TokenFloor,
 } from "./manifest.ts";
@@ -26,6 +28,8 @@ export interface CreateModules {
   readonly time: Pick<NodeTime, "before" | "after">;
   readonly tokenFloor: () => Promise<TokenFloor>;
   readonly mirrors: () => Promise<readonly MirrorStatus[]>;
+  /** Set for a consistent backup. */
+  readonly consistent?: ConsistentModules | undefined;
   readonly signal: AbortSignal;
   readonly onRow: () => void;
   readonly onNote: (text: string) => Promise<void>;
@@ -49,12 +53,11 @@ export async function createBackup(
   const { sink, time, onNote } = modules;
   const writer = new BackupWriter(sink);
   const copying = new Copying(earlier, { ...modules, writer });
-  const listedMs = await copying.begin();
-  // A mirrored bucket has a change feed, which is read after this and so has everything that the mirror had stored.
-  const mirrors = new Map(
-    (await modules.mirrors()).map((each) => [each.bucket, mirrorPointOf(each)]),
-  );
-  const copies = await copying.finish();
+  // Fails before the copy if the cluster cannot pause, or the user may not.
+  await modules.consistent?.resume();
+  const consistent = modules.consistent && (await copyConsistently(copying, modules.consistent));
+  if (consistent === undefined) await copying.catchUp();
+  const { copies, listedMs, mirrors } = copying;
   for (const copy of earlier === undefined ? [] : copies) {
     const cursor = earlier && cursorIn(earlier, copy.properties.name);
     if (copy.copied.isWhole) await onNote(fullCopyReason(copy, cursor));
@@ -79,6 +82,7 @@ export async function createBackup(
     from: new Date(fromMs).toISOString(),
     to: new Date(await time.after()).toISOString(),
     tokens: hasTokens ? await modules.tokenFloor() : undefined,
+    consistent,
     needs: neededBy(copies, earlier),
     buckets: copies.map(({ properties, copied: { isWhole, cursor, rows } }) => ({
       properties,
@@ -95,6 +99,9 @@ type CopyingModules = CreateModules & { readonly writer: BackupWriter };
 
 /** Copies the buckets one by one, and then the changes made to them in the meantime. */
 class Copying {
+  /** Every bucket created before this time is copied. */
+  listedMs = 0;
+  mirrors: ReadonlyMap<string, MirrorPoint | undefined> = new Map();
   readonly #earlier: Chain | undefined;
   readonly #modules: CopyingModules;
   readonly #copiers = new Map<string, BucketCopier>();
@@ -105,15 +112,38 @@ class Copying {
     this.#modules = modules;
   }
 
-  /** @returns a time such that every bucket created before it is copied */
-  async begin(): Promise<number> {
-    const { client, signal, time } = this.#modules;
+  get copies(): readonly Copy[] {
+    return this.#buckets.flatMap((properties) => {
+      const copier = this.copierOf(properties.name);
+      return copier === undefined ? [] : [{ properties, copied: copier.copied }];
+    });
+  }
+
+  copierOf(bucket: string): BucketCopier | undefined {
+    return this.#buckets.some(({ name }) => name === bucket)
+      ? this.#copiers.get(bucket)
+      : undefined;
+  }
+
+  /** May be called again, to add what has changed since. */
+  async catchUp(): Promise<void> {
+    await this.#copyNewBuckets();
+    // A mirrored bucket has a change feed, which is read after this and so has everything that the mirror had stored.
+    const mirrors = await this.#modules.mirrors();
+    this.mirrors = new Map(mirrors.map((each) => [each.bucket, mirrorPointOf(each)]));
+    for (const bucket of this.#buckets)
+      await this.#unlessRemoved(bucket, async () => this.#copiers.get(bucket.name)?.finish());
+  }
+
+  async #copyNewBuckets(): Promise<void> {
+    const { client, consistent, mirrors, signal, time } = this.#modules;
     for (;;) {
-      const listedMs = await time.before();
+      this.listedMs = await time.before();
       const { buckets } = await client.admin.buckets({ timeoutMs: ROW_TIMEOUT_MS, signal });
+      if (consistent !== undefined) checkBuckets(buckets, await mirrors());
       this.#buckets = buckets;
       const added = buckets.filter(({ name }) => !this.#copiers.has(name));
-      if (added.length === 0) return listedMs;
+      if (added.length === 0) return;
       for (const bucket of added) {
         const copier = new BucketCopier(bucket, this.#modules);
         this.#copiers.set(bucket.name, copier);
@@ -123,25 +153,15 @@ class Copying {
     }
   }
 
-  async finish(): Promise<readonly Copy[]> {
-    const copies: Copy[] = [];
-    for (const properties of this.#buckets) {
-      const copier = this.#copiers.get(properties.name);
-      const copied = copier && (await this.#unlessRemoved(properties, () => copier.finish()));
-      if (copied !== undefined) copies.push({ properties, copied });
-    }
-    return copies;
-  }
-
-  async #unlessRemoved<T>({ name }: Bucket, work: () => Promise<T>): Promise<T | undefined> {
+  async #unlessRemoved({ name }: Bucket, work: () => Promise<void>): Promise<void> {
     const { onNote, writer } = this.#modules;
     try {
-      return await work();
+      await work();
     } catch (error) {
       if (!hasCode(error, "bucket-not-found")) throw error;
+      this.#copiers.delete(name);
       await writer.forget(name);
       await onNote(`bucket '${name}' was removed during the backup, and is left out`);
-      return undefined;
     }
   }
 }

@@ -23,7 +23,16 @@ export interface Manifest {
   readonly buckets: readonly BucketCopy[];
   /** Absent if no bucket is strong, or if a release before 0.6.0 wrote the backup. */
   readonly tokens?: TokenFloor | undefined;
+  /** Set by `--consistent`. Earlier releases ignore it. */
+  readonly consistent?: Consistency | undefined;
   readonly blocks: readonly Block[];
+}
+
+/** These buckets have the state of one moment, and so no part of a transaction without the rest. */
+export interface Consistency {
+  /** ISO 8601, by one node's clock. */
+  readonly at: string;
+  readonly buckets: readonly string[];
 }
 
 /** How far the cluster's fencing tokens had got at the end of the backup. */

@@ -78,7 +78,7 @@ export function afterRefusal(
 
 type Attempt =
   | Ended
-  /** The replica has waited a while for a transaction to release the key, and applied nothing. */
+  /** The replica has waited a while for a transaction to release the key or a pause to end, and applied nothing. */
   | { readonly kind: "locked" }
   /** The replica provably applied nothing. */
   | { readonly kind: "refused"; readonly refusal: KvError | undefined };
@@ -164,7 +164,8 @@ export function attemptOf(
 }
 
 function lockedError({ identity: { writeId } }: ForwardPlan): KvError {
-  const detail = "timed out while transactions held the key; nothing was written; retry";
+  const detail =
+    "timed out while transactions held the key, or a backup paused writes; nothing was written; retry";
   return new KvError("overloaded", detail, { writeId, retryAfterMs: LOCKED_LEFT_MS_MIN });
 }
 

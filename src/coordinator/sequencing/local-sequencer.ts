@@ -27,6 +27,7 @@ import { notSequenced, type SequencerPlan } from "../key-sequencer.ts";
 import { dependsOnConfig, type Bucket, type ReplicaSet } from "../../core/layout/replica-set.ts";
 import { traceFields } from "../../core/trace-context.ts";
 import { WaitQueues, type WaitQueuesModules } from "../waiting/wait-queues.ts";
+import { WritePause } from "./write-pause.ts";
 import { KeyLocks } from "./key-locks.ts";
 import type { WriteClass } from "../../core/limits/free-space.ts";
 import { reserveWriteOf } from "../../core/usage/reserve-writes.ts";
@@ -65,6 +66,7 @@ interface LocalSequencerModules
  * Sequences writes to `siblings` and `strong` keys of which this node is a replica, under a lock per key.
  */
 export class LocalSequencer implements Sequencer {
+  readonly pause: WritePause;
   readonly waitQueues: WaitQueues;
   readonly #operationsMax: number;
   readonly #modules: LocalSequencerModules;
@@ -91,6 +93,7 @@ export class LocalSequencer implements Sequencer {
     this.#proposer = proposer;
     const lock = (plan: SequencerPlan) => this.#lock(plan);
     this.#strong = new Combiner({ ...modules, proposer, lock });
+    this.pause = new WritePause(modules);
     this.waitQueues = new WaitQueues(modules);
     this.#locks = new KeyLocks(modules.clock);
     this.#intents = new IntentQueues({ ...modules, sequencers: modules.sequencersWith(this) });
@@ -102,6 +105,7 @@ export class LocalSequencer implements Sequencer {
    */
   async close(): Promise<void> {
     this.#isStopping = true;
+    this.pause.end();
     this.waitQueues.close();
     if (this.#inflight.total > 0) {
       const idle = new Promise<void>((resolve) => {
@@ -159,7 +163,11 @@ export class LocalSequencer implements Sequencer {
     deadline.halve();
     let value: SequencerResponse;
     try {
-      if (request.step === undefined) {
+      const held = this.pause.hold(request, deadline);
+      if (held !== undefined) {
+        await held;
+        value = { kind: "locked", intent: undefined };
+      } else if (request.step === undefined) {
         value = await this.#run(request, deadline);
         if (value.kind === "locked")
           value = await this.#intents.wait(

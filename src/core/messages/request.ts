@@ -126,6 +126,8 @@ export type PeerRequest =
   | { readonly kind: "gc"; readonly action: CompactionAction | "flush" }
   /** A `MemberRequest` about a mirror. Requires the feature `mirrors`. */
   | { readonly kind: "mirror"; readonly json: Uint8Array }
+  /** A `PauseRequest`. Requires the feature `transactions`. */
+  | { readonly kind: "pause"; readonly json: Uint8Array }
   /** These three are sent by coordinator-only nodes. */
   | { readonly kind: "coordinator-heartbeat"; readonly heartbeat: CoordinatorHeartbeatMessage }
   | { readonly kind: "missed"; readonly missed: MissedWrites }
@@ -221,6 +223,7 @@ const REQUEST_WRITE_MANY_SYNC = 0x47;
 const REQUEST_WRITE_MANY_ASYNC = 0x48;
 const REQUEST_WRITE_MANY_MIRRORED = 0xc5;
 const REQUEST_MIRROR = 0xc6;
+const REQUEST_PAUSE = 0xb4;
 const REQUEST_SEQUENCE_MANY = 0x81;
 const REQUEST_VOTE_MANY = 0x82;
 const REQUEST_LISTS = {
@@ -272,6 +275,7 @@ function encodeBody(writer: ByteWriter, request: PeerRequest): void {
     case "sizes":
       return writer.shortText(request.bucket);
     case "mirror":
+    case "pause":
       return writeSealed(writer, request.json);
     case "peer-report":
       return encodePeerReport(writer, request.message);
@@ -384,6 +388,8 @@ function kindByte(request: PeerRequest): number {
       return REQUEST_SIZES;
     case "mirror":
       return REQUEST_MIRROR;
+    case "pause":
+      return REQUEST_PAUSE;
     case "peer-report":
       return REQUEST_PEER_REPORT;
     case "scan":
@@ -482,6 +488,8 @@ function decodeBody(reader: ByteReader, kind: number): PeerRequest {
 /** The requests that are not about single keys. */
 function decodeOtherBody(reader: ByteReader, kind: number): PeerRequest {
   switch (kind) {
+    case REQUEST_PAUSE:
+      return { kind: "pause", json: copyBytes(readSealed(reader)) };
     case REQUEST_MIRROR:
       return { kind: "mirror", json: copyBytes(readSealed(reader)) };
     case REQUEST_HEARTBEAT:

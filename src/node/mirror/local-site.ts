@@ -191,6 +191,7 @@ export class LocalSite {
 
 const FAILURE_TEXTS: Readonly<Record<string, string>> = {
   "epoch-mismatch": "does not have the latest configuration yet",
+  overloaded: "is busy, or waits for a transaction to end",
   resynchronising: "is waiting for a resync, a rebalance or another member",
 };
 

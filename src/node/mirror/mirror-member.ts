@@ -75,6 +75,8 @@ interface MirrorMemberModules {
   /** No resync or rebalance is copying records to this member, and no message to a peer is overdue. */
   readonly isQuiescent: () => boolean;
   readonly areCoordinatorsLagging: () => boolean;
+  /** As `IntentRecovery.drain`. */
+  readonly drainIntents: (bucket: BucketName) => Promise<boolean>;
   readonly retainedBytes: (bucket: BucketName) => number;
   readonly store: Pick<Store, "commits" | "put" | "renewActor" | "storage">;
   readonly telemetry: Telemetry;
@@ -175,6 +177,11 @@ export class MirrorMember {
       records === "settled" && clusterConfig().mirrors?.get(bucket)?.phase === "demoting";
     if (isDraining && this.#modules.areCoordinatorsLagging()) return OUTDATED;
     if (barrier !== undefined) await store.commits.betweenCommits(async () => {});
+    if (isDraining) {
+      // The end of a transaction passes a read-only bucket, so its version could appear after the target's last read.
+      if (!(await this.#modules.drainIntents(bucket))) return BUSY;
+      await store.commits.betweenCommits(async () => {});
+    }
     const state = this.#bucket(bucket);
     if (report !== undefined) {
       state.reports.delete(report.node);
@@ -280,6 +287,7 @@ export class MirrorMember {
 }
 
 const OUTDATED = { kind: "refused", reason: "epoch-mismatch" } as const;
+const BUSY = { kind: "refused", reason: "overloaded" } as const;
 
 function storageKey(bucket: BucketName): Uint8Array {
   return metaKey(`mirror/${bucket}`);

@@ -26,6 +26,7 @@ import type { MirrorComparison, Mirrors } from "../../ports/mirrors.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { ActionModules } from "./action-modules.ts";
 import { checkOrigin, originsOf } from "./add-mirror.ts";
+import type { SiteSummary } from "./local-site.ts";
 import { statusOf } from "./mirror-status.ts";
 import { applyAction, applyPromotion, removeMirror } from "./operator-actions.ts";
 
@@ -139,7 +140,7 @@ export class MirrorService implements Mirrors {
     // Without all members the mirror continues as usual, and the worker reports why the promotion waits.
     const all =
       request.kind === "drain"
-        ? await local.barrier(bucket, mirror, "settled").catch(() => undefined)
+        ? await this.#settle(bucket, mirror).catch(() => undefined)
         : undefined;
     const { checkpoint, report, timestamp } =
       all ?? local.cached(bucket, mirror) ?? (await local.quorum(mirror, { bucket }));
@@ -166,6 +167,13 @@ export class MirrorService implements Mirrors {
       },
       request,
     );
+  }
+
+  /** Ending an intent can copy it to a member that has just passed the barrier, so a demoting source needs two. */
+  async #settle(bucket: BucketName, mirror: Mirror): Promise<SiteSummary> {
+    const { local } = this.#modules;
+    if (mirror.phase === "demoting") await local.barrier(bucket, mirror, "settled");
+    return local.barrier(bucket, mirror, "settled");
   }
 
   /** The source stops accepting writes when it sees `drainedRevision`, so no bucket of a promotion shows it before all do. */

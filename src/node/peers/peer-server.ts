@@ -77,6 +77,7 @@ interface PeerServerModules {
   readonly onUsage: () => ReplicaResponse<Report>;
   readonly onSizes: (bucket: BucketName) => ReplicaResponse<Report>;
   /** Never rejects. */
+  readonly onPause: (json: Uint8Array) => Promise<ReplicaResponse<Report>>;
   readonly onMirror: (json: Uint8Array) => Promise<ReplicaResponse<Report>>;
   readonly onPeerReport: (message: PeerReportMessage) => void;
   /**
@@ -124,6 +125,7 @@ const QUERIES: ReadonlySet<PeerRequest["kind"]> = new Set([
   "timestamp-many",
   "list",
   "log",
+  "pause",
   "read",
   "read-many",
   "scan",
@@ -255,6 +257,7 @@ export class PeerServer {
       case "usage":
       case "sizes":
       case "mirror":
+      case "pause":
       case "peer-report":
       case "scan":
       case "tree":
@@ -294,6 +297,9 @@ export class PeerServer {
         return encodedBy(encodeWriteResponse, to)({ kind: "ok", value: "applied" });
       case "mirror":
         void this.#modules.onMirror(request.json).then(encodedBy(encodeReportResponse, to));
+        return;
+      case "pause":
+        void this.#modules.onPause(request.json).then(encodedBy(encodeReportResponse, to));
         return;
       case "scan":
         void this.#modules.onScan(request.scan, deadline).then(encodedBy(encodeScanResponse, to));

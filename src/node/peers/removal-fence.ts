@@ -70,6 +70,7 @@ function bucketsOf(
     case "heartbeat":
     case "mirror":
     case "missed":
+    case "pause":
     case "peer-report":
     case "purge":
     case "report":

@@ -1,7 +1,8 @@
+import type { BucketName } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { PATIENCE_MS_MAX, type Intent } from "../../core/version/strong/intent.ts";
-import type { Clock } from "../../ports/clock.ts";
+import { sleep, type Clock } from "../../ports/clock.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 import { StorageError } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
@@ -11,6 +12,10 @@ import type { Store } from "../store/store.ts";
 import { repairOnLiveReplicas, Repairs } from "./repairs.ts";
 
 const SWEEP_INTERVAL_MS = 500;
+/** How long a drain lets running transactions finish before it aborts them. */
+const DRAIN_GRACE_MS = 100;
+const DRAIN_MS_MAX = 1_000;
+const DRAIN_POLL_MS = 5;
 
 interface IntentRecoveryModules {
   readonly clock: Clock;
@@ -34,19 +39,43 @@ export class IntentRecovery extends Worker {
     this.#repairs = new Repairs(modules);
   }
 
+  /**
+   * Ends the transactions that have an intent on this replica now, in one bucket or in all.
+   * @returns false if one has not ended in time
+   */
+  async drain(bucket?: BucketName): Promise<boolean> {
+    const { clock, store } = this.#modules;
+    const { intents } = store;
+    if (!intents.isComplete) await this.#load();
+    const begun = clock.now();
+    let recovery: Promise<void> | undefined;
+    while (intents.isComplete && !this.isStopped && clock.now() < begun + DRAIN_MS_MAX) {
+      const isPatient = clock.now() < begun + DRAIN_GRACE_MS;
+      const left = intents.keysUpTo(isPatient ? Infinity : begun, bucket);
+      if (left.length === 0) return true;
+      if (!isPatient) recovery ??= this.#recoverAll(left);
+      await sleep(clock, DRAIN_POLL_MS);
+    }
+    return false;
+  }
+
   async #sweep(): Promise<void> {
     const { clock, store, telemetry } = this.#modules;
     const { intents } = store;
     if (!intents.isComplete) await this.#load();
     const overdueAt = clock.now() - PATIENCE_MS_MAX;
-    await this.#repairs.run(intents.keysUpTo(overdueAt), {
+    await this.#recoverAll(intents.keysUpTo(overdueAt));
+    telemetry.metrics.stuckIntents.with().set(intents.keysUpTo(overdueAt).length);
+  }
+
+  #recoverAll(keys: readonly RecordKey[]): Promise<void> {
+    return this.#repairs.run(keys, {
       repair: (key) => this.#recover(key),
       isEnded: () => this.isStopped,
       onFailure: () => {
         // The next sweep finds the key again.
       },
     });
-    telemetry.metrics.stuckIntents.with().set(intents.keysUpTo(overdueAt).length);
   }
 
   async #load(): Promise<void> {

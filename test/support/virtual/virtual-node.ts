@@ -127,6 +127,10 @@ export class VirtualNode extends Machine {
     return this.#running.mirrors;
   }
 
+  get writePause(): Node["writePause"] {
+    return (this.#running as Node).writePause;
+  }
+
   get reports(): Node["reports"] {
     return this.#running.reports;
   }

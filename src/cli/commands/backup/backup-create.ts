@@ -1,12 +1,15 @@
+import { setTimeout } from "node:timers/promises";
 import type { Command } from "commander";
 import type { ClusterStatus, KvClient } from "../../../client/client.ts";
 import { Damaged } from "../../backup/backup-file.ts";
 import { Chain } from "../../backup/chain.ts";
+import { consistencyText, type ConsistentModules } from "../../backup/consistent.ts";
 import { createBackup } from "../../backup/create.ts";
 import { checkNeighbours, newestOf, newPath, rowsBefore } from "../../backup/folder.ts";
 import type { ClusterName } from "../../backup/manifest.ts";
 import { fromText, mirrorWarning } from "../../backup/mirror-points.ts";
 import { NodeTime } from "../../backup/node-time.ts";
+import { PauseClient } from "../../backup/pause-client.ts";
 import { removeOnExit } from "../../backup/remove-on-exit.ts";
 import { sizeText } from "../../backup/texts.ts";
 import { tokenFloorOf } from "../../backup/token-floor.ts";
@@ -36,6 +39,7 @@ const EARLIER_NODES = [
 
 interface CreateFlags extends GlobalFlags {
   readonly since?: string;
+  readonly consistent?: boolean;
 }
 
 export function addBackupCreate(group: KvCommand, shell: Shell): void {
@@ -48,8 +52,13 @@ export function addBackupCreate(group: KvCommand, shell: Shell): void {
       "--since <FILE>",
       "incremental: only the changes since this backup, or since the newest in a directory",
     )
+    .option(
+      "--consistent",
+      "copy the strong buckets as of one moment, with whole transactions only",
+    )
     .examples(
       "kv backup create /backups",
+      "kv backup create /backups --consistent",
       "kv backup create /backups --since /backups     # only what has changed since the last one",
     );
   command.run((output, path: string, _flags: unknown, self: Command) =>
@@ -66,6 +75,11 @@ first, and no write begun after the second. For buckets with changes=on the
 first time is close to the end of the backup; for others it is the start. If a
 bucket receives writes through a mirror, it is at most that mirror's "complete
 up to", and a warning names the mirror.
+
+An ordinary backup may have part of a transaction. With --consistent, the strong
+buckets have the state of one moment. For that, writes to them wait for up to a
+second near the end of the backup. It needs the role operator, and changes=on in
+every strong bucket. Buckets of other modes and mirror targets are copied as usual.
 
 With --since the backup is incremental: it has only the changes, deletes
 included, of buckets with changes=on, and full copies of the others. It depends
@@ -114,7 +128,8 @@ async function create(
     const tokenFloor = () => tokenFloorOf({ client, endpoints, signal });
     const mirrors = () => mirrorsOf(client, status, signal);
     const modules = { client, sink, time, tokenFloor, mirrors, signal, onRow, onNote };
-    const made = await createBackup({ ...cluster, earlier }, modules);
+    const consistent = flags.consistent === true ? pauseOf(client, signal) : undefined;
+    const made = await createBackup({ ...cluster, earlier }, { ...modules, consistent });
     signal.throwIfAborted();
     await sink.commit();
     progress.close();
@@ -131,22 +146,33 @@ async function create(
   }
 }
 
+function pauseOf(client: KvClient, signal: AbortSignal): ConsistentModules {
+  const pauses = new PauseClient(client, signal);
+  return {
+    pause: () => pauses.pause(),
+    resume: () => pauses.resume(),
+    sleep: (ms) => setTimeout(ms, undefined, { signal }),
+  };
+}
+
 async function report(
   made: Awaited<ReturnType<typeof createBackup>>,
   { file, rowsPerSecond, output }: { file: string; rowsPerSecond: number; output: Output },
 ): Promise<void> {
-  const { bytes, from, to } = made;
+  const { bytes, consistent, from, to } = made;
   const rows = made.buckets.reduce((sum, bucket) => sum + bucket.rows, 0);
   const files = made.needs.length + 1;
   const toStdout = file === "-";
   const warning = mirrorWarning(made.buckets);
   if (warning !== undefined) await output.warn(warning);
-  if (output.forPrograms && !toStdout) return output.json({ file, bytes, rows, from, to, files });
+  if (output.forPrograms && !toStdout)
+    return output.json({ file, bytes, rows, from, to, files, consistent });
   if (!toStdout) await output.data(`${file}\n`);
   await output.note(
     `rows ${rows}, ${sizeText(bytes)}, ${rowsPerSecond} rows/s; contains every write acknowledged before ${fromText(from)}, and ` +
       `nothing begun after ${to}`,
   );
+  if (consistent !== undefined) await output.note(consistencyText(consistent, made.buckets));
   if (files > 1) await output.note(`a restore reads ${files} files${advice(files)}`);
 }
 

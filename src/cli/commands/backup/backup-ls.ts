@@ -39,15 +39,17 @@ export function addBackupList(group: KvCommand, shell: Shell): void {
           ...(hasSeveral ? ["CLUSTER IDENTITY"] : []),
           "STATE",
         ],
-        items.map(({ file, from, rows, bytes, files, identity, mirrors = [], problem }) => [
-          file,
-          `${from === UNKNOWN_FROM ? "unknown" : (from ?? "-")}${mirrors.length > 0 ? " (mirror)" : ""}`,
-          String(rows ?? "-"),
-          bytes === 0 ? "-" : sizeText(bytes),
-          String(files ?? "-"),
-          ...(hasSeveral ? [identity ?? "-"] : []),
-          problem ?? (verify ? "ok" : "not verified"),
-        ]),
+        items.map(
+          ({ file, from, rows, bytes, files, identity, mirrors = [], consistent, problem }) => [
+            file,
+            `${from === UNKNOWN_FROM ? "unknown" : (from ?? "-")}${mirrors.length > 0 ? " (mirror)" : ""}${consistent ? " (consistent)" : ""}`,
+            String(rows ?? "-"),
+            bytes === 0 ? "-" : sizeText(bytes),
+            String(files ?? "-"),
+            ...(hasSeveral ? [identity ?? "-"] : []),
+            problem ?? (verify ? "ok" : "not verified"),
+          ],
+        ),
       ),
     );
     return EXIT.ok;
@@ -70,6 +72,7 @@ function itemOf({ path, bytes, manifest }: Listed, ids: ReadonlyMap<string, stri
     bytes,
     from: manifest.from,
     to: manifest.to,
+    consistent: manifest.consistent,
     identity: identityOf(manifest) ?? null,
     rows: manifest.buckets.reduce((sum, bucket) => sum + bucket.rows, 0),
     files: manifest.needs.length + 1,

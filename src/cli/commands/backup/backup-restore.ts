@@ -1,5 +1,6 @@
 import { InvalidArgumentError, Option, type Command } from "commander";
 import { Chain } from "../../backup/chain.ts";
+import { consistencyText } from "../../backup/consistent.ts";
 import { LatestRows } from "../../backup/latest-rows.ts";
 import {
   finishBuckets,
@@ -10,7 +11,7 @@ import {
 import { previewDeletes, restoreKeys, type KeysFlags } from "../../backup/restore/restore-keys.ts";
 import { SourceHistory } from "../../backup/restore/source-history.ts";
 import { useOf } from "../../backup/folder.ts";
-import { clusterOf, type BucketCopy } from "../../backup/manifest.ts";
+import { clusterOf, type BucketCopy, type Manifest } from "../../backup/manifest.ts";
 import { mirrorWarning } from "../../backup/mirror-points.ts";
 import { awaitTokenFloor } from "../../backup/token-floor.ts";
 import { verifyShown } from "../../backup/verify.ts";
@@ -154,6 +155,7 @@ async function restore(
   checkExisting(plans, flags);
   await output.note(`restoring '${chain.last.path}'`);
   const onWarning = (text: string): Promise<void> => output.warn(text);
+  await noteConsistency({ manifest: chain.last.manifest, plans }, output);
   const ofMirror = mirrorWarning(copies);
   if (ofMirror !== undefined) await onWarning(ofMirror);
   await prepareBuckets(plans, client, { signal, onWarning });
@@ -187,6 +189,21 @@ async function checkFolder(
     );
   }
   await output.warn(`${problem}, which kv backup ls shows; using the newest, '${chain.last.path}'`);
+}
+
+async function noteConsistency(
+  { manifest, plans }: { readonly manifest: Manifest; readonly plans: readonly BucketPlan[] },
+  output: Output,
+): Promise<void> {
+  const { buckets, consistent } = manifest;
+  if (consistent === undefined) return;
+  const planned = plans.filter(({ copy }) => consistent.buckets.includes(copy.properties.name));
+  if (planned.length === 0) return;
+  if (planned.filter(({ state }) => state !== "has keys").length === consistent.buckets.length)
+    return output.note(consistencyText(consistent, buckets));
+  await output.note(
+    "the backup is consistent, but the keys and buckets that this restore does not replace may not match it",
+  );
 }
 
 function wantedOf({ last }: Chain, only: string | undefined): readonly BucketCopy[] {

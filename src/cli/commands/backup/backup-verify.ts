@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import { verifyShown } from "../../backup/verify.ts";
 import { Chain } from "../../backup/chain.ts";
+import { consistencyText } from "../../backup/consistent.ts";
 import { EXIT } from "../../exit-code.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { GlobalFlags } from "../../settings/global-flags.ts";
@@ -24,12 +25,19 @@ export function addBackupVerify(group: KvCommand, shell: Shell): void {
       quiet: self.optsWithGlobals<GlobalFlags>().quiet === true,
       shell,
     });
-    const { from, to } = last.manifest;
+    const { buckets, consistent, from, to } = last.manifest;
     if (output.forPrograms) {
-      await output.json({ file: last.path, from, to, files: files.map((file) => file.path) });
+      await output.json({
+        file: last.path,
+        from,
+        to,
+        consistent,
+        files: files.map((file) => file.path),
+      });
     } else {
       const read = files.length === 1 ? "" : `, with the ${files.length - 1} that it needs`;
       await output.data(`${path === "-" ? "stdin" : last.path} is intact${read}\n`);
+      if (consistent !== undefined) await output.note(consistencyText(consistent, buckets));
     }
     return EXIT.ok;
   });

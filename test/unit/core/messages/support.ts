@@ -214,6 +214,7 @@ const report: fc.Arbitrary<PeerRequest> = fc.constantFrom(
   { kind: "report" },
   { kind: "usage" },
   { kind: "purge" },
+  { kind: "pause", json: Uint8Array.of(0x7b, 0x7d) },
   { kind: "mirror", json: Uint8Array.of(0x7b, 0x7d) },
   { kind: "sizes", bucket: DEFAULT_BUCKET },
   { kind: "convergence", action: "show" },
@@ -291,6 +292,7 @@ export function plain({ envelope: header, request }: Message): unknown {
     case "tree":
       return [header, request];
     case "mirror":
+    case "pause":
       return [header, hex(request.json)];
     case "peer-report":
       return [header, request.message.from, hex(request.message.report)];

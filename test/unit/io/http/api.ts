@@ -170,6 +170,8 @@ export function startApi(overrides: {
           },
         bucket: () => undefined,
         reports: () => Promise.resolve([]),
+        pause: () => Promise.resolve({ atMs: 0, buckets: [] }),
+        resume: () => Promise.resolve(),
         compaction: () => Promise.resolve({ members: [] }),
         convergence: () => Promise.resolve({ members: [] }),
         usage: () => Promise.resolve([]),

@@ -126,6 +126,8 @@ export async function failingNode(error: unknown, clockProblem?: string): Promis
       clockProblem,
       clusterId: broken as never,
       compaction: fail,
+      pause: fail,
+      resume: fail,
       convergence: fail,
       usage: fail,
       bucket: () => defaultBucketProperties(1),

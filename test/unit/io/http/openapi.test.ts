@@ -657,6 +657,16 @@ describe("a real node", () => {
     },
   );
 
+  test("pauses and resumes writes", async () => {
+    await expectResponse(operationById("finaliseUpgrade"), 200);
+    const [pause, resume] = [operationById("pauseWrites"), operationById("resumeWrites")];
+    await expectResponse(pause, 200);
+    await expectResponse(resume, 204);
+    await expectResponse(pause, 413, { body: OVERSIZED_BODY });
+    for (const operation of [pause, resume])
+      await expectResponse(operation, 409, { headers: { "if-match": "*" } });
+  });
+
   test("adds, shows, compares and removes a mirror", async () => {
     await using on = await realNode();
     const [change, replicate] = [operationById("changeMirror"), operationById("replicateMirror")];

@@ -22,6 +22,20 @@ export async function handleCompaction(
   respondJson(exchange, await view.compaction(isStart ? "compact" : "show", timeoutMs));
 }
 
+/** `POST /v1/pause` pauses writes for a consistent backup, and `DELETE` ends the pause early. */
+export async function handlePause(exchange: Exchange, { view }: NodeRouteModules): Promise<void> {
+  const { isStart } = await parseRequest(exchange, "pause");
+  if (!isStart) {
+    checkConditionals(exchange.request, "write");
+    await view.resume();
+    return exchange.respond(204, []);
+  }
+  const { atMs, buckets } = await view.pause();
+  // Each of two members may be that far from the majority.
+  const clockErrorMs = 2 * view.clockOffsetMaxMs;
+  respondJson(exchange, { at: new Date(atMs).toISOString(), clockErrorMs, buckets });
+}
+
 async function parseRequest(
   exchange: Exchange,
   job: string,

@@ -31,7 +31,7 @@ import {
 import { showNodes, type NodesRouteModules } from "./nodes-route.ts";
 import { isListTarget, splitTarget } from "../request/target.ts";
 import { handlePlan, handleTransferLimit } from "./plan-route.ts";
-import { handleCompaction, handleRepair } from "./maintenance-routes.ts";
+import { handleCompaction, handlePause, handleRepair } from "./maintenance-routes.ts";
 import { showRouting } from "./routing-route.ts";
 import { handleAtomicRead, handleTransaction } from "./transaction-routes.ts";
 import { handleUpgrade } from "./upgrade-route.ts";
@@ -109,6 +109,7 @@ export const ROUTES: readonly Route[] = [
   { path: "/v1/usage", methods: READ, handle: showUsage },
   { path: "/v1/repair", methods: ["GET", "HEAD", "POST"], handle: handleRepair },
   { path: "/v1/compaction", methods: ["GET", "HEAD", "POST"], handle: handleCompaction },
+  { path: "/v1/pause", methods: ["POST", "DELETE"], handle: handlePause },
   { path: "/livez", methods: READ, handle: livez, isOpen: true },
   { path: "/readyz", methods: READ, handle: readyz, isOpen: true },
   { path: "/metrics", methods: READ, handle: metrics },

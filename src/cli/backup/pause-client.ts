@@ -1,0 +1,58 @@
+import { IDEMPOTENT } from "../../client/calls/call-options.ts";
+import { interpretObject, type ConfigCall } from "../../client/calls/config-call.ts";
+import type { KvClient } from "../../client/client.ts";
+import { refusalOf } from "../../client/responses/response.ts";
+import { hasCode } from "../../core/errors.ts";
+import { CliError, EXIT } from "../exit-code.ts";
+
+const TIMEOUT_MS = 3_000;
+
+/** The response to `POST /v1/pause`. */
+export interface Pause {
+  /** ISO 8601. Every transaction that had locked a key by then has ended. */
+  readonly at: string;
+  /** How far a member's clock may be behind `at`. */
+  readonly clockErrorMs: number;
+  /** The `strong` buckets, except those that a mirror writes. */
+  readonly buckets: readonly string[];
+}
+
+/** `/v1/pause`, which is not part of the client's interface. */
+export class PauseClient {
+  readonly #client: KvClient;
+  readonly #signal: AbortSignal;
+
+  constructor(client: KvClient, signal: AbortSignal) {
+    this.#client = client;
+    this.#signal = signal;
+  }
+
+  pause(): Promise<Pause> {
+    return this.#send<Pause>("POST", (response) => interpretObject(response, "at"), this.#signal);
+  }
+
+  /** It is sent even after Ctrl-C. */
+  async resume(): Promise<void> {
+    await this.#send("DELETE", (response) =>
+      response.status === 204 ? { value: undefined } : refusalOf(response),
+    );
+  }
+
+  async #send<T>(
+    method: "POST" | "DELETE",
+    interpret: ConfigCall<T>["interpret"],
+    signal?: AbortSignal,
+  ): Promise<T> {
+    const call = { method, target: "/v1/pause", headers: {}, body: undefined, interpret };
+    try {
+      return await this.#client[IDEMPOTENT](call, { timeoutMs: TIMEOUT_MS, signal });
+    } catch (error) {
+      if (!hasCode(error, "route-not-found")) throw error;
+      throw new CliError(
+        EXIT.conflict,
+        "--consistent cannot pause writes: the endpoint is a proxy, or a node with a release before 0.8.0",
+        "Pass an upgraded node with -e.",
+      );
+    }
+  }
+}

@@ -1,0 +1,91 @@
+import { generationOf } from "../../core/buckets/removals.ts";
+import type { BucketName } from "../../core/ids.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import type { SequencerRequest } from "../../core/messages/sequencer.ts";
+import { bucketOfRecordKey } from "../../core/record-key.ts";
+import type { Clock, Instant } from "../../ports/clock.ts";
+import type { Deadline } from "../rounds/deadline.ts";
+
+/** Half of the default timeout, so that a write outlasts the pause. */
+const PAUSE_MS_MAX = 1_000;
+/** A write with a TTL may renew a lease, so it waits for at most this share of the TTL. */
+const TTL_SHARE_MAX = 0.25;
+/** After this long the coordinator has to ask again, so that its failure detector does not suspect this node. */
+const WAIT_MS_MAX = 200;
+
+interface WritePauseModules {
+  readonly clock: Clock;
+  readonly clusterConfig: () => ClusterConfig;
+}
+
+/** Makes writes of `strong` keys wait at their proposer. The sequencer's `operationsMax` limits their number. */
+export class WritePause {
+  readonly #modules: WritePauseModules;
+  readonly #closed = new Map<BucketName, { until: Instant; generation: number | undefined }>();
+  readonly #waiters = new Set<() => void>();
+  #since = 0;
+  #until = 0;
+
+  constructor(modules: WritePauseModules) {
+    this.#modules = modules;
+  }
+
+  /**
+   * Pauses all `strong` buckets. A pause is never extended, and is followed by as much time without one.
+   * @returns whether a new pause has begun
+   */
+  start(): boolean {
+    const now = this.#modules.clock.now();
+    if (now < this.#until + (this.#until - this.#since)) return false;
+    [this.#since, this.#until] = [now, now + PAUSE_MS_MAX];
+    return true;
+  }
+
+  end(): void {
+    this.#until = Math.min(this.#until, this.#modules.clock.now());
+    for (const wake of this.#waiters) wake();
+  }
+
+  /** Lets no transaction lock a key or commit in the bucket for this long. 0 opens it again. */
+  close(bucket: BucketName, ms: number): void {
+    const { clock, clusterConfig } = this.#modules;
+    const generation = generationOf(clusterConfig(), bucket);
+    this.#closed.set(bucket, { until: clock.now() + ms, generation });
+  }
+
+  /** @returns undefined if the request may run; otherwise a short wait, after which its coordinator must ask again */
+  hold(request: SequencerRequest, { begunAt: now, endsAt }: Deadline): Promise<void> | undefined {
+    if (now >= this.#until && this.#closed.size === 0) return undefined;
+    const leftMs = Math.max(this.#pausedUntil(request), this.#closedUntil(request, now)) - now;
+    if (leftMs <= 0) return undefined;
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        timer.cancel();
+        this.#waiters.delete(wake);
+        resolve();
+      };
+      const waitMs = Math.min(leftMs, WAIT_MS_MAX, (endsAt - now) / 4);
+      const timer = this.#modules.clock.after(Math.ceil(waitMs), wake);
+      this.#waiters.add(wake);
+    });
+  }
+
+  /** Only a transaction's first lock waits. One that holds a key must be able to finish, in whatever bucket. */
+  #pausedUntil({ intent, key, step, ttlSeconds }: SequencerRequest): Instant {
+    if (step !== undefined)
+      return step.kind === "lock" && step.primary === undefined ? this.#until : 0;
+    const bucket = this.#modules.clusterConfig().buckets.get(bucketOfRecordKey(key));
+    if (intent !== "write" || bucket?.mode !== "strong") return 0;
+    const ttlMs = 1_000 * (ttlSeconds ?? bucket.ttlSeconds ?? Infinity);
+    return Math.min(this.#until, this.#since + ttlMs * TTL_SHARE_MAX);
+  }
+
+  #closedUntil({ key, step }: SequencerRequest, now: Instant): Instant {
+    for (const [name, { until, generation }] of this.#closed) {
+      if (until <= now || generation !== generationOf(this.#modules.clusterConfig(), name))
+        this.#closed.delete(name);
+    }
+    if (step?.kind !== "lock" && step?.kind !== "commit") return 0;
+    return this.#closed.get(bucketOfRecordKey(key))?.until ?? 0;
+  }
+}

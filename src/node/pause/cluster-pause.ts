@@ -1,0 +1,167 @@
+import type { AdmissionModules } from "../../coordinator/admission/admission.ts";
+import { checkLease } from "../../coordinator/admission/lease-check.ts";
+import { partitionsMissed } from "../../core/changes/coverage.ts";
+import { EMPTY_BYTES, utf8 } from "../../core/encoding/bytes.ts";
+import { KvError } from "../../core/errors.ts";
+import type { BucketName, NodeId } from "../../core/ids.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { isFinal, notFinal } from "../../core/layout/finalisation.ts";
+import type { Bucket } from "../../core/layout/replica-set.ts";
+import { decodeReportResponse } from "../../core/messages/response.ts";
+import { isWritable } from "../../core/mirror/mirror.ts";
+import { FEATURES } from "../../core/releases/features.ts";
+import { reasonText } from "../../core/response.ts";
+import type { Paused } from "../../ports/node-view.ts";
+import { requestPeer, type PeerRequestModules } from "../request-peer.ts";
+import { decodeMeta } from "../store/meta.ts";
+import type { DrainState, PauseMember, PauseRequest } from "./pause-member.ts";
+
+const TIMEOUT_MS = 1_500;
+
+interface ClusterPauseModules
+  extends PeerRequestModules, Pick<AdmissionModules, "awaitLease" | "caughtUp" | "checkClock"> {
+  readonly self: NodeId;
+  readonly isPrompt: (member: NodeId) => boolean;
+  /** undefined on a coordinator-only node. */
+  readonly member: PauseMember | undefined;
+}
+
+/** By member. Text says why it has not responded. */
+type Responses = ReadonlyMap<NodeId, DrainState | string>;
+
+/**
+ * Holds back writes on all members, and ends the transactions in flight.
+ *
+ * Invariant: once a majority of every partition's replicas has drained, each transaction that had locked a key before
+ * the request can no longer commit, or is complete. Its primary's intent was on a majority, and only an abort or the
+ * removal of the commit record takes it from a replica.
+ */
+export class ClusterPause {
+  readonly #modules: ClusterPauseModules;
+
+  constructor(modules: ClusterPauseModules) {
+    this.#modules = modules;
+  }
+
+  /** As `NodeView.pause`. */
+  async pause(): Promise<Paused> {
+    const { clock, checkClock } = this.#modules;
+    const config = await this.#currentConfig();
+    checkClock();
+    const atMs = clock.wallMs();
+    const strong = [...config.buckets].filter(([, { mode }]) => mode === "strong");
+    const buckets = strong.map(([, bucket]) => bucket);
+    const isEnough = (responses: Responses): boolean => isQuorum(config, buckets, responses);
+    const responses = await this.#query({ action: "pause" }, isEnough);
+    if (!isEnough(responses)) {
+      const detail = `too few replicas have ended their transactions: ${problemsOf(responses)}`;
+      throw new KvError("members-missing", detail);
+    }
+    const until = clock.now() + TIMEOUT_MS;
+    await checkLease({ version: config.version, outcome: "not-applied", until }, this.#modules);
+    const own = strong.filter(([name]) => {
+      const mirror = config.mirrors?.get(name);
+      return mirror?.role !== "target" || isWritable(mirror);
+    });
+    return { atMs, buckets: own.map(([name]) => name) };
+  }
+
+  /** As `NodeView.resume`. */
+  async resume(): Promise<void> {
+    await this.#currentConfig();
+    await this.#query({ action: "resume" }, (responses) => this.#havePromptResponded(responses));
+  }
+
+  /**
+   * Runs the removal of a bucket once it holds no commit record, without which the transaction's other keys would count
+   * as aborted. Members that do not respond are no obstacle, because a bucket that has lost its quorum must be removable.
+   *
+   * @throws KvError `members-missing` if a transaction cannot be ended, and as `remove`
+   */
+  async removing<T>(bucket: BucketName, remove: () => Promise<T>): Promise<T> {
+    const config = this.#modules.clusterConfig();
+    const properties = config.buckets.get(bucket);
+    if (properties?.mode !== "strong" || !isFinal(config, FEATURES.transactions.since))
+      return remove();
+    const isEnough = (responses: Responses): boolean =>
+      this.#havePromptResponded(responses) && isQuorum(config, [properties], responses);
+    try {
+      // One member may let a transaction commit after another has drained. The second round finds it.
+      await this.#query({ action: "close", bucket }, isEnough);
+      const responses = await this.#query({ action: "close", bucket }, isEnough);
+      if ([...responses.values()].some((each) => typeof each !== "string" && !each.isDrained)) {
+        const detail = `a transaction of bucket '${bucket}' must end first, and one of its keys is unavailable: ${problemsOf(responses)}`;
+        throw new KvError("members-missing", detail);
+      }
+      return await remove();
+    } catch (error) {
+      if (error instanceof KvError && error.outcome === "not-applied")
+        await this.#query({ action: "reopen", bucket }, () => true);
+      throw error;
+    }
+  }
+
+  async #currentConfig(): Promise<ClusterConfig> {
+    const { awaitLease, caughtUp, clock, clusterConfig } = this.#modules;
+    const until = clock.now() + TIMEOUT_MS;
+    await caughtUp("not-applied", until);
+    await awaitLease("not-applied", until);
+    if (isFinal(clusterConfig(), FEATURES.transactions.since)) return clusterConfig();
+    throw notFinal("consistent backups are available", "transactions");
+  }
+
+  #havePromptResponded(responses: Responses): boolean {
+    const { clusterConfig, isPrompt } = this.#modules;
+    return clusterConfig().layout.members.every(({ id }) => responses.has(id) || !isPrompt(id));
+  }
+
+  /** Sends the request to all members. Resolves when the responses are enough, or no more can come. */
+  #query(query: PauseRequest, isEnough: (responses: Responses) => boolean): Promise<Responses> {
+    const { clock, clusterConfig, member, self } = this.#modules;
+    const request = { kind: "pause", json: utf8(JSON.stringify(query)) } as const;
+    const members = clusterConfig().layout.members.map(({ id }) => id);
+    const sending = { request, deadline: clock.now() + TIMEOUT_MS, isLongPoll: true };
+    const responses = new Map<NodeId, DrainState | string>();
+    return new Promise((resolve, reject) => {
+      const onResponse = (peer: NodeId, response: DrainState | string): void => {
+        if (!responses.has(peer)) responses.set(peer, response);
+        if (responses.size < members.length && !isEnough(responses)) return;
+        timer.cancel();
+        resolve(new Map(responses));
+      };
+      const timer = clock.after(TIMEOUT_MS, () => {
+        for (const peer of members) onResponse(peer, reasonText("deadline"));
+      });
+      const ask = async (peer: NodeId): Promise<DrainState | string> => {
+        const response = await (peer === self && member !== undefined
+          ? member.respond(request.json)
+          : requestPeer({ ...sending, peer }, decodeReportResponse, this.#modules));
+        if (response.kind !== "ok") return reasonText(response.reason);
+        const state = decodeMeta(EMPTY_BYTES, response.value) as DrainState | undefined;
+        return state ?? reasonText("damaged-answer");
+      };
+      for (const peer of members) ask(peer).then((each) => onResponse(peer, each), reject);
+    });
+  }
+}
+
+function isQuorum(
+  { layout }: ClusterConfig,
+  buckets: readonly Bucket[],
+  responses: Responses,
+): boolean {
+  const counts = new Map<NodeId, ReadonlySet<number>>();
+  for (const [node, state] of responses)
+    if (typeof state !== "string" && state.isDrained) counts.set(node, new Set(state.partitions));
+  return buckets.every(
+    (bucket) => partitionsMissed((at) => layout.replicaSet(at, bucket), counts).length === 0,
+  );
+}
+
+function problemsOf(responses: Responses): string {
+  const problems = [...responses].flatMap(([node, state]) => {
+    if (typeof state === "string") return `${node} ${state}`;
+    return state.isDrained ? [] : `${node} could not end a transaction in time`;
+  });
+  return problems.join(", ") || "a resync or a rebalance is copying their partitions";
+}

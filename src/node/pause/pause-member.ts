@@ -1,0 +1,66 @@
+import type { WritePause } from "../../coordinator/sequencing/write-pause.ts";
+import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";
+import type { BucketName } from "../../core/ids.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { parseJson } from "../../core/messages/error.ts";
+import type { Report } from "../../core/messages/report.ts";
+import { PARTITION_COUNT } from "../../core/partition.ts";
+import type { ReplicaResponse } from "../../core/response.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
+import { CHANGE_MS_MAX } from "../cluster-config/config-changes.ts";
+import type { IntentRecovery } from "../repair/intent-recovery.ts";
+import { encodeMeta } from "../store/meta.ts";
+
+/** Outlasts the drain and the configuration change that follow. */
+const CLOSED_MS = CHANGE_MS_MAX + 5_000;
+
+/** A request to a member, as JSON. `pause` and `close` also drain its intents. */
+export type PauseRequest =
+  | { readonly action: "pause" | "resume"; readonly bucket?: undefined }
+  | { readonly action: "close" | "reopen"; readonly bucket: BucketName };
+
+/** The response, as JSON with a checksum. */
+export interface DrainState {
+  /** The intents that the member had when the request arrived have ended. */
+  readonly isDrained: boolean;
+  /** The partitions for which that counts towards a quorum. */
+  readonly partitions: readonly number[];
+}
+
+interface PauseMemberModules {
+  readonly clusterConfig: () => ClusterConfig;
+  readonly intents: Pick<IntentRecovery, "drain">;
+  readonly isInSync: (partition: number) => boolean;
+  readonly pause: WritePause;
+  readonly telemetry: Telemetry;
+}
+
+/** A member's part in `ClusterPause`. */
+export class PauseMember {
+  readonly #modules: PauseMemberModules;
+
+  constructor(modules: PauseMemberModules) {
+    this.#modules = modules;
+  }
+
+  async respond(json: Uint8Array): Promise<ReplicaResponse<Report>> {
+    // Not validated further: the peer is authenticated.
+    const state = await this.#apply(parseJson(json) as PauseRequest);
+    return { kind: "ok", value: encodeMeta(EMPTY_BYTES, state) };
+  }
+
+  async #apply({ action, bucket }: PauseRequest): Promise<DrainState> {
+    const { clusterConfig, intents, isInSync, pause, telemetry } = this.#modules;
+    if (bucket !== undefined) pause.close(bucket, action === "close" ? CLOSED_MS : 0);
+    else if (action === "resume") pause.end();
+    else if (pause.start())
+      telemetry.log.info({}, "writes to strong buckets are paused for a consistent backup");
+    if (action === "resume" || action === "reopen") return { isDrained: false, partitions: [] };
+    const epoch = clusterConfig().layout.epoch.number;
+    const inSync = Array.from({ length: PARTITION_COUNT }, (_, at) => at).filter(isInSync);
+    const isDrained = await intents.drain(bucket);
+    // A rebalance may have deleted an intent here, which does not end it.
+    const hasMoved = clusterConfig().layout.epoch.number !== epoch;
+    return { isDrained, partitions: hasMoved ? [] : inSync.filter(isInSync) };
+  }
+}
