@@ -9,6 +9,7 @@ import { convergence } from "./guarantees/convergence.ts";
 import { durability } from "./guarantees/durability.ts";
 import type { Checker, History } from "./history.ts";
 import { coordinationCheckers } from "./strong/recorded.ts";
+import { serializableTransactions, transactionInvariants } from "./transactions/recorded.ts";
 
 /** These check the replicas' final records, so they need a dump of the replicas. */
 const OF_REPLICAS: ReadonlySet<Checker> = new Set([durability, convergence]);
@@ -16,6 +17,7 @@ const OF_REPLICAS: ReadonlySet<Checker> = new Set([durability, convergence]);
 /** The checkers that apply to this history, chosen by the kinds of its operations. */
 export function checkersFor(history: History): readonly Checker[] {
   const checkers = [...allFor(history), ...coordinationCheckers(history)];
+  if (history.transactions?.length) checkers.push(serializableTransactions, transactionInvariants);
   if (history.replicas.length > 0) return checkers;
   return checkers.filter((checker) => !OF_REPLICAS.has(checker));
 }

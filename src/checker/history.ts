@@ -2,6 +2,7 @@ import type { BlindWrites } from "../core/buckets/bucket.ts";
 import { isOfLock, type CollectionOperation } from "./collection-operation.ts";
 import type { ConfigHistory } from "./config-history.ts";
 import type { CounterAttempt, LockAttempt } from "./strong-attempt.ts";
+import type { Transaction } from "./transactions/transaction.ts";
 
 /** A sibling that a get returned, or that a replica stores. */
 export interface SeenSibling {
@@ -87,6 +88,25 @@ export interface Operation {
   readonly error?: string | undefined;
 }
 
+export const TRANSACTION_KINDS = [
+  "transaction",
+  "atomic-read",
+  "single-read",
+  "single-write",
+] as const;
+
+/** A request to keys that transactions use. A rejection is `not-applied`, and has a `failedIndex`. */
+export interface TransactionOperation
+  extends Omit<Transaction, "outcome">, Pick<Operation, "outcome" | "node" | "error"> {
+  readonly kind: (typeof TRANSACTION_KINDS)[number];
+  /** That of the first step. */
+  readonly key: string;
+  /** For an atomic read: what its values must add up to. */
+  readonly total?: number | undefined;
+  /** For an atomic read: each value must be a key whose value is the first key, as in a unique index. */
+  readonly paired?: true | undefined;
+}
+
 /** One replica's record of one key. */
 export interface ReplicaRecord {
   readonly version: string;
@@ -118,6 +138,8 @@ export interface History {
   readonly identifiesExpired?: boolean | undefined;
   /** Operations on sets, counters and locks, as a history file has them. */
   readonly collections?: readonly CollectionOperation[] | undefined;
+  /** Transactions, and all other requests to their keys. */
+  readonly transactions?: readonly TransactionOperation[] | undefined;
   /** Requests for atomic counters, on keys of their own. */
   readonly counters?: readonly CounterAttempt[] | undefined;
   /** Requests for locks, on keys of their own. */
@@ -126,8 +148,25 @@ export interface History {
   readonly documents?: ConfigHistory | undefined;
 }
 
-/** An operation on a register, a set, a counter or a lock. */
-export type AnyOperation = Operation | CollectionOperation;
+/** An operation on a register, a set, a counter or a lock, or a transaction. */
+export type AnyOperation = Operation | CollectionOperation | TransactionOperation;
+
+export function allOperations(history: History): readonly AnyOperation[] {
+  const { operations, collections = [], transactions = [] } = history;
+  return [...operations, ...collections, ...transactions];
+}
+
+export function isRead({ kind }: AnyOperation): boolean {
+  return kind === "get" || kind === "read" || kind === "atomic-read" || kind === "single-read";
+}
+
+export function isOfRegister(operation: AnyOperation): operation is Operation {
+  return !isOfCollection(operation) && !isOfTransactions(operation);
+}
+
+export function isOfTransactions(operation: AnyOperation): operation is TransactionOperation {
+  return "steps" in operation;
+}
 
 export function isOfCollection(operation: AnyOperation): operation is CollectionOperation {
   return operation.kind === "add" || operation.kind === "read" || isOfLock(operation);

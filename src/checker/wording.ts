@@ -1,9 +1,11 @@
 import type { CollectionOperation } from "./collection-operation.ts";
-import { isOfCollection, type AnyOperation } from "./history.ts";
+import { isOfCollection, isOfTransactions, type AnyOperation } from "./history.ts";
+import { describe } from "./transactions/transaction.ts";
 
 /** Describes an operation for a violation message, for example `get of "a7" by client 3 [120, 131]`. */
 export function wording(operation: AnyOperation | undefined): string {
   if (operation === undefined) return "no operation of the history";
+  if (isOfTransactions(operation)) return describe(operation);
   const { kind, client, call, end, outcome } = operation;
   const outcomeText = outcome === "ok" ? "" : `, ${outcome}`;
   const when = `${call}, ${end ?? "no response"}${outcomeText}`;

@@ -11,6 +11,7 @@ export function asIfStrict(history: History): History {
     operations: history.operations.map(strict),
     replicas: history.replicas,
     collections: history.collections?.map(strictCollection),
+    transactions: history.transactions,
   };
 }
 

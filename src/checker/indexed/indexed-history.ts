@@ -15,6 +15,7 @@ export class IndexedHistory implements History {
   readonly replicas: readonly ReplicaState[];
   readonly identifiesExpired: boolean;
   readonly collections: readonly CollectionOperation[];
+  readonly transactions: History["transactions"];
   readonly n: number | undefined;
   readonly documents: ConfigHistory | undefined;
   readonly writes: ReadonlyMap<string, WritesOfKey>;
@@ -27,6 +28,7 @@ export class IndexedHistory implements History {
     this.replicas = history.replicas;
     this.identifiesExpired = history.identifiesExpired === true;
     this.collections = history.collections ?? [];
+    this.transactions = history.transactions;
     this.n = history.n;
     this.documents = history.documents;
     this.writes = logicalWrites(history);

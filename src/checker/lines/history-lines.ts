@@ -1,10 +1,13 @@
 import type { CollectionOperation } from "../collection-operation.ts";
 import {
+  allOperations,
   isOfCollection,
+  isOfTransactions,
   type History,
   type Operation,
   type ReplicaRecord,
   type ReplicaState,
+  type TransactionOperation,
 } from "../history.ts";
 import { LineReader } from "./line-reader.ts";
 import {
@@ -51,13 +54,14 @@ import {
  *     {…,"op":"put",…,"condition":{"version":"3.17","stamp":77}}
  *     {…,"op":"put",…,"type":"fail",…,"error":"condition-unmet",…,"condition":{},"found":{"version":"3.17"}}
  *
+ * docs/reference/histories.md describes the lines of transactions.
+ *
  * A field that this format does not know is an error, not a comment: a misspelt `stamp` would otherwise
  * leave guarantees unchecked. Blank lines are allowed.
  */
-export function* historyLines({ operations, replicas, collections }: History): Generator<string> {
-  for (const operation of operations) yield operationLine(operation);
-  for (const operation of collections ?? []) yield operationLine(operation);
-  for (const replica of replicas) yield* replicaLines(replica);
+export function* historyLines(history: History): Generator<string> {
+  for (const operation of allOperations(history)) yield operationLine(operation);
+  for (const replica of history.replicas) yield* replicaLines(replica);
 }
 
 export function* replicaLines({ node, records }: ReplicaState): Generator<string> {
@@ -90,6 +94,7 @@ export function parseHistory(...files: readonly Iterable<string>[]): ParsedHisto
 class Parser {
   readonly #operations: Operation[] = [];
   readonly #collections: CollectionOperation[] = [];
+  readonly #transactions: TransactionOperation[] = [];
   readonly #replicas = new Map<string, Map<string, ReplicaRecord>>();
   readonly #malformed: MalformedLine[] = [];
   #file = -1;
@@ -115,7 +120,8 @@ class Parser {
     const operations = this.#operations;
     const replicas = Array.from(this.#replicas, ([node, records]) => ({ node, records }));
     const collections = this.#collections.length > 0 ? this.#collections : undefined;
-    return { kind: "history", history: { operations, replicas, collections } };
+    const transactions = this.#transactions.length > 0 ? this.#transactions : undefined;
+    return { kind: "history", history: { operations, replicas, collections, transactions } };
   }
 
   #take(text: string): void {
@@ -134,6 +140,7 @@ class Parser {
     const operation = operationOf(reader);
     if ("problem" in operation) this.#refuse(operation.problem);
     else if (isOfCollection(operation)) this.#collections.push(operation);
+    else if (isOfTransactions(operation)) this.#transactions.push(operation);
     else this.#operations.push(operation);
   }
 

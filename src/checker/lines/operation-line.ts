@@ -1,6 +1,8 @@
 import { isOfLock, type CollectionOperation } from "../collection-operation.ts";
 import {
   isOfCollection,
+  isOfTransactions,
+  TRANSACTION_KINDS,
   type AnyOperation,
   type Causality,
   type Operation,
@@ -8,8 +10,23 @@ import {
   type SeenSibling,
 } from "../history.ts";
 import type { LineReader } from "./line-reader.ts";
+import {
+  contradictionOfTransaction,
+  transactionDetails,
+  transactionDetailsOf,
+} from "./transaction-line.ts";
 
 const TYPES = { ok: "ok", "not-applied": "fail", unknown: "info" } as const;
+const KINDS = [
+  "put",
+  "delete",
+  "get",
+  "add",
+  "read",
+  "acquire",
+  "release",
+  ...TRANSACTION_KINDS,
+] as const;
 const OUTCOMES = { ok: "ok", fail: "not-applied", info: "unknown" } as const;
 
 /** One line for one operation, so that a harness can write while it runs. */
@@ -20,17 +37,22 @@ export function operationLine(operation: AnyOperation): string {
 /** The fields of the operation's line, in order. Those that are undefined are left out of the line. */
 export function operationFields(operation: AnyOperation): object {
   const { client, key, call, outcome } = operation;
+  const [value, rest] = isOfTransactions(operation)
+    ? [operation.writeId, transactionDetails(operation)]
+    : isOfCollection(operation)
+      ? [operation.value, collectionDetails(operation)]
+      : [operation.version, details(operation)];
   return {
     process: client,
     key,
     op: operation.kind,
-    value: (isOfCollection(operation) ? operation.value : operation.version) ?? null,
+    value: value ?? null,
     call,
     return: operation.end ?? null,
     type: TYPES[outcome],
     node: operation.node ?? null,
     error: operation.error ?? null,
-    ...(isOfCollection(operation) ? collectionDetails(operation) : details(operation)),
+    ...rest,
   };
 }
 
@@ -90,7 +112,7 @@ export function lineFields(fields: Present): object {
 
 /** The line's operation, or what is wrong with it. */
 export function operationOf(reader: LineReader): AnyOperation | { readonly problem: string } {
-  const op = reader.oneOf("op", ["put", "delete", "get", "add", "read", "acquire", "release"]);
+  const op = reader.oneOf("op", KINDS);
   const common = {
     client: reader.integer("process", { least: 0 }),
     key: reader.text("key"),
@@ -103,7 +125,9 @@ export function operationOf(reader: LineReader): AnyOperation | { readonly probl
   const operation =
     op === "add" || op === "read" || op === "acquire" || op === "release"
       ? collectionOperation(reader, { op, common })
-      : registerOperation(reader, { op, common });
+      : op === "put" || op === "delete" || op === "get"
+        ? registerOperation(reader, { op, common })
+        : { ...common, kind: op, ...transactionDetailsOf(reader) };
   const problem = reader.problem() ?? contradiction(operation);
   return problem === undefined ? operation : { problem };
 }
@@ -190,6 +214,7 @@ function contradiction(operation: AnyOperation): string | undefined {
   const { call, end, outcome } = operation;
   if (end !== undefined && end < call) return "return is before call";
   if (outcome === "ok" && end === undefined) return "type ok needs a return";
+  if (isOfTransactions(operation)) return contradictionOfTransaction(operation);
   switch (operation.kind) {
     case "put":
     case "delete":

@@ -50,16 +50,19 @@ export function strictSerializable(history: readonly Transaction[]): Finding<Tra
   }
   for (const chain of chains.values()) chain.link(report);
   if (evidence.violations > 0) return finding();
-  const observations = vertices.flatMap((it) => observationsOf(it, chainOf));
+  let observations = vertices.flatMap((it) => observationsOf(it, chainOf));
   if (!order(vertices, report)) return finding();
   for (const write of unseen) addUnseen(write, chainOf);
   for (const chain of chains.values()) chain.checkValues(report);
   for (let round = 0; evidence.violations === 0; round++) {
-    if (round === ROUNDS_MAX) evidence.undecided();
-    if (round === ROUNDS_MAX) break;
+    if (round === ROUNDS_MAX) {
+      evidence.undecided();
+      break;
+    }
     const narrowed = observations.filter((it) => narrow(it, report));
     if (narrowed.length === 0 || evidence.violations > 0) break;
     for (const observation of narrowed) link(observation);
+    observations = observations.filter(({ first, last }) => first < last);
     order(vertices, report);
   }
   return finding();
@@ -128,8 +131,8 @@ function narrow(observation: Observation, report: Report): boolean {
     while (first > from && !explains(first - 1, observation)) first--;
     if (first === from) {
       const writers = [chain.versions[from]?.writer, chain.versions[to]?.writer];
-      const problem = "No version that the key can have had at that point explains the first of";
-      chain.report(`${problem} these`, [observer, ...writers], report);
+      const problem = "The first of these contradicts every version that the key can have had then";
+      chain.report(problem, [observer, ...writers], report);
       return false;
     }
     last = --first;

@@ -1,4 +1,4 @@
-import type { Finding } from "../../checker/history.ts";
+import { allOperations, type Finding } from "../../checker/history.ts";
 import { onOneLine } from "../../checker/wording.ts";
 import { verdictOf, type Report } from "../../harness/report/report.ts";
 import { CliError, EXIT } from "../exit-code.ts";
@@ -67,8 +67,7 @@ async function resultOf(
 ): Promise<FileResult> {
   try {
     const { report, notes } = await checkFile(file, flags, modules);
-    const { operations, collections = [] } = report.history;
-    if (operations.length + collections.length === 0) {
+    if (allOperations(report.history).length === 0) {
       throw new CliError(EXIT.usage, "it has only replicas: give it to --replicas");
     }
     for (const text of report.warnings ?? []) await modules.output.warn(`${nameOf(file)}: ${text}`);

@@ -63,6 +63,8 @@ export function nameOf(file: string): string {
 }
 
 export function historyOfKey(history: History, key: string): History {
+  if (history.transactions !== undefined)
+    throw new CliError(EXIT.usage, "--only-key does not apply to transactions, which span keys");
   const operations = history.operations.filter((it) => it.key === key);
   const collections = history.collections?.filter((it) => it.key === key) ?? [];
   if (operations.length + collections.length === 0) {

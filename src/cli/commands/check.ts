@@ -62,8 +62,8 @@ async function checkOne(file: string, flags: CheckFlags, modules: CheckModules):
 
 const DESCRIPTION = `Checks a saved history of client operations for consistency violations, without a cluster.
 Each request is checked against the guarantees of its own n, r, w and durability. The contents of
-the history decide which checkers run: registers, siblings, sets or counters. Without dumps of the
-replicas, a lost write that was never read cannot be detected. The checkers assume
+the history decide which checkers run: registers, siblings, sets, counters or transactions.
+Without dumps of the replicas, a lost write that was never read cannot be detected. The checkers assume
 readRepair=blocking: with background, reads can be non-monotonic, which they report as violations.
 
 Each operation is one line. Times are integer nanoseconds of one clock; "return" is null if there
@@ -87,6 +87,7 @@ Replicas have lines of their own:
   {"type": "record", "node": "n1", "key": "k1", "version": "3.17", "stamp": 77,
    "tombstone": false, "digest": "9f3c"}
 In the file, each operation and each record is on one line.
+docs/reference/histories.md describes the lines of locks and transactions.
 
 A Jepsen history of registers is recognised by its content, and is checked for linearizability:
   {:process 0, :type :invoke, :f :cas, :value [1 2], :time 12000}

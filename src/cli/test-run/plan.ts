@@ -7,7 +7,7 @@ import { checkDriverOptions, loadDriver, QUORATE } from "../../harness/drivers/l
 import type { FaultKind } from "../../harness/nemesis/fault-actions.ts";
 import type { RunRecord } from "../../harness/run/check-run.ts";
 import { timeoutMsOf, type TestOptions } from "../../harness/run/run-test.ts";
-import { TEST_WORKLOADS } from "../../harness/workload/workloads.ts";
+import { PORTABLE_WORKLOADS, TEST_WORKLOADS } from "../../harness/workload/workloads.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import {
   connectionArguments,
@@ -34,7 +34,7 @@ export interface Plan {
 export async function planTest(flags: RunFlags, shell: Shell): Promise<Plan> {
   const workload = TEST_WORKLOADS.get(flags.workload);
   if (workload === undefined) throw usage(`there is no workload '${flags.workload}'`);
-  if (workload.retries === true && flags.driver !== QUORATE) {
+  if (!PORTABLE_WORKLOADS.has(workload.name) && flags.driver !== QUORATE) {
     throw usage(
       `the workload ${workload.name} tests Quorate's client, so it needs the driver quorate`,
     );

@@ -1,3 +1,4 @@
+import type { Transactional } from "./transactional.ts";
 import type { BucketSettings, Versioned } from "./versioned.ts";
 
 /**
@@ -48,6 +49,8 @@ export interface Connection {
   readonly node: string | undefined;
   /** Quorate only. The register workloads then use it instead of `get`, `put` and `compareAndSet`. */
   readonly versioned?: Versioned;
+  /** Quorate only. */
+  readonly transactional?: Transactional;
   /** Quorate only, whose retries carry a write id: how often its client may send one write. Default 1. */
   readonly attemptsMax?: number | undefined;
   get(key: string): Promise<Entry | undefined>;

@@ -63,6 +63,8 @@ export interface Failure {
   readonly attempts?: number | undefined;
   /** What the key held instead of the version that the write required. */
   readonly found?: Observed | undefined;
+  /** The step of a transaction whose check or bound failed. */
+  readonly failedIndex?: number | undefined;
 }
 
 export class OperationError extends Error {

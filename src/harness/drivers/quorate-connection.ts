@@ -28,6 +28,7 @@ import {
 import type { Etags } from "../workload/etags.ts";
 import { deletedBy } from "../workload/identity.ts";
 import { valueOf, versionOf } from "../workload/value.ts";
+import { quorateTransactions } from "./quorate-transactions.ts";
 
 /** The maximum number of read-merge-write rounds for one update under contention. */
 const ROUNDS_MAX = 12;
@@ -58,6 +59,7 @@ export function quorateConnection(
     node,
     attemptsMax,
     versioned: new VersionedBucket(client, bucket),
+    transactional: quorateTransactions(client, options),
     async get(key) {
       const [value] = textsOf(contentsOf(await client.get(key, options)).filter(hasValue));
       return value === undefined ? undefined : { value };

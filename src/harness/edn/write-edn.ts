@@ -13,7 +13,12 @@ interface Event {
 }
 
 /** What the history has that a register cannot express, if anything. */
-export function ednObstacle({ operations, collections = [] }: History): string | undefined {
+export function ednObstacle({
+  operations,
+  collections = [],
+  transactions = [],
+}: History): string | undefined {
+  if (transactions.length > 0) return "transactions";
   if (collections.length > 0) return "sets, counters or locks";
   if (operations.some(({ causality }) => causality !== undefined)) return "siblings";
   const expires = operations.some(

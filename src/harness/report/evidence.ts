@@ -1,6 +1,8 @@
 import { isOfLock } from "../../checker/collection-operation.ts";
 import {
   isOfCollection,
+  isOfRegister,
+  isOfTransactions,
   type AnyOperation,
   type Operation,
   type ReplicaState,
@@ -22,10 +24,10 @@ const OUTCOMES = { ok: "", "not-applied": "failed", unknown: "outcome unknown" }
 export function evidence({ key, operations }: Violation, report: Report): string {
   if (operations.length === 0) return "";
   const { faults, history, untimed = false } = report;
-  const ofRegisters = operations.flatMap((it) => (isOfCollection(it) ? [] : [it]));
+  const ofRegisters = operations.filter(isOfRegister);
   const offender = lastObserver(ofRegisters) ?? lastOfCollection(operations);
   const source =
-    offender === undefined || isOfCollection(offender)
+    offender === undefined || !isOfRegister(offender)
       ? undefined
       : (sourceOf(offender, ofRegisters) ?? sourceOf(offender, history.operations));
   const marked = [offender, source].filter((it) => it !== undefined);
@@ -118,6 +120,7 @@ function finalRecords(key: string, replicas: readonly ReplicaState[]): string {
 
 /** A few words for an operation's bar, such as `get → a7` or `put b if a`. */
 function operationLabel(operation: AnyOperation): string {
+  if (isOfTransactions(operation)) return `${operation.kind} ${operation.writeId ?? ""}`.trim();
   if (!isOfCollection(operation)) return registerLabel(operation);
   const { kind, value } = operation;
   if (value === undefined) return kind;

@@ -2,6 +2,7 @@ import type { Finding, Violation } from "../../checker/history.ts";
 
 /** What a violation of each checker means. One bug trips several checkers, so the easiest to understand come first. */
 const MEANINGS = new Map([
+  ["transaction-invariants", "atomic reads that show part of a transaction"],
   ["regular", "stale reads"],
   ["set-full", "lost or missing writes"],
   ["durability", "acknowledged writes that replicas lost"],
@@ -28,6 +29,7 @@ const MEANINGS = new Map([
   ["sibling-bound", "more siblings than the limit"],
   ["convergence", "replicas that did not converge"],
   ["linearizable-register", "operations that are not linearizable"],
+  ["strict-serializable", "transactions that are not strictly serializable"],
 ]);
 
 export function meaningOf(checker: string): string {

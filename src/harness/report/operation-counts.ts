@@ -1,4 +1,4 @@
-import type { AnyOperation, History } from "../../checker/history.ts";
+import { allOperations, type AnyOperation, type History } from "../../checker/history.ts";
 import { grouped } from "../../checker/grouped.ts";
 import { onOneLine } from "../../checker/wording.ts";
 
@@ -21,11 +21,8 @@ export function operationName(operation: AnyOperation): OperationName {
   return isConditional ? "compare-and-set" : operation.kind;
 }
 
-export function countsByOperation({
-  operations,
-  collections = [],
-}: History): readonly OperationCounts[] {
-  return [...grouped([...operations, ...collections], operationName)]
+export function countsByOperation(history: History): readonly OperationCounts[] {
+  return [...grouped(allOperations(history), operationName)]
     .map(([operation, all]) => {
       const count = (outcome: AnyOperation["outcome"]): number =>
         all.filter((it) => it.outcome === outcome).length;

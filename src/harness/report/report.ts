@@ -1,7 +1,7 @@
 import { checkAll, passed } from "../../checker/check-all.ts";
 import { checkersFor } from "../../checker/checkers-for.ts";
 import { asIfStrict } from "../../checker/collections/as-if-strict.ts";
-import type { Finding, History, Verdict } from "../../checker/history.ts";
+import { allOperations, type Finding, type History, type Verdict } from "../../checker/history.ts";
 
 /** A fault, in nanoseconds on the clock of the history. */
 export interface ReportedFault {
@@ -58,14 +58,10 @@ export function doubtsOf({ findings, incomplete, neverSeen = [] }: Report): read
   ];
 }
 
-export function countsOf({
-  operations,
-  collections = [],
-  counters = [],
-  locks = [],
-}: History): Counts {
+export function countsOf(history: History): Counts {
+  const { counters = [], locks = [] } = history;
   const counts = { ok: 0, fail: 0, info: 0 };
-  for (const { outcome } of [...operations, ...collections, ...counters, ...locks]) {
+  for (const { outcome } of [...allOperations(history), ...counters, ...locks]) {
     counts[outcome === "ok" ? "ok" : outcome === "unknown" ? "info" : "fail"] += 1;
   }
   return counts;

@@ -8,7 +8,13 @@ import { anomaliesOf, type Report } from "../report/report.ts";
 import { faultEffects } from "./fault-effects.ts";
 import { TIMEOUT_MS, type TestEnding } from "./run-test.ts";
 import { lostSiblings } from "../../checker/guarantees/lost-siblings.ts";
-import type { AnyOperation, Checker, History } from "../../checker/history.ts";
+import {
+  allOperations,
+  isRead,
+  type AnyOperation,
+  type Checker,
+  type History,
+} from "../../checker/history.ts";
 import { parseHistory } from "../../checker/lines/history-lines.ts";
 import { FAULTS_FILE, HISTORY_FILE, type FaultSpan } from "../workload/recorder.ts";
 
@@ -94,13 +100,9 @@ function unrecordedGaps(history: Report["history"], faults: Report["faults"]): r
   ];
 }
 
-function hasAcknowledgedWrite(
-  { operations, collections = [] }: Report["history"],
-  since = 0,
-): boolean {
-  return [...operations, ...collections].some(
-    ({ kind, outcome, call }) =>
-      outcome === "ok" && call >= since && kind !== "get" && kind !== "read",
+function hasAcknowledgedWrite(history: History, since = 0): boolean {
+  return allOperations(history).some(
+    (it) => it.outcome === "ok" && it.call >= since && !isRead(it),
   );
 }
 
@@ -125,22 +127,23 @@ function readHistory(folder: string): History {
  * are missing, and a read of their values would look like a violation. They all began after the cut-off.
  */
 function beforeMissingWrites(history: History, timeoutMs: number): History {
-  const { operations, collections = [] } = history;
-  const last = [...operations, ...collections].reduce(
+  const { operations, collections = [], transactions } = history;
+  const last = allOperations(history).reduce(
     (latest, { call, end = call }) => Math.max(latest, end),
     0,
   );
   const cutoff = last - (timeoutMs + OVERDUE_MS_MAX) * 1e6;
   const asOfCutoff = <O extends AnyOperation>(operation: O): readonly O[] => {
-    const { call, end = call, kind, outcome } = operation;
+    const { call, end = call, outcome } = operation;
     if (end <= cutoff) return [operation];
-    if (call > cutoff || kind === "get" || kind === "read" || outcome === "not-applied") return [];
+    if (call > cutoff || isRead(operation) || outcome === "not-applied") return [];
     return [{ ...operation, outcome: "unknown", end: undefined, result: undefined }];
   };
   return {
     ...history,
     operations: operations.flatMap(asOfCutoff),
     collections: collections.flatMap(asOfCutoff),
+    transactions: transactions?.flatMap(asOfCutoff),
   };
 }
 

@@ -1,12 +1,12 @@
 import { LEASE_LOST, LOCK_HELD, NOT_HOLDER } from "../../checker/collection-operation.ts";
-import type { AnyOperation, History } from "../../checker/history.ts";
+import { allOperations, isRead, type AnyOperation, type History } from "../../checker/history.ts";
 import { grouped } from "../../checker/grouped.ts";
 import type { Store } from "../driver/driver.ts";
 import type { FaultKind } from "../nemesis/fault-actions.ts";
 import type { FaultSpan } from "../workload/recorder.ts";
 
 /** A healthy store responds with these. */
-const REFUSALS = new Set(["condition-unmet", LOCK_HELD, LEASE_LOST, NOT_HOLDER]);
+const REFUSALS = new Set(["condition-unmet", "counter-limit", LOCK_HELD, LEASE_LOST, NOT_HOLDER]);
 /** A signal may need a moment, so a shorter fault, or fewer responses, do not prove that a fault missed its node. */
 const ACTIVE_NS_MIN = 0.5e9;
 const RESPONSES_MIN = 3;
@@ -41,10 +41,10 @@ export function witnessOf(fault: FaultKind, node: string, topology: Topology): s
  * absence, so a slow machine cannot make a run undecided.
  */
 export function faultEffects(
-  { operations, collections = [] }: History,
+  history: History,
   faults: readonly FaultSpan[],
 ): { readonly neverSeen: readonly string[]; readonly warnings: readonly string[] } {
-  const all = [...operations, ...collections];
+  const all = allOperations(history);
   const judged = faults.flatMap((it) =>
     it.active === undefined ? [] : [{ ...it, effect: effectOf(it, it.active, all) }],
   );
@@ -94,8 +94,7 @@ function effectOf(
   if (during.some(isDisturbed)) return "noticed";
   // A partitioned node may still serve reads.
   const served = during.filter(
-    ({ kind, call, end = Infinity }) =>
-      kind !== "get" && kind !== "read" && call >= from && end <= to,
+    (it) => !isRead(it) && it.call >= from && (it.end ?? Infinity) <= to,
   );
   const isProven = to - from >= ACTIVE_NS_MIN && served.length >= RESPONSES_MIN;
   return witness !== undefined && isProven ? "none" : "unknown";

@@ -5,6 +5,7 @@ import { AtomicCounter } from "./atomic-counter.ts";
 import { ClientProcess, type ClientModules, type ClientOptions } from "./client-process.ts";
 import { COUNTS, ELEMENTS, MergedKey } from "./merged-key.ts";
 import { Session } from "./session.ts";
+import { Transactor } from "./transactor.ts";
 import { SET, type Workload } from "./workloads.ts";
 
 const TIMEOUT_MS = 5_000;
@@ -80,6 +81,10 @@ function readerOf(
       if (observed?.version !== undefined) found.push(key);
       return observed !== undefined;
     };
+  }
+  if (how === "transactions") {
+    const client = new Transactor(options, modules);
+    return async (key) => (await client.get(key)) !== undefined;
   }
   const collection =
     how === "counters"

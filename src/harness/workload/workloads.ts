@@ -7,6 +7,7 @@ import type { ClientModules, ClientOptions } from "./client-process.ts";
 import { LockHolder, type Lease } from "./lock-holder.ts";
 import { COUNTS, ELEMENTS, MergedKey } from "./merged-key.ts";
 import { Session } from "./session.ts";
+import { bankClient, indexClient } from "./transaction-clients.ts";
 
 /** The number of keys in use at a time: few enough that clients contend. */
 const HOT_KEYS = 4;
@@ -56,7 +57,13 @@ export interface Workload {
   /** Makes a client of the workload. */
   readonly client: (options: ClientOptions, modules: WorkloadModules) => Step;
   /** How keys are read in the end, through each node at R = N. */
-  readonly readBack: "registers" | "set of keys" | "elements" | "counts" | "counters";
+  readonly readBack:
+    | "registers"
+    | "set of keys"
+    | "elements"
+    | "counts"
+    | "counters"
+    | "transactions";
 }
 
 /** A mix of puts, deletes and gets of hot keys. */
@@ -153,6 +160,24 @@ function locking(options: ClientOptions, modules: WorkloadModules): Step {
   };
 }
 
+const TRANSACTION_WORKLOADS = [
+  {
+    name: "bank",
+    doc: "transfers between accounts, and reads of all balances",
+    client: bankClient,
+  },
+  {
+    name: "unique-index",
+    doc: "values with a unique index, and reads of both",
+    client: indexClient,
+  },
+].map((it): Workload => ({
+  ...it,
+  mode: "strong",
+  essential: ["transaction", "atomic-read", "single-read", "single-write"],
+  readBack: "transactions",
+}));
+
 const ALL: readonly Workload[] = [
   {
     name: "register",
@@ -244,6 +269,7 @@ const ALL: readonly Workload[] = [
     // It reports no key as written: a lease expires, so there is nothing to read back.
     readBack: "registers",
   },
+  ...TRANSACTION_WORKLOADS,
 ];
 
 export const WORKLOADS: ReadonlyMap<string, Workload> = new Map(ALL.map((it) => [it.name, it]));
@@ -274,7 +300,7 @@ export const PORTABLE_WORKLOADS: ReadonlyMap<string, Workload> = new Map(
 /** All workloads of `kv test run`. */
 export const TEST_WORKLOADS: ReadonlyMap<string, Workload> = new Map([
   ...PORTABLE_WORKLOADS,
-  ...RETRY_WORKLOADS.map((it) => [it.name, it] as const),
+  ...[...TRANSACTION_WORKLOADS, ...RETRY_WORKLOADS].map((it) => [it.name, it] as const),
 ]);
 
 /** @throws if a connection lacks a method that the workload calls */

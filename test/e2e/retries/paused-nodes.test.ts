@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { checkAll } from "../../../src/checker/check-all.ts";
 import { checkersFor } from "../../../src/checker/checkers-for.ts";
-import { isOfCollection, type AnyOperation, type Operation } from "../../../src/checker/history.ts";
+import { isOfRegister, type AnyOperation, type Operation } from "../../../src/checker/history.ts";
 import { KvClient } from "../../../src/client/client.ts";
 import {
   createBucket,
@@ -34,7 +34,7 @@ test("one strong key at 200 writes a second stays linearizable through five paus
     now: () => performance.now(),
     newProcess: () => processes++,
     noteError: () => undefined,
-    add: (it: AnyOperation) => void (isOfCollection(it) || operations.push(it)),
+    add: (it: AnyOperation) => void (isOfRegister(it) && operations.push(it)),
   };
   const rng = new SeededRng("1");
   const modules = { recorder, rng, store: storeOf(bucket, [retryingEndpoint(client)]) };

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { checkAll } from "../../../src/checker/check-all.ts";
 import { checkersFor } from "../../../src/checker/checkers-for.ts";
 import { parseHistory } from "../../../src/checker/lines/history-lines.ts";
-import type { AnyOperation, Finding, History } from "../../../src/checker/history.ts";
+import { allOperations, type Finding, type History } from "../../../src/checker/history.ts";
 import { liveness } from "../../../src/checker/guarantees/liveness.ts";
 import { processHealth, type NodeEvents } from "../../../src/checker/guarantees/process-health.ts";
 import {
@@ -53,10 +53,10 @@ export function judge(folder: string, options: RunOptions, facts: RunFacts): Jud
   const findings = [
     ...checkAll(history, checkersFor(history)),
     recovery(facts),
-    liveness(operationsOf(history), {
+    liveness(allOperations(history), {
       responseLimit: RESPONSE_NS_MAX,
       quiescent: facts.calm === null ? [] : [facts.calm],
-      excused: ["condition-unmet", "lock-held", "not-holder"],
+      excused: ["condition-unmet", "counter-limit", "lock-held", "not-holder"],
     }),
     processHealth(eventsOf(folder, options, facts)),
     ...(facts.followed === undefined ? [] : [checkSubscriber(facts.followed)]),
@@ -147,17 +147,13 @@ function checkSubscriber({ delivered, wrong }: SubscriptionResult): Finding {
   };
 }
 
-function operationsOf({ operations, collections = [] }: History): readonly AnyOperation[] {
-  return [...operations, ...collections];
-}
-
 /** States without which a run proves little. */
 function requiredStatesOf(
   history: History,
   faults: readonly FaultSpan[],
   { changes, followed }: RunFacts,
 ): ReadonlyMap<string, number> {
-  const all = operationsOf(history);
+  const all = allOperations(history);
   return new Map([
     ["an operation was acknowledged", all.filter(({ outcome }) => outcome === "ok").length],
     ["a fault was injected", faults.length],

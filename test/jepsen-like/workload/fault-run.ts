@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
 import { checkAll } from "../../../src/checker/check-all.ts";
 import { checkersFor } from "../../../src/checker/checkers-for.ts";
-import { isOfCollection, type Operation } from "../../../src/checker/history.ts";
+import { isOfRegister, type AnyOperation, type Operation } from "../../../src/checker/history.ts";
 import { KvClient } from "../../../src/client/client.ts";
 import { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import { storeOf } from "../../../src/harness/drivers/quorate.ts";
@@ -114,8 +114,7 @@ async function startClients(urls: readonly string[], seen: Operation[]): Promise
     now: () => performance.now(),
     newProcess: () => processes++,
     noteError: () => undefined,
-    add: (operation: Parameters<typeof isOfCollection>[0]) =>
-      void (isOfCollection(operation) || seen.push(operation)),
+    add: (operation: AnyOperation) => void (isOfRegister(operation) && seen.push(operation)),
   };
   const clientLoops = Array.from({ length: CLIENTS }, (_, nth) => {
     const url = urls[nth % urls.length] ?? "";

@@ -12,6 +12,8 @@ export const WORKLOAD_NAMES = [
   "set",
   "counter",
   "lock",
+  "bank",
+  "unique-index",
   "retry-strong",
   "retry-lww",
   "retry-siblings",

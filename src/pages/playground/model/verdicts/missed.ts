@@ -2,6 +2,7 @@ import { asIfStrict } from "../../../../checker/collections/as-if-strict.ts";
 import { setFull } from "../../../../checker/collections/set-full.ts";
 import {
   isOfCollection,
+  isOfRegister,
   type AnyOperation,
   type Checker,
   type History,
@@ -39,9 +40,7 @@ function historyOf(ops: readonly ClientOp[]): History {
   const operations = ops.map(({ operation }) => operation);
   return {
     // Drop the timestamps, so that writes are ordered by real time, as users expect, and not by skewed clocks.
-    operations: operations
-      .filter((it) => !isOfCollection(it))
-      .map((it) => ({ ...it, timestamp: undefined })),
+    operations: operations.filter(isOfRegister).map((it) => ({ ...it, timestamp: undefined })),
     collections: operations.filter(isOfCollection),
     replicas: [],
   };
@@ -59,5 +58,6 @@ function violations(checker: Checker, history: History): readonly string[] {
 
 function nameOf(write: AnyOperation | undefined): string | undefined {
   if (write === undefined) return undefined;
-  return isOfCollection(write) ? String(write.value) : write.version;
+  if (isOfRegister(write)) return write.version;
+  return isOfCollection(write) ? String(write.value) : write.writeId;
 }
