@@ -75,6 +75,8 @@ function checked(options: RunOptions): RunOptions {
       `a strong bucket always uses majorities: give --r ${quorum} --w ${quorum}, not --r ${r} --w ${w}`,
     );
   }
+  if (options.backups === true && workload !== "bank")
+    throw new Error("--backups needs --workload bank");
   return options;
 }
 
@@ -134,6 +136,7 @@ program
     integerParser({ least: 1, most: 9 }),
   )
   .option("--follow", "mirror the bucket from its change feed, and compare the mirror at the end")
+  .option("--backups", "take consistent backups of the workload bank, and restore each at the end")
   .option("--mutant <NAME>", "run this mutant, a build with a deliberate bug")
   .option("--out <FOLDER>", "parent directory for the run's files", RUNS)
   .action(async ({ out, ...options }: RunOptions & { out: string }) => {

@@ -1,9 +1,12 @@
 // A driver connects the consistency tester, `kv test run`, to a store. This one must never touch a user's data.
+import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
 import type { Target } from "../../../src/harness/driver/driver.ts";
 import { quorateDriver } from "../../../src/harness/drivers/quorate.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
+import { kv } from "../../support/processes/real-kv.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 test("the Quorate driver of kv test run creates and removes its own bucket, and refuses an existing one (N=1)", async () => {
   await using cluster = await startCluster({ nodes: 1 });
@@ -46,3 +49,20 @@ test("the Quorate driver of kv test run creates and removes its own bucket, and 
   expect(await bucketNames()).toEqual(["default"]);
   expect((await client.get("key")).kind).toBe("value");
 });
+
+test.each(["bank", "unique-index"])(
+  "kv test run passes %s, and kv check its history (N=1)",
+  async (workload) => {
+    await using cluster = await startCluster({ nodes: 1 });
+    const flags = ["--workload", workload, "--time", "1", "--out", temporaryFolder(), "-o", "json"];
+    const run = await kv(["test", "run", ...flags, "-e", cluster.urls.join()]);
+    expect(run.exitCode, String(run.stdout) + run.stderr).toBe(0);
+    const { report } = JSON.parse(String(run.stdout)) as { report: string };
+    const history = join(dirname(report), "history.jsonl");
+    const check = await kv(["check", history]);
+    expect(String(check.stdout)).toMatch(
+      /strict-serializable +true.*transaction-invariants +true/s,
+    );
+    expect((await kv(["check", history, "--only-key", "a"])).stderr).toContain("span keys");
+  },
+);

@@ -36,8 +36,8 @@ export function checkAgain(folder: string): boolean {
     console.log(reportCrashedRun(folder, options, incomplete));
     return false;
   }
-  const { recovered, calm, exits, unread, changes, followed } = ran;
-  const facts = { commit, began, recovered, calm, exits, unread, changes, followed };
+  const { recovered, calm, exits, unread, changes, followed, backups } = ran;
+  const facts = { commit, began, recovered, calm, exits, unread, changes, followed, backups };
   return printVerdict(folder, judge(folder, options, facts));
 }
 

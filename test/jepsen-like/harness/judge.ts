@@ -20,7 +20,6 @@ import {
 } from "../../../src/harness/report/write-report.ts";
 import { commandOf, nameOf, nodesOf, type RunOptions } from "./run-options.ts";
 import { TIMEOUT_MS, type CompletedRun, type RecordedExit } from "./run.ts";
-import type { SubscriptionResult } from "../workload/subscriber.ts";
 
 /**
  * The longest response time, in nanoseconds: the operation timeout plus an allowance for a busy
@@ -50,6 +49,7 @@ export interface Judged extends Report {
 /** Checks a run from its files alone, and writes the results and the report. */
 export function judge(folder: string, options: RunOptions, facts: RunFacts): Judged {
   const history = historyOf(folder);
+  const { followed, backups } = facts;
   const findings = [
     ...checkAll(history, checkersFor(history)),
     recovery(facts),
@@ -59,7 +59,9 @@ export function judge(folder: string, options: RunOptions, facts: RunFacts): Jud
       excused: ["condition-unmet", "counter-limit", "lock-held", "not-holder"],
     }),
     processHealth(eventsOf(folder, options, facts)),
-    ...(facts.followed === undefined ? [] : [checkSubscriber(facts.followed)]),
+    // A subscriber's copy must match the bucket once writes have stopped.
+    ...(followed === undefined ? [] : [findingOf("followers", followed.delivered, followed.wrong)]),
+    ...(backups === undefined ? [] : [findingOf("backup-totals", backups.restored, backups.wrong)]),
   ];
   const faults = faultsOf(folder);
   const sometimes = requiredStatesOf(history, faults, facts);
@@ -129,20 +131,14 @@ function recovery({ recovered, unread }: RunFacts): Finding {
     ...(recovered ? [] : ["The cluster did not recover after all faults were healed."]),
     ...unread.map((what) => `${what} could not be read at R = N although no fault was active.`),
   ];
-  return {
-    checker: "recovery",
-    verdict: sentences.length === 0 ? "true" : "false",
-    examined: 1,
-    violations: sentences.map((sentence) => ({ key: "", sentence, operations: [] })),
-  };
+  return findingOf("recovery", 1, sentences);
 }
 
-/** A subscriber's copy must match the bucket once writes have stopped. */
-function checkSubscriber({ delivered, wrong }: SubscriptionResult): Finding {
+function findingOf(checker: string, examined: number, wrong: readonly string[]): Finding {
   return {
-    checker: "followers",
+    checker,
     verdict: wrong.length === 0 ? "true" : "false",
-    examined: delivered,
+    examined,
     violations: wrong.map((sentence) => ({ key: "", sentence, operations: [] })),
   };
 }
@@ -151,12 +147,13 @@ function checkSubscriber({ delivered, wrong }: SubscriptionResult): Finding {
 function requiredStatesOf(
   history: History,
   faults: readonly FaultSpan[],
-  { changes, followed }: RunFacts,
+  { changes, followed, backups }: RunFacts,
 ): ReadonlyMap<string, number> {
   const all = allOperations(history);
   return new Map([
     ["an operation was acknowledged", all.filter(({ outcome }) => outcome === "ok").length],
     ["a fault was injected", faults.length],
+    ...(backups === undefined ? [] : ([["a backup was restored", backups.restored]] as const)),
     ...(followed === undefined
       ? []
       : ([

@@ -25,6 +25,8 @@ export interface RunOptions {
   readonly coordinators?: number | undefined;
   /** A subscriber maintains a copy of the bucket from the change feed. */
   readonly follow?: boolean | undefined;
+  /** Consistent backups are taken during the faults, and restored at the end. Only for the workload `bank`. */
+  readonly backups?: boolean | undefined;
   /** The name of a mutant to run instead of the normal build. */
   readonly mutant?: string | undefined;
 }
@@ -72,6 +74,7 @@ export function commandOf(options: RunOptions): string {
   if (join === true) flags.push("--join");
   if (coordinators !== undefined) flags.push(`--coordinators ${coordinators}`);
   if (follow === true) flags.push("--follow");
+  if (options.backups === true) flags.push("--backups");
   if (mutant !== undefined) flags.push(`--mutant ${mutant}`);
   return `npm run jepsen -- run ${flags.join(" ")}`;
 }

@@ -11,6 +11,7 @@ import type { QuiescentPeriod } from "../../../src/checker/guarantees/liveness.t
 import { createBucket, storeOf } from "../../../src/harness/drivers/quorate.ts";
 import type { Need } from "../nemesis/fault.ts";
 import { Nemesis } from "../nemesis/nemesis.ts";
+import { Backups, type BackupResult } from "../workload/backups.ts";
 import { Subscriber, type SubscriptionResult } from "../workload/subscriber.ts";
 import { WORKLOADS } from "../../../src/harness/workload/workloads.ts";
 import { deploy, type Deployment } from "./deployment.ts";
@@ -60,6 +61,8 @@ export interface CompletedRun {
   readonly changes: { readonly upgrades: number; readonly downgrades: number } | null;
   /** undefined if the run had no subscriber, or the cluster did not recover. */
   readonly followed?: SubscriptionResult | undefined;
+  /** undefined if the run took no backups, or the cluster did not recover. */
+  readonly backups?: BackupResult | undefined;
 }
 
 /**
@@ -93,7 +96,7 @@ export async function runOnce(
     n,
     ...(mode !== "strong" && { r, w }),
     timeoutMs: TIMEOUT_MS,
-    follow: options.follow === true,
+    follow: options.follow === true || options.backups === true,
   });
   const load = new Load(
     workload,
@@ -117,23 +120,28 @@ export async function runOnce(
   const context = { ...deployment, verifyAndRepair, rng: rng.fork("nemesis"), w };
   const nemesis = new Nemesis(faultsNamed(options.faults), context, { recorder, folder });
   const joined = joinLater(deployment, options);
+  const urls = nodes.slice(0, options.nodes).map(({ url }) => url);
+  const backups = options.backups === true ? new Backups(urls, folder) : undefined;
   let recovered = false;
   let calm: QuiescentPeriod | null = null;
   try {
     await sleep(options.time * 1_000);
     await nemesis.stop();
+    void backups?.stop();
     await joined();
     recovered = await recoverCluster(deployment);
+    await backups?.stop();
     if (recovered) await deployment.settle();
     const from = recorder.now();
     if (recovered) await sleep(QUIESCENT_MS);
     if (recovered) calm = { from, to: recorder.now() };
   } finally {
-    await load.stop();
+    await Promise.all([load.stop(), backups?.stop()]);
   }
   const store = storeOf(created, endpoints);
   const unread = recovered ? await readBack(workload, { store, recorder }) : [];
   const followed = recovered ? await follower?.end() : undefined;
+  const restored = recovered ? await backups?.check(first.client, bucket) : undefined;
   for (const node of nodes) await node.stop();
   await dumpAll(deployment, { bucket, n, recorder, folder });
   for (const { id } of nodes) {
@@ -141,7 +149,7 @@ export async function runOnce(
   }
   const { releases } = deployment;
   const changes = releases === undefined ? null : releases.changes;
-  return { recovered, calm, exits, unread, changes, followed };
+  return { recovered, calm, exits, unread, changes, followed, backups: restored };
 }
 
 /**

@@ -138,7 +138,10 @@ describe("the history parser, given malformed lines,", () => {
       '{"type":"history","format":1}',
       "a line must have a process (an operation), or be of type replica or record",
     ],
-    [line({ op: "cas" }), "op must be one of put, delete, get, add, read, acquire, release"],
+    [
+      line({ op: "cas" }),
+      "op must be one of put, delete, get, add, read, acquire, release, transaction, atomic-read, single-read, single-write",
+    ],
     [line({ type: "unknown" }), "type must be one of ok, fail, info"],
     [line({ durability: "none" }), "durability must be one of sync, async"],
     [line({ expired: "yes" }), "expired must be true or false"],

@@ -133,7 +133,7 @@ describe("the exit code of kv check", () => {
     expect(exitCode).toBe(2);
     expect(stdout.toString()).toBe("");
     expect(stderr.split("\n")).toEqual([
-      `kv: ${operations}, line 3: op must be one of put, delete, get, add, read, acquire, release`,
+      `kv: ${operations}, line 3: op must be one of put, delete, get, add, read, acquire, release, transaction, atomic-read, single-read, single-write`,
       `kv: ${operations}, line 4: no JSON object`,
       `kv: ${replicas}, line 1: missing field "node"`,
       "kv: 3 malformed lines: nothing was checked",
