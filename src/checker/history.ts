@@ -2,7 +2,7 @@ import type { BlindWrites } from "../core/buckets/bucket.ts";
 import { isOfLock, type CollectionOperation } from "./collection-operation.ts";
 import type { ConfigHistory } from "./config-history.ts";
 import type { CounterAttempt, LockAttempt } from "./strong-attempt.ts";
-import type { Transaction } from "./transactions/transaction.ts";
+import type { Transaction } from "./transaction.ts";
 
 /** A sibling that a get returned, or that a replica stores. */
 export interface SeenSibling {

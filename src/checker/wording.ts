@@ -1,6 +1,6 @@
 import type { CollectionOperation } from "./collection-operation.ts";
 import { isOfCollection, isOfTransactions, type AnyOperation } from "./history.ts";
-import { describe } from "./transactions/transaction.ts";
+import { describe } from "./transaction.ts";
 
 /** Describes an operation for a violation message, for example `get of "a7" by client 3 [120, 131]`. */
 export function wording(operation: AnyOperation | undefined): string {

@@ -1,5 +1,5 @@
 import { isRead, type TransactionOperation } from "../history.ts";
-import type { Step, Write } from "../transactions/transaction.ts";
+import type { Step, Write } from "../transaction.ts";
 import type { LineReader } from "./line-reader.ts";
 
 /** As in `condition`, an empty object stands for no version. */

@@ -1,4 +1,4 @@
-import { describe, type Report, type Transaction } from "./transaction.ts";
+import { describe, type Report, type Transaction } from "../transaction.ts";
 
 /** A transaction that certainly has a place in the serial order. */
 export class Vertex {

@@ -1,6 +1,6 @@
 import { addEdge, type Vertex } from "./dependency-graph.ts";
 import { listed } from "./outcomes.ts";
-import type { Report, Step, Write } from "./transaction.ts";
+import type { Report, Step, Write } from "../transaction.ts";
 
 /** A write that certainly took effect. The key's initial absence has none of the optional fields. */
 export interface Version {

@@ -1,5 +1,5 @@
 import { grouped } from "../grouped.ts";
-import { describe, type Report, type Transaction } from "./transaction.ts";
+import { describe, type Report, type Transaction } from "../transaction.ts";
 
 export interface Outcomes {
   /** Reads, rejections, and writes that took effect, each with its timestamp. */

@@ -1,7 +1,7 @@
 import { Evidence } from "../evidence.ts";
 import type { Finding, History, TransactionOperation } from "../history.ts";
 import { strictSerializable } from "./strict-serializable.ts";
-import { describe, type Transaction } from "./transaction.ts";
+import { describe, type Transaction } from "../transaction.ts";
 
 /** `strictSerializable` for the transactions of a history file. */
 export function serializableTransactions({ transactions = [] }: History): Finding {

@@ -16,7 +16,7 @@ import type { Finding } from "../history.ts";
 import { addEdge, order, precedes, Vertex } from "./dependency-graph.ts";
 import { hasValue, KeyVersions } from "./key-versions.ts";
 import { outcomesOf } from "./outcomes.ts";
-import type { Report, Step, Transaction } from "./transaction.ts";
+import type { Report, Step, Transaction } from "../transaction.ts";
 
 /** Real histories need a few rounds. After this many, the verdict is `unknown`. */
 const ROUNDS_MAX = 100;

@@ -1,4 +1,4 @@
-import type { ReadVersion, Write } from "../../checker/transactions/transaction.ts";
+import type { ReadVersion, Write } from "../../checker/transaction.ts";
 
 export type Seen = ReadVersion | "absent";
 

@@ -1,4 +1,4 @@
-import type { Transaction } from "../../../../src/checker/transactions/transaction.ts";
+import type { Transaction } from "../../../../src/checker/transaction.ts";
 import { apply, fails, type State } from "./toy-store.ts";
 
 /** Tries every order of the requests, each write of unknown outcome with every timestamp that matters, or not at all. */

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { strictSerializable } from "../../../../src/checker/transactions/strict-serializable.ts";
-import type { Step, Transaction } from "../../../../src/checker/transactions/transaction.ts";
+import type { Step, Transaction } from "../../../../src/checker/transaction.ts";
 import { isStrictlySerializable } from "./oracle.ts";
 import { DEFECTS, toyHistory } from "./toy-store.ts";
 

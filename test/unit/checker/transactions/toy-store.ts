@@ -1,8 +1,4 @@
-import type {
-  ReadVersion,
-  Step,
-  Transaction,
-} from "../../../../src/checker/transactions/transaction.ts";
+import type { ReadVersion, Step, Transaction } from "../../../../src/checker/transaction.ts";
 import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
 
 export const DEFECTS = [
