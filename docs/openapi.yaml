@@ -1712,7 +1712,8 @@ paths:
       description: |
         Requires read access to the bucket, and no quorum. The supplied proxies forward it. A request with the header
         `Quorate-Mirror: BUCKET ID EPOCH`, even a read, gets `bucket-read-only` unless the bucket is writable at this
-        site, with this mirror id and at least this epoch. The id `-` requires only that the bucket is writable.
+        site, with this mirror id and at least this epoch. The id `-` requires only that the bucket is writable. Separate
+        the conditions of several buckets with a comma and a space.
       responses:
         "200": { $ref: "#/components/responses/MirrorSite" }
         "400": { $ref: "#/components/responses/Problem400" }

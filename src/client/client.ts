@@ -250,7 +250,7 @@ export class KvClient implements AsyncDisposable {
     this.#runner = new CallRunner({ sites, limits, closing }, allModules);
     this.#updates = new KeyUpdates(this.#runner.newKeyQueue(), allModules);
     this.#failures = new Failures({ ...limits, plainErrors: modules.plainErrors === true });
-    const parts = { runner: this.#runner, updates: this.#updates, failures: this.#failures };
+    const parts = { runner: this.#runner, increments: this.#increments, failures: this.#failures };
     this.#transactions = new Transactions(limits, { ...allModules, ...parts });
     this.#leases = new Leases(closing, {
       ...allModules,

@@ -2,6 +2,7 @@ import { KvError } from "../../core/errors.ts";
 import { MIRROR_HEADER, mirrorCondition } from "../../core/mirror/site-report.ts";
 import type { BucketSite, CallContext } from "./attempt.ts";
 import type { Call } from "./call.ts";
+import { CommonSite } from "./common-site.ts";
 import { checkSite } from "./site-check.ts";
 import { SiteChoice, type SiteView } from "./site-choice.ts";
 
@@ -44,8 +45,19 @@ export class Sites {
 
   /** @returns undefined if the call concerns no bucket's keys */
   of(call: Call<unknown>): BucketSite | undefined {
-    const name = call.bucket ?? call.keys?.[0]?.bucket ?? BUCKET_TARGET.exec(call.target)?.[1];
-    if (name === undefined) return undefined;
+    const names = [...new Set(call.keys?.map(({ bucket }) => bucket))];
+    if (names.length > 1) {
+      const { modules } = this.#shared.sites[0] as CallContext;
+      return new CommonSite(
+        names.map((name) => this.#follow(name)),
+        modules,
+      );
+    }
+    const name = call.bucket ?? names[0] ?? BUCKET_TARGET.exec(call.target)?.[1];
+    return name === undefined ? undefined : this.#follow(name);
+  }
+
+  #follow(name: string): BucketSite {
     let bucket = this.#buckets.get(name);
     if (bucket !== undefined) return bucket;
     if (this.#buckets.size >= BUCKETS_MAX) {

@@ -2,10 +2,14 @@ import { KvError } from "../../core/errors.ts";
 import { parseWriteId } from "../../core/ids.ts";
 import { checkNames, checkOptions, isTextOrBytes, shown } from "../arguments.ts";
 import type { CallOptions, UpdateOptions } from "../calls/call-options.ts";
+import type { IncrementHistory } from "../calls/increment-history.ts";
 import type { Failures, Subject } from "../failures.ts";
 import type { ClientLimits, ClientModules } from "../options.ts";
 import type { Absent, Found } from "../responses/reading.ts";
+import { sendBatch } from "../send-batch.ts";
 import type { CallRunner } from "../sending/call-runner.ts";
+import { ContentionBackoff } from "../updating/contention-backoff.ts";
+import type { KeyQueue } from "../sending/key-queue.ts";
 import { isRejection } from "../sending/retries.ts";
 import {
   contention,
@@ -15,7 +19,6 @@ import {
   ROUNDS_MAX,
   type Deadline,
 } from "../updating/conflict-retries.ts";
-import type { KeyUpdates } from "../updating/key-updates.ts";
 import { TransactionBuilder, type CommitOptions } from "./builder.ts";
 import { addressOf, Operations, type Address, type Key, type Operation } from "./operations.ts";
 import { ReadSet } from "./read-set.ts";
@@ -23,6 +26,7 @@ import { commit, readAtomically, type Limits, type TransactionResult } from "./r
 import { UNSCOPED } from "./scope.ts";
 import { Transaction } from "./transaction.ts";
 
+const CONTENDED_KEYS_MAX = 1_000;
 const OUT_OF_TIME = "the function took up the whole timeout; nothing was written";
 
 /** A key of the call's bucket, or of another one. */
@@ -32,18 +36,25 @@ export type Work<T> = (tx: Transaction) => T | Promise<T>;
 
 interface Modules extends ClientModules {
   readonly runner: CallRunner;
-  readonly updates: KeyUpdates;
   readonly failures: Failures;
+  readonly increments: IncrementHistory;
 }
 
 /** Performs the client's transactions and atomic reads. */
 export class Transactions {
   readonly #limits: ClientLimits;
   readonly #modules: Modules;
+  readonly #retrying: KeyQueue;
+  /** One for all keys, because transactions that overlap in part compete too. */
+  readonly #backoff: ContentionBackoff;
+  /** The keys of rounds that were lost. Only transactions that read one of them wait for the backoff. */
+  readonly #contended = new Set<string>();
 
   constructor(limits: ClientLimits, modules: Modules) {
     this.#limits = limits;
     this.#modules = modules;
+    this.#retrying = modules.runner.newKeyQueue();
+    this.#backoff = new ContentionBackoff(modules.random);
   }
 
   builder(): TransactionBuilder {
@@ -97,32 +108,60 @@ export class Transactions {
   }
 
   /**
-   * The keys are unknown before the first round. After a conflict, the transaction queues for the contended key like an
-   * `update`, so that one client's transactions do not keep conflicting with each other, and share that key's backoff.
+   * The keys are unknown before the first round. After a conflict, the transaction queues for the key that had changed,
+   * so that a burst of one client's transactions does not keep conflicting with itself.
    */
   async #runRounds<T>(
     work: Work<T>,
     { roundsMax = ROUNDS_MAX, ...limits }: Limits & Pick<TransactOptions, "roundsMax">,
     last: LastRequest,
   ): Promise<PromiseSettledResult<T>> {
-    const { updates, now } = this.#modules;
-    const what = "transaction";
+    const { now } = this.#modules;
+    const [what, backoff] = ["transaction", this.#backoff] as const;
     const runRound = (deadline: Deadline) => this.#runRound(work, { ...limits, ...deadline }, last);
     const first = newDeadline(limits.timeoutMs, now);
     try {
-      return await runRound(first);
+      const ended = await runRound(first);
+      if (this.#isContended(last.keys)) backoff.win(now());
+      return ended;
     } catch (error) {
       if (!isOvertaken(error)) throw error;
       const spent = { rounds: 1, ms: limits.timeoutMs - first.leftMs() };
       if (roundsMax <= 1) throw contention(error, { what, ...spent });
-      return updates.run(last.keys[error.data.index ?? 0]?.path ?? "", limits, (backoff) =>
-        retryConflicts(
-          runRound,
-          { ...limits, what, roundsMax, spent },
-          { ...this.#modules, backoff },
-        ),
+      if (backoff.isFree || this.#contended.size > CONTENDED_KEYS_MAX) this.#contended.clear();
+      for (const { path } of last.keys) this.#contended.add(path);
+      backoff.lose({ round: 1, tookMs: spent.ms });
+      const changed = last.keys[error.data.index ?? 0]?.path ?? "";
+      const rounds = { ...limits, what, roundsMax, spent };
+      return this.#retrying.run(changed, { ...limits, access: "write" }, () =>
+        retryConflicts(runRound, rounds, { ...this.#modules, backoff }),
       );
     }
+  }
+
+  #isContended(keys: readonly Address[]): boolean {
+    return !this.#backoff.isFree && keys.some(({ path }) => this.#contended.has(path));
+  }
+
+  /** A batch costs half as much as an atomic read and takes no locks. The commit's checks make up for the difference. */
+  async #readInRound(
+    keys: readonly Address[],
+    limits: Limits,
+  ): Promise<readonly (Found | Absent)[]> {
+    const { runner, now, sleep } = this.#modules;
+    // A new transaction yields to those that have lost a round. Its timeout starts afterwards.
+    if (limits.sharedStart?.begunAt === undefined && this.#isContended(keys))
+      await sleep(this.#backoff.begin(now()), limits.signal);
+    if (keys.length === 1) return readAtomically(keys, limits, runner);
+    const gets = keys.map(({ bucket, key }) => ({ op: "get", bucket, key }) as const);
+    const results = await sendBatch(gets, limits, this.#modules);
+    const entries = keys.map(async (key, at) => {
+      const result = results[at];
+      if (result?.kind === "value" || result?.kind === "absent") return [result];
+      // A batch does not retry its operations.
+      return readAtomically([key], limits, runner);
+    });
+    return (await Promise.all(entries)).flat();
   }
 
   /**
@@ -138,7 +177,7 @@ export class Transactions {
     const { runner, mintWriteId } = this.#modules;
     limits.signal?.throwIfAborted();
     const operations = new Operations("function");
-    const reads = new ReadSet((keys) => readAtomically((last.keys = keys), limits, runner));
+    const reads = new ReadSet((keys) => this.#readInRound((last.keys = keys), limits));
     const send = (all: readonly Operation[]) =>
       commit(all, { ...limits, writeId: mintWriteId() }, runner).finally(() => (last.keys = all));
     const running = (async () => work(new Transaction(operations, UNSCOPED, reads)))();

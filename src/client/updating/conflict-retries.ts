@@ -1,7 +1,7 @@
 import { hasCode, KvError } from "../../core/errors.ts";
 import type { ClientModules } from "../options.ts";
 import type { SharedStart } from "../sending/call.ts";
-import type { ContentionBackoff } from "../sending/contention-backoff.ts";
+import type { ContentionBackoff } from "./contention-backoff.ts";
 
 /** High, so that the timeout normally ends the rounds first. */
 export const ROUNDS_MAX = 100;
@@ -35,8 +35,6 @@ export async function retryConflicts<T>(
   { what, timeoutMs, roundsMax = ROUNDS_MAX, signal, spent }: Rounds,
   { now, sleep, backoff }: ClientModules & { readonly backoff: ContentionBackoff },
 ): Promise<T> {
-  const firstMs = backoff.begin(now());
-  if (firstMs > 0) await sleep(firstMs, signal);
   const deadline = newDeadline(timeoutMs, now, spent?.ms);
   const { leftMs } = deadline;
   let lostAt = spent === undefined ? -Infinity : now();

@@ -1,5 +1,5 @@
 import type { ClientModules } from "../options.ts";
-import { ContentionBackoff } from "../sending/contention-backoff.ts";
+import { ContentionBackoff } from "./contention-backoff.ts";
 import type { KeyQueue, KeyRequest } from "../sending/key-queue.ts";
 
 /** Maximum number of idle keys whose contention backoff is remembered. */

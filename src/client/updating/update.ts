@@ -13,7 +13,7 @@ import {
 import type { Value } from "../calls/content.ts";
 import { copyOfValue } from "../calls/copies.ts";
 import type { ClientModules } from "../options.ts";
-import type { ContentionBackoff } from "../sending/contention-backoff.ts";
+import type { ContentionBackoff } from "./contention-backoff.ts";
 import { contentsOf, etagOf, type ReadResult } from "../responses/reading.ts";
 import type { WriteResult } from "../responses/results.ts";
 import { retryConflicts, type Deadline } from "./conflict-retries.ts";
@@ -48,6 +48,8 @@ export async function update(
   const { roundsMax, timeoutMs, signal, session } = options;
   // As for any call in a session, the timeout starts after the session's earlier calls have ended.
   await session?.inTurn(() => Promise.resolve(), signal);
+  const firstMs = backoff.begin(modules.now());
+  if (firstMs > 0) await modules.sleep(firstMs, signal);
   return retryConflicts(
     (deadline) => readAndWrite(key, merge, { options, calls, waits, ...deadline }),
     { what: "update", roundsMax, timeoutMs, signal },

@@ -58,9 +58,17 @@ export function mirrorCondition(bucket: string, half: MirrorHalf | undefined): s
  * before the other site accepted its first write. But a coordinator-only node whose configuration lease has expired may
  * learn of the promotion only while it renews the lease for the read. So a read is checked again when it ends.
  *
- * @returns `bucket-read-only` unless the bucket is writable, with this mirror and at least this epoch
+ * @param header one condition, or for a transaction one per bucket, separated by commas
+ * @returns `bucket-read-only` unless each bucket is writable, with this mirror and at least this epoch
  */
-export function mirrorRefusal(config: MirrorConfig, condition: string): KvError | undefined {
+export function mirrorRefusal(config: MirrorConfig, header: string): KvError | undefined {
+  return header
+    .split(", ")
+    .map((condition) => conditionRefusal(config, condition))
+    .find((refusal) => refusal !== undefined);
+}
+
+function conditionRefusal(config: MirrorConfig, condition: string): KvError | undefined {
   const [, bucket, id, epoch] = /^(\S+) (\S+) (\d+)$/.exec(condition) ?? [];
   if (bucket === undefined) {
     const detail =

@@ -6,6 +6,7 @@ import {
   FakeNode,
   WRITTEN,
   found,
+  problem,
   siblings,
   storesValues,
   type Behaviour,
@@ -199,4 +200,48 @@ test("JsonBucket.update does not delete a stored null that the callback returns 
   const { node, client } = await connect(servesSiblings("null", null));
   await client.jsonBucket("b").update("k", (value) => value);
   expect(node.requests.map(({ method }) => method)).toEqual(["GET"]);
+});
+
+test("JsonBucket.update returns the value that it wrote, and listPage one page of entries", async () => {
+  const { client } = await connect(servesSiblings("1", "2"));
+  const bucket = client.jsonBucket("b", { merge });
+  expect(await bucket.update("k", (n = 0) => n + 1)).toMatchObject({ value: 4, etag: '"e1"' });
+  expect(await bucket.update("k", () => null)).toMatchObject({ value: undefined });
+  expect(await bucket.listPage()).toMatchObject({ entries: [{ key: "k", value: 3 }] });
+});
+
+test("with keepTtl, update keeps an expiry or its absence, and ttlSeconds applies to a new key only", async () => {
+  const expiring = found("1", { "kv-expires-at": new Date(Date.now() + 3_600_000).toISOString() });
+  const reads = [expiring, found("1"), problem("key-not-found")];
+  const { node, client } = await connect(
+    ({ method }) => (method === "GET" && reads.shift()) || WRITTEN,
+  );
+  while (reads.length > 0)
+    await client.jsonBucket("b").update("k", () => 2, { keepTtl: true, ttlSeconds: 5 });
+  const [kept, ...others] = node.requests
+    .filter(({ method }) => method === "PUT")
+    .map(({ query }) => query.get("ttl"));
+  expect([Math.ceil(Number(kept) / 600), others]).toEqual([6, [null, "5"]]);
+  await expect(client.put("k", "v", { keepTtl: true } as never)).rejects.toThrow("keepTtl");
+});
+
+test("putIfUnchanged is conditional for an absent entry too", async () => {
+  const { node, client } = await connect(storesValues());
+  const bucket = client.jsonBucket<number>("b");
+  for (const value of [1, 2]) await bucket.putIfUnchanged("k", value, await bucket.getEntry("k"));
+  const [, first, , second] = node.requests.map(({ headers }) => headers);
+  expect([first?.["if-none-match"], second?.["if-match"]]).toEqual(["*", '"e1"']);
+  await expect(bucket.putIfUnchanged("k", 3, 2 as never)).rejects.toThrow("result of getEntry");
+});
+
+test("the client's put rejects a nested Map or Set, and still stores empty objects and dates", async () => {
+  const { node, client } = await connect(storesValues());
+  for (const items of [new Map([["a", 1]]), new Set([1])])
+    await expect(client.put("k", [{ items }])).rejects.toThrow(
+      "(at 'items') would be stored as {}",
+    );
+  await client.put("k", { a: {}, at: new Date(0), none: null });
+  expect(String(node.requests[0]?.body)).toBe(
+    '{"a":{},"at":"1970-01-01T00:00:00.000Z","none":null}',
+  );
 });

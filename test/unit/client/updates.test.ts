@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test, vi } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
-import { ContentionBackoff } from "../../../src/client/sending/contention-backoff.ts";
+import { ContentionBackoff } from "../../../src/client/updating/contention-backoff.ts";
 import {
   FakeNode,
   WRITTEN,

@@ -55,6 +55,8 @@ function respond({ cluster, mirror, hangs, hasOthers }: Site, request: Arrival):
     return problem("bucket-read-only");
   if (request.url.pathname.startsWith("/v1/buckets/"))
     return { status: 200, body: '{"mode":"strong"}' };
+  if (request.url.pathname === "/v1/transaction")
+    return { status: 200, body: JSON.stringify({ writeId: "w", etag: cluster }) };
   if (request.method !== "POST") return request.method === "GET" ? found(cluster) : WRITTEN;
   const { operations } = JSON.parse(request.body) as { operations: { writeId: string }[] };
   const results = operations.map(({ writeId }) => ({
@@ -412,4 +414,17 @@ test("a busy connection is replaced after connectionAgeMaxMs", async () => {
     await net.pass(1_000);
   }
   expect(net.connects).toBe(2);
+});
+
+test("a transaction names the mirrors of all its buckets, and is not sent while they are at different sites", async () => {
+  const { a, b, net, kv } = await open(east("source", 1), west("target", 1));
+  const commit = () => kv.transaction().put("k", "v", { bucket: "plain" }).put("k", "v").commit();
+  const sent = () => net.requests.filter(({ url }) => url.pathname === "/v1/transaction");
+  expect((await net.run(commit())).etag).toBe("east");
+  expect(sent()[0]?.headers.get("quorate-mirror")).toBe("plain - 0, default e 1");
+  [a.mirror, b.mirror] = [east("target", 2), west("source", 2)];
+  const error = await net.run(errorOf(commit()));
+  expect([error.code, error.outcome]).toEqual(["bucket-read-only", "not-applied"]);
+  expect(sent().map(({ port }) => port)).not.toContain(WEST);
+  expect((await net.run(kv.transaction().put("k", "v").commit())).etag).toBe("west");
 });

@@ -1,0 +1,228 @@
+// The builder, `getAtomically` and `transact`: through the real HTTP API to a virtual cluster, or to a scripted node.
+import { expect, expectTypeOf, onTestFinished, test } from "vitest";
+import { KvClient, type ClientOptions } from "../../../../src/client/client.ts";
+import { FakeNode, problem, WRITTEN, type Behaviour } from "../../../support/fakes/fake-node.ts";
+import { eventually } from "../../../support/eventually.ts";
+import { openStrong } from "../../coordinator/transactions/support.ts";
+import { startApi } from "../../io/http/api.ts";
+import { errorOf } from "../support.ts";
+
+const COMMITTED = { status: 200, body: '{"writeId":"w","etag":"\\"e\\""}' };
+
+function clientOf(endpoints: string, options: Partial<ClientOptions> = {}): KvClient {
+  const client = new KvClient({ timeoutMs: 30_000, backoffMs: 1, ...options, endpoints });
+  onTestFinished(() => client.close());
+  return client;
+}
+
+async function open() {
+  const cluster = await openStrong();
+  const { operations } = cluster.node(1);
+  const requests: string[] = [];
+  const writeIds: unknown[] = [];
+  let previous: Promise<unknown> = Promise.resolve();
+  /** Only one caller at a time may advance virtual time. */
+  const run = <T>(name: string, call: () => Promise<T>): Promise<T> => {
+    requests.push(name);
+    const result = previous.then(() => cluster.run(call()));
+    previous = result.catch(() => undefined);
+    return result;
+  };
+  const api = await startApi({
+    operations: {
+      batch: (request) => run("batch", () => operations.batch(request)),
+      readAtomically: (request) => run("read", () => operations.readAtomically(request)),
+      transact: ({ arrival: _, sentAfter: __, ...request }) => {
+        writeIds.push(request.writeId);
+        return run("commit", () => operations.transact(request));
+      },
+    },
+  });
+  const kv = clientOf(`127.0.0.1:${api.address.port}`);
+  const set = (key: string, value: string) => kv.transaction().put(key, value).commit();
+  const texts = async (...keys: string[]) => (await kv.getAtomically(keys)).map((e) => e.text());
+  return { kv, set, texts, requests, writeIds };
+}
+
+async function scripted(options: Partial<ClientOptions>, ...script: [Behaviour, ...Behaviour[]]) {
+  const node = await FakeNode.open(...script);
+  onTestFinished(() => node[Symbol.asyncDispose]());
+  return { node, kv: clientOf(node.url, options) };
+}
+
+test("a builder commits the values as they were added, and getAtomically returns them in order", async () => {
+  const { kv } = await open();
+  const [binary, buffer] = [Uint8Array.of(0xff), Buffer.from("one")];
+  const builder = kv.transaction().check(binary, null).put(binary, buffer).put("json", { a: 1 });
+  buffer.fill(0);
+  const { etag } = await builder.increment("n", { by: 2 }).increment("n").commit();
+  const entries = await kv.getAtomically(["n", { key: binary }, "none", "json", "n"]);
+  expect(entries.map((entry) => entry.text())).toEqual(["3", "one", undefined, '{"a":1}', "3"]);
+  expect(entries[3]).toMatchObject({ etag, contentType: "application/json" });
+});
+
+test("a rejection has the caller's own number of the operation, its bucket and its key", async () => {
+  const { kv, texts } = await open();
+  const builder = kv.transaction().check("a", null).put("a", "1").check("stock", null);
+  const error = await errorOf(builder.increment("stock", { by: -1, min: 0 }).commit());
+  expect(error.data).toMatchObject({ index: 3, bucket: "default", key: "stock" });
+  expect(error.message).toMatch(/^increment of key 'stock' in bucket 'default': operation 3 /);
+  expect(await texts("a")).toEqual([undefined]);
+});
+
+test("a builder rejects what it could not honour, and sends nothing", async () => {
+  const { kv, node } = await scripted({}, () => COMMITTED);
+  const tx = () => kv.transaction();
+  const numbers = kv.jsonBucket<number>("numbers");
+  expect(() => tx().check("k", undefined as never)).toThrow("null for an absent key");
+  expect(() => tx().check("k", null).delete("k", { ifMatch: '"e"' })).toThrow("two different");
+  expect(() => tx().put("k", "1").increment("k")).toThrow("only with other increments");
+  expect(() => tx().increment("k", { by: -1, min: 0 }).increment("k", { min: 0 })).toThrow("only");
+  expect(() => tx().put("k", "v", { lease: true } as never)).toThrow("no option 'lease'");
+  expect(() => tx().in(numbers).put("k", NaN)).toThrow("JSON cannot represent");
+  // @ts-expect-error the handle has its own bucket
+  expect(() => tx().in(numbers).delete("k", { bucket: "other" })).toThrow("option bucket");
+  const large = "v".repeat(600_000);
+  const error = await errorOf(tx().put("a", large).put("b", large).commit());
+  expect([error.code, node.requests.length]).toEqual(["batch-too-large", 0]);
+});
+
+test("a retry has the same write id, and its rejection holds for all attempts", async () => {
+  const rejection = problem("counter-limit", { index: 0 });
+  const { kv, node } = await scripted(
+    {},
+    () => "reset",
+    () => rejection,
+  );
+  const error = await errorOf(kv.transaction().increment("n").commit({ writeId: "w" }));
+  expect(error.outcome).toBe("not-applied");
+  expect(node.requests.map(({ headers }) => headers["kv-write-id"])).toEqual(["w", "w"]);
+  expect(node.requests[1]?.headers["kv-attempt"]).toBe("2");
+});
+
+test("a node without transactions gives an error that says to upgrade", async () => {
+  const { kv } = await scripted({}, () => problem("route-not-found"));
+  expect((await errorOf(kv.getAtomically(["k"]))).message).toContain("need release 0.8.0");
+});
+
+test("an ordered client sends a transaction between the earlier and the later calls on any of its keys", async () => {
+  let release = (): void => undefined;
+  const held = new Promise<typeof WRITTEN>((resolve) => (release = () => resolve(WRITTEN)));
+  const { kv, node } = await scripted(
+    { ordered: true },
+    () => held,
+    ({ method }) => (method === "POST" ? COMMITTED : WRITTEN),
+  );
+  const calls = [
+    kv.put("b", "1"),
+    kv.transaction().delete("a").delete("b").commit(),
+    kv.delete("a"),
+  ];
+  await eventually(() => expect(node.requests).toHaveLength(1));
+  await kv.put("unrelated", "v");
+  release();
+  await Promise.all(calls);
+  expect(node.requests.map(({ method }) => method)).toEqual(["PUT", "PUT", "POST", "DELETE"]);
+});
+
+test("an ordered transaction that is aborted while it waits is not sent, and releases its other keys", async () => {
+  const { kv, node } = await scripted({ ordered: true }, () => WRITTEN);
+  const controller = new AbortController();
+  const first = kv.put("b", "1");
+  const aborted = kv.transaction().delete("a").delete("b").commit({ signal: controller.signal });
+  controller.abort("stop");
+  await expect(aborted).rejects.toBe("stop");
+  await Promise.all([first, kv.delete("a")]);
+  expect(node.requests.map(({ method }) => method).toSorted()).toEqual(["DELETE", "PUT"]);
+});
+
+test("transact reads its own writes, typed, and concurrent reads share a request", async () => {
+  const { kv, set, texts, requests } = await open();
+  await set("n", "5");
+  const lists = kv.jsonBucket<string[]>("default");
+  const seen = await kv.transact(async (tx) => {
+    const [before] = await Promise.all([tx.in(lists).get("list"), tx.get("n"), tx.get("n")]);
+    expectTypeOf(before).toEqualTypeOf<string[] | undefined>();
+    tx.increment("n", { by: 2 }).in(lists).put("list", ["a"]).put("gone", []).delete("gone");
+    const [n, gone] = [await tx.get("n"), await tx.get("gone")];
+    return [before, await tx.in(lists).get("list"), n.text(), gone.kind];
+  });
+  expect(seen).toEqual([undefined, ["a"], "7", "absent"]);
+  expect(requests).toEqual(["commit", "batch", "commit"]);
+  expect(await texts("list", "n")).toEqual(['["a"]', "7"]);
+});
+
+test.for(["writes", "returns", "throws", "crosses a bound"])(
+  "transact runs again, with a new write id, if a key that was absent appears and the function %s",
+  async (ending) => {
+    const { kv, set, texts, writeIds } = await open();
+    const result = await kv.transact(async (tx) => {
+      if ((await tx.get("z")).kind === "value") return "second round";
+      await set("z", "v");
+      if (ending === "throws") throw new Error("stale");
+      if (ending === "writes") tx.put("a", "stale");
+      if (ending === "crosses a bound") tx.increment("a", { max: 0 }).increment("b", { max: 0 });
+      return "first round";
+    });
+    expect([result, await texts("a")]).toEqual(["second round", [undefined]]);
+    const sent = writeIds.filter((id) => id !== undefined);
+    expect(new Set(sent).size).toBe(sent.length);
+  },
+);
+
+test("transact reports the function's exception and a failed bound after one round, and writes nothing", async () => {
+  const { kv, texts } = await open();
+  const own = await errorOf(kv.transaction().check("k", '"1-a"').commit());
+  let rounds = 0;
+  const attempt = (end: () => void) =>
+    errorOf(
+      kv.transact(async (tx) => {
+        rounds += 1;
+        await tx.get("k");
+        tx.put("k", "v").increment("n", { max: 0 });
+        end();
+      }),
+    );
+  expect(
+    await attempt(() => {
+      throw own;
+    }),
+  ).toBe(own);
+  expect(await attempt(() => undefined)).toMatchObject({
+    code: "counter-limit",
+    data: { key: "n" },
+  });
+  expect([rounds, await texts("k")]).toEqual([2, [undefined]]);
+});
+
+test.for([1, 3])("transact fails with contention after roundsMax = %i", async (roundsMax) => {
+  const { kv, set } = await open();
+  let rounds = 0;
+  const losing = kv.transact(
+    async (tx) => {
+      await tx.get("k");
+      await set("k", String(++rounds));
+    },
+    { roundsMax },
+  );
+  expect(await errorOf(losing)).toMatchObject({ code: "contention", data: { key: "k" } });
+  expect(rounds).toBe(roundsMax);
+});
+
+test("transact never runs again after an unknown outcome", async () => {
+  const { kv } = await scripted({}, () => problem("write-unknown"));
+  let rounds = 0;
+  const error = await errorOf(kv.transact((tx) => tx.put("k", String(++rounds))));
+  expect([error.outcome, rounds]).toEqual(["unknown", 1]);
+});
+
+test("transact ends a function that hangs, and rejects conditions and late writes", async () => {
+  const { kv, node } = await scripted({}, () => COMMITTED);
+  const hanging = kv.transact(() => new Promise(() => undefined), { timeoutMs: 10 });
+  expect((await errorOf(hanging)).message).toContain("took up the whole timeout");
+  // @ts-expect-error the reads are the conditions
+  await expect(kv.transact((tx) => tx.put("k", "v", { ifAbsent: true }))).rejects.toThrow("tx.get");
+  const leaked = await kv.transact((tx) => tx);
+  expect(() => leaked.put("k", "v")).toThrow("has ended");
+  expect(node.requests).toEqual([]);
+});
