@@ -88,7 +88,7 @@ export function addUpdateOptions(command: KvCommand): KvCommand {
 }
 
 /** An ETag includes its quotes, which a shell easily removes: they are put back. */
-function etagText(text: string): string {
+export function etagText(text: string): string {
   return text === "*" || text.includes('"') ? text : `"${text}"`;
 }
 

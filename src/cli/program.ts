@@ -14,6 +14,7 @@ import { addExport } from "./commands/export.ts";
 import { addGet } from "./commands/values/get.ts";
 import { addImport } from "./commands/import.ts";
 import { addIncr } from "./commands/values/incr.ts";
+import { addTxn } from "./commands/values/txn.ts";
 import { addKeyCommands } from "./commands/key/key.ts";
 import { addDiscover } from "./commands/leases/discover.ts";
 import { addElect } from "./commands/leases/elect.ts";
@@ -113,7 +114,10 @@ export function buildProgram(
 
 /** In the order of the help: the most used commands first. */
 const GROUPS = [
-  ["Keys:", [addGet, addPut, addDel, addTouch, addIncr, addWatch, addLs, addImport, addExport]],
+  [
+    "Keys:",
+    [addGet, addPut, addDel, addTouch, addIncr, addTxn, addWatch, addLs, addImport, addExport],
+  ],
   ["Locks and discovery:", [addLock, addElect, addRegister, addDiscover]],
   [
     "Cluster:",

@@ -1,11 +1,8 @@
-import { createReadStream } from "node:fs";
-import { addAbortSignal, type Readable } from "node:stream";
 import { Argument, Option, type Command } from "commander";
 import { VALUE_BYTES_MAX } from "../../../core/buckets/bucket.ts";
 import { KvError } from "../../../core/errors.ts";
 import { EXCLUSIVE_MS_MAX } from "../../../core/version/strong/lease.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
-import { fileError } from "../../files/file-error.ts";
 import { openClient } from "../../open-client.ts";
 import { keyName } from "../../output/json-bytes.ts";
 import {
@@ -20,6 +17,7 @@ import type { KvCommand } from "../../kv-command.ts";
 import { LeadingSlashWarning } from "../../rows/leading-slash-warning.ts";
 import type { Shell } from "../../shell.ts";
 import { reportWritten, withWriteId } from "../../output/written.ts";
+import { readInput } from "./input.ts";
 
 interface PutFlags extends WriteFlags {
   readonly contentType?: string;
@@ -104,37 +102,19 @@ function checkLease({ ifAbsent, ifMatch, ttl = Infinity }: PutFlags): void {
   );
 }
 
-async function valueOf(arg: string | undefined, { stdin, signal }: Shell): Promise<Uint8Array> {
-  if (arg === undefined && stdin.isTTY === true) {
+async function valueOf(arg: string | undefined, shell: Shell): Promise<Uint8Array> {
+  if (arg === undefined && shell.stdin.isTTY === true) {
     throw new CliError(
       EXIT.usage,
       "no value is given",
       "Give VALUE or @FILE, or pipe the value into stdin.",
     );
   }
-  if (arg === undefined || arg === "-") return readAll(addAbortSignal(signal, stdin));
-  if (!arg.startsWith("@")) return wordBytes(arg, "Give @FILE, or pipe the value into stdin.");
-  const file = arg.slice(1);
-  try {
-    return await readAll(addAbortSignal(signal, createReadStream(file)));
-  } catch (error) {
-    throw error instanceof KvError || signal.aborted ? error : fileError("read", file, error);
-  }
-}
-
-async function readAll(stream: Readable): Promise<Uint8Array> {
-  const chunks: Uint8Array[] = [];
-  let length = 0;
-  for await (const chunk of stream) {
-    const bytes: Uint8Array = Buffer.from(chunk as Uint8Array | string);
-    length += bytes.length;
-    if (length > VALUE_BYTES_MAX) {
-      throw new KvError(
-        "value-too-large",
-        `the value has more than ${VALUE_BYTES_MAX} bytes, the limit for any bucket`,
-      );
-    }
-    chunks.push(bytes);
-  }
-  return Buffer.concat(chunks);
+  if (arg !== undefined && arg !== "-" && !arg.startsWith("@"))
+    return wordBytes(arg, "Give @FILE, or pipe the value into stdin.");
+  const tooLarge = new KvError(
+    "value-too-large",
+    `the value has more than ${VALUE_BYTES_MAX} bytes, the limit for any bucket`,
+  );
+  return readInput(arg ?? "-", { bytesMax: VALUE_BYTES_MAX, tooLarge }, shell);
 }
