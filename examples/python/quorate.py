@@ -31,6 +31,7 @@ _TIMEOUT_MAX = 300  # Nodes remember a write id for 10 minutes.
 _WAIT_MAX = 10  # One long poll. A hung node goes unnoticed for this long.
 _FAILOVER_TIME = 3  # Enough for a lock's request to get past one hung node.
 _COUNTERS_MAX = 1024
+_BINARY, _JSON = "application/octet-stream", {"Content-Type": "application/json"}
 _RENEW_AT, _LOST_AT = 1 / 3, 0.8  # Fractions of a lock's TTL.
 
 
@@ -118,6 +119,21 @@ class Client:
         """Returns a handle for an existing bucket, without sending a request."""
         return Bucket(self, name)
 
+    def transaction(self) -> Transaction:
+        """Begins to collect a transaction. Nothing is sent before its commit()."""
+        return Transaction(self)
+
+    def get_atomically(self, *keys: tuple[Bucket, str | bytes]) -> list[Entry | None]:
+        """Returns what up to 100 distinct keys of `strong` buckets held at one moment."""
+        body = json.dumps({"keys": [bucket._address(key) for bucket, key in keys]}).encode()
+        response = self._call(_Request("POST", "/v1/transaction/read", {}, {**_JSON}, body))
+        return [
+            Entry(_value(item), item["etag"], item.get("contentType", _BINARY))
+            if item["status"] == 200
+            else None
+            for item in json.loads(response.body)["results"]
+        ]
+
     def _call(self, request: _Request, deadline: float | None = None) -> _Response:
         """Retries until the request succeeds, the error is permanent, or the deadline passes."""
         deadline = deadline or max(time.monotonic(), request.wait_until) + self._timeout
@@ -132,8 +148,9 @@ class Client:
                 return result
             code = result["code"]
             if result.get("outcome") == "not-applied":
-                # Only a failed condition accounts for the earlier attempts too.
-                request.unknown = was_unknown and code != "condition-unmet"
+                # Only a failed condition or a rejected transaction accounts for earlier attempts.
+                is_final = code == "condition-unmet" or "index" in result
+                request.unknown = was_unknown and not is_final
             if code != "unreachable" or not reported:
                 reported = result
             # After a mirror's failover, another endpoint may be at the site that accepts writes.
@@ -220,7 +237,7 @@ class Bucket:
 
     def __init__(self, client: Client, name: str) -> None:
         self._client = client
-        self._name = quote(name, safe="")
+        self._plain_name, self._name = name, quote(name, safe="")
 
     def get(self, key: str | bytes) -> Entry | None:
         """Returns None if the key has no value. A missing bucket is an error."""
@@ -252,9 +269,7 @@ class Bucket:
         """
         request = _write("PUT", self._path(key), write_id, if_match, if_absent=if_absent)
         request.body, request.query = _bytes(value), {"ttl": ttl, "lease": lease or None}
-        request.headers["Content-Type"] = content_type or (
-            "text/plain; charset=utf-8" if isinstance(value, str) else "application/octet-stream"
-        )
+        request.headers["Content-Type"] = content_type or _content_type(value)
         return self._client._call(request).etag
 
     def delete(
@@ -316,10 +331,80 @@ class Bucket:
 
     def _path(self, key: str | bytes) -> str:
         # Base64url, because a proxy may normalise a key such as "a/../b".
+        return f"/v1/kv64/{self._name}/{self._address(key)['key64']}"
+
+    def _address(self, key: str | bytes) -> dict[str, str]:
         encoded = base64.urlsafe_b64encode(_bytes(key)).decode().rstrip("=")
         if not encoded:
             raise ValueError("key must not be empty")
-        return f"/v1/kv64/{self._name}/{encoded}"
+        return {"bucket": self._plain_name, "key64": encoded}
+
+
+class Transaction:
+    """Checks and writes of up to 100 keys of `strong` buckets, with one operation per key."""
+
+    def __init__(self, client: Client) -> None:
+        self._client = client
+        self._operations: list[dict[str, Any]] = []
+
+    def check(self, bucket: Bucket, key: str | bytes, etag: str | None) -> Transaction:
+        """Commits only if the key has this ETag or, with None, no value."""
+        return self._add("check", bucket._address(key), etag, etag is None)
+
+    def put(
+        self,
+        bucket: Bucket,
+        key: str | bytes,
+        value: str | bytes | bytearray | memoryview,
+        *,
+        ttl: float | None = None,
+        content_type: str | None = None,
+        if_match: str | None = None,
+        if_absent: bool = False,
+    ) -> Transaction:
+        fields = {
+            "value64": base64.b64encode(_bytes(value)).decode(),
+            "contentType": content_type or _content_type(value),
+            "ttl": ttl,
+        }
+        return self._add("put", {**bucket._address(key), **fields}, if_match, if_absent)
+
+    def delete(
+        self, bucket: Bucket, key: str | bytes, *, if_match: str | None = None
+    ) -> Transaction:
+        return self._add("delete", bucket._address(key), if_match)
+
+    def increment(
+        self,
+        bucket: Bucket,
+        key: str | bytes,
+        by: int = 1,
+        *,
+        minimum: int | None = None,
+        maximum: int | None = None,
+        ttl: float | None = None,
+    ) -> Transaction:
+        fields = {"by": by, "min": minimum, "max": maximum, "ttl": ttl}
+        return self._add("increment", {**bucket._address(key), **fields})
+
+    def commit(self, *, write_id: str | None = None) -> str | None:
+        """Applies all writes or none. Returns the ETag of all written keys, if there are any.
+
+        After ConditionFailed or CounterLimit, `problem["index"]` is the failed operation.
+        """
+        request = _write("POST", "/v1/transaction", write_id)
+        if all(operation["op"] == "check" for operation in self._operations):
+            request.write_id, request.unknown = None, False  # Its outcome is never unknown.
+        request.headers = {**_JSON}
+        request.body = json.dumps({"operations": self._operations}).encode()
+        return cast("str | None", json.loads(self._client._call(request).body).get("etag"))
+
+    def _add(
+        self, op: str, fields: dict[str, Any], if_match: str | None = None, if_absent: bool = False
+    ) -> Transaction:
+        every = {"op": op, **fields, "ifMatch": if_match, "ifNoneMatch": "*" if if_absent else None}
+        self._operations.append({name: item for name, item in every.items() if item is not None})
+        return self
 
 
 class Lock:
@@ -602,8 +687,9 @@ def _write(
 def _classify(
     request: _Request, response: _Response, endpoint: SplitResult
 ) -> _Response | dict[str, Any]:
-    # Some other server can return 200 too, but only a node reports a quorum or a cursor.
+    # Some other server can return 200 too, but only a node reports a quorum, cursor or write id.
     is_feed = request.path.startswith("/v1/changes/")
+    is_transaction = response.status == 200 and request.path.startswith("/v1/transaction")
     if response.status <= 300 and "KV-Quorum" in response.headers and not is_feed:
         return response
     wait = _retry_after(response.headers)
@@ -611,6 +697,8 @@ def _classify(
     with suppress(ValueError):
         match json.loads(response.body):
             case {"changes": list(), "cursor": str(), "current": bool()} if is_feed:
+                return response
+            case {"writeId": str()} | {"results": list()} if is_transaction:
                 return response
             case {"code": str(), "outcome": "not-applied" | "unknown"} as problem:
                 if response.status >= 400:
@@ -653,8 +741,15 @@ def _parse_change(item: dict[str, Any]) -> Change:
         return Change(key, None, item.get("etag"))
     if "siblings" in item:
         raise _siblings_error(key)
-    value = item["value"].encode() if "value" in item else base64.b64decode(item["value64"])
-    return Change(key, value, item.get("etag"))
+    return Change(key, _value(item), item.get("etag"))
+
+
+def _value(item: dict[str, str]) -> bytes:
+    return item["value"].encode() if "value" in item else base64.b64decode(item["value64"])
+
+
+def _content_type(value: object) -> str:
+    return "text/plain; charset=utf-8" if isinstance(value, str) else _BINARY
 
 
 def _siblings_error(key: str | bytes) -> QuorateError:

@@ -21,6 +21,7 @@ from quorate import (
     LockLost,
     OutcomeUnknown,
     QuorateError,
+    Transaction,
 )
 
 app = bucket()
@@ -96,6 +97,47 @@ def test_unknown_outcome() -> None:
     equal(app.increment("unknown", write_id=raised.exception.write_id), 1)
     with proxy(Exchange.forward) as lossy, raises(OutcomeUnknown, "condition-unmet"):
         bucket(lossy, *URLS).put("unknown", "a", if_absent=True)
+
+
+def test_transaction() -> None:
+    """commits all of a transaction or nothing, and reads its keys atomically"""
+    client = Client(URLS, timeout=HANG)
+    app.put("cart", "book")
+    etag = client.transaction().put(app, b"\xff", b"\xfe").increment(app, "stock", 2).commit()
+    assert etag
+    order = client.transaction().check(app, b"\xff", etag).delete(app, "cart")
+    with raises(CounterLimit, "counter-limit") as raised:
+        order.increment(app, "stock", -3, minimum=0).commit()
+    equal(raised.exception.problem["index"], 2)
+    with raises(ConditionFailed, "condition-unmet"):
+        client.transaction().check(app, "cart", None).commit()
+    equal(client.transaction().check(app, "none", None).commit(), None)
+    equal(
+        client.get_atomically((app, b"\xff"), (app, "none"), (app, "cart")),
+        [Entry(b"\xfe", etag, "application/octet-stream"), None, app.get("cart")],
+    )
+
+
+def test_transaction_retries() -> None:
+    """commits a transaction once if its response is lost, and a retry's rejection is definite"""
+    with proxy(Exchange.forward) as lossy:
+
+        def add(*urls: str) -> Transaction:
+            transaction = Client([lossy, *urls], timeout=HANG).transaction()
+            return transaction.increment(app, "t1", maximum=2).increment(app, "t2")
+
+        add(*URLS).commit()
+        rejection = http("GET", "/v1/kv/missing/a")
+        with (
+            proxy(lambda exchange: exchange.respond(rejection)) as rejecting,
+            raises(OutcomeUnknown, "bucket-not-found") as raised,
+        ):
+            add(rejecting).commit()
+        add(*URLS).commit(write_id=raised.exception.write_id)
+        with raises(CounterLimit, "counter-limit"):
+            add(*URLS).commit()
+        entries = Client([lossy, *URLS], timeout=HANG).get_atomically((app, "t1"), (app, "t2"))
+    equal([entry and entry.value for entry in entries], [b"2", b"2"])
 
 
 def test_refused() -> None:
