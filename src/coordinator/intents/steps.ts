@@ -61,16 +61,20 @@ export async function runStep(
   const { clock } = modules;
   for (let failures = 0; ;) {
     const timeoutMs = Math.min(FIRST_TRY_MS * 2 ** failures, scope.until - clock.now());
-    const deadline = new Deadline(clock, timeoutMs, timeoutMs, scope.span);
+    const span = scope.span?.child(`${step.kind} step`, { "db.namespace": bucketOfRecordKey(key) });
+    const deadline = new Deadline(clock, timeoutMs, timeoutMs, span);
+    let failure: string | undefined;
     try {
       return await tryStep({ ...(write ?? NO_WRITE), key, step, deadline }, scope, modules);
     } catch (error) {
+      failure = error instanceof KvError ? error.code : "internal";
       if (!(error instanceof KvError) || error.retry === "no") throw error;
       // Waiting for a lock is limited only by the timeout.
       if (error.code !== "overloaded") failures += 1;
       if (failures >= FAILURES_MAX || clock.now() + 2 * PAUSE_MS >= scope.until) throw error;
     } finally {
       deadline.cancel();
+      span?.end(failure);
     }
     await sleep(clock, PAUSE_MS);
   }

@@ -12,7 +12,11 @@ describeEachProxyAndSize("transactions", ({ start }) => {
     const { port, forwarded } = await start(() => "reset");
     const response = await send({ ...TRANSACTION, port });
     const { code, outcome, writeId } = JSON.parse(response.body) as Record<string, string>;
-    expect([code, outcome, writeId]).toEqual(["gateway-unavailable", "unknown", expect.any(String)]);
+    expect([code, outcome, writeId]).toEqual([
+      "gateway-unavailable",
+      "unknown",
+      expect.any(String),
+    ]);
     expect(forwarded.map(({ headers }) => headers)).toMatchObject([
       { "kv-write-id": writeId, "kv-attempt": "1" },
       { "kv-write-id": writeId, "kv-attempt": "2" },

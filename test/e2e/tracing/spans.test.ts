@@ -151,6 +151,24 @@ async function traceBatch(
   return { request, operations: childrenOf(request.spanId) };
 }
 
+test("a transaction on a coordinator-only node has a span for each step", async () => {
+  const operations = ["a", "b"].map((key) => ({ op: "delete", bucket: "strong", key }));
+  const init = { method: "POST", body: JSON.stringify({ operations }) };
+  // A new cluster takes a moment to enable transactions.
+  await waitFor(
+    "a commit",
+    async () => (await fetch(urlOf("c1", "transaction"), init)).ok || undefined,
+  );
+  const steps = ["lock", "commit", "release"];
+  await expectPaths(
+    await send(urlOf("c1", "transaction"), init),
+    ...steps.map(
+      (step) =>
+        new RegExp(`^POST /v1/transaction > coordinate transaction > ${step} step > forward`),
+    ),
+  );
+});
+
 test("100 reads of a batch that are coordinated together share one span", async () => {
   const { operations } = await traceBatch({ op: "get", bucket: "default" });
   expect(operations).toMatchObject([

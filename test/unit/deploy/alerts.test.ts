@@ -408,6 +408,17 @@ const CASES: Readonly<Record<string, Case>> = {
     ],
     quiet: [{ [`kv_data_loss_buckets{${NODE}}`]: "0x300" }],
   },
+  KvStuckIntents: {
+    fires: [
+      {
+        series: { [`kv_stuck_intents{${NODE}}`]: "2x60" },
+        notYet: "4m",
+        at: "6m",
+        labels: NODE_LABELS,
+      },
+    ],
+    quiet: [{ [`kv_stuck_intents{${NODE}}`]: "2x3 0x100" }],
+  },
   KvQuarantineNotEmpty: {
     fires: [
       {

@@ -208,6 +208,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has had corrupt records for 30 minutes that it cannot repair from other replicas"
           runbook_url: docs/runbooks/KvQuarantineNotEmpty.md
+      - alert: KvStuckIntents
+        expr: kv_stuck_intents > 0
+        for: 5m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "{{ $labels.instance }} has had keys for 5 minutes that unfinished transactions hold"
+          runbook_url: docs/runbooks/KvStuckIntents.md
       - alert: KvResyncStuck
         expr: kv_resync_partitions > 0
         for: 30m

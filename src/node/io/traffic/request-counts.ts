@@ -8,7 +8,7 @@ export const BOUNDS_MS = METRICS.requestDuration.buckets.map((seconds) => second
 type Series = () => ArrayLike<number>;
 
 const READS: ReadonlySet<string> = new Set(["read", "list"]);
-const WRITES: ReadonlySet<string> = new Set(["write", "delete"]);
+const WRITES: ReadonlySet<string> = new Set(["write", "delete", "transaction"]);
 /** The round `mint` is in neither set, because it includes the response times of other replicas. */
 const REPLICA_READS: ReadonlySet<string> = new Set(["read", "learn", "list"]);
 const REPLICA_WRITES: ReadonlySet<string> = new Set(["write", "write-back", "promise", "accept"]);

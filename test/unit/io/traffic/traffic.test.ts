@@ -5,7 +5,7 @@ import { TrafficLog } from "../../../../src/node/io/traffic/traffic-log.ts";
 import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
-type Op = "read" | "write" | "delete" | "list" | "changes" | "explain";
+type Op = "read" | "write" | "delete" | "transaction" | "list" | "changes" | "explain";
 
 function recordRequest({ metrics }: SystemTelemetry, op: Op, seconds: number, result = "ok"): void {
   metrics.requests.with(op, "lww", result).add();
@@ -59,8 +59,9 @@ test("the traffic log does not count client errors as failures", async () => {
   const clientErrors = ["condition-unmet", "value-too-large", "too-many-siblings"];
   for (const result of [...serverErrors, ...clientErrors])
     recordRequest(telemetry, "write", 0.1, result);
+  recordRequest(telemetry, "transaction", 0.1, "counter-limit");
   await time.advance(10_000);
-  expect(sums()).toEqual([[0, 7, 4]]);
+  expect(sums()).toEqual([[0, 8, 4]]);
 });
 
 test("the traffic log keeps only the last five minutes", async () => {
