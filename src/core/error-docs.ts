@@ -81,7 +81,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "upgrade-incomplete": {
     title: "The upgrade is not finalised",
-    doc: "Finalisation rules out a rollback, so it requires that all members are connected and run the new release, and that none is joining or leaving. The detail says what is missing. Until finalisation, the cluster rejects changes that the previous release does not support: plans, weights and changing N need 0.3.0, and change feeds need 0.4.0. `kv upgrade status` shows the progress.",
+    doc: "Finalisation rules out a rollback, so it requires that all members are connected and run the new release, and that none is joining or leaving. The detail says what is missing. Until finalisation, the cluster rejects changes that the previous release does not support: plans, weights and changing N need 0.3.0, change feeds need 0.4.0, and transactions need 0.8.0. `kv upgrade status` shows the progress.",
   },
   "bucket-exists": {
     title: "The bucket exists with different properties",
@@ -117,7 +117,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "bucket-mode-unfit": {
     title: "The bucket's mode does not support this",
-    doc: "Touch, increment, locks, elections and discovery require `mode` `strong`. A causal context and `?version=` require `mode` `siblings`. The client's `update` requires `siblings` or `strong`. A `strong` bucket always uses a majority, so it does not accept `r`, `w` or `durability`. The mode is set when a bucket is created.",
+    doc: "Touch, increment, transactions, atomic reads, locks, elections and discovery require `mode` `strong`. A causal context and `?version=` require `mode` `siblings`. The client's `update` requires `siblings` or `strong`. A `strong` bucket always uses a majority, so it does not accept `r`, `w` or `durability`. The mode is set when a bucket is created.",
   },
   "conditional-needs-strong-bucket": {
     title: "The condition is not supported here",
@@ -125,7 +125,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "condition-unmet": {
     title: "The write's precondition failed",
-    doc: "The key's ETag is not listed in `If-Match`, or is excluded by `If-None-Match` (`--if-absent`). `etag` is the key's current ETag; it is absent if the key has no value. This attempt wrote nothing: read the key again before you retry. `outcome` is `unknown` if an earlier attempt got no response and may still be applied. With `wait`, the key still had a value when the timeout passed: send the request again. If `reason` is `superseded`, an earlier attempt was applied and its version has since expired or been replaced: use a new write id.",
+    doc: "The key's ETag is not listed in `If-Match`, or is excluded by `If-None-Match` (`--if-absent`). `etag` is the key's current ETag; it is absent if the key has no value. This attempt wrote nothing: read the key again before you retry. `outcome` is `unknown` if an earlier attempt got no response and may still be applied. With `wait`, the key still had a value when the timeout passed: send the request again. If `reason` is `superseded`, an earlier attempt was applied and its version has since expired or been replaced: use a new write id. In a transaction, `index`, `bucket` and `key` (or `key64`) name the operation, and no attempt has written anything.",
   },
   contention: {
     title: "The update conflicted with concurrent writes",
@@ -145,7 +145,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "batch-too-large": {
     title: "The batch is too large",
-    doc: "A batch has at most 256 operations and a body of at most 4 MiB. If the entire batch is rejected, none of its operations was started. If a single read in a batch has this error, earlier values filled the 8 MiB response: read that key separately or in the next batch.",
+    doc: "A batch has at most 256 operations and a body of at most 4 MiB. If the entire batch is rejected, none of its operations was started. If a single read in a batch has this error, earlier values filled the 8 MiB response: read that key separately or in the next batch. A transaction or atomic read has at most 100 keys. A transaction writes at most 1 MiB of values, and an atomic read returns at most 8 MiB.",
   },
   "uri-too-long": {
     title: "The URL is too long",
@@ -153,11 +153,11 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   overloaded: {
     title: "The node is overloaded",
-    doc: "The node rejected the request to apply backpressure. Retry after `Retry-After`, or try another node.",
+    doc: "The node rejected the request to apply backpressure, or the request timed out while transactions held its key. Retry after `Retry-After`, or try another node.",
   },
   "rate-limited": {
     title: "The user has exceeded its rate limit",
-    doc: "The user sent this node more operations than its `requestsPerSecond` allows. Each item of a batch counts. Retry after `Retry-After`. An operator changes the limit with `kv user set`.",
+    doc: "The user sent this node more operations than its `requestsPerSecond` allows. Each item of a batch and each key of a transaction counts. Retry after `Retry-After`. An operator changes the limit with `kv user set`.",
   },
   "context-invalid": {
     title: "The causal context does not belong to this key",
@@ -193,15 +193,15 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "counter-limit": {
     title: "The increment would cross a bound",
-    doc: "The result would be below `min` or above `max`, so the counter is unchanged. `value` is its current value. `expiresAt` is present if the counter has a TTL: a rate limiter's window ends then.",
+    doc: "The result would be below `min` or above `max`, so the counter is unchanged. `value` is its current value. `expiresAt` is present if the counter has a TTL: a rate limiter's window ends then. In a transaction, `index`, `bucket` and `key` (or `key64`) name the operation, and no attempt has written anything.",
   },
   "counter-overflow": {
     title: "The counter would overflow",
-    doc: "A counter holds an integer from -9007199254740991 to 9007199254740991 (2^53 - 1). The result would be outside that range, so the counter is unchanged. Reset it with a PUT or DELETE.",
+    doc: "A counter holds an integer from -9007199254740991 to 9007199254740991 (2^53 - 1). The result would be outside that range, so the counter is unchanged. Reset it with a PUT or DELETE. In a transaction, `index`, `bucket` and `key` (or `key64`) name the operation, and no attempt has written anything.",
   },
   "not-a-counter": {
     title: "The key's value is not an integer",
-    doc: "An increment needs a key that is absent or holds a decimal integer, such as `42` or `-7`, of at most 2^53 - 1 and without a `Content-Encoding`. The value is unchanged. Use another key, or replace the value with a PUT.",
+    doc: "An increment needs a key that is absent or holds a decimal integer, such as `42` or `-7`, of at most 2^53 - 1 and without a `Content-Encoding`. The value is unchanged. Use another key, or replace the value with a PUT. In a transaction, `index`, `bucket` and `key` (or `key64`) name the operation, and no attempt has written anything.",
   },
   "increment-unknown": {
     title: "The increment may already have been counted",
@@ -209,7 +209,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "write-id-reused": {
     title: "A write id was reused",
-    doc: "A recent write of the key had this `KV-Write-Id` but different content (value, content headers, TTL, or put versus delete). The write id is an idempotency key: generate a new one for each logical write, and reuse it only for retries.",
+    doc: "A recent write of the key had this `KV-Write-Id` but different content (value, content headers, TTL, or put versus delete). The write id is an idempotency key: generate a new one for each logical write, and reuse it only for retries. A transaction with other operations or other ETags needs a new id too.",
   },
   "headers-too-large": {
     title: "The request headers are too large",
@@ -253,7 +253,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "write-unknown": {
     title: "The write may or may not become visible",
-    doc: "Fewer than W replicas acknowledged the write in time, but at least one may have applied it. Retry with the same `KV-Write-Id`, the write's idempotency key.",
+    doc: "Fewer than W replicas acknowledged the write in time, but at least one may have applied it. A transaction may have committed, and then all of its writes take effect. Retry with the same `KV-Write-Id`, the write's idempotency key.",
   },
   "read-timeout": {
     title: "Too few replicas responded in time",
@@ -265,7 +265,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "quota-exceeded": {
     title: "The bucket has reached its size quota",
-    doc: "The bucket rejects writes that add bytes. Reads, deletes, touches, overwrites that are no larger, and increments of existing counters still work. So do locks, up to 1/16 of the quota or 64 KiB. Delete keys, wait for values to expire, or raise the quota with `kv bucket set NAME --quota-bytes N`.",
+    doc: "The bucket rejects writes that add bytes. Reads, deletes, touches, overwrites that are no larger, and increments of existing counters still work. So do locks, up to 1/16 of the quota or 64 KiB. A transaction is rejected if it would create or enlarge any key of the bucket, even if it deletes others. Delete keys, wait for values to expire, or raise the quota with `kv bucket set NAME --quota-bytes N`.",
   },
   "gateway-unavailable": {
     title: "No node could be reached",
