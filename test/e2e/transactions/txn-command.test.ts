@@ -2,11 +2,11 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { KvClient } from "../../src/client/client.ts";
-import { startCluster, type Cluster } from "../support/processes/cluster.ts";
-import { kv } from "../support/processes/shell.ts";
-import { temporaryFolder } from "../support/temporary-folder.ts";
-import { untilFinalised } from "./backup/until-final.ts";
+import { KvClient } from "../../../src/client/client.ts";
+import { startCluster, type Cluster } from "../../support/processes/cluster.ts";
+import { kv } from "../../support/processes/shell.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
+import { untilFinalised } from "../backup/until-final.ts";
 
 let cluster: Cluster;
 beforeAll(async () => {
