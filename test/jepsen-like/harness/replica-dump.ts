@@ -1,9 +1,9 @@
 import { createHash } from "node:crypto";
 import { Level } from "level";
 import type { ReplicaRecord, ReplicaState } from "../../../src/checker/history.ts";
+import type { KvClient } from "../../../src/client/client.ts";
 import { utf8 } from "../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseKey } from "../../../src/core/ids.ts";
-import type { Layout } from "../../../src/core/layout/layout.ts";
 import { partitionOfRecordKey, recordKey, type RecordKey } from "../../../src/core/record-key.ts";
 import { valueKey } from "../../../src/core/value-key.ts";
 import { isMetadataEntry } from "../../../src/core/version/metadata-record.ts";
@@ -23,7 +23,32 @@ export interface DumpedKeys {
   readonly keys: Iterable<string>;
   /** N of the bucket. */
   readonly n: number;
-  readonly layout: Layout;
+  readonly layout: Placement;
+}
+
+export interface Placement {
+  preferenceList(partition: number, n: number): readonly string[];
+}
+
+/**
+ * Where a running cluster stores these keys. After a join that does not follow from the node ids, because a rebalance
+ * leaves some partitions in place if a member is down.
+ */
+export async function placementOf(
+  client: KvClient,
+  { bucket, keys }: Pick<DumpedKeys, "bucket" | "keys">,
+): Promise<Placement> {
+  const lists = new Map<number, readonly string[]>();
+  for (const key of keys) {
+    const partition = partitionOfRecordKey(recordKey(parseBucketName(bucket), parseKey(utf8(key))));
+    if (lists.has(partition)) continue;
+    const { replicas } = await client.explain(key, { bucket });
+    lists.set(
+      partition,
+      replicas.map(({ node }) => node),
+    );
+  }
+  return { preferenceList: (partition) => lists.get(partition) ?? [] };
 }
 
 /**

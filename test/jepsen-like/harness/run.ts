@@ -19,7 +19,7 @@ import { Load } from "../../../src/harness/workload/load.ts";
 import { faultsNamed } from "./needs.ts";
 import { readBack } from "../../../src/harness/workload/read-back.ts";
 import { HISTORY_FILE, Recorder, REPLICAS_FILE } from "../../../src/harness/workload/recorder.ts";
-import { dumpReplica, withoutAbsent } from "./replica-dump.ts";
+import { dumpReplica, placementOf, withoutAbsent, type DumpedKeys } from "./replica-dump.ts";
 import type { RunOptions } from "./run-options.ts";
 
 export const TIMEOUT_MS = 2_000;
@@ -142,8 +142,10 @@ export async function runOnce(
   const unread = recovered ? await readBack(workload, { store, recorder }) : [];
   const followed = recovered ? await follower?.end() : undefined;
   const restored = recovered ? await backups?.check(first.client, bucket) : undefined;
+  const dumped = { bucket, n, keys: recorder.written };
+  const layout = recovered ? await placementOf(first.client, dumped) : layoutOf(nodes);
   for (const node of nodes) await node.stop();
-  await dumpAll(deployment, { bucket, n, recorder, folder });
+  await dumpAll(deployment, { ...dumped, layout }, folder);
   for (const { id } of nodes) {
     await copyFile(join(cluster.folder, `${id}.log`), join(folder, `${id}.log`));
   }
@@ -218,18 +220,7 @@ async function recoverCluster(deployment: Deployment): Promise<boolean> {
 }
 
 /** Dumps what the databases hold of every key; the nodes must be down. */
-async function dumpAll(
-  { nodes }: Deployment,
-  at: {
-    readonly bucket: string;
-    readonly n: number;
-    readonly recorder: Recorder;
-    readonly folder: string;
-  },
-): Promise<void> {
-  const { bucket, n, recorder, folder } = at;
-  const layout = layoutOf(nodes);
-  const dumped = { bucket, n, layout, keys: recorder.written };
+async function dumpAll({ nodes }: Deployment, dumped: DumpedKeys, folder: string): Promise<void> {
   const dumps = nodes.map(({ id, data }) => dumpReplica(id, join(data, "db"), dumped));
   const states = withoutAbsent(await Promise.all(dumps));
   writeLines(
@@ -238,7 +229,7 @@ async function dumpAll(
   );
 }
 
-/** The replicas of a key depend only on the node ids. */
+/** The layout of a cluster that started with all these nodes. */
 function layoutOf(nodes: Deployment["nodes"]): Layout {
   const peers = nodes.map(({ id, url }) => `${id}=${new URL(url).host}`).join(",");
   return firstClusterConfig(parsePeers(peers)).layout;
