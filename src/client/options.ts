@@ -1,5 +1,5 @@
 import { checkNames, copyOfKey, shown } from "./arguments.ts";
-import { TIMER_MS_MAX } from "./timer.ts";
+import { clearTimeout, now, setTimeout, TIMER_MS_MAX } from "./timer.ts";
 import { onAbort } from "./shared-signal.ts";
 
 /** The client's settings. Only `endpoints` is required. Times are in milliseconds. */
@@ -265,7 +265,7 @@ export interface ClientModules {
 }
 
 export const MODULES: ClientModules = {
-  now: () => performance.now(),
+  now,
   random: () => Math.random(),
   sleep: (ms, signal) =>
     new Promise((resolve) => {

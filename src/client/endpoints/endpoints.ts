@@ -1,11 +1,10 @@
-import type { Pool } from "undici";
 import { KvError } from "../../core/errors.ts";
 import { CLUSTER_HEADER } from "../../core/node-routes.ts";
 import type { ClientCredentials, ClientLimits, ClientModules } from "../options.ts";
 import { BatchPolicy } from "./batch-policy.ts";
 import { CongestionWindow } from "./congestion-window.ts";
 import { parseEndpoint, parseEndpoints } from "./parse-endpoint.ts";
-import { createPool } from "./pool.ts";
+import { Pool, type PoolOptions } from "./pool.ts";
 
 const CONNECT_TIMEOUT_MS = 2_000;
 /** Connections are opened on demand, so this matters only when as many leases are renewed at the same moment. */
@@ -287,7 +286,7 @@ export class EndpointSet {
     url: string,
   ): Pick<Endpoint, "pool" | "watchPool" | "waiterPool" | "priorityPool" | "connectedAt"> {
     const { token: _, ...credentials } = this.#credentials;
-    const options: Pool.Options = {
+    const options: PoolOptions = {
       maxResponseSize: this.#limits.responseBytesMax,
       connect: { ...credentials, timeout: CONNECT_TIMEOUT_MS },
       // undici's own timeouts are off by up to a second, so each attempt has a timer of its own.
@@ -295,7 +294,7 @@ export class EndpointSet {
       bodyTimeout: 0,
     };
     const poolOf = (connections: number): Pool => {
-      const pool = createPool(url, { ...options, connections });
+      const pool = new Pool(url, { ...options, connections });
       this.#pools.add(pool);
       return pool;
     };

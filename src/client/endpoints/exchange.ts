@@ -2,7 +2,7 @@ import type { Dispatcher } from "undici";
 import { concatBytes } from "../../core/encoding/bytes.ts";
 import type { HttpResponse } from "../responses/response.ts";
 import { onAbort } from "../shared-signal.ts";
-import { TIMER_MS_MAX } from "../timer.ts";
+import { clearTimeout, setImmediate, setTimeout, TIMER_MS_MAX } from "../timer.ts";
 import type { KeyMethod } from "../../core/key-operations.ts";
 
 const PROBE_TIMEOUT_MS = 2_000;
@@ -24,7 +24,10 @@ export type Exchanged =
  * after `timeoutMs`, or when the signal aborts.
  */
 export function exchange(
-  endpoint: { readonly pool: Dispatcher; readonly headers: HttpRequest["headers"] },
+  endpoint: {
+    readonly pool: Pick<Dispatcher, "dispatch">;
+    readonly headers: HttpRequest["headers"];
+  },
   request: HttpRequest,
   { timeoutMs, signal }: { timeoutMs: number; signal: AbortSignal | undefined },
 ): Promise<Exchanged> {
@@ -51,7 +54,7 @@ export function exchange(
  * @returns undefined if there is no response
  */
 export async function probe(
-  { priorityPool: pool }: { readonly priorityPool: Dispatcher },
+  { priorityPool: pool }: { readonly priorityPool: Pick<Dispatcher, "dispatch"> },
   path: string,
   headers: HttpRequest["headers"],
 ): Promise<HttpResponse | undefined> {

@@ -1,4 +1,4 @@
-import type { Pool } from "undici";
+import type { Pool } from "../endpoints/pool.ts";
 import { ERRORS, KvError, type ErrorCode } from "../../core/errors.ts";
 import type { ClientLimits, ClientModules } from "../options.ts";
 import { connectionError, causeText, isReset } from "../responses/connection-error.ts";

@@ -1,6 +1,6 @@
 import { KvError } from "../../core/errors.ts";
 import { SignalGroups } from "../shared-signal.ts";
-import { TIMER_MS_MAX } from "../timer.ts";
+import { clearTimeout, setTimeout, TIMER_MS_MAX } from "../timer.ts";
 
 interface WaitLimits {
   readonly timeoutMs: number;

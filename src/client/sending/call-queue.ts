@@ -1,6 +1,3 @@
-// Imported, because the fake timers of an application's tests replace the globals and would hold calls back.
-import { nextTick } from "node:process";
-import { setImmediate as afterIo } from "node:timers";
 import type { Refusal } from "../responses/response.ts";
 import type { Call } from "./call.ts";
 import { CallGroups } from "./call-groups.ts";
@@ -9,7 +6,7 @@ import { Fifo } from "./fifo.ts";
 import type { Outage } from "./outage.ts";
 import type { Router } from "../endpoints/router.ts";
 import { SignalGroups } from "../shared-signal.ts";
-import { TIMER_MS_MAX } from "../timer.ts";
+import { clearTimeout, nextTick, setImmediate, setTimeout, TIMER_MS_MAX } from "../timer.ts";
 import { HeldCalls } from "./held-calls.ts";
 
 /**
@@ -236,7 +233,7 @@ export class CallQueue {
   #defer(timeoutMs: number): void {
     if (this.#deferredTimeoutMs === undefined) {
       if (this.#callsInFlight < BUSY_CALLS) nextTick(this.#admitDeferred);
-      else afterIo(this.#admitDeferred);
+      else setImmediate(this.#admitDeferred);
     }
     this.#deferredTimeoutMs = Math.min(this.#deferredTimeoutMs ?? Infinity, timeoutMs);
   }

@@ -1,5 +1,4 @@
-// Imported, because the fake timers of an application's tests replace the globals and would hold calls back for good.
-import { clearTimeout, setTimeout } from "node:timers";
+import { clearTimeout, setRealTimeout } from "../timer.ts";
 
 /** Calls do not wait longer than this, so a slow key or a distant node costs little. */
 const HOLD_MS_MAX = 20;
@@ -29,7 +28,7 @@ export class HeldCalls<T> {
     const group = this.#groups.get(name);
     if (group === undefined) return false;
     if (group.held.push(call) >= HELD_MAX) this.#release(group);
-    else group.timer ??= setTimeout(() => this.#release(group), HOLD_MS_MAX);
+    else group.timer ??= setRealTimeout(() => this.#release(group), HOLD_MS_MAX);
     return true;
   }
 

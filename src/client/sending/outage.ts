@@ -1,4 +1,4 @@
-import { TIMER_MS_MAX } from "../timer.ts";
+import { clearTimeout, setTimeout, TIMER_MS_MAX } from "../timer.ts";
 import { SignalGroups } from "../shared-signal.ts";
 
 /** While no node responds, the client retries one call this often, however many are waiting. */

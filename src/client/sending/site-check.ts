@@ -3,6 +3,7 @@ import type { Endpoint } from "../endpoints/endpoints.ts";
 import { probe } from "../endpoints/exchange.ts";
 import { isJsonObject, jsonOf, refusalOf, type HttpResponse } from "../responses/response.ts";
 import type { CallContext } from "./attempt.ts";
+import { clearTimeout, setTimeout } from "../timer.ts";
 
 /** If one endpoint has not reported by then, the others are queried too. */
 const HEDGE_MS = 250;
@@ -25,7 +26,7 @@ export async function checkSite(site: CallContext, bucket: string): Promise<Site
   const first = endpoints.all[Math.floor(modules.random() * endpoints.all.length)] as Endpoint;
   const asked = ask(first);
   let timer: ReturnType<typeof setTimeout> | undefined;
-  const hedge = new Promise((resolve) => {
+  const hedge = new Promise<void>((resolve) => {
     timer = setTimeout(resolve, HEDGE_MS);
     asked.catch(resolve);
   });

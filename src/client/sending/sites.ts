@@ -5,6 +5,7 @@ import type { Call } from "./call.ts";
 import { CommonSite } from "./common-site.ts";
 import { checkSite } from "./site-check.ts";
 import { SiteChoice, type SiteView } from "./site-choice.ts";
+import { clearTimeout, setTimeout } from "../timer.ts";
 
 /** The interval between the checks of a site: usually, and while calls wait or fail. */
 const CHECK_MS = { usual: 3_000, urgent: 250 };
