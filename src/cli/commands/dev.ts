@@ -52,7 +52,12 @@ export function addDev(program: KvCommand, shell: Shell): void {
       siteCount,
       1,
     )
-    .option("--port <PORT>", "client port of the first node", portNumber, 7080)
+    .option(
+      "--port <PORT>",
+      "client port of the first node; 0 chooses free ports",
+      portNumber,
+      7080,
+    )
     .option(
       "--data <DIR>",
       "directory of the cluster: data, logs (n1.log), process ids (n1.pid)",
@@ -66,6 +71,7 @@ export function addDev(program: KvCommand, shell: Shell): void {
       "kv dev --sites 2                           # prints the commands that mirror a bucket",
       "KV_LOG_LEVEL=debug kv dev --verbose",
       "kv dev -o jsonl                            # prints one line for scripts when all nodes are ready",
+      "kv dev --port 0 --data /tmp/test -o jsonl  # on free ports; that line has the URLs",
     )
     .run((output, flags: DevFlags) => runSites(flags, output, shell));
 }
@@ -88,9 +94,10 @@ async function runSites(flags: DevFlags, output: Output, shell: Shell): Promise<
 
 function siteOptions(flags: DevFlags): readonly SiteOptions[] {
   if (flags.sites === 1) return [flags];
+  const port = flags.port === 0 ? 0 : flags.port + SITE_PORT_OFFSET;
   return [
     { ...flags, name: "a", data: join(flags.data, "a") },
-    { ...flags, name: "b", data: join(flags.data, "b"), port: flags.port + SITE_PORT_OFFSET },
+    { ...flags, name: "b", data: join(flags.data, "b"), port },
   ];
 }
 
@@ -114,7 +121,7 @@ function nodeCount(text: string): number {
 }
 
 function portNumber(text: string): number {
-  const value = wholeNumber(text);
+  const value = text === "0" ? 0 : wholeNumber(text);
   if (value > PORT_MAX) throw new InvalidArgumentError(`It must be at most ${PORT_MAX}.`);
   return value;
 }

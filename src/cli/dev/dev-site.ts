@@ -1,15 +1,19 @@
+import { KvError } from "../../core/errors.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import type { Output } from "../output/output.ts";
 import type { Shell } from "../shell.ts";
+import { busyAddresses } from "./busy-addresses.ts";
 import { DevCluster } from "./dev-cluster.ts";
 import { DevDirectory, type DevIdentity } from "./dev-directory.ts";
-import { PEER_PORT_OFFSET, planNodes, writeConfigs } from "./dev-node.ts";
+import { PEER_PORT_OFFSET, planNodes, writeConfigs, type DevNode } from "./dev-node.ts";
 import { DevLock } from "./lock.ts";
-import { refuseOccupied } from "./occupied.ts";
+import { addressesOf, refuseOccupied } from "./occupied.ts";
 
 export const PORT_MAX = 65_535;
 /** The second site's ports follow the first site's client and peer ranges. */
 export const SITE_PORT_OFFSET = 2 * PEER_PORT_OFFSET;
+/** For `--port 0`. They are below the ephemeral ports, which an outgoing connection may take while a node is down. */
+const FREE_PORTS = { first: 10_000, perSite: 11_000, attemptsMax: 100 };
 
 export interface SiteOptions {
   /** undefined if there is only one site. */
@@ -17,6 +21,7 @@ export interface SiteOptions {
   readonly nodes?: number;
   readonly coordinators: number;
   readonly workers?: string;
+  /** 0: any free ports. */
   readonly port: number;
   readonly data: string;
   readonly verbose?: boolean;
@@ -38,15 +43,18 @@ export async function startSite(
   output: Output,
   { mainFile, signal }: Shell,
 ): Promise<DevSite> {
-  const { coordinators, name, port, verbose = false, workers } = options;
+  const { coordinators, name, verbose = false, workers } = options;
   const directory = new DevDirectory(options.data);
   await directory.create();
   const nodes = await directory.nodeCount(options.nodes);
+  const plan = (port: number): readonly DevNode[] =>
+    planNodes(directory, { coordinators, nodes, port, workers });
+  const port = options.port === 0 ? await freePort(name, plan) : options.port;
   if (port + PEER_PORT_OFFSET + nodes - 1 > PORT_MAX) {
     const what = name === undefined ? `${port} is too high` : `is too high for site ${name}`;
     throw new CliError(EXIT.usage, `--port ${what}: the peer ports would exceed ${PORT_MAX}`);
   }
-  const planned = planNodes(directory, { coordinators, nodes, port, workers });
+  const planned = plan(port);
   const lock = await DevLock.acquire(directory.lockFile, planned.map(({ url }) => url).join(", "));
   try {
     await refuseOccupied(planned, { output, signal });
@@ -63,9 +71,27 @@ export async function startSite(
     // Only once: by a second call, another `kv dev` may hold the lock.
     let closed: Promise<readonly string[]> | undefined;
     const close: DevSite["close"] = () => (closed ??= stop());
-    return { options, directory, identity, cluster, close };
+    return { options: { ...options, port }, directory, identity, cluster, close };
   } catch (error) {
     await lock.release();
     throw error;
   }
+}
+
+/** Chooses at random, so that clusters that start at the same time are unlikely to choose the same ports. */
+async function freePort(
+  site: string | undefined,
+  plan: (port: number) => readonly DevNode[],
+): Promise<number> {
+  const { first, perSite, attemptsMax } = FREE_PORTS;
+  // Site a does not listen yet when site b chooses.
+  const lowest = site === "b" ? first + perSite : first;
+  for (let attempt = 0; attempt < attemptsMax; attempt++) {
+    const port = lowest + Math.floor(Math.random() * (perSite - SITE_PORT_OFFSET));
+    if ((await busyAddresses(addressesOf(plan(port)))).length === 0) return port;
+  }
+  throw new KvError(
+    "address-in-use",
+    `found no free ports in ${attemptsMax} attempts; give --port`,
+  );
 }

@@ -1,6 +1,6 @@
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
-import { addressText } from "../../core/address.ts";
+import { addressText, type Address } from "../../core/address.ts";
 import { KvError } from "../../core/errors.ts";
 import { holderOf } from "../../node/io/listen.ts";
 import { CliError, EXIT } from "../exit-code.ts";
@@ -43,12 +43,14 @@ export async function refuseOccupied(
 
 /** Addresses of the nodes on which they could not listen now, and why; undefined: all are free. */
 export async function occupiedOf(nodes: readonly DevNode[]): Promise<string | undefined> {
-  const busy = await busyAddresses(
-    nodes.flatMap(({ listen, member }) => (member ? [listen, member.peerListen] : [listen])),
-  );
+  const busy = await busyAddresses(addressesOf(nodes));
   const [first] = busy;
   if (first === undefined) return undefined;
   return `${busy.map(addressText).join(", ")}: ${await holderOf(first)}`;
+}
+
+export function addressesOf(nodes: readonly DevNode[]): readonly Address[] {
+  return nodes.flatMap(({ listen, member }) => (member ? [listen, member.peerListen] : [listen]));
 }
 
 /** A node that was paused when its `kv dev` crashed must run again to notice that and stop. */
