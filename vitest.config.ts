@@ -59,6 +59,7 @@ const E2E_CI = [
   "test/e2e/python/client.test.ts",
   "test/e2e/retries/delayed-attempt.test.ts",
   "test/e2e/storage/damage.test.ts",
+  "test/e2e/testing/{dev-free-ports,manual,test-cluster}.test.ts",
   "test/e2e/tracing/spans.test.ts",
   "test/jepsen-like/{crashes,quorum-reads}.test.ts",
 ];
@@ -68,6 +69,7 @@ const E2E_ALONE = [
   "test/e2e/retries/paused-nodes.test.ts",
   "test/e2e/members-under-load.test.ts",
   "test/e2e/mirror/{partition,promotion,site-failover}.test.ts",
+  "test/e2e/testing/shop-kills.test.ts",
   "test/e2e/upgrade.test.ts",
   "test/jepsen-like/one-fault.test.ts",
   "test/jepsen-like/pause-and-kill.test.ts",

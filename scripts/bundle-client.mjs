@@ -80,6 +80,9 @@ const {
   dependencies,
   engines,
 } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
+// The test cluster contains the server.
+delete exports["./testing"];
+delete typesVersions["*"].testing;
 const manifest = {
   name: "quorate-client",
   version,

@@ -15,7 +15,7 @@ import type { VirtualClock, VirtualTime } from "../testing/virtual-clock.ts";
 const DRAIN_MS_MAX = 2_000;
 const CLOSE_MS_MAX = 5_000;
 
-const DEFAULTS = Object.fromEntries(
+export const DEFAULTS = Object.fromEntries(
   OPTION_NAMES.map((name) => [name, OPTIONS[name].default]),
 ) as unknown as Config;
 

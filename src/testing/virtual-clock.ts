@@ -121,6 +121,8 @@ export class VirtualTime {
   }
 }
 
+export type TimeLine = Pick<VirtualTime, "after" | "now" | "wallMs">;
+
 /**
  * The clocks of one process on a shared timeline. Tests can skew its wall clock with `wallOffsetMs`. Stopping the clock
  * simulates the death of the process: none of its timers fires afterwards.
@@ -128,12 +130,12 @@ export class VirtualTime {
 export class VirtualClock implements Clock {
   /** Set it to make the wall clock jump. */
   wallOffsetMs: number;
-  readonly #time: VirtualTime;
+  readonly #time: TimeLine;
   #state: "running" | "paused" | "stopped" = "running";
   /** The actions that became due during a pause, in order. */
   #held: (() => void)[] = [];
 
-  constructor(time: VirtualTime, { wallOffsetMs = 0 }: { wallOffsetMs?: number } = {}) {
+  constructor(time: TimeLine, { wallOffsetMs = 0 }: { wallOffsetMs?: number } = {}) {
     this.#time = time;
     this.wallOffsetMs = wallOffsetMs;
   }

@@ -104,6 +104,26 @@ describe("the package that npm pack builds", () => {
     },
   );
 
+  test("quorate/testing can be imported and required, has types, and lets the process exit", async () => {
+    const program = `startTestCluster({ buckets: { b: { mode: "strong" } } }).then(async (cluster) => {
+      const client: KvClient = cluster.client;
+      console.log(client instanceof KvClient, (await client.get("a", { bucket: "b" })).kind);
+      await cluster.close();
+    });`;
+    const imports = `import { KvClient } from "quorate"; import { startTestCluster } from "quorate/testing";`;
+    const sources = ["testing.cts", "testing.mts"];
+    for (const file of sources) await project.write(file, imports + program);
+    const flags = ["--strict", "--target", "es2022", "--module", "node16"];
+    await project.run(join(PROJECT, "node_modules/.bin/tsc"), ...flags, ...sources);
+    for (const file of ["testing.cjs", "testing.mjs"])
+      expect(await project.run(process.execPath, file)).toBe("true absent\n");
+  });
+
+  test("importing quorate does not load the test cluster", async () => {
+    const loaded = `require("quorate"); console.log(Object.keys(require.cache).join())`;
+    expect(await project.run(process.execPath, "-e", loaded)).not.toContain("dist/testing");
+  });
+
   test.each(PACKAGES)("%s loads the undici that the project has installed", async (name) => {
     const loaded = `require("${name}"); console.log(require.resolve("undici/lib/dispatcher/pool.js") in require.cache)`;
     expect(await project.run(process.execPath, "-e", loaded)).toBe("true\n");

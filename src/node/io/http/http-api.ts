@@ -82,6 +82,8 @@ interface HttpApiModules {
   readonly certificates?: Certificates | undefined;
   /** Undefined if authentication is off. */
   readonly users?: Pick<KnownUsers, "isCurrent" | "userOf"> | undefined;
+  /** The caller listens on the address, and passes each connection to `adopt`. */
+  readonly isAdopting?: boolean;
   /** Set on a member that has workers. */
   readonly workers?: Workers | undefined;
   /** Set in a worker, which gets its connections from its member, and relays some requests to it. */
@@ -124,7 +126,11 @@ export class HttpApi {
   private constructor(options: HttpApiOptions, modules: HttpApiModules) {
     this.#options = options;
     const { requestTimeoutMaxMs } = options;
-    this.#modules = { ...modules, dates: new HttpDates(), requestTimeoutMaxMs };
+    this.#modules = {
+      ...modules,
+      dates: new HttpDates(() => modules.clock.wallMs()),
+      requestTimeoutMaxMs,
+    };
     this.#clientBytes = new ClientBytes(options, modules);
     this.#audit = new AuditLog(modules.telemetry.log);
     this.#rates = new UserRates(modules.telemetry);
@@ -256,7 +262,8 @@ export class HttpApi {
 
   static async open(options: HttpApiOptions, modules: HttpApiModules): Promise<HttpApi> {
     const api = new HttpApi(options, modules);
-    if (modules.member === undefined) await listen(api.#listener, options.address);
+    if (modules.member === undefined && modules.isAdopting !== true)
+      await listen(api.#listener, options.address);
     // node:http starts to check request timeouts at this event.
     if (!api.#server.listening) api.#server.emit("listening");
     api.#sendTimes.start();

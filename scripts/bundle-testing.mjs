@@ -1,0 +1,39 @@
+// Builds `quorate/testing` in dist/testing: a small entry point, and the nodes for its worker thread.
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { build } from "esbuild";
+import { writeLicences } from "./bundle/licences.mjs";
+import { writeMetafile } from "./bundle/metafile.mjs";
+import { root } from "./root.mjs";
+
+const CLIENT = "../client/client.cjs";
+const outdir = join(root, "dist", "testing");
+const built = join(root, "dist", "src", "test-cluster");
+rmSync(outdir, { recursive: true, force: true });
+
+/** A program has one copy of the client's classes. */
+const sharedClient = {
+  name: "shared-client",
+  setup: ({ onResolve }) =>
+    onResolve({ filter: /\/client\/client\.js$/ }, () => ({ path: CLIENT, external: true })),
+};
+const { metafile } = await build({
+  absWorkingDir: root,
+  entryPoints: [join(built, "testing.js"), join(built, "worker.js")],
+  outdir,
+  outExtension: { ".js": ".cjs" },
+  bundle: true,
+  platform: "node",
+  target: "node20.18",
+  format: "cjs",
+  plugins: [sharedClient],
+  metafile: true,
+  logLevel: "warning",
+});
+writeLicences(metafile, outdir);
+writeMetafile("testing", metafile);
+
+const types = readFileSync(join(built, "testing.d.ts"), "utf8");
+writeFileSync(join(outdir, "testing.d.cts"), types.replace("../client/client.ts", CLIENT));
+writeFileSync(join(outdir, "testing.d.mts"), 'export * from "./testing.cjs";\n');
+writeFileSync(join(outdir, "testing.mjs"), 'export { startTestCluster } from "./testing.cjs";\n');
