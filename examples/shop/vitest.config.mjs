@@ -1,0 +1,5 @@
+// Needed only in a checkout, where `quorate` is not in node_modules and vitest would transform it.
+export default {
+  root: import.meta.dirname,
+  test: { server: { deps: { external: [/\/dist\//] } } },
+};
