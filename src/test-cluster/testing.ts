@@ -5,6 +5,7 @@ import { shown } from "../client/arguments.ts";
 import { KvClient, KvError, type BucketSettings } from "../client/client.ts";
 import type { Command, Response } from "./worker.ts";
 
+const WORKER_FILE = join(__dirname, "worker.cjs");
 const NODES_MAX = 9;
 /** Ten years. HLC timestamps overflow in the next century. */
 const ADVANCE_MS_MAX = 3_650 * 86_400_000;
@@ -46,7 +47,10 @@ export async function startTestCluster(options: TestClusterOptions = {}): Promis
     throw error;
   }
   const client = new KvClient({ endpoints });
-  const close = (): Promise<void> => client.close().finally(() => thread.close());
+  const close = async (): Promise<void> => {
+    await client.close();
+    await thread.close();
+  };
   return {
     endpoints: [...endpoints],
     client,
@@ -85,7 +89,7 @@ class ClusterThread {
   constructor(workerData: object) {
     // The flags and preloads of the test runner, such as its module hooks, would only slow the start.
     const options = { workerData, execArgv: [], env: {} };
-    this.#worker = new Worker(join(__dirname, "worker.cjs"), options)
+    this.#worker = new Worker(WORKER_FILE, options)
       .on("message", (response: Response) => this.#pending?.(response))
       .on("error", (cause) => this.#end(new Error("the test cluster has crashed", { cause })));
   }

@@ -89,10 +89,8 @@ test("stock and orders add up after 1,000 checkouts under kills, and no key is b
     await cluster.recoverNodes();
     const isDue = () => shop.stdout.split("\n").length > CHECKOUTS_PER_KILL;
     while (shop.child.exitCode === null && !isDue()) await sleep(10);
-    if (shop.child.exitCode !== null) {
-      expect((await shop.ended).exitCode, shop.stderr).toBe(0);
-      break;
-    }
+    expect(shop.child.exitCode ?? 0, shop.stderr).toBe(0);
+    if (shop.child.exitCode === 0) break;
     shop.child.kill("SIGKILL");
     await Promise.all([shop.ended, cluster.node(`n${(kills % 3) + 1}`).kill()]);
   }
