@@ -100,8 +100,11 @@ export class Transactions {
     const { runner, failures, mintWriteId } = this.#modules;
     const limits = this.#limitsOf(options, ["writeId", "isRetry"]);
     const writeId = parseWriteId(options.writeId ?? mintWriteId());
+    // As for a single increment, another process may have sent the caller's own write id before.
+    const increments = all.some(({ write }) => write?.op === "increment");
+    const isRetry = options.isRetry ?? (increments && typeof options.writeId === "string");
     try {
-      return await commit(all, { ...limits, writeId, isRetry: options.isRetry }, runner);
+      return await commit(all, { ...limits, writeId, isRetry }, runner);
     } catch (error) {
       throw failures.named(...explained(error, all, limits));
     }

@@ -12,6 +12,7 @@ const PAGES = [
   "docs/reference/adapters.md",
   "docs/reference/counters.md",
   "docs/reference/locks.md",
+  "docs/reference/transactions.md",
 ];
 
 test("the TypeScript snippets of the README and the manual compile and print what their comments say", async () => {

@@ -32,9 +32,11 @@ async function open() {
     operations: {
       batch: (request) => run("batch", () => operations.batch(request)),
       readAtomically: (request) => run("read", () => operations.readAtomically(request)),
-      transact: ({ arrival: _, sentAfter: __, ...request }) => {
+      transact: (request) => {
         writeIds.push(request.writeId);
-        return run("commit", () => operations.transact(request));
+        return run("commit", () =>
+          operations.transact({ ...request, arrival: undefined, sentAfter: undefined }),
+        );
       },
     },
   });
@@ -97,7 +99,9 @@ test("a retry has the same write id, and its rejection holds for all attempts", 
   const error = await errorOf(kv.transaction().increment("n").commit({ writeId: "w" }));
   expect(error.outcome).toBe("not-applied");
   expect(node.requests.map(({ headers }) => headers["kv-write-id"])).toEqual(["w", "w"]);
-  expect(node.requests[1]?.headers["kv-attempt"]).toBe("2");
+  await errorOf(kv.transaction().increment("n").commit());
+  // The caller's own id may have been used before, and a generated one cannot.
+  expect(node.requests.map(({ headers }) => headers["kv-attempt"])).toEqual(["2", "3", "1"]);
 });
 
 test("a node without transactions gives an error that says to upgrade", async () => {
