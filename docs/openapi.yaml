@@ -4086,6 +4086,9 @@ components:
         failingWorkers:
           description: How many of this node's workers are in a crash loop. Absent if none is.
           type: integer
+        stuckIntents:
+          description: How many of this node's keys a transaction has held for over 10 s. Absent if there are none.
+          type: integer
         salvageLoss:
           description: Present if a salvage may have lost data that no other replica has. It names only buckets that the caller may use.
           type: object

@@ -9,7 +9,12 @@ import { memberProblems, peerViewsOf } from "./member-problems.ts";
 import { mirrorFindings, mirrorsOf, unmirroredNotes } from "./convergence/mirrors.ts";
 import { diskProblems, fullParticipants } from "./limits/disks.ts";
 import { quotaNotes, restrictionsOf } from "./limits/restrictions.ts";
-import { blockedCopyProblems, tombstoneGcNotes, workerProblems } from "./limits/stalls.ts";
+import {
+  blockedCopyProblems,
+  intentProblems,
+  tombstoneGcNotes,
+  workerProblems,
+} from "./limits/stalls.ts";
 import { lowReplicationNotes } from "./low-replication.ts";
 import { damageProblems, resyncProblems, salvageProblems } from "./lost-data.ts";
 import { suspectedPeerProblems } from "./suspected-peers.ts";
@@ -105,6 +110,7 @@ function localProblems(
     (status) => resyncProblems(status, statuses),
     blockedCopyProblems,
     workerProblems,
+    intentProblems,
   ];
   return checks.flatMap((check) => statuses.flatMap((status) => about(status.node, check(status))));
 }

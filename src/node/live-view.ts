@@ -62,6 +62,9 @@ export function liveView(config: Config, modules: LiveViewModules): NodeView {
     get failingWorkers() {
       return modules.failingWorkers?.();
     },
+    get stuckIntents() {
+      return status?.stuckIntents;
+    },
     get isDamaged() {
       return isDamaged();
     },
@@ -83,6 +86,22 @@ export function liveView(config: Config, modules: LiveViewModules): NodeView {
     get upgrade() {
       return node.upgrade;
     },
+    ...methodsOf(node),
+  };
+}
+
+type Method =
+  | "bucket"
+  | "compaction"
+  | "convergence"
+  | "member"
+  | "pause"
+  | "reports"
+  | "resume"
+  | "usage";
+
+function methodsOf(node: ServedNode): Pick<NodeView, Method> {
+  return {
     member: (id) => node.member(id),
     reports: () => node.reports.others(),
     compaction: (action, timeoutMs) => node.compaction(action, timeoutMs),

@@ -47,6 +47,7 @@ import type { UsageResponse } from "../core/usage/cluster-usage.ts";
 import type { CompactionAction, CompactionStatus } from "../core/compaction.ts";
 import { collectCompaction } from "./compaction/compaction-reports.ts";
 import type { ConvergenceAction, RepairStatus } from "../core/convergence.ts";
+import { STUCK_INTENT_MS } from "../core/version/strong/intent.ts";
 import { collectConvergence } from "./convergence/convergence-reports.ts";
 import { QuotaCounter } from "./usage/quota-counter.ts";
 import { Mirroring } from "./mirroring.ts";
@@ -525,6 +526,9 @@ function memberStatusOf(
     },
     get diskRefusesCopies() {
       return !store.space.admits("repair");
+    },
+    get stuckIntents() {
+      return store.intents.keysUpTo(clock.now() - STUCK_INTENT_MS).length;
     },
     get arrivingBlockers() {
       return ownership.copying.inboundBlockers;

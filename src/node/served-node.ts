@@ -88,6 +88,7 @@ export interface MemberStatus {
   readonly diskLacks: DiskLack | undefined;
   readonly diskRefusesCopies: boolean;
   readonly diskShortfall: DiskShortfall | undefined;
+  readonly stuckIntents: number;
   readonly arrivingBlockers: readonly CopyBlocker[];
   readonly tombstoneGc: TombstoneGcView;
   /** Why this replica does not serve some partitions; undefined if it is in sync. */

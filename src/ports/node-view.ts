@@ -132,6 +132,8 @@ export interface NodeView {
   readonly isDamaged: boolean;
   /** How many of the node's workers are in a crash loop. */
   readonly failingWorkers?: number | undefined;
+  /** How many of its keys a transaction has held for too long. */
+  readonly stuckIntents?: number | undefined;
   /** undefined unless a salvage has left something for an operator to decide. */
   readonly salvageLoss?: SalvageLoss | undefined;
   /** The number of partitions that a rebalance is moving to this node and that are not copied yet. */

@@ -30,6 +30,8 @@ export interface ClusterStatus {
   readonly cutOff?: string | null;
   /** How many of its workers keep crashing; absent if none does. */
   readonly failingWorkers?: number;
+  /** How many of its keys a transaction has held for over 10 s; absent if there are none. */
+  readonly stuckIntents?: number;
   /** Set while the node is resyncing and its replica serves no reads in some partitions; null if it is in sync. */
   readonly resync: ResyncStatus | null;
   /** Part of the node's database is corrupt, so those partitions cannot be copied from it. Older nodes omit it. */

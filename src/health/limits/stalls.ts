@@ -1,3 +1,4 @@
+import { STUCK_INTENT_MS } from "../../core/version/strong/intent.ts";
 import type { ClusterStatus } from "../../client/calls/cluster-status.ts";
 import { listed, namesText } from "../names.ts";
 import type { Problem } from "../report.ts";
@@ -30,6 +31,19 @@ export function blockedCopyProblems({ node, arrivingBlockers = [] }: ClusterStat
     const { what, advice } = describe(listed(sources), node);
     return { what: `the rebalance cannot copy some partitions to ${node}: ${what}`, advice };
   });
+}
+
+/** Reports keys that unfinished transactions block. */
+export function intentProblems({ node, stuckIntents = 0 }: ClusterStatus): Problem[] {
+  if (stuckIntents === 0) return [];
+  const keys = stuckIntents === 1 ? "a key" : `${stuckIntents} keys`;
+  return [
+    {
+      what: `${node} has ${keys} that a transaction has held for over ${STUCK_INTENT_MS / 1_000} s: writes to such keys fail`,
+      advice:
+        "Start any nodes that are down, and free any full disk. The node ends the transaction as soon as each of its keys has a quorum.",
+    },
+  ];
 }
 
 /** Reports workers that are in a crash loop. */

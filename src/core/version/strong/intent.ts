@@ -11,6 +11,8 @@ export const TRANSACTION_BYTES_MAX = 1024 * 1024;
 
 /** The longest that a transaction can make others wait for a key. */
 export const PATIENCE_MS_MAX = 3_000;
+/** An intent of this age has outlasted several attempts to end it, so `kv status` reports it. */
+export const STUCK_INTENT_MS = 10_000;
 
 /** A record key in Latin-1, so that it survives JSON. */
 export type KeyText = string & { readonly __brand: "KeyText" };

@@ -163,6 +163,14 @@ describe("tombstone garbage collection", () => {
   });
 });
 
+test("keys that a transaction has held for too long fail the check", () => {
+  const stuck = { ...clusterOf(3, { node: "n2" }), stuckIntents: 2 };
+  expect(assessHealth([report(clusterOf(3))], [stuck])).toMatchObject({
+    verdict: "unhealthy",
+    problems: [{ node: "n2", what: expect.stringContaining("n2 has 2 keys that a transaction") }],
+  });
+});
+
 test("workers in a crash loop fail the check, also on a member that is not among the endpoints", () => {
   const failing = { ...clusterOf(3, { node: "n2" }), failingWorkers: 2 };
   const { problems, verdict } = assessHealth([report(clusterOf(3))], [failing]);

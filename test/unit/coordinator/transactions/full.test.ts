@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { parseWriteId } from "../../../../src/core/ids.ts";
 import type { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
-import { ABSENT, add, openStrong, put, readAll, remove, transact } from "./support.ts";
+import { ABSENT, add, dropSteps, openStrong, put, readAll, remove, transact } from "./support.ts";
 
 const MiB = 1024 * 1024;
 const KEYS = ["a", "b", "c"];
@@ -90,4 +90,21 @@ describe.each([MiB / 2, MiB / 5])("disks with %i bytes free", (freeBytes) => {
     }
     for (const key of KEYS) await cluster.run(n1.delete(key, { timeoutMs: 200 }));
   });
+});
+
+test("an intent that a completely full disk cannot release is reported until space is freed", async () => {
+  const cluster = await openWithKeys({ options: { diskFreeBytesMin: MiB } });
+  const coordinator = await cluster.coordinator();
+  const stuck = () => cluster.node(1).node?.memberStatus?.stuckIntents;
+  dropSteps(cluster, coordinator, "commit");
+  const failed = transact(coordinator, [remove("a"), remove("b")]).catch(() => {});
+  await cluster.time.advance(100);
+  for (const { disk } of cluster.nodes) disk.capacityBytes -= disk.freeBytes - MiB / 20;
+  await cluster.run(failed);
+  expect(stuck()).toBe(0);
+  await cluster.time.advance(10_000);
+  expect(stuck()).toBe(2);
+  for (const { disk } of cluster.nodes) disk.capacityBytes += 100 * MiB;
+  await cluster.time.advance(3_000);
+  expect(stuck()).toBe(0);
 });

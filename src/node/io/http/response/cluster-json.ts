@@ -20,7 +20,7 @@ export interface ClusterJson {
 /** The body of `GET /v1/cluster`, without the buckets. Clients get it through `statusVisibleTo`. */
 export function clusterJson(view: NodeView): ClusterJson {
   const { layout, version } = view.clusterConfig;
-  const { arrivingBlockers = [], arrivingProgress, failingWorkers = 0 } = view;
+  const { arrivingBlockers = [], arrivingProgress, failingWorkers = 0, stuckIntents = 0 } = view;
   const since = new Map(view.upgrade.releases.map((member) => [member.id, member.since]));
   return {
     clusterId: view.clusterId,
@@ -43,6 +43,7 @@ export function clusterJson(view: NodeView): ClusterJson {
     resync: view.resync ?? null,
     damaged: view.isDamaged,
     ...(failingWorkers > 0 && { failingWorkers }),
+    ...(stuckIntents > 0 && { stuckIntents }),
     ...(view.salvageLoss && { salvageLoss: view.salvageLoss }),
     kept: Object.fromEntries(layout.kept),
     transfer: transferJson(view),
