@@ -1,13 +1,23 @@
+import { equalBytes } from "../../../src/core/encoding/bytes.ts";
 import type { NodeId } from "../../../src/core/ids.ts";
 import type { ConfigRequest } from "../../../src/core/messages/cluster-config.ts";
 import { decodeRequest, type PeerRequest } from "../../../src/core/messages/request.ts";
+import type { Step } from "../../../src/core/messages/transaction-step.ts";
+import type { RecordKey } from "../../../src/core/record-key.ts";
 import type { Arrival, Message } from "../../../src/testing/in-process-network.ts";
+import { LATENCY_MS } from "../../support/virtual/virtual-cluster.ts";
 
 /** Which messages to hold back. A field that is left out matches any. */
 export interface MessageFilter {
   readonly kind: PeerRequest["kind"] | readonly PeerRequest["kind"][];
   /** For cluster configuration messages: the protocol step. */
   readonly ask?: ConfigRequest["ask"];
+  /** For a forwarded step of a transaction: its kind. */
+  readonly step?: Step["kind"];
+  /** For a message about one key. */
+  readonly key?: RecordKey;
+  /** The message arrives as usual, and a second copy of it is held back. */
+  readonly holdsCopy?: true;
   readonly leg?: "request" | "response";
   /** The sender. For a response, this is the node that received the request. */
   readonly from?: NodeId | readonly NodeId[];
@@ -33,11 +43,10 @@ export class Hold {
   arrivalsOf(message: Message): readonly Arrival[] | undefined {
     if (this.#state === "released" || !this.#matches(message)) return undefined;
     if (this.#state === "dropping") return [];
-    return [
-      new Promise((resolve) => {
-        this.#pending.push(resolve);
-      }),
-    ];
+    const held = new Promise<void>((resolve) => {
+      this.#pending.push(resolve);
+    });
+    return this.#filter.holdsCopy === true ? [LATENCY_MS, held] : [held];
   }
 
   /** The messages held back arrive now, and later ones travel as usual. */
@@ -58,6 +67,10 @@ export class Hold {
     if (filter.leg !== undefined && filter.leg !== leg) return false;
     if (!isAmong(from, filter.from) || !isAmong(to, filter.to)) return false;
     const decoded = decodeRequest(request).request;
+    const forward = decoded.kind === "forward" ? decoded.forward : undefined;
+    if (filter.step !== undefined && filter.step !== forward?.step?.kind) return false;
+    const key = "key" in decoded ? decoded.key : forward?.key;
+    if (filter.key !== undefined && !(key && equalBytes(key, filter.key))) return false;
     const step = decoded.kind === "document" ? decoded.question.ask : undefined;
     return isAmong(decoded.kind, filter.kind) && (filter.ask === undefined || filter.ask === step);
   }

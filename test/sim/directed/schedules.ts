@@ -14,6 +14,9 @@ import { REPAIR, TREES } from "./repair.ts";
 import { RETRIES } from "./retries.ts";
 import { REUSED_NAMES } from "./buckets/reused-names.ts";
 import { SIBLINGS } from "./siblings.ts";
+import { TRANSACTION_COMMITS } from "./transactions/commits.ts";
+import { TRANSACTION_READS } from "./transactions/reads.ts";
+import { TRANSACTION_RETRIES } from "./transactions/retries.ts";
 import type { Schedule } from "./schedule.ts";
 
 export const SCHEDULES: readonly Schedule[] = [
@@ -36,4 +39,7 @@ export const SCHEDULES: readonly Schedule[] = [
   ...SIBLINGS_GC,
   ...REGISTERS,
   ...REGISTER_GC,
+  ...TRANSACTION_COMMITS,
+  ...TRANSACTION_READS,
+  ...TRANSACTION_RETRIES,
 ];

@@ -71,7 +71,7 @@ export class Stage {
   private constructor(cluster: VirtualCluster) {
     this.cluster = cluster;
     [this.a, this.b, this.c] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-    this.key = cluster.keyReplicatedOn(this.a, this.b, this.c);
+    this.key = cluster.keyReplicatedOn(...[this.a, this.b, this.c].slice(0, this.#n));
     cluster.deliveryPolicy = (message) => {
       for (const hold of this.#holds) {
         const arrivals = hold.arrivalsOf(message);

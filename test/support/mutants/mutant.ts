@@ -40,6 +40,7 @@ export interface Mutant extends Edit {
     | "buckets"
     | "lone-faults"
     | "followers"
+    | "transactions"
     | "upgrade";
   /**
    * At least one of these must detect the mutant. Default: the expectations of its schedules.

@@ -12,6 +12,7 @@ import { QUORUMS } from "./quorums.ts";
 import { RANGES } from "./ranges.ts";
 import { SIBLINGS } from "./siblings.ts";
 import { STRONG } from "./strong.ts";
+import { TRANSACTIONS } from "./transactions.ts";
 import { TREES } from "./trees.ts";
 
 /** All mutants. They are made by editing built files, so production code has no flags for them. */
@@ -31,5 +32,6 @@ export const MUTANTS: ReadonlyMap<string, Mutant> = new Map(
     ...TREES,
     ...RANGES,
     ...MIRRORS,
+    ...TRANSACTIONS,
   }),
 );

@@ -1,0 +1,121 @@
+import type { Edit, Mutant } from "./mutant.ts";
+
+const ATTEMPT = "src/coordinator/transactions/attempt";
+const RUN = "src/coordinator/transactions/run-transaction";
+const STEPS = "src/coordinator/strong/step-batch";
+const ATOMIC_READ = "src/coordinator/transactions/transactions";
+
+const WITHOUT_BALLOT: Edit = { file: STEPS, find: "step.id + hash64(ballot)", replace: "step.id" };
+const WITHOUT_SECOND_PASS: Edit = {
+  file: ATOMIC_READ,
+  find: "if (own.length <= 1)",
+  replace: "if (true)",
+};
+const FORGOTTEN_EARLY: Edit = {
+  file: "src/coordinator/intents/resolve",
+  find: "await all(secondaries.map(",
+  replace:
+    'await runStep({ key: primary, step: { kind: "forget", id } }, scope, modules); await all(secondaries.map(',
+};
+
+/** Mutants of transactions. Each omits one rule of the protocol. */
+export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
+  "secondaries-locked-with-primary": {
+    breaks: "a transaction locks all keys at once, so its primary may be locked after an abort",
+    file: ATTEMPT,
+    find: 'const primaryEnd = await this.#lock(this.#primary, "wait");',
+    replace:
+      'return (await all(this.#plan.participants.map((it) => this.#lock(it, "wait")))).find(Boolean); const primaryEnd = undefined;',
+    also: [WITHOUT_BALLOT],
+  },
+  "primary-id-without-ballot": {
+    ...WITHOUT_BALLOT,
+    breaks: "a delayed copy of the primary's lock step revives an aborted transaction",
+  },
+  "check-without-intent": {
+    breaks: "a key that is only checked may change before the commit",
+    file: ATTEMPT,
+    find: "this.#id = intent.id;",
+    replace:
+      "this.#id = intent.id; if (!write && participant !== this.#primary) await this.#release([participant]);",
+  },
+  "expiry-ignores-intent": {
+    breaks: "a value expires although a transaction that has checked it may still commit",
+    file: "src/coordinator/strong/proposal",
+    find: " && !locksKey(intent))",
+    replace: ")",
+  },
+  "late-intent-counts": {
+    breaks: "delayed copies of a lock and a release write a transaction's version again",
+    file: STEPS,
+    find: " || timestamp <= (held?.timestamp ?? NO_TIMESTAMP)",
+    replace: "",
+  },
+  "empty-register-trusted": {
+    breaks: "a proposer that remembers an empty register reports no intent without a proposal",
+    file: STEPS,
+    find: "if (prepared.held === undefined && prepared.intent === undefined)",
+    replace: "if (false)",
+  },
+  "intent-not-above-expiry": {
+    breaks: "a lock step that expires a value stages a version that is not above the tombstone",
+    file: "src/coordinator/strong/proposal",
+    find: "timestampOn(found, timestamp)",
+    replace: "timestampOn(prepared, timestamp)",
+  },
+  "commit-record-forgotten-early": {
+    ...FORGOTTEN_EARLY,
+    breaks: "the commit record is removed before the other keys have their versions",
+  },
+  "scrub-ignores-intents": {
+    breaks: "the GC watermark passes a version that a committed transaction has yet to write",
+    file: "src/node/repair/anti-entropy",
+    find: "return locksKey(intent) && ",
+    replace: "return false && ",
+  },
+  "intent-on-absent-key-unseen": {
+    breaks: "a read of a key that was never written ignores its intent",
+    file: "src/coordinator/strong/read",
+    find: "if (mayHideWrite(intent) &&",
+    replace: "if (found.record?.held && mayHideWrite(intent) &&",
+  },
+  "atomic-read-reads-once": {
+    ...WITHOUT_SECOND_PASS,
+    breaks: "an atomic read returns the result of its first pass",
+  },
+  "atomic-read-ignores-tombstones": {
+    breaks: "an atomic read misses that a key was written and deleted between its passes",
+    file: ATOMIC_READ,
+    find: "return a?.version?.timestamp === b?.version?.timestamp;",
+    replace:
+      "return (a?.version?.content && a.version.timestamp) === (b?.version?.content && b.version.timestamp);",
+  },
+  "rejection-without-anchor": {
+    breaks: "a retry is rejected without looking for an earlier attempt's commit",
+    file: RUN,
+    find: "(isRetry || !isFirst)",
+    replace: "false",
+  },
+  "rejection-not-recorded": {
+    breaks: "a delayed first attempt commits after its retry was rejected",
+    file: RUN,
+    find: "const contentHash = isRetry ?",
+    replace: "const contentHash = false ?",
+  },
+  "replay-without-catching-up": {
+    breaks: "a retry is acknowledged while a key still lacks its version",
+    file: RUN,
+    find: "await catchUp(plan, modules);",
+    replace: "",
+  },
+  "transaction-keys-released-early": {
+    breaks: "a transaction releases its other keys just before its commit, and so writes only one",
+    mode: "strong",
+    workload: "transactions",
+    seeds: 5,
+    checkers: ["strict-serializable"],
+    file: ATTEMPT,
+    find: "this.hasSentCommit = true;",
+    replace: "this.hasSentCommit = true; await this.#release(others);",
+  },
+};
