@@ -1,7 +1,12 @@
+import { utf8 } from "../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../src/core/errors.ts";
-import { parseWriteId } from "../../../src/core/ids.ts";
+import { parseKey, parseWriteId } from "../../../src/core/ids.ts";
 import { etagOf } from "../../../src/core/version/etag.ts";
-import type { WriteRequest, WriteResult } from "../../../src/ports/operations.ts";
+import type {
+  TransactionOperation,
+  WriteRequest,
+  WriteResult,
+} from "../../../src/ports/operations.ts";
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import type { SiteName } from "../../support/virtual/site-network.ts";
 import { writeText, type Write } from "./ledger.ts";
@@ -67,6 +72,8 @@ export class Clients {
     ] as const);
     const longTtl = kind === "put" && rng.below(5) === 0 ? YEAR_SECONDS : undefined;
     const ttlSeconds = kind === "expiring put" ? 1 + rng.below(3) : longTtl;
+    if (scenario.hasTransactions === true && rng.below(4) > 0)
+      return this.#transact({ site, key, kind }, ttlSeconds);
     if (scenario.mode !== "siblings") return this.write({ site, key, kind }, { ttlSeconds });
     const read = await this.#world.call(site, (node) => node.get(key, { bucket }));
     if (read instanceof KvError) return undefined;
@@ -101,6 +108,32 @@ export class Clients {
     world.log(`${writeText(write)}: ${JSON.stringify(write.ack)} ${write.replaces.join()}`);
     world.sometimes.note(`acknowledged: ${kind}`);
     return result;
+  }
+
+  /** The ledger takes one key per write id, so the other key is only checked. Either may be the primary. */
+  async #transact(plan: Plan, ttlSeconds: number | undefined): Promise<void> {
+    const world = this.#world;
+    const { site, key, kind } = plan;
+    const write = world.ledger.begin({ replaces: [], ...plan, begunAt: world.time.now() });
+    const at = (name: string) => ({ bucket: world.bucket, key: parseKey(utf8(name)) });
+    const content = { value: utf8(write.id), contentType: undefined, contentEncoding: undefined };
+    const operations: readonly TransactionOperation[] = [
+      { ...at(key), write: kind === "delete" ? { kind } : { kind: "put", content, ttlSeconds } },
+      { ...at(`${key} guard`), condition: { ifNoneMatch: ["*"] } },
+    ];
+    const request = {
+      operations,
+      writeId: parseWriteId(write.id),
+      attempt: 1,
+      timeoutMs: undefined,
+    };
+    const result = await world.call(site, (node) => node.operations.transact(request));
+    if (result instanceof KvError) return world.log(`${writeText(write)}: ${result.code}`);
+    const timestamp = result.version?.timestamp ?? 0;
+    const wallMs = world.wallMs(site);
+    write.ack = { at: world.time.now(), wallMs, timestamp, token: timestamp, counter: undefined };
+    world.log(`${writeText(write)} in a transaction: ${JSON.stringify(write.ack)}`);
+    world.sometimes.note("acknowledged: transaction");
   }
 
   async #lock(site: SiteName): Promise<void> {

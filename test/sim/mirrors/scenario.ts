@@ -39,6 +39,8 @@ export interface MirrorScenario {
   readonly hasOldData: boolean;
   /** Site a's bucket has W = 1 and R = 3, so an acknowledged write may be on a single replica. */
   readonly hasMinorityWrites?: boolean;
+  /** Most puts and deletes are transactions. Only in a `strong` bucket. */
+  readonly hasTransactions?: boolean;
   readonly link: { readonly delayMs: number; readonly lost: number; readonly late: number };
   readonly faults: readonly Fault[];
   readonly episodes: readonly Episode[];
@@ -88,7 +90,8 @@ export function mirrorScenario(seed: string, wantedMode?: Mode): MirrorScenario 
     faults: FAULTS.filter(() => rng.below(2) === 0),
     episodes: Array.from({ length: pick(rng, [1, 1, 1, 2]) }, () => pick(rng, possible)),
   };
-  if (mode === "strong" || a.members < 3 || rng.below(3) > 0) return scenario;
+  if (mode === "strong") return { ...scenario, hasTransactions: rng.below(2) === 0 };
+  if (a.members < 3 || rng.below(3) > 0) return scenario;
   // W = 1 does not survive the loss of a disk.
   const faults = scenario.faults.filter((fault) => fault !== "lost disk");
   return { ...scenario, bucket: "orders", hasMinorityWrites: true, faults };

@@ -47,6 +47,7 @@ const BY_MODE: Readonly<Record<Mode, readonly string[]>> = {
   ],
   strong: [
     ...COLLECTING,
+    "acknowledged: transaction",
     "checked: fencing-tokens across a promotion",
     "checked: counter-order across a promotion",
     "checked: mutual-exclusion across a promotion",
