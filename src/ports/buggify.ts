@@ -7,6 +7,8 @@ export type BuggifyPoint =
   | "write-reaches-one-replica"
   /** The coordinator pauses between the timestamp query phase and the write phase. */
   | "pause-before-write"
+  /** A transaction that has locked all of its keys pauses until others may abort it. */
+  | "pause-before-commit"
   /** A read pauses before its read repair. */
   | "pause-before-write-back";
 

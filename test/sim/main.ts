@@ -44,7 +44,7 @@ Simulates clusters deterministically on virtual time, and checks their guarantee
       --mode lww | siblings | strong   use only buckets of this mode
       --workload register | set | counter | churn | sessions | forgetting | members |
                           buckets | coordinators | followers | lone-faults | rests | upgrade |
-                          increment | lock | batches | ranges | retries | mirrors
+                          increment | lock | batches | ranges | retries | mirrors | transactions
       --traces                print each run's trace hash; equal hashes mean equal behaviour
   --seed 42 [--trace]         run one seed; --trace prints every event
   --config FILE.json          run one scenario, in the form that a failure prints
@@ -136,10 +136,16 @@ function mode(): Mode | undefined {
 function wanted(): ScenarioConstraints {
   const { workload } = values;
   if (workload === "mirrors") return { mode: mode() };
-  if ((workload === "increment" || workload === "lock") && (mode() ?? "strong") !== "strong") {
+  const needsStrong = ["increment", "lock", "transactions"].includes(workload ?? "");
+  if (needsStrong && (mode() ?? "strong") !== "strong") {
     throw new Error(`--workload ${workload} needs --mode strong, not '${values.mode}'`);
   }
-  if (workload !== undefined && workload !== "upgrade" && workload !== "batches") {
+  if (
+    workload !== undefined &&
+    workload !== "upgrade" &&
+    workload !== "batches" &&
+    workload !== "transactions"
+  ) {
     return { mode: mode(), workload: parseWorkload(workload) };
   }
   const upgrades = needsPreviousReleases();

@@ -49,7 +49,7 @@ export async function simulate(
   const { time, machines, sometimes } = world;
   for (const machine of machines) machine.start();
   await time.runUntil(() => isHealed(world), { withinMs: HEAL_MS_MAX });
-  if (scenario.coordination !== undefined || scenario.retries !== undefined) {
+  if ((scenario.coordination ?? scenario.retries) !== undefined && upgrade === undefined) {
     // Until then, touches and increments are refused, and delayed attempts are not guarded against.
     // Messages are already being lost, and a lost vote costs 20 s.
     const isFinal = (): boolean => world.now.members.every((it) => it.clusterConfig?.finality);
@@ -99,6 +99,7 @@ export async function simulate(
     ...owner.requestedChanges,
     ...followers.requestedChanges,
     ...ranges.requestedChanges,
+    ...(coordination?.requestedChanges ?? []),
   ]);
   const { operations } = world;
   const n = world.now.clusterConfig.buckets.get(DEFAULT_BUCKET)?.n;
@@ -107,7 +108,7 @@ export async function simulate(
   return {
     scenario,
     history,
-    operations: operationsIn(history),
+    operations: operations.length + (coordination?.attemptCount ?? 0),
     findings: [
       ...checkAll(
         { ...history, operations: world.unguardedWrites.applyTo(operations) },
@@ -123,10 +124,6 @@ export async function simulate(
     events: trace.events,
     virtualMs: time.now(),
   };
-}
-
-function operationsIn({ operations, counters = [], locks = [] }: History): number {
-  return operations.length + counters.length + locks.length;
 }
 
 /**

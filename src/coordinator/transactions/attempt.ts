@@ -22,7 +22,7 @@ import type { LockStep, Rejection, StepResult } from "../../core/messages/transa
 import type { RecordKey } from "../../core/record-key.ts";
 import type { Condition } from "../../core/version/strong/condition.ts";
 import { keyTextOf } from "../../core/version/strong/intent.ts";
-import type { Instant } from "../../ports/clock.ts";
+import { sleep, type Instant } from "../../ports/clock.ts";
 import { all, commitRecordOf, complete, leaveToRecovery } from "../intents/resolve.ts";
 import { runStep, type StepModules, type StepScope, type StepWrite } from "../intents/steps.ts";
 
@@ -104,10 +104,13 @@ export class Attempt {
     order: "parallel" | "sequential",
     whileLocked?: () => Promise<void>,
   ): Promise<AttemptEnd> {
+    const { buggify, clock } = this.#modules;
     try {
       const end = await this.#lockAll(order);
       if (end !== undefined) return end;
       await whileLocked?.();
+      if (buggify("pause-before-commit"))
+        await sleep(clock, Math.max(0, (this.#plan.locksUntil - clock.now()) * 0.9));
       return await this.#commit();
     } finally {
       if (!this.hasSentCommit) await this.#release([...this.#touched]);

@@ -1,15 +1,15 @@
 import type { Finding, History } from "../../../src/checker/history.ts";
-import type { StrongAttempt } from "../../../src/checker/strong-attempt.ts";
-import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
-import { utf8 } from "../../../src/core/encoding/bytes.ts";
-import { parseKey } from "../../../src/core/ids.ts";
+import type { RequestedChange } from "../../../src/checker/config-history.ts";
 import { recordKey } from "../../../src/core/record-key.ts";
 import { HOUR_MS, type CoordinationScenario } from "../scenario/coordination-scenario.ts";
 import type { World } from "../world/world.ts";
 import type { Clients } from "./clients.ts";
 import { Counters } from "./counters.ts";
 import { Locks } from "./locks.ts";
-import type { Caller } from "./requests.ts";
+import { targetOf, type Caller } from "./requests.ts";
+import { Transactions } from "./transactions/transactions.ts";
+
+const CLIENTS = { increment: Counters, lock: Locks, transactions: Transactions };
 
 /** A burst ends after this time, or after its share of the run's operations. */
 const BURST_MS_MAX = 6_000;
@@ -19,7 +19,7 @@ const FINISH_MS_MAX = 10_000;
 const COLLECT_MS_MAX = 120_000;
 const POLL_MS = 250;
 
-/** Runs the clients of a counter or lock workload in bursts. Between two bursts, tombstones may be collected. */
+/** Runs the clients of a counter, lock or transaction workload in bursts. Between two bursts, tombstones may be collected. */
 export class Coordination {
   readonly #world: World;
   readonly #scenario: CoordinationScenario;
@@ -31,7 +31,7 @@ export class Coordination {
     this.#world = world;
     this.#scenario = scenario;
     const rng = world.rng.fork("coordination");
-    this.#clients = scenario.kind === "lock" ? new Locks(world, rng) : new Counters(world, rng);
+    this.#clients = new CLIENTS[scenario.kind](world, rng);
     this.#callers = Array.from({ length: world.scenario.clients }, (_, number) => ({
       number,
       rng: rng.fork(number),
@@ -47,11 +47,20 @@ export class Coordination {
     return this.#isDone;
   }
 
+  get requestedChanges(): readonly RequestedChange[] {
+    return this.#clients.requestedChanges ?? [];
+  }
+
+  get attemptCount(): number {
+    return this.#clients.attempts.length;
+  }
+
   /** After recovery: finishes every key, and requires that nothing of it stays on disk. */
   async end(): Promise<Pick<History, "counters" | "locks">> {
     const { liveness, rng, scenario } = this.#world;
     const { keys } = this.#clients;
     const caller = { number: scenario.clients, rng: rng.fork("last client") };
+    await this.#clients.end?.(caller);
     for (const key of keys) {
       liveness.examine();
       if (await this.#within(FINISH_MS_MAX, () => this.#clients.finish(caller, key))) continue;
@@ -68,7 +77,7 @@ export class Coordination {
     return this.#clients.history;
   }
 
-  findings(): readonly Finding<StrongAttempt>[] {
+  findings(): readonly Finding<unknown>[] {
     return this.#clients.findings();
   }
 
@@ -77,6 +86,7 @@ export class Coordination {
     const { bursts, idleMs, hasIdleFaults } = this.#scenario;
     const [caller] = this.#callers;
     let reused = 0;
+    if (this.#clients.begin !== undefined) await this.#clients.begin();
     await this.#burst();
     for (let burst = 1; burst < bursts; burst++) {
       const { keys, attempts } = this.#clients;
@@ -125,7 +135,8 @@ export class Coordination {
 
   /** Whether no replica has a record of the key. */
   #isCollected(key: string): boolean {
-    const address = recordKey(DEFAULT_BUCKET, parseKey(utf8(key)));
+    const target = targetOf({ key });
+    const address = recordKey(target.bucket, target.key);
     const replicas = this.#world.replicasOf(address);
     return this.#world.now.members.every(
       ({ id, disk }) => !replicas.includes(id) || disk.get(address) === undefined,

@@ -2,7 +2,7 @@ import type { StrongAttempt } from "../../../src/checker/strong-attempt.ts";
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import { utf8 } from "../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../src/core/errors.ts";
-import { parseKey, parseWriteId } from "../../../src/core/ids.ts";
+import { parseBucketName, parseKey, parseWriteId } from "../../../src/core/ids.ts";
 import { timestampOfEtag } from "../../../src/core/version/etag.ts";
 import type { Version } from "../../../src/core/version/version.ts";
 import type { Operations, WriteRequest, WriteResult } from "../../../src/ports/operations.ts";
@@ -28,11 +28,16 @@ export interface Caller {
   readonly rng: SeededRng;
 }
 
+export type Attempt = Omit<StrongAttempt, "kind"> & { readonly kind: string };
+
+/** The fields by which the attempts of a write differ. */
+export type AttemptFields = Record<"attempt" | "timeoutMs" | "sentAfter", number>;
+
 /** What a history records of a request. */
-type RequestFields<A extends StrongAttempt> = Omit<A, "client" | "call" | "end" | "outcome">;
+type RequestFields<A extends Attempt> = Omit<A, "client" | "call" | "end" | "outcome">;
 
 /** One write, which may take several attempts. */
-export interface Write<A extends StrongAttempt> {
+export interface Write<A extends Attempt> {
   readonly fields: RequestFields<A> & { readonly writeId: string };
   /** @param hasLeft whether the client has given up on this attempt */
   readonly request: (attempt: number, hasLeft: () => boolean) => Partial<WriteRequest>;
@@ -40,7 +45,12 @@ export interface Write<A extends StrongAttempt> {
   readonly failed?: (error: KvError) => Partial<A>;
 }
 
-interface Exchange<A extends StrongAttempt> extends Pick<Write<A>, "failed"> {
+/** A write that is not sent through `Operations.write`. */
+export interface OtherWrite<A extends Attempt> extends Pick<Write<A>, "fields" | "failed"> {
+  readonly perform: (operations: Operations, attempt: AttemptFields) => Promise<Partial<A>>;
+}
+
+interface Exchange<A extends Attempt> extends Pick<Write<A>, "failed"> {
   readonly fields: RequestFields<A>;
   readonly timeoutMs: number;
   /** How long the request takes to reach its node. */
@@ -48,8 +58,8 @@ interface Exchange<A extends StrongAttempt> extends Pick<Write<A>, "failed"> {
   readonly perform: (operations: Operations, hasLeft: () => boolean) => Promise<Partial<A>>;
 }
 
-/** Sends the requests of counter and lock clients through any node that is up, retries them, and records each attempt. */
-export class Requests<A extends StrongAttempt> {
+/** Sends the requests of counter, lock and transaction clients through any node that is up, retries them, and records each attempt. */
+export class Requests<A extends Attempt> {
   /** In order of completion. */
   readonly attempts: A[] = [];
   readonly #world: World;
@@ -64,21 +74,30 @@ export class Requests<A extends StrongAttempt> {
     return `w${this.#writes}`;
   }
 
-  async get(
+  get(
     caller: Caller,
     fields: RequestFields<A>,
     shown: (version: Version) => Partial<A> = () => ({}),
   ): Promise<A> {
-    const timeoutMs = pickOf(caller.rng, TIMEOUTS_MS);
+    return this.read(caller, fields, async (operations, timeoutMs) => {
+      const request = { ...targetOf(fields), timeoutMs, r: undefined };
+      const { version, expired } = await operations.read(request);
+      if (expired || version?.content === undefined) return { found: "absent" } as Partial<A>;
+      return { ...shown(version), found: version.timestamp };
+    });
+  }
+
+  /** Any request that is not retried. */
+  async read(
+    caller: Caller,
+    fields: RequestFields<A>,
+    perform: (operations: Operations, timeoutMs: number) => Promise<Partial<A>>,
+  ): Promise<A> {
+    const timeoutMs = this.#timeoutMs(caller);
     const attempt = await this.#attempt(caller, await this.#someMachine(caller), {
       fields,
       timeoutMs,
-      perform: async (operations) => {
-        const request = { ...targetOf(fields), timeoutMs, r: undefined };
-        const { version, expired } = await operations.read(request);
-        if (expired || version?.content === undefined) return { found: "absent" } as Partial<A>;
-        return { ...shown(version), found: version.timestamp };
-      },
+      perform: (operations) => perform(operations, timeoutMs),
     });
     await this.#backOff(caller, attempt);
     return attempt;
@@ -88,7 +107,7 @@ export class Requests<A extends StrongAttempt> {
    * Retries like a client after an unknown outcome, or like a proxy that lost the response or gave up waiting for it.
    * @returns the first acknowledged attempt, or else the last one
    */
-  async write(caller: Caller, write: Write<A>): Promise<A> {
+  async write(caller: Caller, write: Write<A> | OtherWrite<A>): Promise<A> {
     const { scenario, sometimes, time } = this.#world;
     const { rng } = caller;
     const first = await this.#someMachine(caller);
@@ -97,7 +116,7 @@ export class Requests<A extends StrongAttempt> {
     const send = (machine: SupervisedMachine, delayMs = 0): Promise<A> => {
       sent += 1;
       const attempt = sent;
-      const timeoutMs = Math.min(pickOf(rng, TIMEOUTS_MS), Math.ceil(until - time.now()));
+      const timeoutMs = Math.min(this.#timeoutMs(caller), Math.ceil(until - time.now()));
       return this.#attempt(caller, machine, {
         ...exchangeOf(write, { attempt, timeoutMs, sentAfter: time.now() }),
         delayMs,
@@ -107,7 +126,8 @@ export class Requests<A extends StrongAttempt> {
     let last: A;
     if (rng.fraction() < (scenario.coordination?.duplicateShare ?? 0)) {
       sometimes.note("two attempts of a write were in flight together");
-      const delayMs = (): number => pickOf(rng, [0, DUPLICATE_MS_MAX]) * rng.fraction();
+      const longest = scenario.coordination?.duplicateMsMax ?? DUPLICATE_MS_MAX;
+      const delayMs = (): number => pickOf(rng, [0, longest]) * rng.fraction();
       const both = [
         send(first, delayMs()),
         send(this.#serving(caller) ?? first, delayMs()),
@@ -129,6 +149,10 @@ export class Requests<A extends StrongAttempt> {
       attempts.push((last = await send(machine)));
     }
     return attempts.find(({ outcome }) => outcome === "ok") ?? last;
+  }
+
+  #timeoutMs({ rng }: Caller): number {
+    return pickOf(rng, this.#world.scenario.coordination?.timeoutsMs ?? TIMEOUTS_MS);
   }
 
   async #backOff({ rng }: Caller, { outcome, found }: A): Promise<void> {
@@ -156,7 +180,8 @@ export class Requests<A extends StrongAttempt> {
   #response(machine: SupervisedMachine, exchange: Exchange<A>): Promise<Partial<A> | undefined> {
     const { bugs, liveness, sometimes, time } = this.#world;
     const { fields, timeoutMs, perform, failed } = exchange;
-    if (machine.operations === undefined) return Promise.resolve(undefined);
+    if (machine.operations === undefined || machine.isPreviousRelease)
+      return Promise.resolve(undefined);
     const startedAt = time.now();
     let hasLeft = false;
     liveness.examine();
@@ -198,7 +223,7 @@ export class Requests<A extends StrongAttempt> {
   }
 
   #serving({ rng }: Caller): SupervisedMachine | undefined {
-    const ready = this.#world.machines.filter((machine) => machine.isServing);
+    const ready = this.#world.machines.filter((it) => it.isServing && !it.isPreviousRelease);
     return ready[rng.below(Math.max(1, ready.length))];
   }
 
@@ -211,10 +236,13 @@ export class Requests<A extends StrongAttempt> {
   }
 }
 
-function exchangeOf<A extends StrongAttempt>(
-  write: Write<A>,
-  { attempt, timeoutMs, sentAfter }: Record<"attempt" | "timeoutMs" | "sentAfter", number>,
+function exchangeOf<A extends Attempt>(
+  write: Write<A> | OtherWrite<A>,
+  fields: AttemptFields,
 ): Exchange<A> {
+  const { attempt, timeoutMs, sentAfter } = fields;
+  if ("perform" in write)
+    return { ...write, timeoutMs, perform: (operations) => write.perform(operations, fields) };
   const { writeId, ttlMs } = write.fields;
   return {
     ...write,
@@ -238,8 +266,10 @@ function exchangeOf<A extends StrongAttempt>(
   };
 }
 
-function targetOf({ key }: { readonly key: string }): Pick<WriteRequest, "bucket" | "key"> {
-  return { bucket: DEFAULT_BUCKET, key: parseKey(utf8(key)) };
+/** A key such as `second/a` is in the bucket that it names, under its whole name. */
+export function targetOf({ key }: { readonly key: string }): Pick<WriteRequest, "bucket" | "key"> {
+  const [bucket = DEFAULT_BUCKET] = /^.*(?=\/)/.exec(key) ?? [];
+  return { bucket: parseBucketName(bucket), key: parseKey(utf8(key)) };
 }
 
 /** What a refusal says about the key. */

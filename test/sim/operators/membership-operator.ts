@@ -174,7 +174,9 @@ export class MembershipOperator {
    * The other machines must be able to store everything, and no other data may be lost meanwhile.
    */
   get #mayBreak(): boolean {
-    const { machines, now } = this.#world;
+    const { areFaultsSuspended, machines, now, scenario } = this.#world;
+    // Their buckets cannot be created until every member has confirmed the first finalisation.
+    if (areFaultsSuspended && scenario.coordination?.kind === "transactions") return false;
     const others = now.members.length - 1 + joinCandidates(now.members, machines).length;
     const most = Math.max(...[...now.clusterConfig.buckets.values()].map(({ n }) => n));
     return (

@@ -15,11 +15,12 @@ export const HOUR_MS = 3_600_000;
 const CLOCKS_ONLY_SHARE = 1 / 4;
 /** Share of the other runs. */
 const JUMP_ALL_SHARE = 1 / 2;
-const TOMBSTONE_GC_SHARE = 2 / 3;
+/** Such a run takes several times as long. */
+const TOMBSTONE_GC_SHARES = { increment: 2 / 3, lock: 2 / 3, transactions: 1 / 4 };
 
-/** Settings for a run whose clients use atomic counters or locks. They work in bursts, and leave their keys alone in between. */
+/** Settings for a run whose clients use atomic counters, locks or transactions. They work in bursts, and leave their keys alone in between. */
 export interface CoordinationScenario {
-  readonly kind: "increment" | "lock";
+  readonly kind: "increment" | "lock" | "transactions";
   readonly bursts: number;
   /** With tombstone collection, this is long enough for an unused key to be collected. */
   readonly idleMs: number;
@@ -31,6 +32,12 @@ export interface CoordinationScenario {
   readonly windowMax: number;
   /** Share of the writes whose second attempt is sent while the first is still on its way. */
   readonly duplicateShare: number;
+  /** The longest time by which one of the two is delayed. undefined: 100 ms. */
+  readonly duplicateMsMax?: number;
+  /** The timeouts that requests choose from. undefined: up to 1 s. */
+  readonly timeoutsMs?: readonly [number, ...number[]];
+  /** Only for transactions: the N of their second bucket. */
+  readonly secondN?: number;
 }
 
 /** Adapts a scenario on a strong bucket. Its faults, options and changes of members or buckets remain. */
@@ -41,8 +48,8 @@ export function withCoordination(
 ): Scenario {
   const pick = <T>(choices: readonly [T, ...T[]]): T =>
     choices[rng.below(choices.length)] ?? choices[0];
-  const forgets = rng.fraction() < TOMBSTONE_GC_SHARE;
-  const isAboutClocks = rng.fraction() < CLOCKS_ONLY_SHARE;
+  const forgets = rng.fraction() < TOMBSTONE_GC_SHARES[kind];
+  const isAboutClocks = rng.fraction() < CLOCKS_ONLY_SHARE && kind !== "transactions";
   const jumpsAll = rng.fraction() < JUMP_ALL_SHARE || isAboutClocks;
   const faults = scenario.faults.filter((it) => !isAboutClocks || CLOCK_FAULTS.includes(it));
   return {

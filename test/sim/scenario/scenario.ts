@@ -10,6 +10,7 @@ import { withCoordination, type CoordinationScenario } from "./coordination-scen
 import { generateFaults, generateFaultShare, type FaultKind } from "./fault-kinds.ts";
 import { generateKnobs, type Knobs } from "./knobs.ts";
 import { withRetries, type RetryScenario } from "./retry-scenario.ts";
+import { withTransactions } from "./transaction-scenario.ts";
 import { generateUpgrade, type UpgradeScenario } from "./upgrade-scenario.ts";
 import {
   generateWorkload,
@@ -151,7 +152,7 @@ export interface Scenario {
   readonly batches?: BatchScenario | undefined;
   /** undefined: clients retry only by `retryShare` and `repeatShare`. */
   readonly retries?: RetryScenario | undefined;
-  /** The clients use atomic counters or locks instead of `workload`. */
+  /** The clients use atomic counters, locks or transactions instead of `workload`. */
   readonly coordination?: CoordinationScenario | undefined;
 }
 
@@ -189,6 +190,10 @@ const TOMBSTONE_GC_SHARE = 1 / 5;
 const BATCHES_SHARE = 1 / 10;
 /** Share of the runs whose workload the seed chooses, and that have no batches while members change. */
 const RETRIES_SHARE = 1 / 6;
+/** Share of the runs whose workload the seed chooses, and whose mode may be strong. */
+const TRANSACTIONS_SHARE = 1 / 8;
+/** Shares of the runs with transactions. */
+const TRANSACTIONS_WITH = { members: 1 / 3, upgrade: 1 / 10, coordinators: 1 / 4 };
 /** Shares of the runs with batches. */
 const BATCHES_WITH = { upgrade: 1 / 8, coordinators: 1 / 3, buckets: 1 / 8, sessions: 1 / 10 };
 
@@ -257,6 +262,13 @@ export function generateScenario(
     };
   }
   const isChosenBySeed = wanted.workload === undefined;
+  const mayTransact = isChosenBySeed && (wanted.mode ?? "strong") === "strong";
+  if (
+    wanted.workload === "transactions" ||
+    (mayTransact && rng.fork("is transactions").fraction() < TRANSACTIONS_SHARE)
+  ) {
+    return generateTransactions(seed, rng, wanted);
+  }
   if (
     wanted.workload === "batches" ||
     (isChosenBySeed && rng.fork("is batches").fraction() < BATCHES_SHARE)
@@ -296,6 +308,20 @@ function generateBatches(
   if (has("coordinators")) scenario = { ...scenario, coordinators: 1 };
   if (has("upgrade") && upgrades === true) scenario = withUpgrade(scenario, rng.fork("upgrade"));
   return withBatches(scenario, rng.fork("batches"));
+}
+
+function generateTransactions(
+  seed: string,
+  rng: SeededRng,
+  { upgrades }: ScenarioConstraints,
+): Scenario {
+  const has = (what: keyof typeof TRANSACTIONS_WITH): boolean =>
+    rng.fork(`transactions with ${what}`).fraction() < TRANSACTIONS_WITH[what];
+  let scenario = generateForMode(seed, rng, "strong");
+  if (has("members")) scenario = withMembers(scenario, rng.fork("n changes"));
+  if (has("coordinators")) scenario = { ...scenario, coordinators: 1 };
+  if (has("upgrade") && upgrades === true) scenario = withUpgrade(scenario, rng.fork("upgrade"));
+  return withTransactions(scenario, rng.fork("transactions"));
 }
 
 function generateForMode(seed: string, rng: SeededRng, mode: Mode | undefined): Scenario {

@@ -28,6 +28,7 @@ export type WorkloadKind = (typeof WORKLOAD_KINDS)[number];
  * - ranges: as members, with range reads in a bucket with partition keys.
  * - rests: any workload, with pauses long enough for nodes to enter idle mode.
  * - retries: a register with hot keys, whose clients retry during long pauses and after lost responses.
+ * - transactions: transactions and atomic reads on two strong buckets.
  * - upgrade: any workload, while machines switch between the previous and current release.
  */
 export type WantedWorkload = WorkloadKind | (typeof WANTED_KINDS)[number];
@@ -45,6 +46,7 @@ const WANTED_KINDS = [
   "ranges",
   "rests",
   "retries",
+  "transactions",
   "upgrade",
 ] as const;
 

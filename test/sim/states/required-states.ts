@@ -92,6 +92,22 @@ const REQUIRED_OF_LOCKS: readonly string[] = [
   "a late renewal was refused",
 ];
 
+const REQUIRED_OF_TRANSACTIONS: readonly string[] = [
+  "a transaction committed",
+  "a transaction was rejected",
+  "a retried transaction returned its result again",
+  "a retried transaction returned a recorded rejection",
+  "a transaction of unknown outcome had committed",
+  "a transaction was aborted by another node",
+  "a transaction was completed by another node",
+  "a transaction restarted after a conflict",
+  "a transaction restarted after it was aborted",
+  "an atomic read checked an invariant",
+  "a listing was checked after a transaction",
+  "the change feed was checked after a transaction",
+  "a transaction's value expired",
+];
+
 const REQUIRED_OF_BATCHES: readonly string[] = [
   "a batch was retried with the same write ids",
   "only some items of a batch failed",
@@ -144,6 +160,8 @@ export function requiredStates({
         : []),
     ];
   }
+  if (workload === "transactions")
+    return [...REQUIRED_OF_COORDINATION, ...REQUIRED_OF_TRANSACTIONS];
   if (workload === "retries") return REQUIRED_OF_RETRIES;
   if (workload === "ranges") return REQUIRED_OF_RANGES;
   if (workload === "increment") return [...REQUIRED_OF_COORDINATION, ...REQUIRED_OF_COUNTERS];

@@ -1,11 +1,15 @@
 import { Evidence } from "../../../src/checker/evidence.ts";
 import type { Operation } from "../../../src/checker/history.ts";
 import { Sometimes } from "../../../src/checker/sometimes.ts";
-import { DEFAULT_BUCKET, type BucketProperties } from "../../../src/core/buckets/bucket.ts";
+import type { BucketProperties } from "../../../src/core/buckets/bucket.ts";
 import { parseNodeId, type NodeId } from "../../../src/core/ids.ts";
 import { decodeRequest } from "../../../src/core/messages/request.ts";
 import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
-import { partitionOfRecordKey, type RecordKey } from "../../../src/core/record-key.ts";
+import {
+  bucketOfRecordKey,
+  partitionOfRecordKey,
+  type RecordKey,
+} from "../../../src/core/record-key.ts";
 import type { BuggifyPoint } from "../../../src/ports/buggify.ts";
 import { clusterConfigOf } from "../../../src/simulation/founders.ts";
 import { InProcessNetwork, type Message } from "../../../src/testing/in-process-network.ts";
@@ -204,12 +208,11 @@ export class World {
     return clusterConfig.finality === undefined ? members : [...members, ...this.coordinators];
   }
 
-  /** The replicas of a key of the bucket in use, in the newest configuration. */
+  /** The replicas of a key in the newest configuration. */
   replicasOf(key: RecordKey): readonly NodeId[] {
     const { buckets, layout } = this.now.clusterConfig;
-    const bucket = buckets.get(DEFAULT_BUCKET);
-    if (bucket === undefined) throw new Error("the bucket 'default' always exists");
-    return layout.replicaSet(partitionOfRecordKey(key), bucket).list;
+    const bucket = buckets.get(bucketOfRecordKey(key));
+    return bucket === undefined ? [] : layout.replicaSet(partitionOfRecordKey(key), bucket).list;
   }
 
   /** The largest skew between any two wall clocks since the run began. */
