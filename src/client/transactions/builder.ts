@@ -1,7 +1,6 @@
 import { checkNames, checkOptions, shown } from "../arguments.ts";
 import type { DeleteOptions } from "../calls/call-options.ts";
 import type { Value } from "../calls/content.ts";
-import type { JsonBucket } from "../json-bucket.ts";
 import {
   addressOf,
   OPTION_NAMES,
@@ -11,7 +10,7 @@ import {
   type Operations,
 } from "./operations.ts";
 import type { TransactionResult } from "./requests.ts";
-import { scopeOf, type Scope, type SetByBucket } from "./scope.ts";
+import { scopeOf, type Scope, type SetByBucket, type TypedBucket } from "./scope.ts";
 
 export type CommitOptions = Pick<DeleteOptions, "writeId" | "isRetry" | "timeoutMs" | "signal">;
 type Commit = (all: readonly Operation[], options: CommitOptions) => Promise<TransactionResult>;
@@ -70,7 +69,7 @@ export class TransactionBuilder<
   }
 
   /** The same transaction, whose methods now take the keys and typed values of this bucket. */
-  in<T>(bucket: JsonBucket<T>): TransactionBuilder<T, SetByBucket> {
+  in<T>(bucket: TypedBucket<T>): TransactionBuilder<T, SetByBucket> {
     return new TransactionBuilder(this.#operations, scopeOf(bucket), this.#commit);
   }
 

@@ -21,7 +21,12 @@ export const UNSCOPED: Scope<Found | Absent> = {
   decode: (_, entry) => entry,
 };
 
-export function scopeOf<Read>(bucket: { [SCOPE](): Scope<Read> }): Scope<Read> {
+/** The result of `jsonBucket<T>()`. */
+export interface TypedBucket<T> {
+  [SCOPE](): Scope<T | undefined>;
+}
+
+export function scopeOf<T>(bucket: TypedBucket<T>): Scope<T | undefined> {
   if (SCOPE in Object(bucket)) return bucket[SCOPE]();
   throw new TypeError(`in() takes the result of jsonBucket(), not ${shown(bucket)}`);
 }

@@ -1,10 +1,9 @@
 import type { Value } from "../calls/content.ts";
-import type { JsonBucket } from "../json-bucket.ts";
 import type { Absent, Found } from "../responses/reading.ts";
 import { scopedOptions, TransactionWrites, type OptionsOf } from "./builder.ts";
 import { addressOf, type Key, type Operations } from "./operations.ts";
 import type { ReadSet } from "./read-set.ts";
-import { scopeOf, type Scope, type SetByBucket } from "./scope.ts";
+import { scopeOf, type Scope, type SetByBucket, type TypedBucket } from "./scope.ts";
 
 /** What the function of `transact` reads and writes through. It takes no conditions, because its reads are checked. */
 export class Transaction<
@@ -24,7 +23,7 @@ export class Transaction<
   }
 
   /** The same transaction, whose methods now take the keys and typed values of this bucket. */
-  in<T>(bucket: JsonBucket<T>): Transaction<T, T | undefined, SetByBucket> {
+  in<T>(bucket: TypedBucket<T>): Transaction<T, T | undefined, SetByBucket> {
     return new Transaction(this.#operations, scopeOf(bucket), this.#reads);
   }
 

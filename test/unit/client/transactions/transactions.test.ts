@@ -82,6 +82,8 @@ test("a builder rejects what it could not honour, and sends nothing", async () =
   expect(() => tx().increment("k", { by: -1, min: 0 }).increment("k", { min: 0 })).toThrow("only");
   expect(() => tx().put("k", "v", { lease: true } as never)).toThrow("no option 'lease'");
   expect(() => tx().in(numbers).put("k", NaN)).toThrow("JSON cannot represent");
+  // @ts-expect-error the values have the handle's type
+  tx().in(numbers).put("k", "text");
   // @ts-expect-error the handle has its own bucket
   expect(() => tx().in(numbers).delete("k", { bucket: "other" })).toThrow("option bucket");
   const large = "v".repeat(600_000);
