@@ -96,8 +96,7 @@ export class Maintenance {
     const self = options.id;
     const repair = repairOf(modules);
     clientLoad.isServing = () => coordinator.isServing;
-    const isUp = (member: NodeId): boolean =>
-      member === self || membership.isAtLeast(member, "late");
+    const isUp = (node: NodeId): boolean => node === self || membership.isAtLeast(node, "late");
 
     this.#barrier = new SyncBarrier({ ...modules, self, resync: ownership.resync });
     const scrubbing = { barrier: this.#barrier, clientLoad, commits, repair, storage, tombstoneGc };
@@ -127,8 +126,7 @@ export class Maintenance {
     replicas.watch((peer, key) => this.missed(peer, key));
     this.#sweeper = createSweeper(options, modules);
     this.purger = createPurger(modules);
-    const resolve = coordinator.resolve.bind(coordinator);
-    this.intents = new IntentRecovery({ ...modules, repair, resolve });
+    this.intents = createIntentRecovery(modules);
     this.finaliser = new Finaliser(options, {
       changes,
       clock,
@@ -215,6 +213,11 @@ function repairOf({
 function createKeyRepairs(options: MaintenanceOptions, modules: MaintenanceModules): Worker[] {
   const repair = repairOf(modules);
   return [createDamageRepair(options, modules), new LeaseRevoker(options, { ...modules, repair })];
+}
+
+function createIntentRecovery(modules: MaintenanceModules): IntentRecovery {
+  const resolve = modules.coordinator.resolve.bind(modules.coordinator);
+  return new IntentRecovery({ ...modules, repair: repairOf(modules), resolve });
 }
 
 function createSweeper(options: MaintenanceOptions, modules: MaintenanceModules): Sweeper {

@@ -8,7 +8,7 @@ import type {
   CopyBlocker,
   CopyView,
   MemberView,
-  NodeView,
+  Pauses,
   ResyncView,
   SalvageLoss,
   TombstoneGcView,
@@ -30,7 +30,7 @@ export interface ServedNode {
   /** The clock by which `operations` reads instants. */
   readonly clock: Clock;
   readonly mirrors: Mirrors;
-  readonly writePause: Pick<NodeView, "pause" | "resume">;
+  readonly writePause: Pauses;
   /** The status reports of all nodes, including this one. */
   readonly reports: Reports;
   readonly clusterConfig: ClusterConfig;

@@ -156,6 +156,11 @@ export interface NodeView {
   convergence(action: ConvergenceAction, timeoutMs?: number): Promise<RepairStatus>;
   /** Requests the progress of a compaction from all members, and may start one. Takes at most 1.5 seconds. */
   compaction(action: CompactionAction, timeoutMs?: number): Promise<CompactionStatus>;
+  readonly writePause: Pauses;
+  bucket(name: BucketName): BucketProperties | undefined;
+}
+
+export interface Pauses {
   /**
    * Pauses writes to `strong` buckets for at most a second, and ends the transactions in flight. A member may miss the
    * pause, so only the second part is guaranteed.
@@ -164,7 +169,6 @@ export interface NodeView {
   pause(): Promise<Paused>;
   /** Ends the pause early. @throws KvError `upgrade-incomplete` */
   resume(): Promise<void>;
-  bucket(name: BucketName): BucketProperties | undefined;
 }
 
 export interface Paused {

@@ -11,7 +11,7 @@ import { decodeReportResponse } from "../../core/messages/response.ts";
 import { isWritable } from "../../core/mirror/mirror.ts";
 import { FEATURES } from "../../core/releases/features.ts";
 import { reasonText } from "../../core/response.ts";
-import type { Paused } from "../../ports/node-view.ts";
+import type { Paused, Pauses } from "../../ports/node-view.ts";
 import { requestPeer, type PeerRequestModules } from "../request-peer.ts";
 import { decodeMeta } from "../store/meta.ts";
 import type { DrainState, PauseMember, PauseRequest } from "./pause-member.ts";
@@ -36,14 +36,13 @@ type Responses = ReadonlyMap<NodeId, DrainState | string>;
  * the request can no longer commit, or is complete. Its primary's intent was on a majority, and only an abort or the
  * removal of the commit record takes it from a replica.
  */
-export class ClusterPause {
+export class ClusterPause implements Pauses {
   readonly #modules: ClusterPauseModules;
 
   constructor(modules: ClusterPauseModules) {
     this.#modules = modules;
   }
 
-  /** As `NodeView.pause`. */
   async pause(): Promise<Paused> {
     const { clock, checkClock } = this.#modules;
     const config = await this.#currentConfig();
@@ -66,7 +65,6 @@ export class ClusterPause {
     return { atMs, buckets: own.map(([name]) => name) };
   }
 
-  /** As `NodeView.resume`. */
   async resume(): Promise<void> {
     await this.#currentConfig();
     await this.#query({ action: "resume" }, (responses) => this.#havePromptResponded(responses));

@@ -27,10 +27,10 @@ export async function handlePause(exchange: Exchange, { view }: NodeRouteModules
   const { isStart } = await parseRequest(exchange, "pause");
   if (!isStart) {
     checkConditionals(exchange.request, "write");
-    await view.resume();
+    await view.writePause.resume();
     return exchange.respond(204, []);
   }
-  const { atMs, buckets } = await view.pause();
+  const { atMs, buckets } = await view.writePause.pause();
   // Each of two members may be that far from the majority.
   const clockErrorMs = 2 * view.clockOffsetMaxMs;
   respondJson(exchange, { at: new Date(atMs).toISOString(), clockErrorMs, buckets });
