@@ -9,7 +9,7 @@ import { differingKeys, valuesAt, writeAt } from "../../node/mirror/support.ts";
 
 const KEYS = ["x", "y", "z"];
 
-/** Starts a transaction at `a` whose coordinator dies before the steps of this kind. */
+/** Starts a transaction at `a` whose steps of this kind are lost. A dead coordinator would delay a promotion until recovery. */
 async function abandon(sites: TwoSites, kind: "commit" | "release"): Promise<void> {
   const coordinator = await sites.a.coordinator();
   dropSteps(sites.a, coordinator, kind);
@@ -17,7 +17,6 @@ async function abandon(sites: TwoSites, kind: "commit" | "release"): Promise<voi
   transact(coordinator, writes).catch(() => undefined);
   await sites.time.runUntil(() => lockedKeys(sites.a, KEYS).length === KEYS.length);
   await sites.time.advance(50);
-  coordinator.kill();
 }
 
 test.each([
