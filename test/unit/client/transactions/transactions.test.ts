@@ -167,7 +167,9 @@ test.for(["writes", "returns", "throws", "crosses a bound"])(
       await set("z", "v");
       if (ending === "throws") throw new Error("stale");
       if (ending === "writes") tx.put("a", "stale");
-      if (ending === "crosses a bound") tx.increment("a", { max: 0 }).increment("b", { max: 0 });
+      // A node reports the first key in lock order that fails, so one of these must come before "z".
+      if (ending === "crosses a bound")
+        for (const key of "abcdefghijklmnop") tx.increment(key, { max: 0 });
       return "first round";
     });
     expect([result, await texts("a")]).toEqual(["second round", [undefined]]);
@@ -213,6 +215,19 @@ test.for([1, 3])("transact fails with contention after roundsMax = %i", async (r
   );
   expect(await errorOf(losing)).toMatchObject({ code: "contention", data: { key: "k" } });
   expect(rounds).toBe(roundsMax);
+});
+
+test("a burst of one client's transactions on one key takes turns instead of conflicting again and again", async () => {
+  const { kv, texts } = await open();
+  let rounds = 0;
+  const add = () =>
+    kv.transact(async (tx) => {
+      rounds += 1;
+      tx.put("n", String(Number((await tx.get("n")).text() ?? 0) + 1));
+    });
+  await Promise.all(Array.from({ length: 8 }, add));
+  expect(await texts("n")).toEqual(["8"]);
+  expect(rounds).toBeLessThanOrEqual(3 * 8);
 });
 
 test("transact never runs again after an unknown outcome", async () => {
