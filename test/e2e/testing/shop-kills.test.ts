@@ -20,10 +20,13 @@ interface Order {
   readonly items: Readonly<Record<string, number>>;
 }
 
+type Probe = readonly [name: string, run: () => Promise<unknown>];
+
 /** Repeats a probe until stopped. @returns the longest time from a probe's first attempt to its success */
-async function longestWaitMs(probe: () => Promise<unknown>, signal: AbortSignal): Promise<number> {
+async function longestWaitMs([name, probe]: Probe, signal: AbortSignal): Promise<number> {
   let longestMs = 0;
   let begun = performance.now();
+  let errors: string[] = [];
   for (;;) {
     try {
       await probe();
@@ -31,9 +34,13 @@ async function longestWaitMs(probe: () => Promise<unknown>, signal: AbortSignal)
       if (!(error instanceof KvError)) throw error;
       // A check is evaluated only once its transaction has the key, so this is a success too.
       const isSuccess = hasCode(error, "condition-unmet");
+      if (!isSuccess) errors.push(error.message);
       if (!isSuccess && performance.now() - begun < 4 * BLOCKED_MS_MAX) continue;
     }
-    longestMs = Math.max(longestMs, performance.now() - begun);
+    const waitedMs = Math.round(performance.now() - begun);
+    if (waitedMs >= BLOCKED_MS_MAX) console.log(`${name} took ${waitedMs} ms`, new Set(errors));
+    longestMs = Math.max(longestMs, waitedMs);
+    errors = [];
     if (signal.aborted) return longestMs;
     await sleep(PROBE_PAUSE_MS);
     begun = performance.now();
@@ -63,14 +70,17 @@ test("stock and orders add up after 1,000 checkouts under kills, and no key is b
     kv.transaction().check(key, null, { bucket }).commit();
   const nextOrder = async (id: string) =>
     `${id}/${String(((await users.get(id))?.orders ?? 0) + 1).padStart(9, "0")}`;
+  const write = (key: string): Probe => [key, () => kv.increment(key, { bucket: "stock", by: 0 })];
   const probes = [
-    ...PRODUCTS.map((product) => () => kv.increment(product, { bucket: "stock", by: 0 })),
-    ...ids.flatMap((id) => [
-      () => lock("users", id),
-      () => lock("carts", id),
-      async () => lock("orders", await nextOrder(id)),
+    ...PRODUCTS.map(write),
+    ...ids.flatMap((id): Probe[] => [
+      ["a user", () => lock("users", id)],
+      ["a cart", () => lock("carts", id)],
+      ["an order", async () => lock("orders", await nextOrder(id))],
     ]),
   ];
+  // No transaction has this key, so it shows how much of a wait is due to the machine and the failover.
+  const control = longestWaitMs(write("control"), probing.signal);
   const waits = Promise.all(probes.map((probe) => longestWaitMs(probe, probing.signal)));
 
   const argv = [
@@ -95,9 +105,9 @@ test("stock and orders add up after 1,000 checkouts under kills, and no key is b
     await Promise.all([shop.ended, cluster.node(`n${(kills % 3) + 1}`).kill()]);
   }
   probing.abort();
-  const longestMs = Math.round(Math.max(...(await waits)));
+  const longestMs = Math.max(...(await waits));
   console.log(
-    `${kills} kills of the shop and a node; a key was blocked for at most ${longestMs} ms`,
+    `${kills} kills of the shop and a node; a key was blocked for at most ${longestMs} ms; a key outside transactions took at most ${await control} ms`,
   );
 
   const orders: Order[] = [];
