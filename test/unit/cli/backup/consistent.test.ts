@@ -145,7 +145,11 @@ test.each(["all members", "one member down"])(
     expect(await backUp(modulesOf(cluster), full)).toEqual({ total: 0, keys: 12 });
     await cluster.time.advance(200);
     expect(await backUp(modulesOf(cluster), next, full)).toEqual({ total: 0, keys: 12 });
-    expect((await backUp({ client: modulesOf(cluster).client })).total).not.toBe(0);
+    // An ordinary backup adds up only by chance.
+    let total = 0;
+    for (let tries = 0; tries < 20 && total === 0; tries++)
+      ({ total } = await backUp({ client: modulesOf(cluster).client }));
+    expect(total).not.toBe(0);
     expect(await stop()).toEqual([]);
     expect((await kv(["backup", "ls", folder])).stdout.toString()).toContain("(consistent)");
     expect((await kv(["backup", "verify", next])).stderr).toContain("whole transactions only");
