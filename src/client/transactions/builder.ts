@@ -4,6 +4,7 @@ import type { Value } from "../calls/content.ts";
 import {
   addressOf,
   OPTION_NAMES,
+  type OptionNames,
   type Key,
   type Operation,
   type OperationOptions,
@@ -15,8 +16,8 @@ import { scopeOf, type Scope, type SetByBucket, type TypedBucket } from "./scope
 export type CommitOptions = Pick<DeleteOptions, "writeId" | "isRetry" | "timeoutMs" | "signal">;
 type Commit = (all: readonly Operation[], options: CommitOptions) => Promise<TransactionResult>;
 
-export type OptionsOf<Op extends keyof typeof OPTION_NAMES, Omitted extends string> = Omit<
-  Pick<OperationOptions, (typeof OPTION_NAMES)[Op][number]>,
+export type OptionsOf<Op extends keyof OptionNames, Omitted extends string> = Omit<
+  Pick<OperationOptions, OptionNames[Op][number]>,
   Omitted
 >;
 
@@ -47,7 +48,7 @@ export class TransactionWrites<V, Omitted extends string> {
     return this;
   }
 
-  #scoped(op: keyof typeof OPTION_NAMES, options: object): OperationOptions {
+  #scoped(op: keyof OptionNames, options: object): OperationOptions {
     return scopedOptions(op, options, this.#scope);
   }
 }
@@ -94,7 +95,7 @@ export class TransactionBuilder<
 
 /** @throws TypeError for an option that the operation would ignore */
 export function scopedOptions(
-  op: keyof typeof OPTION_NAMES,
+  op: keyof OptionNames,
   options: object,
   scope: Scope<unknown>,
 ): OperationOptions {

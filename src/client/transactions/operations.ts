@@ -41,6 +41,7 @@ export const OPTION_NAMES = {
   delete: ["bucket", "ifMatch"],
   increment: ["bucket", "ifMatch", "by", "min", "max", "ttlSeconds"],
 } as const;
+export type OptionNames = typeof OPTION_NAMES;
 
 export interface Write extends OperationOptions {
   readonly op: "put" | "delete" | "increment";
