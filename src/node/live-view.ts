@@ -95,9 +95,8 @@ type Method =
   | "compaction"
   | "convergence"
   | "member"
-  | "pause"
+  | "writePause"
   | "reports"
-  | "resume"
   | "usage";
 
 function methodsOf(node: ServedNode): Pick<NodeView, Method> {
