@@ -34,13 +34,11 @@ test.each(["", "vi.useFakeTimers();"])(
   },
 );
 
-test("the shop's tests pass with the command of its README, and it has fewer than 150 lines", async () => {
+test("the shop's tests pass with the command of its README", async () => {
   const read = (file: string) => readFile(join(PROJECT, "examples/shop", file), "utf8");
   const [, command = "false"] = /^(npx .*)$/m.exec(await read("README.md")) ?? [];
   const env = { PATH: process.env["PATH"], NO_COLOR: "1" };
   const patient = `${command} --testTimeout 60000 --hookTimeout 60000`;
   const { stdout } = await promisify(execFile)("sh", ["-c", patient], { cwd: PROJECT, env });
   expect(stdout).toMatch(/Tests +3 passed \(3\)/);
-  const source = (await read("shop.mjs")) + (await read("shop.test.mjs"));
-  expect(source.split("\n").length).toBeLessThan(150);
 });

@@ -35,12 +35,16 @@ const examples = readdirSync("examples").filter(
   (name) => !name.includes(".") && name !== "nemesis" && name !== "python",
 );
 
-test.each(examples)("the example %s has under 80 lines, and a README of at most 10", (name) => {
-  const folder = join("examples", name);
-  const code = readdirSync(folder).filter((file) => file !== "README.md");
-  expect(code.flatMap((file) => linesOf(join(folder, file))).length).toBeLessThan(80);
-  expect(linesOf(join(folder, "README.md")).length).toBeLessThanOrEqual(10);
-});
+test.each(examples)(
+  "the example %s has under 80 lines, or 150 with tests, and a README of at most 10",
+  (name) => {
+    const folder = join("examples", name);
+    const code = readdirSync(folder).filter((file) => file !== "README.md");
+    const linesMax = code.some((file) => file.includes(".test.")) ? 150 : 80;
+    expect(code.flatMap((file) => linesOf(join(folder, file))).length).toBeLessThan(linesMax);
+    expect(linesOf(join(folder, "README.md")).length).toBeLessThanOrEqual(10);
+  },
+);
 
 test(`no table cell in the docs shows more than ${CELL_CHARACTERS_MAX} characters`, () => {
   const long = pages.flatMap((page) =>
