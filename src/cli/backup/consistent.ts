@@ -26,6 +26,9 @@ export interface ConsistentModules extends Pick<PauseClient, "pause" | "resume">
 }
 
 interface Copies {
+  readonly copies: readonly Pick<BucketCopy, "properties">[];
+  /** By the names of the buckets that have a mirror. */
+  readonly mirrors: ReadonlyMap<string, unknown>;
   /** Copies new buckets, and reads all change feeds to their end. */
   catchUp(): Promise<void>;
   copierOf(bucket: string): BucketCopier | undefined;
@@ -80,6 +83,11 @@ async function inPause(copies: Copies, modules: ConsistentModules): Promise<Cons
       const { at, buckets, clockErrorMs } = await modules.pause();
       const copiers = buckets.flatMap((bucket) => copies.copierOf(bucket) ?? []);
       if (copiers.length < buckets.length) return "a strong bucket was created";
+      // Its copy could lack a transaction that the other buckets have. The next catch-up leaves it out.
+      const isRemoved = ({ name, mode }: Bucket): boolean =>
+        mode === "strong" && !buckets.includes(name) && !copies.mirrors.has(name);
+      if (copies.copies.some(({ properties }) => isRemoved(properties)))
+        return "a strong bucket was removed";
       const isOld = ({ lastModified }: Change): boolean =>
         lastModified !== undefined && Date.parse(lastModified) < Date.parse(at) - clockErrorMs;
       const pages = await Promise.all(

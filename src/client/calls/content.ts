@@ -93,10 +93,9 @@ function jsonText(value: unknown): string {
   throw new TypeError(value === null ? `${detail}; use delete() to remove a key` : detail);
 }
 
-/** A replacer for `JSON.stringify` that rejects a Map, a Set and other built-in objects that would become `{}`. */
+/** A replacer for `JSON.stringify` that rejects a Map or a Set whose entries would be lost. */
 function keptField(name: string, field: unknown): unknown {
-  if (typeof field !== "object" || isJsonType(field) || ArrayBuffer.isView(field)) return field;
-  if (JSON.stringify(field) !== "{}") return field;
+  if (!["Map", "Set"].includes(tagOf(field)) || (field as Set<unknown>).size === 0) return field;
   const advice = "convert it to an array or a plain object";
   throw new TypeError(`${shown(field)} (at '${name}') would be stored as {}: ${advice}`);
 }

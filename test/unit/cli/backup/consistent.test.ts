@@ -201,6 +201,21 @@ test("a bucket that is created just before the pause is copied, with its part of
   });
 });
 
+test("a bucket that is removed just before the pause is left out, not kept with its old values", async () => {
+  const cluster = await openBank();
+  await cluster.run(transfer(cluster.node(1), 3));
+  const { client, consistent } = modulesOf(cluster);
+  const pause: ConsistentModules["pause"] = async () => {
+    if (cluster.node(1).clusterConfig.buckets.has(SAVINGS))
+      await cluster.run(cluster.node(1).change({ kind: "remove", name: SAVINGS }));
+    return consistent.pause();
+  };
+  expect(await backUp({ client, consistent: { ...consistent, pause } })).toEqual({
+    total: -3,
+    keys: 1,
+  });
+});
+
 test("keys that expire in every round do not prevent a backup", async () => {
   const cluster = await openBank();
   for (let number = 0; number < 100; number++) {
