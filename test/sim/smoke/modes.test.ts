@@ -36,6 +36,14 @@ describe("simulated clusters on virtual time", () => {
       expect(output).toContain("a key was used again after its tombstone was collected");
     },
   );
+
+  test.concurrent("a seed of the transactions workload violates no guarantee", async ({
+    expect,
+  }) => {
+    const { status, output } = await runSimulator(["--workload", "transactions", "--seed", "10"]);
+    expect(status, output).toBe(0);
+    expect(output).toContain("a transaction committed");
+  });
 });
 
 describe("the simulator", () => {

@@ -126,6 +126,12 @@ export const MINIMUMS_PER_1000_SEEDS: ReadonlyMap<string, number> = new Map([
   ["a strong write shared its proposal", 40],
   ["a drain ended by reports", 220],
   ["a drain ended by its timeout", 15],
+  ["a transaction committed", 900],
+  ["a transaction was aborted by another node", 60],
+  ["a transaction was completed by another node", 20],
+  ["a transaction restarted after a conflict", 50],
+  ["a transaction restarted after it was aborted", 7],
+  ["a retried transaction returned a recorded rejection", 10],
 ]);
 
 /** Campaigns with fewer seeds vary too much and are not checked. */

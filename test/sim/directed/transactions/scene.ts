@@ -13,7 +13,7 @@ import type { Hold, MessageFilter } from "../hold.ts";
 import { Stage } from "../stage.ts";
 
 /** Every step of a transaction is repeated a few times within it. */
-export const TIMEOUT_MS = 10_000;
+const TIMEOUT_MS = 10_000;
 
 /** A stage with two keys, and a coordinator-only node, whose steps are all messages that can be held back. */
 export interface Scene {
