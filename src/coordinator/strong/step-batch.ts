@@ -137,7 +137,10 @@ export class StepBatch implements OperationBatch {
   #lock(step: LockStep, prepared: Prepared, present: Version | undefined): Effect {
     const { ballot, held, intent } = prepared;
     if (intent !== undefined) return { isBlocked: !intent.id.startsWith(step.id) };
-    const earlier = step.isAnchor ? this.#earlierIn(prepared) : undefined;
+    // Another key's recent writes cost nothing to look at, and may show that the id was used for something else.
+    const listed =
+      step.writes && held ? findRecent(held.recent, this.#plan.identity.idHash) : undefined;
+    const earlier = step.isAnchor ? this.#earlierIn(prepared) : listed;
     if (earlier !== undefined && earlier !== "absent") return { earlier };
     const rejection = this.#rejectionOf(step, present);
     if (rejection !== undefined) return { earlier, rejection };

@@ -249,6 +249,8 @@ export class ChangeLog {
     for (const commit of commits) {
       const { key, isCopy, isNews, merged } = commit;
       if (!isNews || merged === undefined) continue;
+      // A promise or an intent on a key that was never written is no delete.
+      if (merged.mode === "strong" && merged.held === undefined) continue;
       const bucket = bucketOfRecordKey(key);
       if (!this.#logged.has(bucket)) continue;
       writes.push(...expiriesOf(key, merged));

@@ -9,6 +9,8 @@ import { CliError, EXIT } from "../../exit-code.ts";
 import { etagText, wordBytes } from "../../key-options.ts";
 import type { Shell } from "../../shell.ts";
 import { readInput } from "./input.ts";
+import { base64 } from "../../../core/encoding/bytes.ts";
+import { TRANSACTION_BYTES_MAX } from "../../../core/version/strong/intent.ts";
 
 /** The words of the short form, each with its arguments. */
 export const WORDS: ReadonlyMap<string, readonly string[]> = new Map(
@@ -33,7 +35,7 @@ export async function requestOf(
   if (args.length === 0 && shell.stdin.isTTY === true)
     throw new CliError(EXIT.usage, "no operations are given", HELP);
   const isJson = args.length <= 1 && (first === "-" || first.startsWith("@"));
-  const body = fieldsOf(isJson ? await jsonIn(first, shell) : bodyOf(args, bucket));
+  const body = fieldsOf(isJson ? await jsonIn(first, shell) : await bodyOf(args, bucket, shell));
   const [[field, items] = []] = body ?? [];
   const isValid = body?.size === 1 && (field === "operations" || field === "keys");
   if (!isValid || !Array.isArray(items) || items.length === 0) {
@@ -60,7 +62,7 @@ async function jsonIn(source: string, shell: Shell): Promise<unknown> {
   }
 }
 
-function bodyOf(args: readonly string[], firstBucket: string): object {
+async function bodyOf(args: readonly string[], firstBucket: string, shell: Shell): Promise<object> {
   for (const arg of args) wordBytes(arg, "Use JSON with key64 and value64.");
   const operations: Record<string, string>[] = [];
   const keys: object[] = [];
@@ -73,7 +75,8 @@ function bodyOf(args: readonly string[], firstBucket: string): object {
     else if (word === "get") keys.push(address);
     else if (word === "check") operations.push({ op: word, ...address, ifMatch: etagText(second) });
     else if (word === "absent") operations.push({ op: "check", ...address, ifNoneMatch: "*" });
-    else if (word === "put") operations.push({ op: word, ...address, value: second });
+    else if (word === "put")
+      operations.push({ op: word, ...address, ...(await valueOf(second, shell)) });
     else if (word === "del") operations.push({ op: "delete", ...address });
     else if (word === "incr") operations.push({ op: "increment", ...address, by: second });
     else {
@@ -92,6 +95,14 @@ function bodyOf(args: readonly string[], firstBucket: string): object {
     "'get' cannot be combined with checks or writes",
     "Read the keys first with -o json, and then check their ETags.",
   );
+}
+
+/** As in `kv put`, `@FILE` stands for the file's content. */
+async function valueOf(word: string, shell: Shell): Promise<Record<string, string>> {
+  if (!word.startsWith("@")) return { value: word };
+  const bytesMax = TRANSACTION_BYTES_MAX;
+  const tooLarge = new KvError("batch-too-large", `${excerpt(word)} has over ${bytesMax} bytes`);
+  return { value64: base64(await readInput(word, { bytesMax, tooLarge }, shell)) };
 }
 
 /** Removes the word's arguments from `left`. */

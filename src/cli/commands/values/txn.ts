@@ -32,7 +32,7 @@ export function addTxn(program: KvCommand, shell: Shell): void {
     .summary("change or read several keys atomically")
     .description(
       "Runs a transaction on up to 100 keys of strong buckets: all of its writes take effect, or none does. " +
-        "The operations are 'check KEY ETAG', 'absent KEY', 'put KEY VALUE', 'del KEY' and 'incr KEY N'. " +
+        "The operations are 'check KEY ETAG', 'absent KEY', 'put KEY VALUE', 'del KEY' and 'incr KEY N'; a VALUE may be @FILE. " +
         "'ttl SECONDS', 'min N' and 'max N' apply to the operation before them, and 'bucket NAME' to all after it. " +
         "@FILE or stdin has the JSON body of POST /v1/transaction or /v1/transaction/read instead. " +
         "Exit code 4: a check or an increment failed, and nothing was written. " +

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "vitest";
+import { utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { etagOf } from "../../../../src/core/version/etag.ts";
 import { valueOf, writeIdOf } from "../../../support/virtual/virtual-cluster.ts";
 import {
@@ -130,8 +131,12 @@ describe("a retry of a transaction", () => {
   test("with other operations is refused", async () => {
     const cluster = await openStrong();
     await cluster.run(transact(cluster.node(1), [add("a", 1), add("b", 1)], ID));
-    const error = await cluster.errorOf(transact(cluster.node(1), [add("a", 1), add("b", 2)], ID));
-    expect(error.code).toBe("write-id-reused");
+    for (const other of ["a", "A"]) {
+      const error = await cluster.errorOf(
+        transact(cluster.node(1), [add(other, 1), add("b", 2)], ID),
+      );
+      expect(error.code).toBe("write-id-reused");
+    }
   });
 });
 
@@ -229,4 +234,17 @@ test("the stored bytes level off under sustained transactions", async () => {
   };
   const level = await bytesAfter(12);
   expect(await bytesAfter(4)).toBeLessThan(level * 1.1);
+});
+
+test("the change feed does not report a key that was only checked, or staged and dropped", async () => {
+  const cluster = await openStrong();
+  const node = cluster.node(1);
+  const properties = { changes: "on" } as const;
+  await cluster.run(node.change({ kind: "put", name: at("a").bucket, properties, expect: "any" }));
+  await cluster.time.advance(2_000);
+  const { cursor } = await cluster.run(node.changes({ since: "now" }));
+  await cluster.run(transact(node, [{ ...at("a"), condition: ABSENT }, put("c", "1")]));
+  await cluster.errorOf(transact(node, [put("b", "1"), { ...at("c"), condition: ABSENT }]));
+  const { changes } = await cluster.run(node.changes({ since: cursor }));
+  expect(changes.map(({ key }) => utf8Text(key))).toEqual(["c"]);
 });
