@@ -15,11 +15,16 @@ import type { Span } from "../../ports/tracing.ts";
 import type { AdmissionModules } from "../admission/admission.ts";
 import { checkLease } from "../admission/lease-check.ts";
 import { Deadline } from "../rounds/deadline.ts";
-import { forward, type ForwardModules, type ForwardPlan } from "../rounds/forward.ts";
+import {
+  forward,
+  KeyLockedError,
+  type ForwardModules,
+  type ForwardPlan,
+} from "../rounds/forward.ts";
 import { proposingOrder } from "../rounds/round.ts";
 
 /** The timeout of a step's first try. By then a frozen proposer is suspected, and the next try avoids it. */
-const FIRST_TRY_MS = 750;
+const FIRST_TRY_MS = 1_000;
 const FAILURES_MAX = 3;
 const PAUSE_MS = 10;
 /** The write id of steps that stage no write. */
@@ -33,6 +38,8 @@ export interface StepScope {
   /** As in `Intent`. */
   readonly configVersion: number;
   readonly until: Instant;
+  /** No try begins after this, so that the last one is not cut short. Default: `until`. */
+  readonly triesUntil?: Instant | undefined;
   readonly span?: Span | undefined;
 }
 
@@ -64,19 +71,23 @@ export async function runStep(
     const span = scope.span?.child(`${step.kind} step`, { "db.namespace": bucketOfRecordKey(key) });
     const deadline = new Deadline(clock, timeoutMs, timeoutMs, span);
     let failure: string | undefined;
+    let hasWaited: boolean;
     try {
       return await tryStep({ ...(write ?? NO_WRITE), key, step, deadline }, scope, modules);
     } catch (error) {
       failure = error instanceof KvError ? error.code : "internal";
       if (!(error instanceof KvError) || error.retry === "no") throw error;
       // Waiting for a lock is limited only by the timeout.
-      if (error.code !== "overloaded") failures += 1;
-      if (failures >= FAILURES_MAX || clock.now() + 2 * PAUSE_MS >= scope.until) throw error;
+      hasWaited = error instanceof KeyLockedError;
+      if (!hasWaited) failures += 1;
+      const isLate = clock.now() + 2 * PAUSE_MS >= (scope.triesUntil ?? scope.until);
+      if (failures >= FAILURES_MAX || isLate) throw error;
     } finally {
       deadline.cancel();
       span?.end(failure);
     }
-    await sleep(clock, PAUSE_MS);
+    // A waiter that paused could miss its turn.
+    if (!hasWaited) await sleep(clock, PAUSE_MS);
   }
 }
 

@@ -13,8 +13,12 @@ import type { Sequencers } from "../../ports/sequencer.ts";
 import { when, writeFailure, type WritePlan, type Written } from "./replicate.ts";
 import { Round, type RoundEnd, type RoundModules } from "./round.ts";
 
-/** With less time left, a write that asks again for a locked key could end with an unknown outcome. */
-const LOCKED_LEFT_MS_MIN = 50;
+/**
+ * With less of its timeout left, a write does not ask again for a locked key. It could end with an unknown outcome, or
+ * be passed to another replica, whose proposals would preempt those of the transaction.
+ */
+const LOCKED_LEFT_SHARE_MIN = 0.2;
+const LOCKED_RETRY_AFTER_MS = 50;
 
 export interface ForwardModules extends RoundModules {
   readonly sequencers: Sequencers;
@@ -58,7 +62,10 @@ export async function forward(
     if (refusal !== undefined && plan.deadline.endsAt - now < (now - begun) / 2) break;
     let attempt = await forwardTo(plan, replica, modules);
     while (attempt.kind === "locked") {
-      if (plan.deadline.endsAt - clock.now() < LOCKED_LEFT_MS_MIN) throw lockedError(plan);
+      // A step is sent again by its transaction, with a new timeout.
+      const { begunAt, endsAt } = plan.deadline;
+      const isLate = endsAt - clock.now() < (endsAt - begunAt) * LOCKED_LEFT_SHARE_MIN;
+      if (isLate || plan.step !== undefined) throw new KeyLockedError(plan);
       attempt = await forwardTo(plan, replica, modules);
     }
     if (attempt.kind !== "refused") return attempt;
@@ -163,10 +170,12 @@ export function attemptOf(
   return { kind: "refused", refusal: quorum.refusal };
 }
 
-function lockedError({ identity: { writeId } }: ForwardPlan): KvError {
-  const detail =
-    "timed out while transactions held the key, or a backup paused writes; nothing was written; retry";
-  return new KvError("overloaded", detail, { writeId, retryAfterMs: LOCKED_LEFT_MS_MIN });
+export class KeyLockedError extends KvError {
+  constructor({ identity: { writeId } }: ForwardPlan) {
+    const detail =
+      "timed out while transactions held the key, or a backup paused writes; nothing was written; retry";
+    super("overloaded", detail, { writeId, retryAfterMs: LOCKED_RETRY_AFTER_MS });
+  }
 }
 
 function unconfirmed(

@@ -144,7 +144,7 @@ export class Attempt {
 
   /** @returns undefined if the key is locked now */
   async #lock(participant: Participant, mode: "try" | "wait"): Promise<AttemptEnd | undefined> {
-    const { anchor, beganAtMs, configVersion, contentHash, locksUntil, span } = this.#plan;
+    const { anchor, beganAtMs, configVersion, contentHash, locksUntil, span, until } = this.#plan;
     const { index, key, condition, write } = participant;
     const step: LockStep = {
       kind: "lock",
@@ -159,7 +159,7 @@ export class Attempt {
       waitsSinceMs: mode === "wait" ? beganAtMs : undefined,
     };
     this.#touched.add(participant);
-    const scope = { configVersion, until: locksUntil, span };
+    const scope = { configVersion, until, triesUntil: locksUntil, span };
     const { intent, earlier, rejection } = await runStep(
       { key, step, write },
       scope,
