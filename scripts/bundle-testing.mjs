@@ -26,6 +26,9 @@ const { metafile } = await build({
   platform: "node",
   target: "node20.18",
   format: "cjs",
+  // Jest supports `import()` only with a flag.
+  supported: { "dynamic-import": false },
+  minifyWhitespace: true,
   plugins: [sharedClient],
   metafile: true,
   logLevel: "warning",

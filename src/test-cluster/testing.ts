@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { Worker } from "node:worker_threads";
 import { shown } from "../client/arguments.ts";
-import { KvClient, KvError, type BucketSettings } from "../client/client.ts";
+import type { BucketSettings, KvClient } from "../client/client.ts";
 import type { Command, Response } from "./worker.ts";
 
 const WORKER_FILE = join(__dirname, "worker.cjs");
@@ -40,13 +40,16 @@ export async function startTestCluster(options: TestClusterOptions = {}): Promis
   const thread = new ClusterThread(checked(options));
   const run = async (command: Command): Promise<void> => void (await thread.run(command));
   let endpoints: readonly string[];
+  let client: KvClient;
   try {
-    endpoints = (await thread.run({ method: "open" })) as readonly string[];
+    // The client loads while the thread starts.
+    const [opened, loaded] = await Promise.all([thread.run({ method: "open" }), loadClient()]);
+    endpoints = opened as readonly string[];
+    client = new loaded.KvClient({ endpoints });
   } catch (error) {
     await thread.close();
     throw error;
   }
-  const client = new KvClient({ endpoints });
   const close = async (): Promise<void> => {
     await client.close();
     await thread.close();
@@ -65,6 +68,10 @@ export async function startTestCluster(options: TestClusterOptions = {}): Promis
     close,
     [Symbol.asyncDispose]: close,
   };
+}
+
+function loadClient() {
+  return import("../client/client.ts");
 }
 
 function checked({ nodes = 3, buckets = {}, ...rest }: TestClusterOptions): object {
@@ -112,7 +119,7 @@ class ClusterThread {
       this.#worker.postMessage(command);
     });
     if (response instanceof Error) throw response;
-    if ("code" in response) throw new KvError(response.code, response.detail);
+    if ("code" in response) throw new (await loadClient()).KvError(response.code, response.detail);
     return response.result;
   }
 

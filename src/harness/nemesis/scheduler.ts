@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { SeededRng } from "../../testing/seeded-rng.ts";
 import { FAULTS_FILE, type FaultSpan, type Recorder } from "../workload/recorder.ts";
-import { shuffled } from "./shuffled.ts";
+import { shuffled } from "../../testing/shuffled.ts";
 
 export interface Timing {
   /** The longest pause before a fault. */

@@ -5,7 +5,7 @@ import type { Store } from "../driver/driver.ts";
 import type { ClusterControl } from "../nemesis/cluster-control.ts";
 import type { FaultKind } from "../nemesis/fault-actions.ts";
 import { FaultScheduler, TIMING, type Schedule } from "../nemesis/scheduler.ts";
-import { shuffled } from "../nemesis/shuffled.ts";
+import { shuffled } from "../../testing/shuffled.ts";
 import { Load } from "../workload/load.ts";
 import { readBack } from "../workload/read-back.ts";
 import { Recorder } from "../workload/recorder.ts";

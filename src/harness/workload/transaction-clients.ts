@@ -1,5 +1,5 @@
 import type { PlannedStep, Seen } from "../driver/transactional.ts";
-import { shuffled } from "../nemesis/shuffled.ts";
+import { shuffled } from "../../testing/shuffled.ts";
 import type { ClientModules, ClientOptions } from "./client-process.ts";
 import { Transactor } from "./transactor.ts";
 

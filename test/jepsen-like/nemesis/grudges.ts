@@ -1,4 +1,4 @@
-import { shuffled } from "../../../src/harness/nemesis/shuffled.ts";
+import { shuffled } from "../../../src/testing/shuffled.ts";
 import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
 import type { Link } from "../../../src/harness/links/links.ts";
 

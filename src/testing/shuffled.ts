@@ -1,4 +1,4 @@
-import type { SeededRng } from "../../testing/seeded-rng.ts";
+import type { SeededRng } from "./seeded-rng.ts";
 
 export function shuffled<T>(items: readonly T[], rng: SeededRng): readonly T[] {
   const mixed = [...items];
