@@ -10,7 +10,7 @@ interface QuorateConnection {
   readonly module: string;
   readonly options: Quorate.ClientOptions;
   readonly bucket: string;
-  /** A `transaction` also writes two other keys of the set, as etcd's `Txn` does. */
+  /** A `transaction` writes the next three keys of the set instead, so that concurrent ones share none. */
   readonly write?: "put" | "transaction";
 }
 
@@ -31,6 +31,8 @@ async function openQuorate({ module, options, bucket, write }: QuorateConnection
   const { KvClient } = (await import(pathToFileURL(module).href)) as typeof Quorate;
   const client = new KvClient(options);
   const inBucket = { bucket };
+  const keySet = keySetOf(VALUE_BYTES);
+  let written = 0;
   return {
     async get(key) {
       const reading = await client.get(key, inBucket);
@@ -39,19 +41,14 @@ async function openQuorate({ module, options, bucket, write }: QuorateConnection
     put(key, value) {
       if (write !== "transaction") return client.put(key, value, inBucket);
       const transaction = client.transaction();
-      for (const each of keysBeside(key)) transaction.put(each, valueOf(each), inBucket);
+      for (let left = 3; left > 0; left--) {
+        const next = keyName(keySet, written++ % keySet.count);
+        transaction.put(next, valueOf(next), inBucket);
+      }
       return transaction.commit();
     },
     close: () => client.close(),
   };
-}
-
-/** The key and two others, a third of its set apart. */
-function keysBeside(key: string): readonly string[] {
-  const keySet = keySetOf(VALUE_BYTES);
-  const first = Number(key.slice(keySet.prefix.length));
-  const stride = Math.floor(keySet.count / 3);
-  return [0, 1, 2].map((nth) => keyName(keySet, (first + nth * stride) % keySet.count));
 }
 
 async function openEtcd(url: string): Promise<Store> {

@@ -146,9 +146,10 @@ export class Quotas {
     timeoutMs: number | undefined,
     run: (writes: readonly WriteRequest[], timeoutMs: number | undefined) => Promise<T>,
   ): Promise<T> {
+    if (writes.every((write) => this.#bytesOf(write, write.content) === 0))
+      return run(writes, timeoutMs);
     const items = writes.map((write) => ({ ...write, kind: "write" }) as const);
     const byBucket = this.#limitedWrites(items);
-    if (byBucket.size === 0) return run(writes, timeoutMs);
     const check = this.#begin(items[0]?.user, timeoutMs);
     try {
       const verdicts = await this.#admitAll(byBucket, check);

@@ -73,7 +73,7 @@ export async function runStep(
     let failure: string | undefined;
     let hasWaited: boolean;
     try {
-      return await tryStep({ ...(write ?? NO_WRITE), key, step, deadline }, scope, modules);
+      return await tryStep({ key, step, write: write ?? NO_WRITE, deadline }, scope, modules);
     } catch (error) {
       failure = error instanceof KvError ? error.code : "internal";
       if (!(error instanceof KvError) || error.retry === "no") throw error;
@@ -92,11 +92,15 @@ export async function runStep(
 }
 
 async function tryStep(
-  request: StepWrite & { key: RecordKey; step: Step; deadline: Deadline },
+  {
+    key,
+    step,
+    write,
+    deadline,
+  }: { key: RecordKey; step: Step; write: StepWrite; deadline: Deadline },
   { configVersion }: StepScope,
   modules: StepModules,
 ): Promise<StepResult> {
-  const { key, step, deadline } = request;
   const { buckets, layout, version } = modules.clusterConfig();
   const name = bucketOfRecordKey(key);
   const bucket = buckets.get(name);
@@ -108,7 +112,19 @@ async function tryStep(
     return { isApplied: false };
   }
   const { list, extra, r, w } = layout.replicaSet(partitionOfRecordKey(key), bucket);
-  const plan: ForwardPlan = Object.assign(request, {
+  const { content, identity, isRetry, mustNotGrow, sentAfter, ttlSeconds, update } = write;
+  // No object spread here: on Node 20, it took a twentieth of a transaction's time.
+  const plan: ForwardPlan = {
+    key,
+    step,
+    deadline,
+    content,
+    identity,
+    isRetry,
+    mustNotGrow,
+    sentAfter,
+    ttlSeconds,
+    update,
     intent: step.kind === "lock" && step.writes ? "write" : "read",
     attempt: 1,
     context: undefined,
@@ -119,7 +135,7 @@ async function tryStep(
     r,
     w,
     isUsualW: true,
-  } as const);
+  };
   const ended = await forward(plan, proposingOrder(modules.replicas, list), modules);
   assert(ended.kind === "step", "a proposer responds to a step with its result");
   await checkLease({ version, outcome: "unknown", until: deadline.endsAt }, modules);

@@ -228,7 +228,7 @@ function place<T extends KeyAddress>(keys: readonly T[], config: ClusterConfig):
       throw new KvError("request-invalid", detail);
     }
     indexes.set(keyTextOf(target.key), index);
-    return { ...one, index, target };
+    return Object.assign({ index, target }, one);
   });
 }
 
@@ -261,9 +261,10 @@ function writeRequestOf(
   request: TransactionRequest,
 ): WriteRequest | undefined {
   if (write === undefined) return undefined;
-  const { attempt, arrival, sentAfter, timeoutMs, writeId } = request;
+  const { attempt, arrival, requestId, sentAfter, timeoutMs, user, writeId } = request;
   return {
-    ...tracedOf(request),
+    user,
+    requestId,
     bucket,
     key,
     content: write.kind === "put" ? write.content : undefined,

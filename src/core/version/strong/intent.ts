@@ -117,7 +117,8 @@ export function readIntent(reader: ByteReader, decode: (bytes: Uint8Array) => Lw
   const overdueAtMs = reader.u64();
   const configVersion = reader.u32();
   const timestamp = reader.u64() as HlcTimestamp;
-  const keys = Array.from({ length: reader.u8() }, () => reader.text(reader.u16()) as KeyText);
+  const keys: KeyText[] = [];
+  for (let left = reader.u8(); left > 0; left--) keys.push(reader.text(reader.u16()) as KeyText);
   const bytes = reader.bytes(reader.u32());
   if (kind === KIND_COMMITTED)
     return { kind: "committed", id, overdueAtMs, configVersion, timestamp, secondaries: keys };
