@@ -34,6 +34,9 @@ const PROGRAMS = {
     const store = entry.createSessionStore({ Store }, { client, bucket: "b" });
     const session = new Promise((resolve) => store.get("k", (error, data) => resolve(error ?? data)));
     return JSON.stringify(await session.finally(store.close));`,
+  "./testing": `const cluster = await entry.startTestCluster({ nodes: 1 });
+    await cluster.client.put("k", '${VALUE}', { timeoutMs: client.timeoutMs });
+    return (await cluster.client.get("k").finally(cluster.close)).text();`,
 };
 
 const execute = promisify(execFile);
@@ -81,12 +84,14 @@ describe.skipIf(!needs("openssl"))("in a fresh process, over HTTP and HTTPS", ()
     const esm = `import * as entry from "${name}"; export const read = ${read};`;
     const cjs = `const entry = require("${name}"); exports.read = ${read};`;
 
-    test.each([
+    const forms = [
       ["imported", "app.mjs", esm, undefined],
       ["required", "app.cjs", cjs, undefined],
       ["bundled as ESM", "app.mjs", esm, "esm"],
       ["bundled as CommonJS", "app.cjs", cjs, "cjs"],
-    ] as const)(
+    ] as const;
+    // The test cluster starts its thread from a file of the package, so it cannot be bundled.
+    test.each(path === "./testing" ? forms.slice(0, 2) : forms)(
       "when %s, changes no global state and leaves fetch working",
       async (_, file, contents, format) => {
         const outfile = join(folder, file);

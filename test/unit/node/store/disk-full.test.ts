@@ -174,7 +174,7 @@ describe("full disks (N=3 R=2 W=2)", () => {
     for (const key of keys) await cluster.run(n1.put(key, "v".repeat(50_000)));
     for (const node of cluster.nodes) fillDisk(node, MiB / 2);
     // Without its cached ballots, the proposer needs promises.
-    await cluster.time.advance(61_000);
+    await dropCachedBallots(cluster);
     const ends = await cluster.run(Promise.allSettled(keys.map((key) => n1.delete(key))));
     const codes = ends.map((end) =>
       end.status === "rejected" ? (end.reason as KvError).code : "ok",
@@ -210,7 +210,7 @@ describe("full disks (N=3 R=2 W=2)", () => {
     await cluster.run(n1.put("lock", "v", { ...absent, lease: true }));
     await cluster.run(n1.delete("lock", { condition: { ifMatch: ["*"] } }));
     // Without its cached ballot, the proposer proposes the value again.
-    await cluster.time.advance(61_000);
+    await dropCachedBallots(cluster);
     expect(await cluster.errorOf(n1.delete("k0", { condition: absent.condition }))).toMatchObject({
       code: "condition-unmet",
     });
@@ -352,3 +352,10 @@ test("a node with a full disk does not log a warning for every heartbeat of a re
   const warnings = n2.telemetry.lines.filter(({ level }) => level === "warn" || level === "error");
   expect(warnings.length).toBeLessThan(20);
 });
+
+/** Any change of the cluster configuration does that. Also waits until the nodes have measured their free space. */
+async function dropCachedBallots(cluster: VirtualCluster): Promise<void> {
+  const name = parseBucketName("other");
+  await cluster.run(cluster.node(1).change({ kind: "put", name, properties: {}, expect: "any" }));
+  await cluster.time.advance(1_100);
+}
