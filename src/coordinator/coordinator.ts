@@ -125,7 +125,7 @@ export class Coordinator implements Operations {
     this.#changeFeed = new ChangeFeed({
       ...shared,
       batches: this.#batches,
-      settle: (key, replicas) => this.#readAndRepair(key, replicas),
+      settle: (key, replicas, until) => this.#readAndRepair(key, replicas, { until }),
       isEnding: () => modules.watches.isEnded,
     });
     this.waitingWrites = new WaitingWrites({
@@ -303,7 +303,7 @@ export class Coordinator implements Operations {
   /** The change feeds as mirrors read them. Their repairs wait for no more replicas than they read. */
   recordFeed(scan: RecordFeedModules["scan"]): RecordFeed {
     const settle: RecordFeedModules["settle"] = (key, replicas) =>
-      this.#readAndRepair(key, replicas, replicas);
+      this.#readAndRepair(key, replicas, { wMax: replicas });
     return new RecordFeed({ ...this.#modules, changeFeed: this.#changeFeed, scan, settle });
   }
 
@@ -374,7 +374,7 @@ export class Coordinator implements Operations {
   async #readAndRepair(
     key: RecordKey,
     replicas: number,
-    wMax = Infinity,
+    { wMax = Infinity, until = Infinity }: { wMax?: number; until?: Instant | undefined } = {},
   ): Promise<KvRecord | undefined> {
     const { clock, clusterConfig, running } = this.#modules;
     const bucket = propertiesOf(clusterConfig(), bucketOfRecordKey(key));
@@ -383,7 +383,8 @@ export class Coordinator implements Operations {
     const { extra, list: preferenceList, w } = set;
     // N may have been lowered since the caller counted the replicas.
     const r = Math.min(set.n, Math.max(1, replicas - extra));
-    const deadline = new Deadline(clock, this.#admission.timeoutMs(undefined));
+    const timeoutMs = this.#admission.timeoutMs(undefined);
+    const deadline = new Deadline(clock, Math.min(timeoutMs, until - clock.now()), timeoutMs);
     const cohort = running.begin();
     try {
       const plan = { key, preferenceList, extra, r, w: Math.min(w, wMax), deadline };

@@ -53,7 +53,7 @@ export async function readLogs(
   const now = modules.timestamps.latest(clock);
   const resolved = await resolveChanges(
     replicaVersions,
-    { replicasOf: plan.replicasOf, now, mirror: plan.mirror },
+    { replicasOf: plan.replicasOf, now, mirror: plan.mirror, until: plan.deadline.endsAt },
     modules,
   );
   const [failure] = resolved.open.values();

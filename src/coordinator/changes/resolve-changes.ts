@@ -14,13 +14,18 @@ import { withoutValue } from "../../core/version/record-metadata.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { needsValues, viewOf } from "../../core/version/view.ts";
 import type { Change } from "../../ports/operations.ts";
+import type { Instant } from "../../ports/clock.ts";
 
 /** Limit on concurrent reads of keys whose replicas differ. */
 const READS_MAX = 16;
 
 export interface ResolveModules {
   /** Reads the key from this many replicas, with read repair. @throws KvError as a read does */
-  readonly settle: (key: RecordKey, replicas: number) => Promise<KvRecord | undefined>;
+  readonly settle: (
+    key: RecordKey,
+    replicas: number,
+    until?: Instant,
+  ) => Promise<KvRecord | undefined>;
 }
 
 interface ResolvePlan {
@@ -28,6 +33,8 @@ interface ResolvePlan {
   /** The highest clock reading among the responding replicas. */
   readonly now: HlcTimestamp;
   readonly mirror?: Mirror | undefined;
+  /** The end of the request. Without it, each read has the node's default timeout. */
+  readonly until?: Instant;
 }
 
 export interface ResolvedChanges {
@@ -42,7 +49,7 @@ export interface ResolvedChanges {
  */
 export async function resolveChanges(
   replicaVersions: readonly ReplicaVersions[],
-  { replicasOf, now, mirror }: ResolvePlan,
+  { replicasOf, now, mirror, until }: ResolvePlan,
   { settle }: ResolveModules,
 ): Promise<ResolvedChanges> {
   const changes = new Map<RecordKey, Change>();
@@ -68,7 +75,7 @@ export async function resolveChanges(
     const { key, holders, records } = versions;
     try {
       // A normal read could use fewer replicas, but the version that they agree on might exist only on their disks.
-      const found = await settle(key, Math.max(records.length, holders));
+      const found = await settle(key, Math.max(records.length, holders), until);
       if (!covers(found, versions)) {
         throw new KvError(
           "read-unconfirmed",

@@ -109,7 +109,7 @@ export async function snapshotPage(
   };
   const { changes: all, open } = await resolveChanges(
     replicaVersions.filter(isChanged),
-    { replicasOf, now, mirror },
+    { replicasOf, now, mirror, until: plan.deadline.endsAt },
     modules,
   );
   const [failure] = open.values();

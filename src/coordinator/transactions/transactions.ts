@@ -137,12 +137,20 @@ export class Transactions {
     const items = request.keys.map(
       ({ bucket, key }) => ({ kind: "read", bucket, key, r: undefined, ...traced }) as const,
     );
-    const results = await batches.run({ items, timeoutMs: Math.max(1, until - clock.now()) });
-    return results.map((result) => {
-      if (result.kind === "read") return result.result;
-      if (result.kind === "failed" && result.error.code !== "batch-too-large") throw result.error;
-      throw new KvError("batch-too-large", "the values are too large for one atomic read");
-    });
+    const run = (some: typeof items): ReturnType<Batches["run"]> =>
+      batches.run({ items: some, timeoutMs: Math.max(1, until - clock.now()) });
+    const results: ReadResult[] = [];
+    for (const [at, first] of (await run(items)).entries()) {
+      // A busy replica may refuse some of many keys. Repeating them all together would meet the same limit.
+      const isRepeated =
+        first.kind === "failed" && first.error.retry !== "no" && clock.now() < until;
+      const [result = first] = isRepeated ? await run(items.slice(at, at + 1)) : [];
+      if (result.kind === "read") results.push(result.result);
+      else if (result.kind === "failed" && result.error.code !== "batch-too-large")
+        throw result.error;
+      else throw new KvError("batch-too-large", "the values are too large for one atomic read");
+    }
+    return results;
   }
 
   async #awaitConfig(keys: readonly KeyAddress[], refused: Outcome, until: Instant): Promise<void> {
