@@ -31,6 +31,8 @@ const VIEW_SHARE = 0.15;
 const RECOVERY_MS_MAX = 10_000;
 /** Small queues can reject a request even in a healthy cluster. */
 const LAST_ATTEMPTS_MAX = 20;
+/** A corrupt record is repaired after `requestTimeoutMaxMs`, when no request can rely on it any more. */
+const REPAIR_MS_MAX = 32_000;
 const POLL_MS = 250;
 
 /** Clients that mix transactions, atomic reads and single-key operations on the same keys of two buckets. */
@@ -137,7 +139,17 @@ export class Transactions implements Clients {
   }
 
   async #eventually(what: string, succeeds: () => Promise<boolean>): Promise<void> {
-    for (let attempt = 0; attempt < LAST_ATTEMPTS_MAX; attempt++) if (await succeeds()) return;
+    const passes = async (): Promise<boolean> => {
+      for (let attempt = 0; attempt < LAST_ATTEMPTS_MAX; attempt++)
+        if (await succeeds()) return true;
+      return false;
+    };
+    if (await passes()) return;
+    // These attempts may have been the first to meet a corrupt record. With N = 2, its key has no majority until the repair.
+    if (this.#world.bitRot.length > 0 && this.#world.scenario.coordination?.secondN === 2) {
+      await this.#world.pause(REPAIR_MS_MAX);
+      if (await passes()) return;
+    }
     this.#world.liveness.violation("", [], () => `${what} fails although no fault is active.`);
   }
 
