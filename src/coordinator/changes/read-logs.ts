@@ -21,7 +21,7 @@ import type { KvRecord } from "../../core/version/record.ts";
 import { queryLogs, isLogStarting } from "./query-members.ts";
 import { lookUp } from "./look-up.ts";
 import type { ChangesModules, ChangesPlan, PageAttempt } from "./plan.ts";
-import { resolveChanges } from "./resolve-changes.ts";
+import { readsUntil, resolveChanges } from "./resolve-changes.ts";
 import { bucketWatermark } from "../../core/mirror/mirror.ts";
 
 /**
@@ -53,7 +53,12 @@ export async function readLogs(
   const now = modules.timestamps.latest(clock);
   const resolved = await resolveChanges(
     replicaVersions,
-    { replicasOf: plan.replicasOf, now, mirror: plan.mirror, until: plan.deadline.endsAt },
+    {
+      replicasOf: plan.replicasOf,
+      now,
+      mirror: plan.mirror,
+      until: readsUntil(plan.deadline, modules.clock),
+    },
     modules,
   );
   const [failure] = resolved.open.values();

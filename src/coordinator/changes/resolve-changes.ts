@@ -14,10 +14,18 @@ import { withoutValue } from "../../core/version/record-metadata.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { needsValues, viewOf } from "../../core/version/view.ts";
 import type { Change } from "../../ports/operations.ts";
-import type { Instant } from "../../ports/clock.ts";
+import type { Clock, Instant } from "../../ports/clock.ts";
 
 /** Limit on concurrent reads of keys whose replicas differ. */
 const READS_MAX = 16;
+
+/** A slow replica may have used up a short timeout. Without some time for the reads, such a subscriber would never advance. */
+const READS_MS_MIN = 300;
+
+/** When the reads of a request with this deadline must end. */
+export function readsUntil({ endsAt }: { readonly endsAt: Instant }, clock: Clock): Instant {
+  return Math.max(endsAt, clock.now() + READS_MS_MIN);
+}
 
 export interface ResolveModules {
   /** Reads the key from this many replicas, with read repair. @throws KvError as a read does */
@@ -33,7 +41,7 @@ interface ResolvePlan {
   /** The highest clock reading among the responding replicas. */
   readonly now: HlcTimestamp;
   readonly mirror?: Mirror | undefined;
-  /** The end of the request. Without it, each read has the node's default timeout. */
+  /** From {@link readsUntil}. Without it, each read has the node's default timeout. */
   readonly until?: Instant;
 }
 

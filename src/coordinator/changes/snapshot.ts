@@ -15,7 +15,7 @@ import { isLive } from "../../core/version/view.ts";
 import { queryLogs, queryMembers, isLogStarting } from "./query-members.ts";
 import type { ChangesModules, ChangesPlan, PageAttempt } from "./plan.ts";
 import { countsIn } from "./read-logs.ts";
-import { resolveChanges } from "./resolve-changes.ts";
+import { readsUntil, resolveChanges } from "./resolve-changes.ts";
 import { bucketWatermark, hasLapsed } from "../../core/mirror/mirror.ts";
 
 /** Minimum entries requested per replica group. Keys are spread by hash, so a group may have more than its share. */
@@ -109,7 +109,7 @@ export async function snapshotPage(
   };
   const { changes: all, open } = await resolveChanges(
     replicaVersions.filter(isChanged),
-    { replicasOf, now, mirror, until: plan.deadline.endsAt },
+    { replicasOf, now, mirror, until: readsUntil(plan.deadline, modules.clock) },
     modules,
   );
   const [failure] = open.values();

@@ -36,6 +36,8 @@ import { targetOf, type Target } from "../target.ts";
 import type { Participant, TransactionPlan } from "./attempt.ts";
 import { runTransaction } from "./run-transaction.ts";
 import type { StepWrite } from "../intents/steps.ts";
+import { RESPONSE_BYTES_MAX } from "../admission/response-budget.ts";
+import { sizeOf } from "../batching/batch.ts";
 
 /** The share of `operationsMax` that the keys of running transactions may use. Further transactions are queued. */
 const OPERATIONS_SHARE = 0.25;
@@ -140,15 +142,19 @@ export class Transactions {
     const run = (some: typeof items): ReturnType<Batches["run"]> =>
       batches.run({ items: some, timeoutMs: Math.max(1, until - clock.now()) });
     const results: ReadResult[] = [];
+    let bytes = 0;
     for (const [at, first] of (await run(items)).entries()) {
       // A busy replica may refuse some of many keys. Repeating them all together would meet the same limit.
       const isRepeated =
         first.kind === "failed" && first.error.retry !== "no" && clock.now() < until;
       const [result = first] = isRepeated ? await run(items.slice(at, at + 1)) : [];
-      if (result.kind === "read") results.push(result.result);
-      else if (result.kind === "failed" && result.error.code !== "batch-too-large")
-        throw result.error;
-      else throw new KvError("batch-too-large", "the values are too large for one atomic read");
+      if (result.kind === "failed" && result.error.code !== "batch-too-large") throw result.error;
+      bytes += result.kind === "read" ? sizeOf(result.result) : Infinity;
+      if (result.kind !== "read" || bytes > RESPONSE_BYTES_MAX) {
+        const detail = `the values of an atomic read may have at most ${RESPONSE_BYTES_MAX} bytes`;
+        throw new KvError("batch-too-large", detail);
+      }
+      results.push(result.result);
     }
     return results;
   }

@@ -1,3 +1,4 @@
+import { equalBytes } from "../../../../src/core/encoding/bytes.ts";
 import type { RequestedChange } from "../../../../src/checker/config-history.ts";
 import { Evidence } from "../../../../src/checker/evidence.ts";
 import type { Finding } from "../../../../src/checker/history.ts";
@@ -31,8 +32,8 @@ const VIEW_SHARE = 0.15;
 const RECOVERY_MS_MAX = 10_000;
 /** Small queues can reject a request even in a healthy cluster. */
 const LAST_ATTEMPTS_MAX = 20;
-/** A corrupt record is repaired after `requestTimeoutMaxMs`, when no request can rely on it any more. */
-const REPAIR_MS_MAX = 32_000;
+/** A corrupt record is repaired after `requestTimeoutMaxMs`, at most 2 s here, when no request can rely on it any more. */
+const REPAIR_MS_MAX = 5_000;
 const POLL_MS = 250;
 
 /** Clients that mix transactions, atomic reads and single-key operations on the same keys of two buckets. */
@@ -106,6 +107,7 @@ export class Transactions implements Clients {
     for (const it of this.#leftovers()) liveness.violation("", [], () => `${it} after recovery.`);
     for (const program of new Set(this.#programs)) {
       const steps = program.keys.map((key) => ({ key, write: { kind: "delete" } as const }));
+      await this.#repairRot(caller, program);
       await this.#eventually("An atomic read", () => this.#read(caller, program, program.keys));
       await this.#eventually("A transaction", async () => {
         const { outcome } = await this.#sender.transact(caller, steps);
@@ -138,18 +140,24 @@ export class Transactions implements Clients {
     return true;
   }
 
-  async #eventually(what: string, succeeds: () => Promise<boolean>): Promise<void> {
-    const passes = async (): Promise<boolean> => {
-      for (let attempt = 0; attempt < LAST_ATTEMPTS_MAX; attempt++)
-        if (await succeeds()) return true;
-      return false;
-    };
-    if (await passes()) return;
-    // These attempts may have been the first to meet a corrupt record. With N = 2, its key has no majority until the repair.
-    if (this.#world.bitRot.length > 0 && this.#world.scenario.coordination?.secondN === 2) {
-      await this.#world.pause(REPAIR_MS_MAX);
-      if (await passes()) return;
+  /** With N = 2, a corrupt record that nobody has read yet is still a fault: its key has no majority until the repair. */
+  async #repairRot(caller: Caller, { keys }: Program): Promise<void> {
+    const { bitRot, scenario, time } = this.#world;
+    if (scenario.coordination?.secondN !== 2) return;
+    for (const name of keys) {
+      const { bucket, key } = targetOf({ key: name });
+      const address = recordKey(bucket, key);
+      // A separated value's key is one byte longer.
+      const isRotten = bitRot.some((rot) => equalBytes(rot.key.subarray(-address.length), address));
+      if (bucket === DEFAULT_BUCKET || !isRotten) continue;
+      const until = time.now() + REPAIR_MS_MAX;
+      while (time.now() < until && !(await this.finish(caller, name)))
+        await this.#world.pause(POLL_MS);
     }
+  }
+
+  async #eventually(what: string, succeeds: () => Promise<boolean>): Promise<void> {
+    for (let attempt = 0; attempt < LAST_ATTEMPTS_MAX; attempt++) if (await succeeds()) return;
     this.#world.liveness.violation("", [], () => `${what} fails although no fault is active.`);
   }
 

@@ -248,3 +248,11 @@ test("the change feed does not report a key that was only checked, or staged and
   const { changes } = await cluster.run(node.changes({ since: cursor }));
   expect(changes.map(({ key }) => utf8Text(key))).toEqual(["c"]);
 });
+
+test("an atomic read returns 8 MiB, but not more", async () => {
+  const cluster = await openStrong();
+  const keys = Array.from({ length: 9 }, (_, i) => `k${i}`);
+  for (const key of keys) await cluster.run(cluster.node(1).put(key, "v".repeat(2 ** 20)));
+  expect(await cluster.run(readAll(cluster.node(1), keys.slice(1)))).toHaveLength(8);
+  expect((await cluster.errorOf(readAll(cluster.node(1), keys))).code).toBe("batch-too-large");
+});
