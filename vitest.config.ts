@@ -10,7 +10,8 @@ import { compiledSources } from "./test/support/compiled-sources.ts";
 
 /** The unit tests of tools and pages, and the slowest others: whole clusters on virtual time, and large searches. */
 const UNIT_CI = [
-  "test/unit/{bench,checker,cli,deploy,harness,jepsen,pages,scripts,simulation,support}/**/*.test.ts",
+  "test/unit/{bench,cli,deploy,jepsen,pages,scripts,support,test-bench}/**/*.test.ts",
+  "test/unit/simulation/browser.test.ts",
   "test/unit/client/{calls/auto-batch,model/model,sending/routing}.test.ts",
   "test/unit/coordinator/{admission,attempts,batching,changes,listing,mirror,strong,waiting}/*.test.ts",
   "test/unit/coordinator/{sequencing/hot-keys,siblings/siblings,write-ids}.test.ts",

@@ -8,7 +8,7 @@ import { root } from "./root.mjs";
 
 const CLIENT = "../client/client.cjs";
 const outdir = join(root, "dist", "testing");
-const built = join(root, "dist", "src", "test-cluster");
+const built = join(root, "dist", "src", "simulation", "test-cluster");
 rmSync(outdir, { recursive: true, force: true });
 
 /** A program has one copy of the client's classes. */

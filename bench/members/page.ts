@@ -1,4 +1,4 @@
-import { htmlPage, paragraph, shortNumber, table } from "../../src/harness/report/markup.ts";
+import { htmlPage, paragraph, shortNumber, table } from "../../src/test-bench/report/markup.ts";
 import { machineText } from "../machine.ts";
 import type { Members, Step } from "./results.ts";
 

@@ -10,7 +10,7 @@ import { systemTelemetry } from "../../src/node/io/telemetry.ts";
 import { Node } from "../../src/node/node.ts";
 import type { Operations } from "../../src/ports/operations.ts";
 import type { Storage } from "../../src/ports/storage.ts";
-import { MemoryDisk } from "../../src/testing/memory-storage.ts";
+import { MemoryDisk } from "../../src/simulation/adapters/memory-storage.ts";
 import { freePorts } from "../../test/support/processes/free-ports.ts";
 
 /** A bucket that keeps siblings, beside the default one. */

@@ -1,4 +1,4 @@
-import { escapeMarkup, table } from "../../src/harness/report/markup.ts";
+import { escapeMarkup, table } from "../../src/test-bench/report/markup.ts";
 import { hottest, type Frame } from "./cpu-profile.ts";
 
 const HOTTEST = 30;

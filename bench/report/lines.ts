@@ -1,4 +1,4 @@
-import { escapeMarkup, shortNumber } from "../../src/harness/report/markup.ts";
+import { escapeMarkup, shortNumber } from "../../src/test-bench/report/markup.ts";
 
 export interface Line {
   readonly label: string;

@@ -2,7 +2,7 @@
 import process from "node:process";
 import { parseArgs } from "node:util";
 import { messageOf } from "../../src/core/errors.ts";
-import { htmlPage, paragraph, table } from "../../src/harness/report/markup.ts";
+import { htmlPage, paragraph, table } from "../../src/test-bench/report/markup.ts";
 import { machineText, thisMachine } from "../machine.ts";
 import { atLeastOne, positive } from "../options.ts";
 import { linePlot } from "../report/lines.ts";

@@ -5,7 +5,7 @@
  */
 import process from "node:process";
 import { save } from "../report/save.ts";
-import { shortNumber } from "../../src/harness/report/markup.ts";
+import { shortNumber } from "../../src/test-bench/report/markup.ts";
 import { parseOptions } from "./options.ts";
 import { pageOf, summaryOf } from "./page.ts";
 import { soak } from "./run.ts";

@@ -1,5 +1,5 @@
 import { machineText } from "../machine.ts";
-import { htmlPage, paragraph, table } from "../../src/harness/report/markup.ts";
+import { htmlPage, paragraph, table } from "../../src/test-bench/report/markup.ts";
 import type { Stage, Upgrade } from "./results.ts";
 
 const HEAD = [

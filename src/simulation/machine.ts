@@ -4,12 +4,12 @@ import type { NodeId } from "../core/ids.ts";
 import type { NodeModules, NodeOptions } from "../node/node.ts";
 import type { ServedNode } from "../node/served-node.ts";
 import { sleep } from "../ports/clock.ts";
-import type { InProcessNetwork } from "../testing/in-process-network.ts";
-import { InProcessTransport } from "../testing/in-process-transport.ts";
-import { MemoryDisk, type MemoryStorage } from "../testing/memory-storage.ts";
-import { RecordingTelemetry } from "../testing/recording-telemetry.ts";
-import type { SeededRng } from "../testing/seeded-rng.ts";
-import type { VirtualClock, VirtualTime } from "../testing/virtual-clock.ts";
+import type { InProcessNetwork } from "./adapters/in-process-network.ts";
+import { InProcessTransport } from "./adapters/in-process-transport.ts";
+import { MemoryDisk, type MemoryStorage } from "./adapters/memory-storage.ts";
+import { RecordingTelemetry } from "./adapters/recording-telemetry.ts";
+import type { SeededRng } from "./adapters/seeded-rng.ts";
+import type { VirtualClock, VirtualTime } from "./adapters/virtual-clock.ts";
 
 /** The time limits of a graceful stop: for draining requests, and then for closing the data directory. */
 const DRAIN_MS_MAX = 2_000;

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { flagOf } from "../../src/core/config/config.ts";
 import { Certificates } from "../../src/node/io/certificates.ts";
 import { systemClock } from "../../src/node/io/system-clock.ts";
-import { RecordingTelemetry } from "../../src/testing/recording-telemetry.ts";
+import { RecordingTelemetry } from "../../src/simulation/adapters/recording-telemetry.ts";
 import { CertificateAuthority } from "../support/processes/certificate-authority.ts";
 import { folderPrefix } from "../support/processes/leftovers.ts";
 import { needs } from "../support/needs.ts";

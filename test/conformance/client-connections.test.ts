@@ -9,7 +9,7 @@ import { parseWriteId } from "../../src/core/ids.ts";
 import type { Certificates } from "../../src/node/io/certificates.ts";
 import type { HttpApi } from "../../src/node/io/http/http-api.ts";
 import type { Operations, ReadResult } from "../../src/ports/operations.ts";
-import { RecordingTelemetry } from "../../src/testing/recording-telemetry.ts";
+import { RecordingTelemetry } from "../../src/simulation/adapters/recording-telemetry.ts";
 import { needs } from "../support/needs.ts";
 import { startApi } from "../unit/io/http/api.ts";
 import { issueCertificates } from "./support/certificates.ts";

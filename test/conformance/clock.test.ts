@@ -1,7 +1,7 @@
 import process from "node:process";
 import { expect, onTestFinished, test } from "vitest";
 import { systemClock } from "../../src/node/io/system-clock.ts";
-import { VirtualTime } from "../../src/testing/virtual-clock.ts";
+import { VirtualTime } from "../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../support/virtual/virtual-cluster.ts";
 import { clockSuite } from "./clock.suite.ts";
 

@@ -7,7 +7,7 @@ import { utf8 } from "../../src/core/encoding/bytes.ts";
 import { SPANNING_WRITES } from "../../src/node/compaction/local-compaction.ts";
 import { readGarbage } from "../../src/node/io/level/garbage-file.ts";
 import { LevelStorage } from "../../src/node/io/level/level-storage.ts";
-import { VirtualTime } from "../../src/testing/virtual-clock.ts";
+import { VirtualTime } from "../../src/simulation/adapters/virtual-clock.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 import { drain } from "../support/virtual/virtual-cluster.ts";
 import { storageKeyOf } from "../unit/node/support.ts";

@@ -24,9 +24,9 @@ import {
 import { Directory } from "../../src/node/store/directory.ts";
 import { salvageDatabase } from "../../src/node/resync/salvage.ts";
 import { LOSS_KEY } from "../../src/node/resync/sole-copies.ts";
-import { MemoryDisk } from "../../src/testing/memory-storage.ts";
-import { RecordingTelemetry } from "../../src/testing/recording-telemetry.ts";
-import { SeededRng } from "../../src/testing/seeded-rng.ts";
+import { MemoryDisk } from "../../src/simulation/adapters/memory-storage.ts";
+import { RecordingTelemetry } from "../../src/simulation/adapters/recording-telemetry.ts";
+import { SeededRng } from "../../src/simulation/adapters/seeded-rng.ts";
 import { putKeysOutOfOrder } from "../jepsen-like/nemesis/bit-rot.ts";
 import { storageKeyOf, textOf, writeOf } from "../unit/node/support.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";

@@ -7,7 +7,7 @@ import { describe, expect, test } from "vitest";
 import { equalBytes, utf8, utf8Text } from "../../src/core/encoding/bytes.ts";
 import { LevelStorage } from "../../src/node/io/level/level-storage.ts";
 import { storageErrorKind, restOfRange } from "../../src/ports/storage.ts";
-import { MemoryDisk } from "../../src/testing/memory-storage.ts";
+import { MemoryDisk } from "../../src/simulation/adapters/memory-storage.ts";
 import { storageSuite } from "./storage.suite.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { systemTelemetry } from "../../src/node/io/telemetry.ts";
 import { METRICS, type MetricName } from "../../src/ports/metrics.ts";
-import { RecordingTelemetry } from "../../src/testing/recording-telemetry.ts";
+import { RecordingTelemetry } from "../../src/simulation/adapters/recording-telemetry.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 import { telemetrySuite } from "./telemetry.suite.ts";
 

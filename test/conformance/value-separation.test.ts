@@ -24,8 +24,8 @@ import {
   type Storage,
   type StorageWrite,
 } from "../../src/ports/storage.ts";
-import { MemoryDisk } from "../../src/testing/memory-storage.ts";
-import { VirtualTime } from "../../src/testing/virtual-clock.ts";
+import { MemoryDisk } from "../../src/simulation/adapters/memory-storage.ts";
+import { VirtualTime } from "../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../support/virtual/virtual-cluster.ts";
 import { storageKeyOf, writeOf } from "../unit/node/support.ts";
 import { storageSuite } from "./storage.suite.ts";

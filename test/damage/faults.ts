@@ -10,7 +10,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { hasErrno } from "../../src/node/io/files/has-errno.ts";
-import type { SeededRng } from "../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../src/simulation/adapters/seeded-rng.ts";
 
 const PAGE_BYTES = 4_096;
 const FILES = { log: /^\d+\.log$/, table: /^\d+\.ldb$/, manifest: /^MANIFEST-|^CURRENT$/ } as const;

@@ -8,7 +8,7 @@ import { KvClient } from "../../src/client/client.ts";
 import { flagOf, type OptionName } from "../../src/core/config/config.ts";
 import { parseConfig } from "../../src/core/config/parse-config.ts";
 import { startNode, type RunningNode } from "../../src/node/main.ts";
-import { SeededRng } from "../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../src/simulation/adapters/seeded-rng.ts";
 import { kvMain } from "../support/build-of.ts";
 import { ClusterNode } from "../support/processes/cluster-node.ts";
 import { freePorts } from "../support/processes/free-ports.ts";

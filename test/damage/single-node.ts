@@ -7,7 +7,7 @@ import { KvClient } from "../../src/client/client.ts";
 import type { OptionName } from "../../src/core/config/config.ts";
 import { parseConfig } from "../../src/core/config/parse-config.ts";
 import { startNode, type RunningNode } from "../../src/node/main.ts";
-import { SeededRng } from "../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../src/simulation/adapters/seeded-rng.ts";
 import { freePorts } from "../support/processes/free-ports.ts";
 import { folderPrefix } from "../support/processes/leftovers.ts";
 import { copyAsKilled, inflict, STOPS, tearTails } from "./faults.ts";

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { KvClient } from "../../src/client/client.ts";
-import type { SeededRng } from "../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../src/simulation/adapters/seeded-rng.ts";
 import { pick } from "./faults.ts";
 
 export const STRONG_BUCKET = "strong";

@@ -1,6 +1,6 @@
 // Jepsen-style runs in which all nodes crash at once. Like safety.test.ts, they ignore the checker of liveness.
 import { expect, test } from "vitest";
-import type { Finding } from "../../src/checker/history.ts";
+import type { Finding } from "../../src/test-bench/checker/history.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 import { runJepsen } from "./jepsen-process.ts";
 import { needsLoopDisks } from "./nemesis/loop-disk.ts";

@@ -9,7 +9,7 @@ import {
   type Cluster,
 } from "../support/processes/cluster.ts";
 import { needsNetwork, Network } from "./nemesis/network.ts";
-import type { Link } from "../../src/harness/links/links.ts";
+import type { Link } from "../../src/test-bench/links/links.ts";
 import { expectLimitedClientImpact, runFault, type FaultRun } from "./workload/fault-run.ts";
 
 const IDS = ["n1", "n2", "n3"] as const;

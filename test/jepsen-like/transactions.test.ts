@@ -1,7 +1,7 @@
 // Transactions on real nodes under kills, pauses, partitions and a join. Like safety.test.ts, these runs ignore the checker
 // of liveness, whose verdict depends on the machine's speed.
 import { expect, test } from "vitest";
-import type { Finding } from "../../src/checker/history.ts";
+import type { Finding } from "../../src/test-bench/checker/history.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 import { runJepsen } from "./jepsen-process.ts";
 

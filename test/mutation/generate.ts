@@ -1,5 +1,5 @@
 import { parseSync, Visitor, type ESTree } from "vite";
-import { SeededRng } from "../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../src/simulation/adapters/seeded-rng.ts";
 
 const OPERATORS = ["flip", "boundary", "await", "off-by-one"] as const;
 

@@ -4,16 +4,16 @@ import {
   ofEachSibling,
   SIBLINGS_CHECKERS,
   STRONG_CHECKERS,
-} from "../../src/checker/check-all.ts";
-import type { Checker, Operation } from "../../src/checker/history.ts";
-import { linearizableRegister } from "../../src/checker/linearizable/linearizable-register.ts";
-import { expiry, type Deciding } from "../../src/checker/guarantees/expiry.ts";
-import { oneConfig } from "../../src/checker/guarantees/one-config.ts";
-import { lostSiblings } from "../../src/checker/guarantees/lost-siblings.ts";
-import { monotonicReads } from "../../src/checker/guarantees/monotonic-reads.ts";
-import { monotonicWrites } from "../../src/checker/sessions/monotonic-writes.ts";
-import { sessionMonotonicReads } from "../../src/checker/sessions/session-monotonic-reads.ts";
-import { writesFollowReads } from "../../src/checker/sessions/writes-follow-reads.ts";
+} from "../../src/test-bench/checker/check-all.ts";
+import type { Checker, Operation } from "../../src/test-bench/checker/history.ts";
+import { linearizableRegister } from "../../src/test-bench/checker/linearizable/linearizable-register.ts";
+import { expiry, type Deciding } from "../../src/test-bench/checker/guarantees/expiry.ts";
+import { oneConfig } from "../../src/test-bench/checker/guarantees/one-config.ts";
+import { lostSiblings } from "../../src/test-bench/checker/guarantees/lost-siblings.ts";
+import { monotonicReads } from "../../src/test-bench/checker/guarantees/monotonic-reads.ts";
+import { monotonicWrites } from "../../src/test-bench/checker/sessions/monotonic-writes.ts";
+import { sessionMonotonicReads } from "../../src/test-bench/checker/sessions/session-monotonic-reads.ts";
+import { writesFollowReads } from "../../src/test-bench/checker/sessions/writes-follow-reads.ts";
 import { DEFAULT_BUCKET } from "../../src/core/buckets/bucket.ts";
 import { utf8 } from "../../src/core/encoding/bytes.ts";
 import { parseKey } from "../../src/core/ids.ts";

@@ -5,7 +5,7 @@ import process from "node:process";
 import { parseArgs } from "node:util";
 import type { Mode } from "../../src/core/buckets/bucket.ts";
 import { messageOf } from "../../src/core/errors.ts";
-import { SeededRng } from "../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../src/simulation/adapters/seeded-rng.ts";
 import { campaign, type Failure } from "./campaigns/campaign.ts";
 import type { ChunkReport, ReportedFailure } from "./campaigns/chunk-report.ts";
 import { interruptibly, unlessAborted } from "./campaigns/interruption.ts";

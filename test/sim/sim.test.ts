@@ -4,7 +4,7 @@ import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
-import { SeededRng } from "../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../src/simulation/adapters/seeded-rng.ts";
 import { needsPreviousReleases } from "../support/previous-release/release.ts";
 import { temporaryFolder } from "../support/temporary-folder.ts";
 import { generateScenario, type Scenario } from "./scenario/scenario.ts";

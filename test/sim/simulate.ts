@@ -1,5 +1,5 @@
-import { checkAll } from "../../src/checker/check-all.ts";
-import type { History } from "../../src/checker/history.ts";
+import { checkAll } from "../../src/test-bench/checker/check-all.ts";
+import type { History } from "../../src/test-bench/checker/history.ts";
 import { DEFAULT_BUCKET } from "../../src/core/buckets/bucket.ts";
 import { previousReleaseNode } from "../support/previous-release/node.ts";
 import type { RunSummary } from "./campaigns/verdict.ts";

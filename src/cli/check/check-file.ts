@@ -1,10 +1,13 @@
 import { basename } from "node:path";
-import { checkAll } from "../../checker/check-all.ts";
-import { asIfStrict } from "../../checker/collections/as-if-strict.ts";
-import type { History, Verdict } from "../../checker/history.ts";
-import { findingFields } from "../../checker/lines/finding-fields.ts";
-import { countsByOperation, type OperationCounts } from "../../harness/report/operation-counts.ts";
-import { verdictOf, type Report } from "../../harness/report/report.ts";
+import { checkAll } from "../../test-bench/checker/check-all.ts";
+import { asIfStrict } from "../../test-bench/checker/collections/as-if-strict.ts";
+import type { History, Verdict } from "../../test-bench/checker/history.ts";
+import { findingFields } from "../../test-bench/checker/lines/finding-fields.ts";
+import {
+  countsByOperation,
+  type OperationCounts,
+} from "../../test-bench/report/operation-counts.ts";
+import { verdictOf, type Report } from "../../test-bench/report/report.ts";
 import { shellWord } from "../output/quoting.ts";
 import { chosenCheckers, isOfUnknownMode, valuesChecker } from "./chosen-checkers.ts";
 import { historyOfKey, nameOf, readHistory, type CheckModules } from "./history-file.ts";

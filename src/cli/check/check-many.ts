@@ -1,6 +1,6 @@
-import { allOperations, type Finding } from "../../checker/history.ts";
-import { onOneLine } from "../../checker/wording.ts";
-import { verdictOf, type Report } from "../../harness/report/report.ts";
+import { allOperations, type Finding } from "../../test-bench/checker/history.ts";
+import { onOneLine } from "../../test-bench/checker/wording.ts";
+import { verdictOf, type Report } from "../../test-bench/report/report.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import type { Output } from "../output/output.ts";
 import {

@@ -1,9 +1,9 @@
-import { checkersFor } from "../../checker/checkers-for.ts";
-import type { Checker, History } from "../../checker/history.ts";
+import { checkersFor } from "../../test-bench/checker/checkers-for.ts";
+import type { Checker, History } from "../../test-bench/checker/history.ts";
 import {
   linearizableRegister,
   linearizableValues,
-} from "../../checker/linearizable/linearizable-register.ts";
+} from "../../test-bench/checker/linearizable/linearizable-register.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 
 const NOTHING: History = { operations: [], replicas: [] };

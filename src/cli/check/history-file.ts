@@ -1,10 +1,10 @@
-import { parseHistory, type MalformedLine } from "../../checker/lines/history-lines.ts";
-import type { History } from "../../checker/history.ts";
-import { onOneLine, quoted } from "../../checker/wording.ts";
+import { parseHistory, type MalformedLine } from "../../test-bench/checker/lines/history-lines.ts";
+import type { History } from "../../test-bench/checker/history.ts";
+import { onOneLine, quoted } from "../../test-bench/checker/wording.ts";
 import { utf8Text } from "../../core/encoding/bytes.ts";
 import { CliError, EXIT } from "../exit-code.ts";
-import { jepsenFormOf, type JepsenForm } from "../../harness/edn/jepsen-form.ts";
-import type { Report } from "../../harness/report/report.ts";
+import { jepsenFormOf, type JepsenForm } from "../../test-bench/edn/jepsen-form.ts";
+import type { Report } from "../../test-bench/report/report.ts";
 import type { Output } from "../output/output.ts";
 import { linesOf } from "../rows/lines.ts";
 import { compressionOf, decompressed } from "../rows/reading/decompress.ts";
@@ -84,7 +84,7 @@ async function readJepsen(
 ): Promise<HistoryFile> {
   if (replicas !== undefined)
     throw new CliError(EXIT.usage, "--replicas does not apply to a Jepsen history");
-  const { EdnError, parseJepsenHistory } = await import("../../harness/edn/read-edn.ts");
+  const { EdnError, parseJepsenHistory } = await import("../../test-bench/edn/read-edn.ts");
   try {
     if (lines.includes(UNREADABLE)) {
       throw new EdnError(`line ${lines.indexOf(UNREADABLE) + 1} is too long or not UTF-8`);

@@ -1,6 +1,6 @@
 import { readFile, realpath, stat, writeFile } from "node:fs/promises";
 import { resolve } from "node:path";
-import type { Report } from "../../harness/report/report.ts";
+import type { Report } from "../../test-bench/report/report.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
 
@@ -40,15 +40,16 @@ export async function writeOutputs(
   { files, plainValues }: { readonly files: OutputFiles; readonly plainValues: boolean },
 ): Promise<void> {
   if (files.report !== undefined) {
-    const { reportPage } = await import("../../harness/report/page.ts");
+    const { reportPage } = await import("../../test-bench/report/page.ts");
     await save(files.report, reportPage(report));
   }
   if (files.junit !== undefined) {
-    const { junitXml } = await import("../../harness/report/junit.ts");
+    const { junitXml } = await import("../../test-bench/report/junit.ts");
     await save(files.junit, junitXml(report));
   }
   if (files.edn !== undefined) {
-    const { ednObstacle, isExport, jepsenLines } = await import("../../harness/edn/write-edn.ts");
+    const { ednObstacle, isExport, jepsenLines } =
+      await import("../../test-bench/edn/write-edn.ts");
     const obstacle = ednObstacle(report.history);
     if (obstacle !== undefined) {
       throw new CliError(

@@ -1,6 +1,6 @@
 import { InvalidArgumentError, type Command } from "commander";
-import { summary } from "../../checker/summary.ts";
-import { countsLines } from "../../harness/report/operation-counts.ts";
+import { summary } from "../../test-bench/checker/summary.ts";
+import { countsLines } from "../../test-bench/report/operation-counts.ts";
 import { checkFile, resultFields, type CheckFlags } from "../check/check-file.ts";
 import { checkMany } from "../check/check-many.ts";
 import { CliError, EXIT } from "../exit-code.ts";

@@ -3,8 +3,8 @@ import {
   DEV_NEMESIS,
   loadClusterControl,
   type ClusterControl,
-} from "../../harness/nemesis/cluster-control.ts";
-import { InvalidNemesis, NemesisError } from "../../harness/nemesis/fault-actions.ts";
+} from "../../test-bench/nemesis/cluster-control.ts";
+import { InvalidNemesis, NemesisError } from "../../test-bench/nemesis/fault-actions.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { credentialsOf } from "../open-client.ts";
 import { shellWord } from "../output/quoting.ts";

@@ -2,12 +2,12 @@ import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { messageOf } from "../../core/errors.ts";
 import { hasPassword, redactUrl } from "../../core/redact-url.ts";
-import type { Driver } from "../../harness/driver/driver.ts";
-import { checkDriverOptions, loadDriver, QUORATE } from "../../harness/drivers/load-driver.ts";
-import type { FaultKind } from "../../harness/nemesis/fault-actions.ts";
-import type { RunRecord } from "../../harness/run/check-run.ts";
-import { timeoutMsOf, type TestOptions } from "../../harness/run/run-test.ts";
-import { PORTABLE_WORKLOADS, TEST_WORKLOADS } from "../../harness/workload/workloads.ts";
+import type { Driver } from "../../test-bench/workload/driver.ts";
+import { checkDriverOptions, loadDriver, QUORATE } from "../../test-bench/drivers/load-driver.ts";
+import type { FaultKind } from "../../test-bench/nemesis/fault-actions.ts";
+import type { RunRecord } from "../../test-bench/run/check-run.ts";
+import { timeoutMsOf, type TestOptions } from "../../test-bench/run/run-test.ts";
+import { PORTABLE_WORKLOADS, TEST_WORKLOADS } from "../../test-bench/workload/workloads.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import {
   connectionArguments,

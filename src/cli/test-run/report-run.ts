@@ -1,15 +1,15 @@
 import { join, resolve } from "node:path";
-import type { Finding, Verdict } from "../../checker/history.ts";
+import type { Finding, Verdict } from "../../test-bench/checker/history.ts";
 import { messageOf } from "../../core/errors.ts";
-import { REPORT_FILE, writeReport } from "../../harness/report/write-report.ts";
-import { checkRun, readRun, type RunRecord } from "../../harness/run/check-run.ts";
+import { REPORT_FILE, writeReport } from "../../test-bench/report/write-report.ts";
+import { checkRun, readRun, type RunRecord } from "../../test-bench/run/check-run.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
 import type { Output } from "../output/output.ts";
-import { onOneLine, quoted } from "../../checker/wording.ts";
-import { clearestFirst, meaningOf } from "../../harness/report/meanings.ts";
-import { countsLines } from "../../harness/report/operation-counts.ts";
-import { countsOf, doubtsOf, verdictOf, type Report } from "../../harness/report/report.ts";
+import { onOneLine, quoted } from "../../test-bench/checker/wording.ts";
+import { clearestFirst, meaningOf } from "../../test-bench/report/meanings.ts";
+import { countsLines } from "../../test-bench/report/operation-counts.ts";
+import { countsOf, doubtsOf, verdictOf, type Report } from "../../test-bench/report/report.ts";
 
 const ERRORS_SHOWN_MAX = 5;
 

@@ -1,4 +1,4 @@
-import type { FaultKind } from "../../harness/nemesis/fault-actions.ts";
+import type { FaultKind } from "../../test-bench/nemesis/fault-actions.ts";
 import type { GlobalFlags } from "../settings/global-flags.ts";
 
 /** The flags of `kv test run`. */

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { checkAtStartup } from "../../../src/node/io/level/integrity/startup-check.ts";
 import { LevelStorage } from "../../../src/node/io/level/level-storage.ts";
-import { RecordingTelemetry } from "../../../src/testing/recording-telemetry.ts";
+import { RecordingTelemetry } from "../../../src/simulation/adapters/recording-telemetry.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 async function checked(files: Record<string, string>): Promise<{ path: string; kind: string }> {

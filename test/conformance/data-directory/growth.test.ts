@@ -13,7 +13,7 @@ import { LevelStorage } from "../../../src/node/io/level/level-storage.ts";
 import { systemClock } from "../../../src/node/io/system-clock.ts";
 import type { Clock } from "../../../src/ports/clock.ts";
 import type { StorageError } from "../../../src/ports/storage.ts";
-import { RecordingTelemetry } from "../../../src/testing/recording-telemetry.ts";
+import { RecordingTelemetry } from "../../../src/simulation/adapters/recording-telemetry.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const MiB = 1024 * 1024;

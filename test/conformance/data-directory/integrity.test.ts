@@ -26,9 +26,9 @@ import {
 } from "../../../src/node/io/level/integrity/table-scrubber.ts";
 import { SalvageReader } from "../../../src/node/io/level/salvage-reader.ts";
 import type { Storage, StorageError } from "../../../src/ports/storage.ts";
-import { RecordingTelemetry } from "../../../src/testing/recording-telemetry.ts";
-import { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import { VirtualTime } from "../../../src/testing/virtual-clock.ts";
+import { RecordingTelemetry } from "../../../src/simulation/adapters/recording-telemetry.ts";
+import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
+import { VirtualTime } from "../../../src/simulation/adapters/virtual-clock.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { drain } from "../../support/virtual/virtual-cluster.ts";
 

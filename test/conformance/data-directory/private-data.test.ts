@@ -4,7 +4,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { beforeEach, expect, test } from "vitest";
 import { openDatabase } from "../../../src/node/io/level/database.ts";
-import { RecordingTelemetry } from "../../../src/testing/recording-telemetry.ts";
+import { RecordingTelemetry } from "../../../src/simulation/adapters/recording-telemetry.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const NOBODY_UID = 65_534;

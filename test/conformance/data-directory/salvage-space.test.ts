@@ -24,8 +24,8 @@ import {
   SEPARATED_BYTES_MIN,
 } from "../../../src/node/store/value-separation.ts";
 import { StorageError, type Storage, type StorageReader } from "../../../src/ports/storage.ts";
-import { RecordingTelemetry } from "../../../src/testing/recording-telemetry.ts";
-import { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import { RecordingTelemetry } from "../../../src/simulation/adapters/recording-telemetry.ts";
+import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { writeOf } from "../../unit/node/support.ts";
 

@@ -7,7 +7,7 @@ import { crc32 } from "../../../src/core/encoding/hash.ts";
 import { KeyBits } from "../../../src/node/io/level/key-filter.ts";
 import { loadKeyFilter } from "../../../src/node/io/level/key-filter-file.ts";
 import { LevelStorage } from "../../../src/node/io/level/level-storage.ts";
-import { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { storageKeyOf } from "../../unit/node/support.ts";
 

@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { Certificates } from "../../../src/node/io/certificates.ts";
 import { systemClock } from "../../../src/node/io/system-clock.ts";
-import { RecordingTelemetry } from "../../../src/testing/recording-telemetry.ts";
+import { RecordingTelemetry } from "../../../src/simulation/adapters/recording-telemetry.ts";
 import { CertificateAuthority } from "../../support/processes/certificate-authority.ts";
 import { folderPrefix } from "../../support/processes/leftovers.ts";
 

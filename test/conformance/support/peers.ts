@@ -14,7 +14,7 @@ import {
 } from "../../../src/node/io/peer/peer-transport.ts";
 import { systemRng } from "../../../src/node/io/system-rng.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
-import { RecordingTelemetry } from "../../../src/testing/recording-telemetry.ts";
+import { RecordingTelemetry } from "../../../src/simulation/adapters/recording-telemetry.ts";
 import { eventually } from "../../support/eventually.ts";
 import { tickClock } from "./tick-clock.ts";
 

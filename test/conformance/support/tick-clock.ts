@@ -1,6 +1,6 @@
 import { systemClock } from "../../../src/node/io/system-clock.ts";
 import type { Clock } from "../../../src/ports/clock.ts";
-import { EventHeap } from "../../../src/testing/event-heap.ts";
+import { EventHeap } from "../../../src/simulation/adapters/event-heap.ts";
 
 const timers = new EventHeap();
 let now = 0;

@@ -3,13 +3,13 @@
 import { mkdtempSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import type { Connection } from "../../../src/harness/driver/driver.ts";
-import { verdictOf } from "../../../src/harness/report/report.ts";
-import { checkRun } from "../../../src/harness/run/check-run.ts";
-import { runTest } from "../../../src/harness/run/run-test.ts";
-import { PORTABLE_WORKLOADS, type Workload } from "../../../src/harness/workload/workloads.ts";
+import type { Connection } from "../../../src/test-bench/workload/driver.ts";
+import { verdictOf } from "../../../src/test-bench/report/report.ts";
+import { checkRun } from "../../../src/test-bench/run/check-run.ts";
+import { runTest } from "../../../src/test-bench/run/run-test.ts";
+import { PORTABLE_WORKLOADS, type Workload } from "../../../src/test-bench/workload/workloads.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
-import { MemoryStore, type Bug } from "../../unit/harness/workload/memory-store.ts";
+import { MemoryStore, type Bug } from "../../unit/test-bench/workload/memory-store.ts";
 
 /** A bug of the memory store, or the methods that override its correct ones. */
 type Defect = Bug | ((correct: Required<Connection>) => Partial<Connection>);

@@ -2,8 +2,8 @@
 import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
-import type { Target } from "../../../src/harness/driver/driver.ts";
-import { quorateDriver } from "../../../src/harness/drivers/quorate.ts";
+import type { Target } from "../../../src/test-bench/workload/driver.ts";
+import { quorateDriver } from "../../../src/test-bench/drivers/quorate.ts";
 import { startCluster } from "../../support/processes/cluster.ts";
 import { kv } from "../../support/processes/real-kv.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";

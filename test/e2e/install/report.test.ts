@@ -3,10 +3,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { expect, test } from "vitest";
-import { reportPage } from "../../../src/harness/report/page.ts";
+import { reportPage } from "../../../src/test-bench/report/page.ts";
 import { openBrowser } from "../../support/browser.ts";
 import { needs } from "../../support/needs.ts";
-import { get, put } from "../../unit/checker/support/operations.ts";
+import { get, put } from "../../unit/test-bench/checker/support/operations.ts";
 import { checkRunFiles } from "../../unit/jepsen/support/run-folder.ts";
 
 /** Unescaped, this would close an element, an attribute and a script. */

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { Matrix } from "../../../src/cli/quorum/matrix/scenario.ts";
-import { Proxies } from "../../../src/harness/links/proxies.ts";
+import { Proxies } from "../../../src/test-bench/links/proxies.ts";
 import { kvMain } from "../../support/build-of.ts";
 import { FakeNode, found } from "../../support/fakes/fake-node.ts";
 import { startCluster, type Cluster } from "../../support/processes/cluster.ts";

@@ -11,7 +11,7 @@ import { KvClient } from "../../../src/client/client.ts";
 import { parseBucketName } from "../../../src/core/ids.ts";
 import { HttpMirrorLink } from "../../../src/node/io/mirror/http-mirror-link.ts";
 import { systemClock } from "../../../src/node/io/system-clock.ts";
-import { RecordingTelemetry } from "../../../src/testing/recording-telemetry.ts";
+import { RecordingTelemetry } from "../../../src/simulation/adapters/recording-telemetry.ts";
 import { ConnectProxy } from "../../support/http/connect-proxy.ts";
 import { needs } from "../../support/needs.ts";
 import { CertificateAuthority } from "../../support/processes/certificate-authority.ts";

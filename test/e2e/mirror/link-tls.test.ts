@@ -6,7 +6,7 @@ import { parseBucketName } from "../../../src/core/ids.ts";
 import { Certificates } from "../../../src/node/io/certificates.ts";
 import { HttpMirrorLink } from "../../../src/node/io/mirror/http-mirror-link.ts";
 import { systemClock } from "../../../src/node/io/system-clock.ts";
-import { RecordingTelemetry } from "../../../src/testing/recording-telemetry.ts";
+import { RecordingTelemetry } from "../../../src/simulation/adapters/recording-telemetry.ts";
 import { CertificateAuthority } from "../../support/processes/certificate-authority.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 import { startApi } from "../../unit/io/http/api.ts";

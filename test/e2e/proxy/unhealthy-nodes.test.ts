@@ -6,8 +6,8 @@ import { ProxyLoad } from "../../support/proxy/proxy-load.ts";
 import { startProxy, type ProxyProgram } from "../../support/proxy/proxy.ts";
 import { describeEachProxy } from "../../support/proxy/each-proxy.ts";
 import { waitFor } from "../../support/processes/real-kv.ts";
-import type { Link } from "../../../src/harness/links/links.ts";
-import { Proxies } from "../../../src/harness/links/proxies.ts";
+import type { Link } from "../../../src/test-bench/links/links.ts";
+import { Proxies } from "../../../src/test-bench/links/proxies.ts";
 import { needsSmallDisks, SmallDisk } from "../../jepsen-like/nemesis/small-disk.ts";
 
 const IDS = ["n1", "n2", "n3"];

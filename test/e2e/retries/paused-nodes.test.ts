@@ -1,18 +1,22 @@
 // Calls start at a fixed rate, however many are waiting for a paused node.
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
-import { checkAll } from "../../../src/checker/check-all.ts";
-import { checkersFor } from "../../../src/checker/checkers-for.ts";
-import { isOfRegister, type AnyOperation, type Operation } from "../../../src/checker/history.ts";
+import { checkAll } from "../../../src/test-bench/checker/check-all.ts";
+import { checkersFor } from "../../../src/test-bench/checker/checkers-for.ts";
+import {
+  isOfRegister,
+  type AnyOperation,
+  type Operation,
+} from "../../../src/test-bench/checker/history.ts";
 import { KvClient } from "../../../src/client/client.ts";
 import {
   createBucket,
   RETRYING,
   retryingEndpoint,
   storeOf,
-} from "../../../src/harness/drivers/quorate.ts";
-import { RETRIED, Session } from "../../../src/harness/workload/session.ts";
-import { SeededRng } from "../../../src/testing/seeded-rng.ts";
+} from "../../../src/test-bench/drivers/quorate.ts";
+import { RETRIED, Session } from "../../../src/test-bench/workload/session.ts";
+import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { startTestedCluster } from "./tested-cluster.ts";
 
 const WRITES_PER_SECOND = 200;

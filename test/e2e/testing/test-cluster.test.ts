@@ -11,7 +11,7 @@ import {
   vi,
 } from "vitest";
 import type * as Client from "../../../src/client/client.ts";
-import type * as Testing from "../../../src/test-cluster/testing.ts";
+import type * as Testing from "../../../src/simulation/test-cluster/testing.ts";
 
 const require = createRequire(import.meta.url);
 const { KvClient } = require("../../../dist/client/client.cjs") as typeof Client;

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { KvError } from "../../../src/client/client.ts";
 import { membersOf } from "../../support/processes/cluster.ts";
 import type { ClusterNode } from "../../support/processes/cluster-node.ts";
-import type { Endpoint } from "../../../src/harness/drivers/quorate-connection.ts";
+import type { Endpoint } from "../../../src/test-bench/drivers/quorate-connection.ts";
 
 const TIMEOUT_MS = 2_000;
 const PAUSE_MS = 250;

@@ -1,8 +1,8 @@
 import { execFileSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { summary } from "../../../src/checker/summary.ts";
-import { REPORT_FILE } from "../../../src/harness/report/write-report.ts";
+import { summary } from "../../../src/test-bench/checker/summary.ts";
+import { REPORT_FILE } from "../../../src/test-bench/report/write-report.ts";
 import { reportCrashedRun, withCrashReport } from "./crashed-run.ts";
 import { checkRequirements, unmetRequirements } from "./doctor.ts";
 import { judge, readResults, type Judged } from "./judge.ts";

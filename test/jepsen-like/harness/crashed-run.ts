@@ -1,8 +1,8 @@
 import { join } from "node:path";
 import process from "node:process";
 import { messageOf } from "../../../src/core/errors.ts";
-import { REPORT_FILE, writeReport } from "../../../src/harness/report/write-report.ts";
-import { checkRun } from "../../../src/harness/run/check-run.ts";
+import { REPORT_FILE, writeReport } from "../../../src/test-bench/report/write-report.ts";
+import { checkRun } from "../../../src/test-bench/run/check-run.ts";
 import { commandOf, nameOf, type RunOptions } from "./run-options.ts";
 
 /** Performs a run, and leaves a report of what it has recorded if it throws or the process exits. */

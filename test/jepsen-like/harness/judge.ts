@@ -1,23 +1,30 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { checkAll } from "../../../src/checker/check-all.ts";
-import { checkersFor } from "../../../src/checker/checkers-for.ts";
-import { parseHistory } from "../../../src/checker/lines/history-lines.ts";
-import { allOperations, type Finding, type History } from "../../../src/checker/history.ts";
-import { liveness } from "../../../src/checker/guarantees/liveness.ts";
-import { processHealth, type NodeEvents } from "../../../src/checker/guarantees/process-health.ts";
+import { checkAll } from "../../../src/test-bench/checker/check-all.ts";
+import { checkersFor } from "../../../src/test-bench/checker/checkers-for.ts";
+import { parseHistory } from "../../../src/test-bench/checker/lines/history-lines.ts";
+import {
+  allOperations,
+  type Finding,
+  type History,
+} from "../../../src/test-bench/checker/history.ts";
+import { liveness } from "../../../src/test-bench/checker/guarantees/liveness.ts";
+import {
+  processHealth,
+  type NodeEvents,
+} from "../../../src/test-bench/checker/guarantees/process-health.ts";
 import {
   FAULTS_FILE,
   HISTORY_FILE,
   REPLICAS_FILE,
   type FaultSpan,
-} from "../../../src/harness/workload/recorder.ts";
-import { anomaliesOf, type Report } from "../../../src/harness/report/report.ts";
+} from "../../../src/test-bench/workload/recorder.ts";
+import { anomaliesOf, type Report } from "../../../src/test-bench/report/report.ts";
 import {
   RESULTS_FILE,
   writeReport,
   type ReportResults,
-} from "../../../src/harness/report/write-report.ts";
+} from "../../../src/test-bench/report/write-report.ts";
 import { commandOf, nameOf, nodesOf, type RunOptions } from "./run-options.ts";
 import { TIMEOUT_MS, type CompletedRun, type RecordedExit } from "./run.ts";
 

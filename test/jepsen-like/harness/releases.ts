@@ -1,4 +1,4 @@
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 
 /** The probability that a restart switches the node to the other release. */
 const CHANGE_SHARE = 0.8;

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { Level } from "level";
-import type { ReplicaRecord, ReplicaState } from "../../../src/checker/history.ts";
+import type { ReplicaRecord, ReplicaState } from "../../../src/test-bench/checker/history.ts";
 import type { KvClient } from "../../../src/client/client.ts";
 import { utf8 } from "../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseKey } from "../../../src/core/ids.ts";
@@ -10,9 +10,9 @@ import { isMetadataEntry } from "../../../src/core/version/metadata-record.ts";
 import { decodeRecord } from "../../../src/core/version/record.ts";
 import { encodeStrong, type StrongRecord } from "../../../src/core/version/strong/strong-record.ts";
 import type { Version } from "../../../src/core/version/version.ts";
-import { deletedBy, isKnown } from "../../../src/harness/workload/identity.ts";
-import { seen } from "../../../src/harness/drivers/quorate-connection.ts";
-import { versionOf } from "../../../src/harness/workload/value.ts";
+import { deletedBy, isKnown } from "../../../src/test-bench/workload/identity.ts";
+import { seen } from "../../../src/test-bench/drivers/quorate-connection.ts";
+import { versionOf } from "../../../src/test-bench/workload/value.ts";
 
 const DIGEST_LETTERS = 16;
 /** Marks a missing record, so that the replica counts as diverged from those that have the key. */

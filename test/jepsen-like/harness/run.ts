@@ -2,23 +2,27 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { copyFile } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { replicaLines } from "../../../src/checker/lines/history-lines.ts";
+import { replicaLines } from "../../../src/test-bench/checker/lines/history-lines.ts";
 import { parsePeers } from "../../../src/core/config/config.ts";
 import { firstClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 import type { Layout } from "../../../src/core/layout/layout.ts";
-import { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import type { QuiescentPeriod } from "../../../src/checker/guarantees/liveness.ts";
-import { createBucket, storeOf } from "../../../src/harness/drivers/quorate.ts";
+import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
+import type { QuiescentPeriod } from "../../../src/test-bench/checker/guarantees/liveness.ts";
+import { createBucket, storeOf } from "../../../src/test-bench/drivers/quorate.ts";
 import type { Need } from "../nemesis/fault.ts";
 import { Nemesis } from "../nemesis/nemesis.ts";
 import { Backups, type BackupResult } from "../workload/backups.ts";
 import { Subscriber, type SubscriptionResult } from "../workload/subscriber.ts";
-import { WORKLOADS } from "../../../src/harness/workload/workloads.ts";
+import { WORKLOADS } from "../../../src/test-bench/workload/workloads.ts";
 import { deploy, type Deployment } from "./deployment.ts";
-import { Load } from "../../../src/harness/workload/load.ts";
+import { Load } from "../../../src/test-bench/workload/load.ts";
 import { faultsNamed } from "./needs.ts";
-import { readBack } from "../../../src/harness/workload/read-back.ts";
-import { HISTORY_FILE, Recorder, REPLICAS_FILE } from "../../../src/harness/workload/recorder.ts";
+import { readBack } from "../../../src/test-bench/workload/read-back.ts";
+import {
+  HISTORY_FILE,
+  Recorder,
+  REPLICAS_FILE,
+} from "../../../src/test-bench/workload/recorder.ts";
 import { dumpReplica, placementOf, withoutAbsent, type DumpedKeys } from "./replica-dump.ts";
 import type { RunOptions } from "./run-options.ts";
 

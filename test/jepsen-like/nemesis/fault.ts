@@ -1,10 +1,10 @@
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import type { Cluster } from "../../support/processes/cluster.ts";
 import type { ClusterNode } from "../../support/processes/cluster-node.ts";
 import type { LoopDisk } from "./loop-disk.ts";
-import type { Links } from "../../../src/harness/links/links.ts";
+import type { Links } from "../../../src/test-bench/links/links.ts";
 import { Network } from "./network.ts";
-import { Proxies } from "../../../src/harness/links/proxies.ts";
+import { Proxies } from "../../../src/test-bench/links/proxies.ts";
 import type { WallClocks } from "./wall-clocks.ts";
 
 /**

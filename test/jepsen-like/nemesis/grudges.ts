@@ -1,6 +1,6 @@
-import { shuffled } from "../../../src/testing/shuffled.ts";
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import type { Link } from "../../../src/harness/links/links.ts";
+import { shuffled } from "../../../src/simulation/adapters/shuffled.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
+import type { Link } from "../../../src/test-bench/links/links.ts";
 
 /** Which links a fault cuts, and how reports describe it. */
 export interface Grudge {

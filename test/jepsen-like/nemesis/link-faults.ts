@@ -8,7 +8,7 @@ import {
   type FaultContext,
 } from "./fault.ts";
 import { GRUDGE_NAMES, GRUDGES, type Grudge, type GrudgeName } from "./grudges.ts";
-import type { Cut, Links } from "../../../src/harness/links/links.ts";
+import type { Cut, Links } from "../../../src/test-bench/links/links.ts";
 
 const FLAP_MS = 300;
 const RESET_EVERY_MS = 250;

@@ -2,7 +2,7 @@ import {
   FaultScheduler,
   TIMING,
   type SchedulerModules,
-} from "../../../src/harness/nemesis/scheduler.ts";
+} from "../../../src/test-bench/nemesis/scheduler.ts";
 import type { ClusterNode } from "../../support/processes/cluster-node.ts";
 import type { ActiveFault, Fault, FaultContext } from "./fault.ts";
 

@@ -2,7 +2,7 @@ import process from "node:process";
 import { networkName, removeNetwork } from "../../support/processes/leftovers.ts";
 import { needs, needsFeature } from "../../support/needs.ts";
 import { run } from "../../support/processes/run.ts";
-import type { Cut, Link, Links } from "../../../src/harness/links/links.ts";
+import type { Cut, Link, Links } from "../../../src/test-bench/links/links.ts";
 
 const PREFIX_LENGTH = 24;
 const BRIDGE_HOST = 254;

@@ -12,7 +12,7 @@ import {
   type Fault,
   type FaultContext,
 } from "./fault.ts";
-import { shuffled } from "../../../src/testing/shuffled.ts";
+import { shuffled } from "../../../src/simulation/adapters/shuffled.ts";
 import { failFsyncs, slowFsyncs } from "./fsync.ts";
 import { cutPower } from "./loop-disk.ts";
 

@@ -1,4 +1,4 @@
-import type { Link } from "../../../src/harness/links/links.ts";
+import type { Link } from "../../../src/test-bench/links/links.ts";
 import type { Network } from "../nemesis/network.ts";
 
 export const NODES = ["n1", "n2", "n3"] as const;

@@ -3,9 +3,9 @@
 import { mkdtempSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
-import type { Store } from "../../../src/harness/driver/driver.ts";
-import { etcdDriver } from "../../../src/harness/drivers/etcd.ts";
-import { redisDriver } from "../../../src/harness/drivers/redis.ts";
+import type { Store } from "../../../src/test-bench/workload/driver.ts";
+import { etcdDriver } from "../../../src/test-bench/drivers/etcd.ts";
+import { redisDriver } from "../../../src/test-bench/drivers/redis.ts";
 import { needsConda } from "../../support/conda-tools.ts";
 import { folderPrefix, removeFolder } from "../../support/processes/leftovers.ts";
 import { kv } from "../../support/processes/real-kv.ts";

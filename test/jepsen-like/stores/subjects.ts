@@ -1,4 +1,4 @@
-import { PORTABLE_WORKLOADS } from "../../../src/harness/workload/workloads.ts";
+import { PORTABLE_WORKLOADS } from "../../../src/test-bench/workload/workloads.ts";
 import type { CondaPackage } from "../../support/conda-tools.ts";
 import { startEtcd, startQuorate, startRedis, type StartCluster } from "./clusters.ts";
 

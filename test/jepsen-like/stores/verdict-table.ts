@@ -1,7 +1,7 @@
-import type { Verdict } from "../../../src/checker/history.ts";
-import { meaningOf } from "../../../src/harness/report/meanings.ts";
-import type { ReportedFault } from "../../../src/harness/report/report.ts";
-import type { ReportResults } from "../../../src/harness/report/write-report.ts";
+import type { Verdict } from "../../../src/test-bench/checker/history.ts";
+import { meaningOf } from "../../../src/test-bench/report/meanings.ts";
+import type { ReportedFault } from "../../../src/test-bench/report/report.ts";
+import type { ReportResults } from "../../../src/test-bench/report/write-report.ts";
 import type { StoreTest } from "./subjects.ts";
 
 const VERDICTS = { true: "passed", false: "failed", unknown: "undecided" } as const;

@@ -4,10 +4,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { execFile } from "node:child_process";
 import process from "node:process";
 import { promisify } from "node:util";
-import { grouped } from "../../../src/checker/grouped.ts";
+import { grouped } from "../../../src/test-bench/checker/grouped.ts";
 import type { KvClient } from "../../../src/client/client.ts";
 import { messageOf } from "../../../src/core/errors.ts";
-import { BANK_TOTAL } from "../../../src/harness/workload/transaction-clients.ts";
+import { BANK_TOTAL } from "../../../src/test-bench/workload/transaction-clients.ts";
 import { kvMain } from "../../support/build-of.ts";
 
 const PAUSE_MS = 500;

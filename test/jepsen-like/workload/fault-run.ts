@@ -1,14 +1,18 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
-import { checkAll } from "../../../src/checker/check-all.ts";
-import { checkersFor } from "../../../src/checker/checkers-for.ts";
-import { isOfRegister, type AnyOperation, type Operation } from "../../../src/checker/history.ts";
+import { checkAll } from "../../../src/test-bench/checker/check-all.ts";
+import { checkersFor } from "../../../src/test-bench/checker/checkers-for.ts";
+import {
+  isOfRegister,
+  type AnyOperation,
+  type Operation,
+} from "../../../src/test-bench/checker/history.ts";
 import { KvClient } from "../../../src/client/client.ts";
-import { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import { storeOf } from "../../../src/harness/drivers/quorate.ts";
-import { Etags } from "../../../src/harness/workload/etags.ts";
-import { Session } from "../../../src/harness/workload/session.ts";
+import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
+import { storeOf } from "../../../src/test-bench/drivers/quorate.ts";
+import { Etags } from "../../../src/test-bench/workload/etags.ts";
+import { Session } from "../../../src/test-bench/workload/session.ts";
 import { Stalls } from "./stalls.ts";
 
 const CLIENTS = 64;

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { hasCode, KvError, type ChangedValue } from "../../../src/client/client.ts";
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import type { Endpoint } from "../../../src/harness/drivers/quorate-connection.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
+import type { Endpoint } from "../../../src/test-bench/drivers/quorate-connection.ts";
 
 /** How long the subscriber stays with one node. */
 const STAY_MS_MAX = 3_000;

@@ -1,4 +1,9 @@
-import type { Causality, Operation, Present, SeenSibling } from "../../../src/checker/history.ts";
+import type {
+  Causality,
+  Operation,
+  Present,
+  SeenSibling,
+} from "../../../src/test-bench/checker/history.ts";
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import { utf8 } from "../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../src/core/errors.ts";
@@ -9,7 +14,7 @@ import { etagOf } from "../../../src/core/version/etag.ts";
 import type { Version } from "../../../src/core/version/version.ts";
 import type { Operations, ReadResult } from "../../../src/ports/operations.ts";
 import type { SessionToken } from "./client.ts";
-import { identityOf } from "../../../src/harness/workload/identity.ts";
+import { identityOf } from "../../../src/test-bench/workload/identity.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
 import {
   changesQuorums,

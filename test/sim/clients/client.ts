@@ -1,4 +1,4 @@
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import type { Conditions } from "./conditions.ts";
 import type { Contexts } from "./contexts.ts";
 import type { Failover } from "./failover.ts";

@@ -1,5 +1,5 @@
-import type { CollectionOperation } from "../../../src/checker/collection-operation.ts";
-import type { Operation } from "../../../src/checker/history.ts";
+import type { CollectionOperation } from "../../../src/test-bench/checker/collection-operation.ts";
+import type { Operation } from "../../../src/test-bench/checker/history.ts";
 import type { Plan } from "./attempt.ts";
 import type { Client } from "./client.ts";
 import { addAmount, addElement, elementsIn, sumOf } from "./collection-value.ts";

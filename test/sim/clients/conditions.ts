@@ -1,7 +1,7 @@
-import type { Operation, Present } from "../../../src/checker/history.ts";
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import { NO_VERSION } from "../../../src/harness/workload/etags.ts";
-import { isTombstone } from "../../../src/harness/workload/identity.ts";
+import type { Operation, Present } from "../../../src/test-bench/checker/history.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
+import { NO_VERSION } from "../../../src/test-bench/workload/etags.ts";
+import { isTombstone } from "../../../src/test-bench/workload/identity.ts";
 import type { StrongScenario } from "../scenario/scenario.ts";
 
 /** Where a client takes the condition of a write from. */

@@ -1,5 +1,5 @@
-import type { Operation } from "../../../src/checker/history.ts";
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import type { Operation } from "../../../src/test-bench/checker/history.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import type { SiblingsScenario } from "../scenario/scenario.ts";
 
 /** Where a client takes the context of a write from. */

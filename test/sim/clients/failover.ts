@@ -1,6 +1,6 @@
-import type { Operation } from "../../../src/checker/history.ts";
+import type { Operation } from "../../../src/test-bench/checker/history.ts";
 import { ERRORS, type ErrorCode } from "../../../src/core/errors.ts";
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import type { World } from "../world/world.ts";
 
 /** How long a node that did not respond is tried last. `KvClient` waits 1 to 10 s. */

@@ -1,8 +1,8 @@
 // While a bucket's R is being raised, the checkers do not know which R a write used, and must assume the worst.
 // The lowest R is not always the worst: with N=3, a write queries three replicas for timestamps at R=1, but two at R=2.
 import { expect, test } from "vitest";
-import type { Operation } from "../../../src/checker/history.ts";
-import { queriesFrom } from "../../../src/checker/indexed/version-history.ts";
+import type { Operation } from "../../../src/test-bench/checker/history.ts";
+import { queriesFrom } from "../../../src/test-bench/checker/indexed/version-history.ts";
 import { weakestR } from "./weakest-r.ts";
 
 const oneTo = (last: number): number[] => Array.from({ length: last }, (_, i) => i + 1);

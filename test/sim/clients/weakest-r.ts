@@ -1,4 +1,4 @@
-import type { Operation } from "../../../src/checker/history.ts";
+import type { Operation } from "../../../src/test-bench/checker/history.ts";
 
 /**
  * The R that checkers may assume for a write while the bucket's R is `r` or greater; no response

@@ -1,4 +1,4 @@
-import type { History, Operation } from "../../../src/checker/history.ts";
+import type { History, Operation } from "../../../src/test-bench/checker/history.ts";
 import { NEW_SESSION } from "../../../src/core/session/session-tokens.ts";
 import { attempt, type Plan } from "./attempt.ts";
 import { BatchSender } from "./batch-sender.ts";
@@ -7,7 +7,7 @@ import { Collections } from "./collections.ts";
 import { Conditions, presentAfter } from "./conditions.ts";
 import { Contexts } from "./contexts.ts";
 import { Failover, isRetriable, nextAttemptNumber } from "./failover.ts";
-import { NO_VERSION } from "../../../src/harness/workload/etags.ts";
+import { NO_VERSION } from "../../../src/test-bench/workload/etags.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
 import { ATTEMPTS_MAX, nextPlan, REFUSED_PAUSE_MS, withOtherContent } from "./plans.ts";
 import type { World } from "../world/world.ts";

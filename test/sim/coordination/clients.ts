@@ -1,5 +1,5 @@
-import type { Finding, History } from "../../../src/checker/history.ts";
-import type { RequestedChange } from "../../../src/checker/config-history.ts";
+import type { Finding, History } from "../../../src/test-bench/checker/history.ts";
+import type { RequestedChange } from "../../../src/test-bench/checker/config-history.ts";
 import type { Attempt, Caller } from "./requests.ts";
 
 /** What the clients of a counter, lock or transaction workload do. */

@@ -1,5 +1,5 @@
-import type { Finding, History } from "../../../src/checker/history.ts";
-import type { RequestedChange } from "../../../src/checker/config-history.ts";
+import type { Finding, History } from "../../../src/test-bench/checker/history.ts";
+import type { RequestedChange } from "../../../src/test-bench/checker/config-history.ts";
 import { recordKey } from "../../../src/core/record-key.ts";
 import { HOUR_MS, type CoordinationScenario } from "../scenario/coordination-scenario.ts";
 import type { World } from "../world/world.ts";

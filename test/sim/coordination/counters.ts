@@ -1,10 +1,13 @@
-import type { Finding, History } from "../../../src/checker/history.ts";
-import type { CounterAttempt, StrongAttempt } from "../../../src/checker/strong-attempt.ts";
-import { checkCounters } from "../../../src/checker/strong/counters.ts";
+import type { Finding, History } from "../../../src/test-bench/checker/history.ts";
+import type {
+  CounterAttempt,
+  StrongAttempt,
+} from "../../../src/test-bench/checker/strong-attempt.ts";
+import { checkCounters } from "../../../src/test-bench/checker/strong/counters.ts";
 import { utf8Text } from "../../../src/core/encoding/bytes.ts";
 import type { HlcTimestamp } from "../../../src/core/hlc.ts";
 import type { Increment } from "../../../src/core/version/strong/update.ts";
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { pickOf } from "../scenario/scenario.ts";
 import type { World } from "../world/world.ts";
 import type { Clients } from "./clients.ts";

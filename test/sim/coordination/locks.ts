@@ -1,12 +1,12 @@
-import type { QuiescentPeriod } from "../../../src/checker/guarantees/liveness.ts";
-import type { Finding, History } from "../../../src/checker/history.ts";
-import type { LockAttempt, StrongAttempt } from "../../../src/checker/strong-attempt.ts";
-import { checkLocks } from "../../../src/checker/strong/locks.ts";
+import type { QuiescentPeriod } from "../../../src/test-bench/checker/guarantees/liveness.ts";
+import type { Finding, History } from "../../../src/test-bench/checker/history.ts";
+import type { LockAttempt, StrongAttempt } from "../../../src/test-bench/checker/strong-attempt.ts";
+import { checkLocks } from "../../../src/test-bench/checker/strong/locks.ts";
 import { utf8 } from "../../../src/core/encoding/bytes.ts";
 import type { HlcTimestamp } from "../../../src/core/hlc.ts";
 import { parseWriteId } from "../../../src/core/ids.ts";
 import { etagOf } from "../../../src/core/version/etag.ts";
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { CLOCK_FAULTS } from "../scenario/fault-kinds.ts";
 import { pickOf } from "../scenario/scenario.ts";
 import type { World } from "../world/world.ts";

@@ -1,4 +1,4 @@
-import type { StrongAttempt } from "../../../src/checker/strong-attempt.ts";
+import type { StrongAttempt } from "../../../src/test-bench/checker/strong-attempt.ts";
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import { utf8 } from "../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../src/core/errors.ts";
@@ -6,7 +6,7 @@ import { parseBucketName, parseKey, parseWriteId } from "../../../src/core/ids.t
 import { timestampOfEtag } from "../../../src/core/version/etag.ts";
 import type { Version } from "../../../src/core/version/version.ts";
 import type { Operations, WriteRequest, WriteResult } from "../../../src/ports/operations.ts";
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { RESPONSE_GRACE_MS } from "../clients/attempt.ts";
 import { RETRY_MS_MAX } from "../scenario/coordination-scenario.ts";
 import { pickOf } from "../scenario/scenario.ts";

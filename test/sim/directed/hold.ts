@@ -4,7 +4,7 @@ import type { ConfigRequest } from "../../../src/core/messages/cluster-config.ts
 import { decodeRequest, type PeerRequest } from "../../../src/core/messages/request.ts";
 import type { Step } from "../../../src/core/messages/transaction-step.ts";
 import type { RecordKey } from "../../../src/core/record-key.ts";
-import type { Arrival, Message } from "../../../src/testing/in-process-network.ts";
+import type { Arrival, Message } from "../../../src/simulation/adapters/in-process-network.ts";
 import { LATENCY_MS } from "../../support/virtual/virtual-cluster.ts";
 
 /** Which messages to hold back. A field that is left out matches any. */

@@ -1,5 +1,5 @@
 import { salvageDatabase } from "../../../src/node/resync/salvage.ts";
-import { MemoryDisk } from "../../../src/testing/memory-storage.ts";
+import { MemoryDisk } from "../../../src/simulation/adapters/memory-storage.ts";
 import { storageKeyOf } from "../../support/virtual/virtual-node.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage, valueIn } from "./stage.ts";

@@ -1,4 +1,4 @@
-import type { Finding } from "../../../src/checker/history.ts";
+import type { Finding } from "../../../src/test-bench/checker/history.ts";
 import { REPAIR } from "../../../src/core/version/strong/condition.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage } from "./stage.ts";

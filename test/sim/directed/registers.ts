@@ -1,5 +1,5 @@
-import type { Finding } from "../../../src/checker/history.ts";
-import { MemoryDisk } from "../../../src/testing/memory-storage.ts";
+import type { Finding } from "../../../src/test-bench/checker/history.ts";
+import { MemoryDisk } from "../../../src/simulation/adapters/memory-storage.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage, valueIn } from "./stage.ts";
 

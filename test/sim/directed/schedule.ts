@@ -1,4 +1,4 @@
-import type { Finding } from "../../../src/checker/history.ts";
+import type { Finding } from "../../../src/test-bench/checker/history.ts";
 
 /**
  * A scripted scenario in virtual time, for cases that random search is unlikely to find: specific

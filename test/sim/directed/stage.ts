@@ -3,8 +3,8 @@ import {
   LWW_CHECKERS,
   SIBLINGS_CHECKERS,
   STRONG_CHECKERS,
-} from "../../../src/checker/check-all.ts";
-import { Evidence } from "../../../src/checker/evidence.ts";
+} from "../../../src/test-bench/checker/check-all.ts";
+import { Evidence } from "../../../src/test-bench/checker/evidence.ts";
 import type {
   Causality,
   Finding,
@@ -12,7 +12,7 @@ import type {
   Present,
   ReplicaState,
   SeenSibling,
-} from "../../../src/checker/history.ts";
+} from "../../../src/test-bench/checker/history.ts";
 import { DEFAULT_BUCKET, type BucketProperties } from "../../../src/core/buckets/bucket.ts";
 import { hex, utf8Text } from "../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../src/core/errors.ts";
@@ -28,7 +28,7 @@ import {
 } from "../../support/virtual/virtual-cluster.ts";
 import { storageKeyOf, type VirtualNode } from "../../support/virtual/virtual-node.ts";
 import { seenSibling } from "../clients/attempt.ts";
-import { identityOf, isKnown } from "../../../src/harness/workload/identity.ts";
+import { identityOf, isKnown } from "../../../src/test-bench/workload/identity.ts";
 import { Hold, type MessageFilter } from "./hold.ts";
 import { fullRecordBytes } from "../../support/virtual/full-bytes.ts";
 

@@ -1,6 +1,6 @@
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import { hasCode } from "../../../src/core/errors.ts";
-import { MemoryDisk } from "../../../src/testing/memory-storage.ts";
+import { MemoryDisk } from "../../../src/simulation/adapters/memory-storage.ts";
 import { FeedSubscriber } from "../../support/virtual/feed-subscriber.ts";
 import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
 import type { Schedule } from "./schedule.ts";

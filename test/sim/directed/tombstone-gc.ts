@@ -1,4 +1,4 @@
-import { MemoryDisk } from "../../../src/testing/memory-storage.ts";
+import { MemoryDisk } from "../../../src/simulation/adapters/memory-storage.ts";
 import { storageKeyOf } from "../../support/virtual/virtual-node.ts";
 import type { Schedule } from "./schedule.ts";
 import { Stage, valueIn, valuesIn } from "./stage.ts";

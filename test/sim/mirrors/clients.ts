@@ -7,7 +7,7 @@ import type {
   WriteRequest,
   WriteResult,
 } from "../../../src/ports/operations.ts";
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import type { SiteName } from "../../support/virtual/site-network.ts";
 import { writeText, type Write } from "./ledger.ts";
 import { pick } from "./scenario.ts";

@@ -1,7 +1,7 @@
 import { decodeSiteResponse } from "../../../src/core/messages/mirror.ts";
 import { additionOf } from "../../../src/simulation/founders.ts";
-import { MemoryDisk } from "../../../src/testing/memory-storage.ts";
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import { MemoryDisk } from "../../../src/simulation/adapters/memory-storage.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import type { SiteMessage, SiteName } from "../../support/virtual/site-network.ts";
 import type { VirtualNode } from "../../support/virtual/virtual-node.ts";
 import { hasLaterPosition } from "../world/directory-entries.ts";

@@ -4,7 +4,7 @@ import { hasCode, messageOf } from "../../../src/core/errors.ts";
 import { parseBucketName, type BucketName, type Key } from "../../../src/core/ids.ts";
 import type { MirrorAction, MirrorStatus } from "../../../src/core/mirror/status.ts";
 import type { MirrorDifference } from "../../../src/ports/mirrors.ts";
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import type { SiteName } from "../../support/virtual/site-network.ts";
 import { checkHandover, type Split } from "./checkers.ts";
 import type { Clients } from "./clients.ts";

@@ -1,6 +1,6 @@
 import { assert } from "../../../src/core/assert.ts";
 import type { Mode } from "../../../src/core/buckets/bucket.ts";
-import { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 
 export const FAULTS = [
   "kill",

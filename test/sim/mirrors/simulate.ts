@@ -1,4 +1,4 @@
-import type { Finding } from "../../../src/checker/history.ts";
+import type { Finding } from "../../../src/test-bench/checker/history.ts";
 import type { RunSummary } from "../campaigns/verdict.ts";
 import { Trace } from "../world/trace.ts";
 import {

@@ -1,4 +1,4 @@
-import { Sometimes } from "../../../src/checker/sometimes.ts";
+import { Sometimes } from "../../../src/test-bench/checker/sometimes.ts";
 import { utf8 } from "../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../src/core/errors.ts";
 import { parseBucketName, parseKey, type BucketName } from "../../../src/core/ids.ts";
@@ -8,8 +8,8 @@ import { merge } from "../../../src/core/version/merge.ts";
 import { decodeRecord, type KvRecord } from "../../../src/core/version/record.ts";
 import type { Version } from "../../../src/core/version/version.ts";
 import { sleep } from "../../../src/ports/clock.ts";
-import { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import { VirtualTime } from "../../../src/testing/virtual-clock.ts";
+import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
+import { VirtualTime } from "../../../src/simulation/adapters/virtual-clock.ts";
 import type { SiteName } from "../../support/virtual/site-network.ts";
 import { TwoSites } from "../../support/virtual/two-sites.ts";
 import type { VirtualNode } from "../../support/virtual/virtual-node.ts";

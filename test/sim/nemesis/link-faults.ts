@@ -1,5 +1,5 @@
 import type { NodeId } from "../../../src/core/ids.ts";
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
 import type { FaultContext } from "./nemesis.ts";
 import type { World } from "../world/world.ts";

@@ -1,7 +1,7 @@
 import type { NodeId } from "../../../src/core/ids.ts";
 import { VALUE_RANGE } from "../../../src/core/value-key.ts";
-import { MemoryDisk } from "../../../src/testing/memory-storage.ts";
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import { MemoryDisk } from "../../../src/simulation/adapters/memory-storage.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { directoryIdOn, hasLaterPosition } from "../world/directory-entries.ts";
 import { flap, swizzleClog } from "./link-faults.ts";
 import { injectLongPauses } from "./long-pauses.ts";

@@ -1,6 +1,6 @@
 import type { ErrorCode } from "../../../src/core/errors.ts";
-import type { Operation } from "../../../src/checker/history.ts";
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import type { Operation } from "../../../src/test-bench/checker/history.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
 import type { World } from "../world/world.ts";
 

@@ -1,4 +1,4 @@
-import type { RequestedChange } from "../../../src/checker/config-history.ts";
+import type { RequestedChange } from "../../../src/test-bench/checker/config-history.ts";
 import {
   DEFAULT_BUCKET,
   majority,
@@ -10,7 +10,7 @@ import { parseBucketName } from "../../../src/core/ids.ts";
 import type { BucketChange } from "../../../src/core/layout/bucket-change.ts";
 import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 import { CHANGE_MS_MAX } from "../../../src/node/cluster-config/config-changes.ts";
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { changesQuorums, mayHaveDefaultTtl, losesDisks, pickOf } from "../scenario/scenario.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
 import type { World } from "../world/world.ts";

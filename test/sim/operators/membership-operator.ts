@@ -3,7 +3,7 @@ import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 import { changeJson, type ConfigChange } from "../../../src/core/layout/config-change.ts";
 import { CHANGE_MS_MAX } from "../../../src/node/cluster-config/config-changes.ts";
 import type { ServedNode } from "../../../src/node/served-node.ts";
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { mayLoseADisk } from "../nemesis/nemesis.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
 import type { World } from "../world/world.ts";

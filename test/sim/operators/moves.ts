@@ -4,7 +4,7 @@ import type { ConfigChange } from "../../../src/core/layout/config-change.ts";
 import type { Member } from "../../../src/core/layout/layout.ts";
 import { NO_PLAN, type Adjustment, type PlanChange } from "../../../src/core/layout/plan.ts";
 import { additionOf } from "../../../src/simulation/founders.ts";
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
 import type { World } from "../world/world.ts";
 

@@ -1,10 +1,10 @@
-import type { RequestedChange } from "../../../src/checker/config-history.ts";
-import { Evidence } from "../../../src/checker/evidence.ts";
+import type { RequestedChange } from "../../../src/test-bench/checker/config-history.ts";
+import { Evidence } from "../../../src/test-bench/checker/evidence.ts";
 import { utf8, utf8Text } from "../../../src/core/encoding/bytes.ts";
 import { KvError } from "../../../src/core/errors.ts";
 import { parseBucketName, parseKey } from "../../../src/core/ids.ts";
 import type { ListRequest, Operations } from "../../../src/ports/operations.ts";
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { HEAL_MS_MAX } from "../recovery/heal.ts";
 import { isStrong, pickOf } from "../scenario/scenario.ts";
 import type { World } from "../world/world.ts";

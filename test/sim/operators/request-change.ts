@@ -1,4 +1,4 @@
-import type { RequestedChange } from "../../../src/checker/config-history.ts";
+import type { RequestedChange } from "../../../src/test-bench/checker/config-history.ts";
 import type { BucketChange } from "../../../src/core/layout/bucket-change.ts";
 import type { World } from "../world/world.ts";
 

@@ -1,11 +1,11 @@
-import type { RequestedChange } from "../../../src/checker/config-history.ts";
-import { Evidence } from "../../../src/checker/evidence.ts";
+import type { RequestedChange } from "../../../src/test-bench/checker/config-history.ts";
+import { Evidence } from "../../../src/test-bench/checker/evidence.ts";
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import { utf8, utf8Text } from "../../../src/core/encoding/bytes.ts";
 import { hasCode, KvError } from "../../../src/core/errors.ts";
 import { parseKey } from "../../../src/core/ids.ts";
 import type { Change, ChangesResult, ReadResult } from "../../../src/ports/operations.ts";
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { retryIfOverloaded } from "../recovery/retry-if-overloaded.ts";
 import { HEAL_MS_MAX } from "../recovery/heal.ts";
 import { isStrong, keysOf } from "../scenario/scenario.ts";

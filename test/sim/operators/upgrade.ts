@@ -1,7 +1,7 @@
 import { KvError } from "../../../src/core/errors.ts";
 import { IDENTITY_BYTES } from "../../../src/core/ids.ts";
 import { finaliseChange } from "../../../src/core/layout/finalisation.ts";
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import type { UpgradeScenario } from "../scenario/upgrade-scenario.ts";
 import type { SupervisedMachine } from "../world/supervised-machine.ts";
 import type { World } from "../world/world.ts";

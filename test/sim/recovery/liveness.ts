@@ -1,4 +1,4 @@
-import type { Operation } from "../../../src/checker/history.ts";
+import type { Operation } from "../../../src/test-bench/checker/history.ts";
 import { attempt, type Plan } from "../clients/attempt.ts";
 import type { World } from "../world/world.ts";
 

@@ -1,4 +1,4 @@
-import type { ReplicaState } from "../../../src/checker/history.ts";
+import type { ReplicaState } from "../../../src/test-bench/checker/history.ts";
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import { hex, utf8 } from "../../../src/core/encoding/bytes.ts";
 import { hasCode, KvError } from "../../../src/core/errors.ts";
@@ -10,7 +10,7 @@ import { REPAIR } from "../../../src/core/version/strong/condition.ts";
 import { decodeRecord } from "../../../src/core/version/record.ts";
 import { encodeStrong, type StrongRecord } from "../../../src/core/version/strong/strong-record.ts";
 import type { Operations, ReadRequest } from "../../../src/ports/operations.ts";
-import { identityOf, isKnown } from "../../../src/harness/workload/identity.ts";
+import { identityOf, isKnown } from "../../../src/test-bench/workload/identity.ts";
 import { fullRecordBytes } from "../../support/virtual/full-bytes.ts";
 import { seenSibling } from "../clients/attempt.ts";
 import { isStrong, keysOf } from "../scenario/scenario.ts";

@@ -1,4 +1,4 @@
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { CLOCK_FAULTS } from "./fault-kinds.ts";
 import type { Scenario } from "./scenario.ts";
 

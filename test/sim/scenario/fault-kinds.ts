@@ -1,4 +1,4 @@
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 
 /** What can go wrong in a run. Each kind is on or off for a whole run, see {@link generateFaults}. */
 const FAULT_KINDS = [

@@ -1,4 +1,4 @@
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import type { MachineOptions } from "../../../src/simulation/machine.ts";
 
 /** Share of the runs that have small options at all, and of the options that are small in such a run. */

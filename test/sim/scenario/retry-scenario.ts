@@ -1,5 +1,5 @@
 import { majority } from "../../../src/core/buckets/bucket.ts";
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import type { Scenario } from "./scenario.ts";
 
 /** Settings for a run whose clients retry as `KvClient` does by default. */

@@ -1,7 +1,7 @@
 // A scenario holds the settings that a seed generates for one simulation. `weakShare` is the fraction of its operations
 // that use a lower R or W than the bucket's.
 import { expect, test } from "vitest";
-import { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { generateScenario } from "./scenario.ts";
 
 test("a generated simulation that changes N never lets clients lower R or W", () => {

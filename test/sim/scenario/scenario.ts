@@ -4,7 +4,7 @@ import {
   type Mode,
   type ReadRepair,
 } from "../../../src/core/buckets/bucket.ts";
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { withBatches, type BatchScenario } from "./batch-scenario.ts";
 import { withCoordination, type CoordinationScenario } from "./coordination-scenario.ts";
 import { generateFaults, generateFaultShare, type FaultKind } from "./fault-kinds.ts";

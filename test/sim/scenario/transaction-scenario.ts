@@ -1,5 +1,5 @@
 import { majority } from "../../../src/core/buckets/bucket.ts";
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { withCoordination } from "./coordination-scenario.ts";
 import type { Scenario } from "./scenario.ts";
 

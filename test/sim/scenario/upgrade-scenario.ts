@@ -1,4 +1,4 @@
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 
 /**
  * Settings for a run in which machines start on the previous release and switch between it and the

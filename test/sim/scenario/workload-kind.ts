@@ -1,4 +1,4 @@
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import type { Scenario } from "./scenario.ts";
 
 const WORKLOAD_KINDS = ["register", "set", "counter", "churn", "sessions"] as const;

@@ -1,4 +1,4 @@
-import type { Operation, ReplicaState } from "../../../src/checker/history.ts";
+import type { Operation, ReplicaState } from "../../../src/test-bench/checker/history.ts";
 import type { World } from "../world/world.ts";
 
 /**

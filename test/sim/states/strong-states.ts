@@ -1,4 +1,4 @@
-import type { Operation } from "../../../src/checker/history.ts";
+import type { Operation } from "../../../src/test-bench/checker/history.ts";
 import type { World } from "../world/world.ts";
 
 /** Counts the states of interest that came up in a run on a strong bucket. */

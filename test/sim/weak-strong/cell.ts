@@ -1,6 +1,6 @@
-import { asIfStrict } from "../../../src/checker/collections/as-if-strict.ts";
-import { checkAll } from "../../../src/checker/check-all.ts";
-import type { Checker } from "../../../src/checker/history.ts";
+import { asIfStrict } from "../../../src/test-bench/checker/collections/as-if-strict.ts";
+import { checkAll } from "../../../src/test-bench/checker/check-all.ts";
+import type { Checker } from "../../../src/test-bench/checker/history.ts";
 
 import type { Scenario } from "../scenario/scenario.ts";
 import { checkersFor } from "../checkers.ts";

@@ -1,5 +1,5 @@
-import { Evidence } from "../../../src/checker/evidence.ts";
-import type { Checker } from "../../../src/checker/history.ts";
+import { Evidence } from "../../../src/test-bench/checker/evidence.ts";
+import type { Checker } from "../../../src/test-bench/checker/history.ts";
 
 /** Elements whose addition was acknowledged and that the last read of their set does not show. */
 export const lostElements: Checker = ({ collections = [] }) => {

@@ -1,7 +1,7 @@
-import type { Checker } from "../../../src/checker/history.ts";
-import { readYourWrites } from "../../../src/checker/sessions/read-your-writes.ts";
-import { sessionFloor } from "../../../src/checker/sessions/session-floor.ts";
-import { sessionMonotonicReads } from "../../../src/checker/sessions/session-monotonic-reads.ts";
+import type { Checker } from "../../../src/test-bench/checker/history.ts";
+import { readYourWrites } from "../../../src/test-bench/checker/sessions/read-your-writes.ts";
+import { sessionFloor } from "../../../src/test-bench/checker/sessions/session-floor.ts";
+import { sessionMonotonicReads } from "../../../src/test-bench/checker/sessions/session-monotonic-reads.ts";
 import type { Scenario } from "../scenario/scenario.ts";
 
 /** One side of a row. */

@@ -4,7 +4,7 @@ import { FORMAT_RELEASE } from "../../../src/core/releases/features.ts";
 import { metaKey, decodeMeta } from "../../../src/node/store/meta.ts";
 import { isDirectoryState } from "../../../src/node/resync/directory-state.ts";
 import { peerKey } from "../../../src/node/resync/peer-directories.ts";
-import type { MemoryDisk } from "../../../src/testing/memory-storage.ts";
+import type { MemoryDisk } from "../../../src/simulation/adapters/memory-storage.ts";
 
 const IDENTITY_KEY = metaKey("identity");
 const POSITION_KEY = metaKey("position");

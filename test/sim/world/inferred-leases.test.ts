@@ -9,7 +9,7 @@ import { encodeRecord } from "../../../src/core/version/lww/lww-record.ts";
 import { ballotOf } from "../../../src/core/version/strong/ballot.ts";
 import { leaseOf, type LeaseKind } from "../../../src/core/version/strong/lease.ts";
 import { encodeStrong } from "../../../src/core/version/strong/strong-record.ts";
-import { identityOf } from "../../../src/harness/workload/identity.ts";
+import { identityOf } from "../../../src/test-bench/workload/identity.ts";
 import { storageKeyOf } from "../../support/virtual/virtual-node.ts";
 import { InferredLeases } from "./inferred-leases.ts";
 

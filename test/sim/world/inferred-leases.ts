@@ -1,12 +1,12 @@
-import type { LeaseLimits } from "../../../src/checker/guarantees/expiry.ts";
-import type { Operation } from "../../../src/checker/history.ts";
+import type { LeaseLimits } from "../../../src/test-bench/checker/guarantees/expiry.ts";
+import type { Operation } from "../../../src/test-bench/checker/history.ts";
 import { latin1Text } from "../../../src/core/encoding/bytes.ts";
 import { parseRecordKey } from "../../../src/core/record-key.ts";
 import { VALUE_RANGE } from "../../../src/core/value-key.ts";
 import { decodeRecord } from "../../../src/core/version/record.ts";
 import { kindOfLease, leasedIn } from "../../../src/core/version/strong/lease.ts";
 import type { Version } from "../../../src/core/version/version.ts";
-import { identityOf } from "../../../src/harness/workload/identity.ts";
+import { identityOf } from "../../../src/test-bench/workload/identity.ts";
 
 /** Without a timer, a proposer of 0.7.0 ends the lease this long after its expiry. */
 const PREVIOUS_RELEASE_MARGIN_MS = 1_000;

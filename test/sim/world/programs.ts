@@ -1,7 +1,7 @@
 import { hasCode, messageOf } from "../../../src/core/errors.ts";
 import { Node } from "../../../src/node/node.ts";
 import type { Program } from "../../../src/simulation/machine.ts";
-import type { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { COORDINATOR } from "../../support/virtual/coordinator-program.ts";
 import { isFinalOn } from "./directory-entries.ts";
 import type { SupervisedMachine } from "./supervised-machine.ts";

@@ -2,7 +2,7 @@ import type {
   RequestedChange,
   ConfigHistory,
   SeenConfig,
-} from "../../../src/checker/config-history.ts";
+} from "../../../src/test-bench/checker/config-history.ts";
 import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 import { clusterConfigText } from "../../../src/core/layout/config-json.ts";
 import type { SupervisedMachine } from "./supervised-machine.ts";

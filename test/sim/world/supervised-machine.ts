@@ -1,4 +1,4 @@
-import type { ClockRange } from "../../../src/checker/guarantees/expiry.ts";
+import type { ClockRange } from "../../../src/test-bench/checker/guarantees/expiry.ts";
 import type { Operations } from "../../../src/ports/operations.ts";
 import type { ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
 import { isFinal } from "../../../src/core/layout/finalisation.ts";
@@ -7,7 +7,7 @@ import type { ServedNode } from "../../../src/node/served-node.ts";
 import { PEER_REPORTS_MS_MAX } from "../../../src/node/resync/resync.ts";
 import { sleep } from "../../../src/ports/clock.ts";
 import { Machine, type MachineOptions, type Program } from "../../../src/simulation/machine.ts";
-import { MemoryDisk } from "../../../src/testing/memory-storage.ts";
+import { MemoryDisk } from "../../../src/simulation/adapters/memory-storage.ts";
 import type { ReplicaState } from "./inferred-leases.ts";
 import { CURRENT_RELEASE } from "./programs.ts";
 import type { World } from "./world.ts";

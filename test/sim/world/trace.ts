@@ -1,5 +1,5 @@
 import { crc32 } from "../../../src/core/encoding/hash.ts";
-import type { Message } from "../../../src/testing/in-process-network.ts";
+import type { Message } from "../../../src/simulation/adapters/in-process-network.ts";
 
 /**
  * The events of a run: a running hash, to compare two runs of a scenario, and optionally lines of

@@ -1,4 +1,4 @@
-import type { Operation } from "../../../src/checker/history.ts";
+import type { Operation } from "../../../src/test-bench/checker/history.ts";
 
 /**
  * The writes of which an attempt went to a node whose cluster was not finalised at 0.8.0. Until then, nodes know only a

@@ -1,6 +1,6 @@
-import { Evidence } from "../../../src/checker/evidence.ts";
-import type { Operation } from "../../../src/checker/history.ts";
-import { Sometimes } from "../../../src/checker/sometimes.ts";
+import { Evidence } from "../../../src/test-bench/checker/evidence.ts";
+import type { Operation } from "../../../src/test-bench/checker/history.ts";
+import { Sometimes } from "../../../src/test-bench/checker/sometimes.ts";
 import type { BucketProperties } from "../../../src/core/buckets/bucket.ts";
 import { parseNodeId, type NodeId } from "../../../src/core/ids.ts";
 import { decodeRequest } from "../../../src/core/messages/request.ts";
@@ -12,12 +12,15 @@ import {
 } from "../../../src/core/record-key.ts";
 import type { BuggifyPoint } from "../../../src/ports/buggify.ts";
 import { clusterConfigOf } from "../../../src/simulation/founders.ts";
-import { InProcessNetwork, type Message } from "../../../src/testing/in-process-network.ts";
-import type { DiskWork } from "../../../src/testing/memory-storage.ts";
-import { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import { VirtualTime } from "../../../src/testing/virtual-clock.ts";
+import {
+  InProcessNetwork,
+  type Message,
+} from "../../../src/simulation/adapters/in-process-network.ts";
+import type { DiskWork } from "../../../src/simulation/adapters/memory-storage.ts";
+import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
+import { VirtualTime } from "../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "./drain.ts";
-import { Etags } from "../../../src/harness/workload/etags.ts";
+import { Etags } from "../../../src/test-bench/workload/etags.ts";
 import { CollectedVersions } from "../../support/virtual/garbage-collected.ts";
 import { UnguardedWrites } from "./unguarded-writes.ts";
 import { InferredLeases } from "./inferred-leases.ts";

@@ -1,4 +1,4 @@
-import { Proxies } from "../../../src/harness/links/proxies.ts";
+import { Proxies } from "../../../src/test-bench/links/proxies.ts";
 
 export const ROUND_TRIP_MS = 80;
 const OUTWARD = { from: "peer", to: "site" };

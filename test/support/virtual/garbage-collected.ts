@@ -3,7 +3,7 @@ import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import { latin1Text, utf8 } from "../../../src/core/encoding/bytes.ts";
 import { parseKey } from "../../../src/core/ids.ts";
 import { parseRecordKey, recordKey, type RecordKey } from "../../../src/core/record-key.ts";
-import type { ReplicaRecord } from "../../../src/checker/history.ts";
+import type { ReplicaRecord } from "../../../src/test-bench/checker/history.ts";
 import { VALUE_RANGE } from "../../../src/core/value-key.ts";
 import { decodeMetadataRecord } from "../../../src/core/version/metadata-record.ts";
 import { decodeRecord } from "../../../src/core/version/record.ts";
@@ -11,7 +11,7 @@ import { SiblingsRecord } from "../../../src/core/version/siblings/siblings-reco
 import type { StrongRecord } from "../../../src/core/version/strong/strong-record.ts";
 import type { Version } from "../../../src/core/version/version.ts";
 import type { ReadResult } from "../../../src/ports/operations.ts";
-import { identityOf } from "../../../src/harness/workload/identity.ts";
+import { identityOf } from "../../../src/test-bench/workload/identity.ts";
 
 /**
  * The last tombstone or expired value of each key that replicas have garbage-collected. The history

@@ -2,7 +2,7 @@ import { KvError } from "../../../src/core/errors.ts";
 import type { BucketName } from "../../../src/core/ids.ts";
 import type { Clock } from "../../../src/ports/clock.ts";
 import type { MirrorLink } from "../../../src/ports/mirrors.ts";
-import type { VirtualTime } from "../../../src/testing/virtual-clock.ts";
+import type { VirtualTime } from "../../../src/simulation/adapters/virtual-clock.ts";
 import type { VirtualNode } from "./virtual-node.ts";
 
 export type SiteName = "a" | "b";

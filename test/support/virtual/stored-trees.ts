@@ -9,7 +9,7 @@ import {
 import type { Forest } from "../../../src/node/store/trees/partition-trees.ts";
 import { loadForest } from "../../../src/node/store/trees/tree-journal.ts";
 import { hashRecords } from "../../../src/node/store/trees/tree-scan.ts";
-import type { MemoryDisk } from "../../../src/testing/memory-storage.ts";
+import type { MemoryDisk } from "../../../src/simulation/adapters/memory-storage.ts";
 
 type Entries = ReturnType<MemoryDisk["entries"]>;
 

@@ -1,7 +1,7 @@
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import type { BucketName } from "../../../src/core/ids.ts";
 import type { MirrorAction, MirrorStatus } from "../../../src/core/mirror/status.ts";
-import { VirtualTime } from "../../../src/testing/virtual-clock.ts";
+import { VirtualTime } from "../../../src/simulation/adapters/virtual-clock.ts";
 import { SiteNetwork, type SiteName } from "./site-network.ts";
 import { drain, VirtualCluster, type VirtualClusterOptions } from "./virtual-cluster.ts";
 import type { VirtualNode } from "./virtual-node.ts";

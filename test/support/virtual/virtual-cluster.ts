@@ -15,9 +15,9 @@ import {
   type Arrival,
   type DeliveryPolicy,
   type Message,
-} from "../../../src/testing/in-process-network.ts";
-import { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import { VirtualTime } from "../../../src/testing/virtual-clock.ts";
+} from "../../../src/simulation/adapters/in-process-network.ts";
+import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
+import { VirtualTime } from "../../../src/simulation/adapters/virtual-clock.ts";
 import { COORDINATOR } from "./coordinator-program.ts";
 import { CollectedVersions } from "./garbage-collected.ts";
 import { storageKeyOf, VirtualNode, type MirrorLinkFactory } from "./virtual-node.ts";

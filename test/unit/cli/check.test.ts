@@ -8,13 +8,20 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { afterAll, describe, expect, test } from "vitest";
-import { historyLines, replicaLines } from "../../../src/checker/lines/history-lines.ts";
-import type { History } from "../../../src/checker/history.ts";
-import { operationFields } from "../../../src/checker/lines/operation-line.ts";
+import { historyLines, replicaLines } from "../../../src/test-bench/checker/lines/history-lines.ts";
+import type { History } from "../../../src/test-bench/checker/history.ts";
+import { operationFields } from "../../../src/test-bench/checker/lines/operation-line.ts";
 import { kv } from "../../support/processes/shell.ts";
-import { add, get, history, replicasHolding, put, read } from "../checker/support/operations.ts";
-import { longHistory } from "../checker/support/long-history.ts";
-import { sibling } from "../checker/support/siblings-store.ts";
+import {
+  add,
+  get,
+  history,
+  replicasHolding,
+  put,
+  read,
+} from "../test-bench/checker/support/operations.ts";
+import { longHistory } from "../test-bench/checker/support/long-history.ts";
+import { sibling } from "../test-bench/checker/support/siblings-store.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "kv-check-"));
 afterAll(() => rmSync(folder, { recursive: true }));

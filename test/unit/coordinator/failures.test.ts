@@ -6,7 +6,7 @@
 
 import { describe, expect, test } from "vitest";
 import { EMPTY_BYTES } from "../../../src/core/encoding/bytes.ts";
-import type { Message } from "../../../src/testing/in-process-network.ts";
+import type { Message } from "../../../src/simulation/adapters/in-process-network.ts";
 import {
   failureOf,
   LATENCY_MS,

@@ -10,7 +10,7 @@ import { KvError } from "../../../src/core/errors.ts";
 import { parseKey } from "../../../src/core/ids.ts";
 import { sleep, type Instant } from "../../../src/ports/clock.ts";
 import type { Operations } from "../../../src/ports/operations.ts";
-import { RecordingTelemetry } from "../../../src/testing/recording-telemetry.ts";
+import { RecordingTelemetry } from "../../../src/simulation/adapters/recording-telemetry.ts";
 import { failureOf, VirtualCluster } from "../../support/virtual/virtual-cluster.ts";
 
 const TIMEOUT_MS = 500;

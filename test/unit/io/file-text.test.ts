@@ -3,7 +3,7 @@ import { join } from "node:path";
 import iconv from "iconv-lite";
 import { describe, expect, test } from "vitest";
 import { credentialsOf } from "../../../src/cli/open-client.ts";
-import { commandActions } from "../../../src/harness/nemesis/command-actions.ts";
+import { commandActions } from "../../../src/test-bench/nemesis/command-actions.ts";
 import { kv } from "../../support/processes/shell.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 

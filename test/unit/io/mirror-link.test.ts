@@ -15,7 +15,7 @@ import { readCredentials } from "../../../src/node/io/mirror/mirror-credentials.
 import { systemClock } from "../../../src/node/io/system-clock.ts";
 import type { Clock } from "../../../src/ports/clock.ts";
 import { MIRROR_CONTENT_TYPE, MIRROR_RESPONSE_BYTES_MAX } from "../../../src/ports/mirrors.ts";
-import { RecordingTelemetry } from "../../../src/testing/recording-telemetry.ts";
+import { RecordingTelemetry } from "../../../src/simulation/adapters/recording-telemetry.ts";
 import { ConnectProxy } from "../../support/http/connect-proxy.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 

@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Level } from "level";
 import { expect, test } from "vitest";
-import { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { flipOneBitInEachTable } from "../../jepsen-like/nemesis/bit-rot.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
 

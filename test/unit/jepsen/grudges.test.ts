@@ -1,7 +1,7 @@
 // As in Jepsen, a grudge is the set of links that a network partition cuts.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { GRUDGE_NAMES, GRUDGES, type Grudge } from "../../jepsen-like/nemesis/grudges.ts";
 
 const clusters = fc.tuple(fc.integer({ min: 3, max: 9 }), fc.string()).map(([nodes, seed]) => ({

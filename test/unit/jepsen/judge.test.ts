@@ -1,7 +1,7 @@
 // The verdict on a fault-injection run. By default its fault-free (`calm`) period lasts from 60 s to 65 s.
 // The verdict "true" is a pass, "false" a violation, and "unknown" undecided.
 import { describe, expect, test } from "vitest";
-import { refused } from "../checker/support/operations.ts";
+import { refused } from "../test-bench/checker/support/operations.ts";
 import { checkRunFiles, OPERATIONS, SECOND, type RunFiles } from "./support/run-folder.ts";
 
 function failingCheckers(files: RunFiles): readonly string[] {

@@ -1,8 +1,8 @@
 // As in Jepsen, the nemesis injects faults. When a fault ends, it brings back the nodes that are `down`: with
 // `restart`, which waits until the node is ready, or with `start`, which does not.
 import { expect, test } from "vitest";
-import { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import { Recorder } from "../../../src/harness/workload/recorder.ts";
+import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
+import { Recorder } from "../../../src/test-bench/workload/recorder.ts";
 import type { Fault, FaultContext } from "../../jepsen-like/nemesis/fault.ts";
 import { Nemesis } from "../../jepsen-like/nemesis/nemesis.ts";
 import type { ClusterNode } from "../../support/processes/cluster-node.ts";

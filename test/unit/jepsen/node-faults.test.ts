@@ -2,7 +2,7 @@
 import { mkdir, readdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
-import { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import type { FaultContext } from "../../jepsen-like/nemesis/fault.ts";
 import { NODE_FAULTS } from "../../jepsen-like/nemesis/node-faults.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";

@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { connect, createServer, Socket, type AddressInfo } from "node:net";
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
-import { Proxies } from "../../../src/harness/links/proxies.ts";
+import { Proxies } from "../../../src/test-bench/links/proxies.ts";
 import { waitFor } from "../../support/processes/real-kv.ts";
 
 const FORWARD = { from: "n1", to: "n2" };

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { ReleaseChooser } from "../../jepsen-like/harness/releases.ts";
 
 const OPTIONS = { former: "former", present: "present", members: ["n1", "n2"] };

@@ -1,9 +1,9 @@
 // The HTML and JUnit reports of a fault-injection run.
 // Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
 import { describe, expect, test } from "vitest";
-import { DRAWN_OF_CHECKER_MAX, reportPage } from "../../../src/harness/report/page.ts";
-import { junitXml } from "../../../src/harness/report/junit.ts";
-import { get, put } from "../checker/support/operations.ts";
+import { DRAWN_OF_CHECKER_MAX, reportPage } from "../../../src/test-bench/report/page.ts";
+import { junitXml } from "../../../src/test-bench/report/junit.ts";
+import { get, put } from "../test-bench/checker/support/operations.ts";
 import { checkRunFiles, SECOND } from "./support/run-folder.ts";
 
 const PARTITION = { fault: "partition", what: "n1 | n2 n3", begin: 3 * SECOND, end: 6 * SECOND };

@@ -1,8 +1,8 @@
 import { once } from "node:events";
 import { expect, test } from "vitest";
-import { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { Subscriber } from "../../jepsen-like/workload/subscriber.ts";
-import type { Endpoint } from "../../../src/harness/drivers/quorate-connection.ts";
+import type { Endpoint } from "../../../src/test-bench/drivers/quorate-connection.ts";
 
 test("disposing of the workload's change feed subscriber aborts its request", () => {
   const signals: AbortSignal[] = [];

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { drain } from "../../../src/node/drain.ts";
-import { VirtualTime } from "../../../src/testing/virtual-clock.ts";
+import { VirtualTime } from "../../../src/simulation/adapters/virtual-clock.ts";
 import { drain as drainEvents } from "../../support/virtual/virtual-cluster.ts";
 
 const NOTICE_MS = 1_000;

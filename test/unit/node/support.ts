@@ -5,7 +5,7 @@ import { NO_TIMESTAMP, timestampOfMs } from "../../../src/core/hlc.ts";
 import { parsePeers } from "../../../src/core/config/config.ts";
 import { FORMAT_RELEASE } from "../../../src/core/releases/features.ts";
 import { firstClusterConfig, type ClusterConfig } from "../../../src/core/layout/cluster-config.ts";
-import { SeededRng } from "../../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import {
   parseActorId,
   parseClusterId,
@@ -24,9 +24,9 @@ import { SEPARATED_BYTES_MIN } from "../../../src/node/store/value-separation.ts
 import { CurrentConfig } from "../../../src/node/store/current-config.ts";
 import { Store } from "../../../src/node/store/store.ts";
 import { Replica } from "../../../src/node/replica/replica.ts";
-import { MemoryDisk, type DiskWork } from "../../../src/testing/memory-storage.ts";
-import { RecordingTelemetry } from "../../../src/testing/recording-telemetry.ts";
-import { VirtualTime } from "../../../src/testing/virtual-clock.ts";
+import { MemoryDisk, type DiskWork } from "../../../src/simulation/adapters/memory-storage.ts";
+import { RecordingTelemetry } from "../../../src/simulation/adapters/recording-telemetry.ts";
+import { VirtualTime } from "../../../src/simulation/adapters/virtual-clock.ts";
 import { fullRecordBytes } from "../../support/virtual/full-bytes.ts";
 import { drain } from "../../support/virtual/virtual-cluster.ts";
 

@@ -7,9 +7,9 @@ import type { ServedNode } from "../../../src/node/served-node.ts";
 import type { ReadRequest } from "../../../src/ports/operations.ts";
 import { clusterConfigOf } from "../../../src/simulation/founders.ts";
 import { Machine } from "../../../src/simulation/machine.ts";
-import { InProcessNetwork } from "../../../src/testing/in-process-network.ts";
-import { SeededRng } from "../../../src/testing/seeded-rng.ts";
-import { VirtualTime } from "../../../src/testing/virtual-clock.ts";
+import { InProcessNetwork } from "../../../src/simulation/adapters/in-process-network.ts";
+import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
+import { VirtualTime } from "../../../src/simulation/adapters/virtual-clock.ts";
 
 interface Write {
   /** The coordinator's number, starting at 1. */

@@ -1,5 +1,5 @@
 import { InvalidArgumentError, Option, type Command } from "commander";
-import { FAULT_KINDS, type FaultKind } from "../../../harness/nemesis/fault-actions.ts";
+import { FAULT_KINDS, type FaultKind } from "../../../test-bench/nemesis/fault-actions.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import { listOf, wholeNumberOf } from "../../settings/table.ts";
 import type { Shell } from "../../shell.ts";

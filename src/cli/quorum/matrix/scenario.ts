@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto";
 import type { KvClient } from "../../../client/client.ts";
 import { hasCode } from "../../../core/errors.ts";
-import type { ClusterControl } from "../../../harness/nemesis/cluster-control.ts";
+import type { ClusterControl } from "../../../test-bench/nemesis/cluster-control.ts";
 import { CHANGE_MS_MAX } from "../../key-options.ts";
 import { openClient } from "../../open-client.ts";
 import { errorLine, type Output } from "../../output/output.ts";

@@ -4,8 +4,11 @@ import { mkdtemp } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
-import { Proxies } from "../../../harness/links/proxies.ts";
-import { clusterControl, type ClusterControl } from "../../../harness/nemesis/cluster-control.ts";
+import { Proxies } from "../../../test-bench/links/proxies.ts";
+import {
+  clusterControl,
+  type ClusterControl,
+} from "../../../test-bench/nemesis/cluster-control.ts";
 import { busyAddresses } from "../../dev/busy-addresses.ts";
 import { DevCluster } from "../../dev/dev-cluster.ts";
 import { DevDirectory } from "../../dev/dev-directory.ts";

@@ -1,5 +1,5 @@
-import { grouped } from "../../../../src/checker/grouped.ts";
-import type { Transaction } from "../../../../src/checker/transaction.ts";
+import { grouped } from "../../../../src/test-bench/checker/grouped.ts";
+import type { Transaction } from "../../../../src/test-bench/checker/transaction.ts";
 import type { TransactionAttempt } from "./sender.ts";
 
 /** The attempts as the checker takes them. */

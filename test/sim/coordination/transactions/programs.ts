@@ -1,5 +1,5 @@
-import type { Write } from "../../../../src/checker/transaction.ts";
-import type { SeededRng } from "../../../../src/testing/seeded-rng.ts";
+import type { Write } from "../../../../src/test-bench/checker/transaction.ts";
+import type { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { pickOf } from "../../scenario/scenario.ts";
 import { textIn, type PlannedStep, type Snapshot } from "./sender.ts";
 

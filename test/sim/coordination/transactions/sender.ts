@@ -1,4 +1,4 @@
-import type { Step, Transaction } from "../../../../src/checker/transaction.ts";
+import type { Step, Transaction } from "../../../../src/test-bench/checker/transaction.ts";
 import { utf8, utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import type { KvError } from "../../../../src/core/errors.ts";
 import { parseWriteId } from "../../../../src/core/ids.ts";

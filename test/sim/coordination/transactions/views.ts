@@ -1,5 +1,5 @@
-import { Evidence } from "../../../../src/checker/evidence.ts";
-import type { Finding } from "../../../../src/checker/history.ts";
+import { Evidence } from "../../../../src/test-bench/checker/evidence.ts";
+import type { Finding } from "../../../../src/test-bench/checker/history.ts";
 import { EMPTY_BYTES, utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import type { BucketName } from "../../../../src/core/ids.ts";
 import { LIST_LIMIT_MAX, type Operations } from "../../../../src/ports/operations.ts";

@@ -1,4 +1,4 @@
-import type { Finding } from "../../../../src/checker/history.ts";
+import type { Finding } from "../../../../src/test-bench/checker/history.ts";
 import { etagOf } from "../../../../src/core/version/etag.ts";
 import { REPAIR } from "../../../../src/core/version/strong/condition.ts";
 import { failureOf } from "../../../support/virtual/virtual-cluster.ts";

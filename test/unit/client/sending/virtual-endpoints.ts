@@ -2,7 +2,7 @@ import net from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { onTestFinished, vi } from "vitest";
 import { KvClient, type ClientOptions } from "../../../../src/client/client.ts";
-import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import type { Reply } from "../../../support/fakes/fake-node.ts";
 import { manualClock } from "../../../support/manual-clock.ts";
 import { MemorySocket, type Request } from "../model/socket.ts";

@@ -3,7 +3,7 @@
 // groups of nodes.
 import { describe, expect, test } from "vitest";
 import { keyHash, partitionOfRecordKey } from "../../../../src/core/record-key.ts";
-import type { LogLine } from "../../../../src/testing/recording-telemetry.ts";
+import type { LogLine } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { failureOf, LATENCY_MS, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import { storageKeyOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
 

@@ -4,8 +4,8 @@
 import { expect, test } from "vitest";
 import { ResponseBudget } from "../../../../src/coordinator/admission/response-budget.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
-import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 // The budget is 32 MiB, and one batch reserves at most 8 MiB of it.

@@ -7,8 +7,8 @@ import { describe, expect, test } from "vitest";
 import { WriteBudget } from "../../../../src/coordinator/admission/write-budget.ts";
 import { KvError } from "../../../../src/core/errors.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
-import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain, failureOf } from "../../../support/virtual/virtual-cluster.ts";
 
 const MiB = 1024 * 1024;

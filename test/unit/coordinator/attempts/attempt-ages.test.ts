@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 import { msOfTimestamp } from "../../../../src/core/hlc.ts";
 import { etagOf } from "../../../../src/core/version/etag.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import { FIRST, MODES, open, RETRY } from "./attempts-cluster.ts";
 
 test.each(MODES)(

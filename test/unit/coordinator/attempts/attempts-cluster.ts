@@ -1,6 +1,6 @@
 import { utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { decodeRequest, type PeerRequest } from "../../../../src/core/messages/request.ts";
-import type { Message } from "../../../../src/testing/in-process-network.ts";
+import type { Message } from "../../../../src/simulation/adapters/in-process-network.ts";
 import {
   LATENCY_MS,
   VirtualCluster,

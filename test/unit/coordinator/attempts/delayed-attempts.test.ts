@@ -5,7 +5,7 @@ import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { utf8, utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { parseKey } from "../../../../src/core/ids.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import { LATENCY_MS } from "../../../support/virtual/virtual-cluster.ts";
 import { RECENT_ENTRY_BYTES } from "../../../../src/core/version/recent-writes.ts";
 import { FIRST, MODES, open, RETRY } from "./attempts-cluster.ts";

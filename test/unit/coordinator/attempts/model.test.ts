@@ -2,7 +2,7 @@
 // docs/design/017-write-ids.md are sufficient and that each one listed here is necessary.
 
 import { describe, expect, test } from "vitest";
-import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { COMMON_RULES } from "./model.ts";
 import { LWW_RULES, LwwModel, SIBLINGS_RULES, SiblingsModel } from "./quorum-model.ts";
 import { STRONG_RULES, StrongModel } from "./strong-model.ts";

@@ -1,4 +1,4 @@
-import type { SeededRng } from "../../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 
 /** A coordinator or a message in flight. It may stall at each `yield`, for any time or for good. */
 export type Task<T = void> = Generator<void, T>;

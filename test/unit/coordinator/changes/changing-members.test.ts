@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import { FeedSubscriber } from "../../../support/virtual/feed-subscriber.ts";
 import {
   VirtualCluster,

@@ -7,7 +7,7 @@ import { parseKey, parseNodeId } from "../../../../src/core/ids.ts";
 import type { LogResponse } from "../../../../src/core/messages/changes.ts";
 import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
 import type { KvRecord } from "../../../../src/core/version/record.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 

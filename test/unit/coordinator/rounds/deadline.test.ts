@@ -2,7 +2,7 @@
 // the named phase took.
 import { describe, expect, test } from "vitest";
 import { Deadline } from "../../../../src/coordinator/rounds/deadline.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 describe("Deadline.race", () => {

@@ -13,8 +13,8 @@ import { recentOf } from "../../../../src/core/version/recent-writes.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
 import { NEVER } from "../../../../src/ports/buggify.ts";
 import type { PeerHandler } from "../../../../src/ports/peer-handler.ts";
-import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 

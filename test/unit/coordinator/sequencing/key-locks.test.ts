@@ -4,7 +4,7 @@
 import { expect, test } from "vitest";
 import { KeyLocks } from "../../../../src/coordinator/sequencing/key-locks.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 const KEY = "k";

@@ -14,7 +14,7 @@ import { recordKey } from "../../../../src/core/record-key.ts";
 import { Sibling } from "../../../../src/core/version/siblings/sibling.ts";
 import { encodeSiblings } from "../../../../src/core/version/siblings/siblings-record.ts";
 import type { Replicas } from "../../../../src/ports/replicas.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 test("removing expired siblings stops at the deadline if a replica never responds", async () => {

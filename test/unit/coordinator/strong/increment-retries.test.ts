@@ -5,7 +5,7 @@
 import { describe, expect, test } from "vitest";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import type { Increment } from "../../../../src/core/version/strong/update.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import {
   incrementOutcome,
   incrementOutcomes,

@@ -49,9 +49,9 @@ import type { Clock } from "../../../../src/ports/clock.ts";
 import type { PeerHandler } from "../../../../src/ports/peer-handler.ts";
 import type { Replicas } from "../../../../src/ports/replicas.ts";
 import { StorageError } from "../../../../src/ports/storage.ts";
-import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
-import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
+import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain, LATENCY_MS } from "../../../support/virtual/virtual-cluster.ts";
 
 const KEY = recordKey(DEFAULT_BUCKET, parseKey(utf8("k")));

@@ -4,8 +4,8 @@
 import { describe, expect, test } from "vitest";
 import { decodeRequest, type PeerRequest } from "../../../../src/core/messages/request.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
-import type { Message } from "../../../../src/testing/in-process-network.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import type { Message } from "../../../../src/simulation/adapters/in-process-network.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import {
   failureOf,
   LATENCY_MS,

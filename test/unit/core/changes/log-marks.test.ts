@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { LogMarks } from "../../../../src/core/changes/log-marks.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../../../src/core/hlc.ts";
-import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { forAll } from "../support/for-all.ts";
 
 /** Timestamps that mostly increase, with some out of order. */

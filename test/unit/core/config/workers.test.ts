@@ -8,7 +8,7 @@ import {
   sharedArrival,
 } from "../../../../src/node/io/http/request/send-times.ts";
 import { resourcesOfProcess } from "../../../../src/node/io/workers/resources.ts";
-import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { systemClock } from "../../../../src/node/io/system-clock.ts";
 import { PassThrough } from "node:stream";
 

@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { parseKey, type Key } from "../../../../src/core/ids.ts";
 import { LiveKeys } from "../../../../src/core/listing/live-keys.ts";
-import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { forAll } from "../support/for-all.ts";
 
 function keyOf(number: number): Key {

@@ -16,7 +16,7 @@ import {
   type Session,
 } from "../../../../src/core/session/session.ts";
 import { encodeRecord, type LwwRecord } from "../../../../src/core/version/lww/lww-record.ts";
-import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { forAll } from "../support/for-all.ts";
 
 const N = 3;

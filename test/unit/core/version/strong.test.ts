@@ -21,7 +21,7 @@ import {
   encodeStrong,
   type StrongRecord,
 } from "../../../../src/core/version/strong/strong-record.ts";
-import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { newLwwRecord, timestamp, version } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 

@@ -16,7 +16,7 @@ import { systemClock } from "../../../../src/node/io/system-clock.ts";
 import type { Clock } from "../../../../src/ports/clock.ts";
 import type { Operations } from "../../../../src/ports/operations.ts";
 import type { LogFields } from "../../../../src/ports/telemetry.ts";
-import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
+import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { waitFor } from "../../../support/processes/real-kv.ts";
 import { inMemoryConfigChanges, fetchFrom, startApi } from "./api.ts";
 

@@ -22,7 +22,7 @@ import type { DevNodes } from "../../../../src/ports/dev-nodes.ts";
 import type { MemberView, NodeView } from "../../../../src/ports/node-view.ts";
 import type { Mirrors } from "../../../../src/ports/mirrors.ts";
 import type { Operations } from "../../../../src/ports/operations.ts";
-import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
+import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { processView } from "../../../../src/node/io/process-view.ts";
 import { systemClock } from "../../../../src/node/io/system-clock.ts";
 import { onTestFinished, TestRunner } from "vitest";

@@ -12,7 +12,7 @@ import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseWriteId } from "../../../../src/core/ids.ts";
 import type { HttpApi, HttpApiOptions } from "../../../../src/node/io/http/http-api.ts";
 import type { ReadResult, WriteRequest } from "../../../../src/ports/operations.ts";
-import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
+import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { startApi } from "./api.ts";
 import { eventually } from "../../../support/eventually.ts";
 

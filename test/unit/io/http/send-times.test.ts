@@ -1,7 +1,7 @@
 import { PassThrough } from "node:stream";
 import { expect, test } from "vitest";
 import { SendTimes } from "../../../../src/node/io/http/request/send-times.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 async function running() {

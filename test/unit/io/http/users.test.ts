@@ -15,7 +15,7 @@ import { ROUTES } from "../../../../src/node/io/http/routes/routes.ts";
 import { systemClock } from "../../../../src/node/io/system-clock.ts";
 import type { Clock } from "../../../../src/ports/clock.ts";
 import type { ListResult } from "../../../../src/ports/operations.ts";
-import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
+import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { mirrorStatusOf } from "../../../support/processes/cluster-status.ts";
 import { waitFor } from "../../../support/processes/real-kv.ts";
 import { kv } from "../../../support/processes/shell.ts";

@@ -6,7 +6,7 @@ import { basename, join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { FileReaper, HELD_FILES_MAX } from "../../../../src/node/io/level/file-reaper.ts";
 import { LevelStorage } from "../../../../src/node/io/level/level-storage.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { needsLinuxFile } from "../../../support/needs.ts";
 import { temporaryFolder } from "../../../support/temporary-folder.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";

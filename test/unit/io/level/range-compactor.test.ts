@@ -7,7 +7,7 @@ import type { GarbageCounts } from "../../../../src/node/io/level/garbage-file.t
 import { POSTPONE_MS_MAX, RangeCompactor } from "../../../../src/node/io/level/range-compactor.ts";
 import type { KeyRange } from "../../../../src/node/io/level/split-range.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 const MiB = 1024 * 1024;

@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 import { WriteThrottle } from "../../../../src/node/io/level/write-throttle.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 // `stallMs` is the time reported as stalled: the added delay, or the whole write if LevelDB itself stalls.

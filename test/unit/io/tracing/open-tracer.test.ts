@@ -1,7 +1,7 @@
 import { gunzipSync } from "node:zlib";
 import { afterEach, expect, test, vi } from "vitest";
 import { openTracer } from "../../../../src/node/io/tracing/open-tracer.ts";
-import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
+import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { openCollector, type Collector } from "../../../support/collector.ts";
 
 const SECRET = "hunter2";

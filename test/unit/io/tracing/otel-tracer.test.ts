@@ -3,7 +3,7 @@ import { assert } from "../../../../src/core/assert.ts";
 import { OtelTracer } from "../../../../src/node/io/tracing/otel-tracer.ts";
 import { tracingSettings } from "../../../../src/node/io/tracing/settings.ts";
 import { OtelVariables } from "../../../../src/node/io/tracing/variables.ts";
-import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
+import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 
 const REQUESTS = 20_000;
 

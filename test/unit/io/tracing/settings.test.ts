@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { tracingSettings } from "../../../../src/node/io/tracing/settings.ts";
 import { OtelVariables } from "../../../../src/node/io/tracing/variables.ts";
-import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
+import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 
 const ON = { OTEL_EXPORTER_OTLP_ENDPOINT: "http://collector:4318/" };
 const BY_RATIO = { ...ON, OTEL_TRACES_SAMPLER: "traceidratio" };

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { systemTelemetry, type SystemTelemetry } from "../../../../src/node/io/telemetry.ts";
 import { TrafficLog } from "../../../../src/node/io/traffic/traffic-log.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 type Op = "read" | "write" | "delete" | "transaction" | "list" | "changes" | "explain";

@@ -4,7 +4,7 @@ import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.t
 import { Worker } from "../../../../src/node/background/worker.ts";
 import { pageCost, transferPacer } from "../../../../src/node/resync/transfer-pace.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 const CONFIG = firstClusterConfig(parsePeers("n1=h:1"));

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { Worker, type Job } from "../../../../src/node/background/worker.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 /** Each run takes 10 ms. `starts` has the times at which runs began. */

@@ -5,7 +5,7 @@ import { parseNodeId } from "../../../../src/core/ids.ts";
 import type { VoteRequest } from "../../../../src/core/messages/config-vote.ts";
 import { Ballots } from "../../../../src/node/cluster-config/ballots.ts";
 import { clusterConfigOf } from "../../../../src/simulation/founders.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 
 const [N1, N2] = [parseNodeId("n1"), parseNodeId("n2")];
 const current = clusterConfigOf([N1, N2]);

@@ -11,12 +11,12 @@ import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.t
 import { clusterConfigJson } from "../../../../src/core/layout/config-json.ts";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
-import type { Message } from "../../../../src/testing/in-process-network.ts";
+import type { Message } from "../../../../src/simulation/adapters/in-process-network.ts";
 import { LEASE_EXPIRY_MS } from "../../../../src/node/membership/config-lease.ts";
 import { findClusterConfig } from "../../../../src/node/store/stored-config.ts";
 import { metaKey } from "../../../../src/node/store/meta.ts";
 import { salvageDatabase } from "../../../../src/node/resync/salvage.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import { failureOf, valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 

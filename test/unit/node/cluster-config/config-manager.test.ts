@@ -15,9 +15,9 @@ import {
   type FoundConfig,
 } from "../../../../src/node/store/stored-config.ts";
 import type { StorageWrite } from "../../../../src/ports/storage.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
-import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 /** A manager that cannot reach peers. By default its disk writes succeed. */

@@ -12,7 +12,7 @@ import {
 import { clusterConfigText } from "../../../../src/core/layout/config-json.ts";
 import { readClusterConfig } from "../../../../src/core/messages/cluster-config.ts";
 import { ConfigChanges } from "../../../../src/node/cluster-config/config-changes.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 
 /** The configuration of n1, which lost its disk and restarted with the original peer list. */
 const INITIAL_CONFIG = firstClusterConfig(parsePeers("n1=h1:1,n2=h2:2,n3=h3:3"));

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { parseBucketName, parseNodeId } from "../../../../src/core/ids.ts";
 import { ForwardedChanges } from "../../../../src/node/cluster-config/forwarded-changes.ts";
 import { clusterConfigOf } from "../../../../src/simulation/founders.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 test("a coordinator-only node applies a configuration change locally before acknowledging it", async () => {

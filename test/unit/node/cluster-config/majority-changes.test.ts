@@ -7,8 +7,8 @@ import { MajorityChanges } from "../../../../src/node/cluster-config/majority-ch
 import { LEASE_EXPIRY_MS } from "../../../../src/node/membership/config-lease.ts";
 import { StorageError } from "../../../../src/ports/storage.ts";
 import { clusterConfigOf } from "../../../../src/simulation/founders.ts";
-import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 const [N1, N2, N3] = ["n1", "n2", "n3"].map(parseNodeId) as [NodeId, NodeId, NodeId];

@@ -4,7 +4,7 @@
 import { describe, expect, test } from "vitest";
 import { parseBucketName } from "../../../../src/core/ids.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import { LATENCY_MS, valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
 import { additionOf } from "../../../../src/simulation/founders.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 const OPTIONS = { requestTimeoutMaxMs: 1_000, requestTimeoutMs: 500 };

@@ -15,7 +15,7 @@ import { recordKey } from "../../../../src/core/record-key.ts";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import { salvageDatabase } from "../../../../src/node/resync/salvage.ts";
 import { metaKey } from "../../../../src/node/store/meta.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 import { valueOf, VirtualCluster, writeIdOf } from "../../../support/virtual/virtual-cluster.ts";
 

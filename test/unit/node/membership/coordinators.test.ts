@@ -6,9 +6,9 @@ import { parseNodeId } from "../../../../src/core/ids.ts";
 import { Coordinators } from "../../../../src/node/membership/coordinators.ts";
 import { LEASE_EXPIRY_MS } from "../../../../src/node/membership/config-lease.ts";
 import { clusterConfigOf } from "../../../../src/simulation/founders.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
-import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 const CONFIG = clusterConfigOf([parseNodeId("n1")]);

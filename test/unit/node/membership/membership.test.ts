@@ -18,9 +18,9 @@ import { Heartbeats } from "../../../../src/node/membership/heartbeats.ts";
 import { Membership } from "../../../../src/node/membership/membership.ts";
 import type { Purpose } from "../../../../src/ports/replicas.ts";
 import type { OutgoingRequest, Transport } from "../../../../src/ports/transport.ts";
-import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
-import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
+import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain, valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 const [N1, N2, N3] = [parseNodeId("n1"), parseNodeId("n2"), parseNodeId("n3")];

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import type { Config } from "../../../../src/core/config/config.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
-import type { Message } from "../../../../src/testing/in-process-network.ts";
+import type { Message } from "../../../../src/simulation/adapters/in-process-network.ts";
 import {
   LATENCY_MS,
   VirtualCluster,

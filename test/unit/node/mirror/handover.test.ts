@@ -3,7 +3,7 @@
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { utf8Text } from "../../../../src/core/encoding/bytes.ts";
-import { MemoryStorage } from "../../../../src/testing/memory-storage.ts";
+import { MemoryStorage } from "../../../../src/simulation/adapters/memory-storage.ts";
 import type { SiteName } from "../../../support/virtual/site-network.ts";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";

@@ -2,7 +2,7 @@
 // the protocol's safety rules. Omitting each in turn shows that it is needed.
 
 import { expect, test } from "vitest";
-import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { MirrorModel, RULES, type Rule } from "./mirror-model.ts";
 
 const SEEDS = 3_000;

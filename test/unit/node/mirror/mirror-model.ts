@@ -1,4 +1,4 @@
-import type { SeededRng } from "../../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 
 /** The rules of docs/design/015-mirrors.md for an `lww` bucket. The model can omit any one of them. */
 export const RULES = [

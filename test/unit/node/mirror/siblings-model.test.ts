@@ -2,7 +2,7 @@
 // protocol's safety rules. Omitting each in turn shows that it is needed.
 
 import { expect, test } from "vitest";
-import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { RULES, SiblingsModel, type Rule } from "./siblings-model.ts";
 
 const SEEDS = 150;

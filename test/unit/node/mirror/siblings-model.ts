@@ -15,7 +15,7 @@ import {
 import { mergeSiblings, supersede } from "../../../../src/core/version/siblings/siblings.ts";
 import { newestKnown } from "../../../../src/core/version/siblings/successor.ts";
 import type { Version } from "../../../../src/core/version/version.ts";
-import type { SeededRng } from "../../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 
 /** The rules of docs/design/015-mirrors.md for a `siblings` bucket. The model can omit any one of them. */
 export const RULES = [

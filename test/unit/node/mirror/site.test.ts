@@ -5,7 +5,7 @@ import { KvError } from "../../../../src/core/errors.ts";
 import { parseBucketName, type BucketName } from "../../../../src/core/ids.ts";
 import { isWritable } from "../../../../src/core/mirror/mirror.ts";
 import type { PromotionAction } from "../../../../src/core/mirror/status.ts";
-import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import type { SiteName } from "../../../support/virtual/site-network.ts";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
 import { valueOf } from "../../../support/virtual/virtual-cluster.ts";

@@ -29,8 +29,8 @@ import { requestVote, type PeerHandler } from "../../../../src/ports/peer-handle
 import { FutureTimestamps } from "../../../../src/node/membership/future-timestamps.ts";
 import { gather } from "../../../../src/core/response.ts";
 import { PeerServer } from "../../../../src/node/peers/peer-server.ts";
-import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 import { newerFormatRecord } from "../../../support/fakes/newer-version.ts";
 import { storageKeyOf, writeOf } from "../support.ts";

@@ -10,7 +10,7 @@ import { recordKey, type RecordKey } from "../../../../src/core/record-key.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import type { Replicas } from "../../../../src/ports/replicas.ts";
 import { Hints } from "../../../../src/node/repair/hints.ts";
-import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
+import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import {
   VirtualCluster,
   type VirtualClusterOptions,

@@ -11,7 +11,7 @@ import { encodeWriteResponse } from "../../../../src/core/messages/response.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { MissedWritesReporter } from "../../../../src/node/repair/missed-writes.ts";
 import type { OutgoingRequest } from "../../../../src/ports/transport.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 /** A reporter whose first report, of one key, is in flight. */

@@ -7,7 +7,7 @@ import { KvError } from "../../../../src/core/errors.ts";
 import { parseKey } from "../../../../src/core/ids.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { Repairs } from "../../../../src/node/repair/repairs.ts";
-import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
+import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 
 test.for([
   [100, 16],

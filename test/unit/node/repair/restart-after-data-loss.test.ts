@@ -5,7 +5,7 @@ import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseKey, type BucketName } from "../../../../src/core/ids.ts";
 import { partitionOfRecordKey, recordKey } from "../../../../src/core/record-key.ts";
 import { partitionsOf } from "../../../../src/core/resync/sources.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import { LATENCY_MS, valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 

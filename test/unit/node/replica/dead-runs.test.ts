@@ -8,7 +8,7 @@ import { parseKey, type Key } from "../../../../src/core/ids.ts";
 import type { ListResponse } from "../../../../src/core/messages/list.ts";
 import { partitionOfRecordKey, recordKey } from "../../../../src/core/record-key.ts";
 import { encodeRecord } from "../../../../src/core/version/lww/lww-record.ts";
-import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { ReplicaHarness, writeOf } from "../support.ts";
 
 interface Poll {

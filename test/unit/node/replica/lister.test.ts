@@ -11,7 +11,7 @@ import { timestampOfMs } from "../../../../src/core/hlc.ts";
 import { parseKey, type Key } from "../../../../src/core/ids.ts";
 import type { ListResponse, ListRequest } from "../../../../src/core/messages/list.ts";
 import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
-import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { storageKeyOf, refused, ReplicaHarness, writeOf, type ReplicaOptions } from "../support.ts";
 
 const PARTITIONS = Array.from({ length: 256 }, (_, partition) => partition);

@@ -3,7 +3,7 @@
 
 import { expect, test } from "vitest";
 import { utf8Text } from "../../../../src/core/encoding/bytes.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import {
   valueOf,
   VirtualCluster,

@@ -16,10 +16,10 @@ import { ScanServer } from "../../../../src/node/resync/scan-server.ts";
 import { ClientLoad } from "../../../../src/node/background/client-load.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import type { Storage } from "../../../../src/ports/storage.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
-import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
-import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
+import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 import { storageKeyOf, writeOf } from "../support.ts";
 

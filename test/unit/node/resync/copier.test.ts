@@ -15,9 +15,9 @@ import { changedConfig } from "../../../../src/core/layout/config-change.ts";
 import { Copier, RESTART_MS_MAX, type CopierModules } from "../../../../src/node/resync/copier.ts";
 import { ValueSeparatingStorage } from "../../../../src/node/store/value-separation.ts";
 import { additionOf } from "../../../../src/simulation/founders.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
-import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 const REQUEST_MS_MAX = 1_000;

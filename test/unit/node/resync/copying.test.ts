@@ -4,7 +4,7 @@
 import { expect, test } from "vitest";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import { FEATURES } from "../../../../src/core/releases/features.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 const OPTIONS = { requestTimeoutMaxMs: 1_000, requestTimeoutMs: 500 };

@@ -25,9 +25,9 @@ import { Directory } from "../../../../src/node/store/directory.ts";
 import { parseResyncEntry, RESYNC_KEY } from "../../../../src/node/resync/resync-entry.ts";
 import { firstEntries, ResyncState } from "../../../../src/node/resync/resync-state.ts";
 import type { StorageWrite } from "../../../../src/ports/storage.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
-import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
-import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
+import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 const N1 = parseNodeId("n1");

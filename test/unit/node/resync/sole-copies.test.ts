@@ -6,7 +6,7 @@ import { parseBucketName } from "../../../../src/core/ids.ts";
 import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
 import { salvageDatabase } from "../../../../src/node/resync/salvage.ts";
 import { metaKey } from "../../../../src/node/store/meta.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 

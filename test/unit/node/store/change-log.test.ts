@@ -8,7 +8,7 @@ import type { ClusterConfig } from "../../../../src/core/layout/cluster-config.t
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { ChangeLog } from "../../../../src/node/store/change-log.ts";
 import type { StorageWrite } from "../../../../src/ports/storage.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 
 const KEY = recordKey(DEFAULT_BUCKET, parseKey(Uint8Array.of(97)));
 /** More entries than one state write reserves sequence numbers for. */

@@ -13,8 +13,8 @@ import type { Layout } from "../../../../src/core/layout/layout.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { Directory } from "../../../../src/node/store/directory.ts";
 import { encodeMeta, decodeMeta } from "../../../../src/node/store/meta.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
-import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 
 const layoutOf = (peers: string): Layout => firstClusterConfig(parsePeers(peers)).layout;
 

@@ -8,7 +8,7 @@ import { discardWrongTrees } from "../../../../src/node/repair/tree-check.ts";
 import { CHECKPOINT_EVERY_MS } from "../../../../src/node/resumable-scan.ts";
 import { QuotaCounter } from "../../../../src/node/usage/quota-counter.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
-import type { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import type { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 import { keysOfPartitionZero, ReplicaHarness, writeOf } from "../support.ts";
 

@@ -9,7 +9,7 @@ import { recentOf } from "../../../../src/core/version/recent-writes.ts";
 import { digestOf, recordOf, type KvRecord } from "../../../../src/core/version/record.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
 import { RecordCache } from "../../../../src/node/store/record-cache.ts";
-import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
+import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { receivedRecord } from "../../../../src/core/messages/key-group.ts";
 import {
   decodeMetadataRecord,

@@ -6,7 +6,7 @@
 
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import {
   storageKeyOf,
   APPLIED,

@@ -13,8 +13,11 @@ import { sleep } from "../../../../src/ports/clock.ts";
 import { StorageError } from "../../../../src/ports/storage.ts";
 import { dotText, type Dot } from "../../../../src/core/version/dot.ts";
 import { TimestampLease } from "../../../../src/node/store/timestamp-lease.ts";
-import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
-import { VirtualTime, type VirtualClock } from "../../../../src/testing/virtual-clock.ts";
+import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
+import {
+  VirtualTime,
+  type VirtualClock,
+} from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 import { ACTOR } from "../support.ts";
 

@@ -12,8 +12,8 @@ import { TreeBuilder } from "../../../../src/node/repair/tree-builder.ts";
 import { TreeCheck } from "../../../../src/node/repair/tree-check.ts";
 import { decodeMeta, encodeMeta, metaKey } from "../../../../src/node/store/meta.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
-import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { withPrefix, inconsistentTrees } from "../../../support/virtual/stored-trees.ts";
 import {
   storageKeyOf,

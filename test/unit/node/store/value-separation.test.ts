@@ -11,8 +11,8 @@ import {
   SEPARATED_BYTES_MIN,
   ValueSeparatingStorage,
 } from "../../../../src/node/store/value-separation.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
-import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { storageKeyOf, textOf, writeOf } from "../support.ts";
 
 const SYNC = { sync: true };

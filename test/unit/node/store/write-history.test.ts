@@ -7,8 +7,8 @@ import { mergeRecent, recentOf } from "../../../../src/core/version/recent-write
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
 import { WriteHistory } from "../../../../src/node/store/history/write-history.ts";
 import type { Storage, StorageWrite } from "../../../../src/ports/storage.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain, writeIdOf } from "../../../support/virtual/virtual-cluster.ts";
 import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 

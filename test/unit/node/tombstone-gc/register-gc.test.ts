@@ -10,7 +10,7 @@ import { NO_BALLOT, timestampOfBallot } from "../../../../src/core/version/stron
 import { unconfirmedBytes } from "../../../../src/core/version/unconfirmed.ts";
 import { Node } from "../../../../src/node/node.ts";
 import { GcWatermark } from "../../../../src/node/store/gc-watermark.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import { previousReleaseNode } from "../../../support/previous-release/node.ts";
 import { needsPreviousReleases, RELEASE_0_5_0 } from "../../../support/previous-release/release.ts";
 import {

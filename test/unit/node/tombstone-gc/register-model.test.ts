@@ -2,7 +2,7 @@
 // its rules are sufficient and that each one is necessary.
 
 import { expect, test } from "vitest";
-import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { RegisterModel, RULES, type Rule } from "./register-model.ts";
 
 const SEEDS = 2_000;

@@ -2,7 +2,7 @@
 // sufficient and that each one is necessary.
 
 import { expect, test } from "vitest";
-import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { RULES, SiblingsModel, type Rule } from "./siblings-model.ts";
 
 const SEEDS = 300;

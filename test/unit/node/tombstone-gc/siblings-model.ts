@@ -21,7 +21,7 @@ import {
 } from "../../../../src/core/version/siblings/stale-siblings.ts";
 import { seenBy } from "../../../../src/core/version/siblings/successor.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
-import type { SeededRng } from "../../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 
 /** The rules of docs/design/005-tombstone-gc.md for `siblings` keys. The model can omit any one of them. */

@@ -11,7 +11,7 @@ import {
   recordKey,
   type RecordKey,
 } from "../../../../src/core/record-key.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import {
   valueOf,
   VirtualCluster,

@@ -6,9 +6,9 @@ import { expect, test } from "vitest";
 import { msOfTimestamp, NO_TIMESTAMP } from "../../../../src/core/hlc.ts";
 import { GcWatermark } from "../../../../src/node/store/gc-watermark.ts";
 import { TombstoneGc } from "../../../../src/node/tombstone-gc/tombstone-gc.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
-import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 

@@ -16,8 +16,8 @@ import { FEATURES } from "../../../../src/core/releases/features.ts";
 import { suspendAwareClock } from "../../../../src/node/io/suspend-aware-clock.ts";
 import { EpochDrain } from "../../../../src/node/transfer/epoch-drain.ts";
 import { additionOf, clusterConfigOf } from "../../../../src/simulation/founders.ts";
-import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
-import { VirtualClock, VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
+import { VirtualClock, VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import {
   LATENCY_MS,
   VirtualCluster,

@@ -13,9 +13,9 @@ import { partitionOfRecordKey, recordKey } from "../../../../src/core/record-key
 import { metaKey, encodeMeta } from "../../../../src/node/store/meta.ts";
 import { HandoffCleanup } from "../../../../src/node/transfer/handoff-cleanup.ts";
 import { ValueSeparatingStorage } from "../../../../src/node/store/value-separation.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
-import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 const DRAIN_MS = 1_000;

@@ -3,8 +3,8 @@ import { parseNodeId } from "../../../../src/core/ids.ts";
 import { changedConfig, type ConfigChange } from "../../../../src/core/layout/config-change.ts";
 import { InboundTransfers } from "../../../../src/node/transfer/inbound-transfers.ts";
 import { additionOf, clusterConfigOf } from "../../../../src/simulation/founders.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
-import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
+import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 
 const id = parseNodeId("n4");
 

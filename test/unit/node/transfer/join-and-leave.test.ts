@@ -6,7 +6,7 @@ import { parseBucketName } from "../../../../src/core/ids.ts";
 import type { ConfigChange } from "../../../../src/core/layout/config-change.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import { additionOf } from "../../../../src/simulation/founders.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import { failureOf, valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { sleep } from "../../../../src/ports/clock.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 
 /** Longer than the failure detector's timeout. */

@@ -8,8 +8,8 @@ import type { HeartbeatResponse } from "../../../../src/core/messages/heartbeat.
 import { Stage } from "../../../../src/node/transfer/stage.ts";
 import { Transfers } from "../../../../src/node/transfer/transfers.ts";
 import { additionOf, clusterConfigOf } from "../../../../src/simulation/founders.ts";
-import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 
 const [N1, N2, N3, N4] = ["n1", "n2", "n3", "n4"].map(parseNodeId) as [

@@ -10,7 +10,7 @@ import { FORMAT_RELEASE } from "../../../../src/core/releases/features.ts";
 import { finaliseChange } from "../../../../src/core/layout/finalisation.ts";
 import { clusterConfigJson } from "../../../../src/core/layout/config-json.ts";
 import { salvageDatabase } from "../../../../src/node/resync/salvage.ts";
-import { MemoryDisk } from "../../../../src/testing/memory-storage.ts";
+import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import { encodeMeta, decodeMeta } from "../../../../src/node/store/meta.ts";
 import {
   failureOf,

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { Charge } from "../../../../src/core/usage/quota.ts";
 import { ExpiringSums } from "../../../../src/node/store/quotas/expiring-sums.ts";
-import { SeededRng } from "../../../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 
 const TTLS_MS = [undefined, 1, 900, 2_000, 60_000, 200_000];
 

@@ -10,8 +10,8 @@ import { encodeRecord } from "../../../../src/core/version/lww/lww-record.ts";
 import { UsageCounter } from "../../../../src/node/usage/usage-counter.ts";
 import type { MetadataStorage } from "../../../../src/ports/storage.ts";
 import { clusterConfigOf } from "../../../../src/simulation/founders.ts";
-import { RecordingTelemetry } from "../../../../src/testing/recording-telemetry.ts";
-import { VirtualTime } from "../../../../src/testing/virtual-clock.ts";
+import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
+import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 import { writeOf } from "../support.ts";
 

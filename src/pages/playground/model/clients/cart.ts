@@ -1,4 +1,7 @@
-import type { Addition, CollectionRead } from "../../../../checker/collection-operation.ts";
+import type {
+  Addition,
+  CollectionRead,
+} from "../../../../test-bench/checker/collection-operation.ts";
 import { hasCode } from "../../../../core/errors.ts";
 import { etagOf } from "../../../../core/version/etag.ts";
 import type { ReadResult, WriteResult } from "../../../../ports/operations.ts";

@@ -1,5 +1,5 @@
-import type { CollectionOperation } from "../../../../checker/collection-operation.ts";
-import type { Operation } from "../../../../checker/history.ts";
+import type { CollectionOperation } from "../../../../test-bench/checker/collection-operation.ts";
+import type { Operation } from "../../../../test-bench/checker/history.ts";
 import type { KvError } from "../../../../core/errors.ts";
 import type { Sizes } from "./requests.ts";
 

@@ -1,4 +1,4 @@
-import type { Causality, Operation } from "../../../../checker/history.ts";
+import type { Causality, Operation } from "../../../../test-bench/checker/history.ts";
 import { SIBLINGS_MAX } from "../../../../core/buckets/bucket.ts";
 import { dotText } from "../../../../core/version/dot.ts";
 import type { Version } from "../../../../core/version/version.ts";

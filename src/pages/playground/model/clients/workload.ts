@@ -1,5 +1,5 @@
-import type { SeededRng } from "../../../../testing/seeded-rng.ts";
-import type { VirtualTime } from "../../../../testing/virtual-clock.ts";
+import type { SeededRng } from "../../../../simulation/adapters/seeded-rng.ts";
+import type { VirtualTime } from "../../../../simulation/adapters/virtual-clock.ts";
 import type { Client } from "./client.ts";
 
 const PAUSE_MS = 40;

@@ -3,9 +3,12 @@ import { parseNodeId, type NodeId } from "../../../../core/ids.ts";
 import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
 import { partitionOfRecordKey } from "../../../../core/record-key.ts";
 import { clusterConfigOf } from "../../../../simulation/founders.ts";
-import { InProcessNetwork, type Message } from "../../../../testing/in-process-network.ts";
-import { SeededRng } from "../../../../testing/seeded-rng.ts";
-import { VirtualTime } from "../../../../testing/virtual-clock.ts";
+import {
+  InProcessNetwork,
+  type Message,
+} from "../../../../simulation/adapters/in-process-network.ts";
+import { SeededRng } from "../../../../simulation/adapters/seeded-rng.ts";
+import { VirtualTime } from "../../../../simulation/adapters/virtual-clock.ts";
 import { ADDRESS, storedValues } from "./stored-values.ts";
 import { PlayingMachine } from "./playing-machine.ts";
 import { summaryOf } from "./message-summary.ts";

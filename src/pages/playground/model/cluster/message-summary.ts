@@ -10,7 +10,7 @@ import {
 import { equalBytes } from "../../../../core/encoding/bytes.ts";
 import { decodeRequest, type PeerRequest } from "../../../../core/messages/request.ts";
 import { partitionOfRecordKey } from "../../../../core/record-key.ts";
-import type { Message } from "../../../../testing/in-process-network.ts";
+import type { Message } from "../../../../simulation/adapters/in-process-network.ts";
 import { ADDRESS, valuesOf } from "./stored-values.ts";
 
 /** A summary of a message about the key. It is part of the checksum in shared links, so its strings must not change. */

@@ -5,7 +5,7 @@ import { PEER_REPORTS_MS_MAX } from "../../../../node/resync/resync.ts";
 import { sleep } from "../../../../ports/clock.ts";
 import { Machine, type MachineModules } from "../../../../simulation/machine.ts";
 import type { NodeId } from "../../../../core/ids.ts";
-import { MemoryDisk } from "../../../../testing/memory-storage.ts";
+import { MemoryDisk } from "../../../../simulation/adapters/memory-storage.ts";
 
 /** How long an fsync takes. */
 const SYNC_MS = 1;

@@ -1,14 +1,14 @@
-import { asIfStrict } from "../../../../checker/collections/as-if-strict.ts";
-import { setFull } from "../../../../checker/collections/set-full.ts";
+import { asIfStrict } from "../../../../test-bench/checker/collections/as-if-strict.ts";
+import { setFull } from "../../../../test-bench/checker/collections/set-full.ts";
 import {
   isOfCollection,
   isOfRegister,
   type AnyOperation,
   type Checker,
   type History,
-} from "../../../../checker/history.ts";
-import { lostSiblings } from "../../../../checker/guarantees/lost-siblings.ts";
-import { regular } from "../../../../checker/guarantees/regular.ts";
+} from "../../../../test-bench/checker/history.ts";
+import { lostSiblings } from "../../../../test-bench/checker/guarantees/lost-siblings.ts";
+import { regular } from "../../../../test-bench/checker/guarantees/regular.ts";
 import type { Mode } from "../../../../core/buckets/bucket.ts";
 import type { ClientOp } from "../clients/history.ts";
 

@@ -1,4 +1,4 @@
-import type { SeededRng } from "../../../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../../../src/simulation/adapters/seeded-rng.ts";
 
 /** A node or client. It yields the steps that it sends, and is resumed with their results. */
 export type Process<T = void> = Generator<() => unknown, T, unknown>;

@@ -2,7 +2,7 @@
 // each one is necessary.
 
 import { expect, test } from "vitest";
-import { SeededRng } from "../../../../../src/testing/seeded-rng.ts";
+import { SeededRng } from "../../../../../src/simulation/adapters/seeded-rng.ts";
 import { RULES, type Rule } from "./rules.ts";
 import { TransactionModel } from "./transaction-model.ts";
 

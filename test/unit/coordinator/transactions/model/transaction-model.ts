@@ -1,4 +1,4 @@
-import type { SeededRng } from "../../../../../src/testing/seeded-rng.ts";
+import type { SeededRng } from "../../../../../src/simulation/adapters/seeded-rng.ts";
 import type { Rule } from "./rules.ts";
 import { FAULTS_END, Scheduler, send, type Process } from "./scheduler.ts";
 

@@ -14,7 +14,7 @@ import { KnownUsers } from "../../../../../src/node/io/http/known-users.ts";
 import { systemClock } from "../../../../../src/node/io/system-clock.ts";
 import type { Mirrors } from "../../../../../src/ports/mirrors.ts";
 import type { ReadResult } from "../../../../../src/ports/operations.ts";
-import { RecordingTelemetry } from "../../../../../src/testing/recording-telemetry.ts";
+import { RecordingTelemetry } from "../../../../../src/simulation/adapters/recording-telemetry.ts";
 import { send } from "../../../../support/http/raw-http.ts";
 import { temporaryFolder } from "../../../../support/temporary-folder.ts";
 import { fetchFrom, INITIAL_CONFIG, startApi } from "../api.ts";

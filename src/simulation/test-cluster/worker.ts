@@ -1,0 +1,28 @@
+// The thread of a test cluster. Here the nodes are out of reach of a test framework's fake timers and module loader.
+import { parentPort, workerData } from "node:worker_threads";
+import { KvError, messageOf, type ErrorCode } from "../../core/errors.ts";
+import { MemoryCluster, type MemoryClusterOptions } from "./memory-cluster.ts";
+
+export type Command =
+  | { readonly method: "open" | "reset"; readonly argument?: undefined }
+  | { readonly method: "advanceTime"; readonly argument: number }
+  | { readonly method: "stopNode" | "startNode"; readonly argument: string };
+
+export type Response =
+  | { readonly result: unknown }
+  | { readonly code: ErrorCode; readonly detail: string };
+
+let cluster: MemoryCluster | undefined;
+
+async function execute({ method, argument }: Command): Promise<Response> {
+  try {
+    cluster ??= new MemoryCluster(workerData as MemoryClusterOptions);
+    return { result: await cluster[method](argument as never) };
+  } catch (error) {
+    return { code: error instanceof KvError ? error.code : "internal", detail: messageOf(error) };
+  }
+}
+
+parentPort?.on("message", (command: Command) => {
+  void execute(command).then((response) => parentPort?.postMessage(response));
+});

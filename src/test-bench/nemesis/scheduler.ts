@@ -1,0 +1,128 @@
+import { renameSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { SeededRng } from "../../simulation/adapters/seeded-rng.ts";
+import { FAULTS_FILE, type FaultSpan, type Recorder } from "../workload/recorder.ts";
+import { shuffled } from "../../simulation/adapters/shuffled.ts";
+
+export interface Timing {
+  /** The longest pause before a fault. */
+  readonly pauseMsMax: number;
+  readonly faultMsMin: number;
+  readonly faultMsMax: number;
+  /** How often a second fault of another kind joins the first one. */
+  readonly pairShare: number;
+}
+
+/** At least six faults a minute. */
+export const TIMING: Timing = {
+  pauseMsMax: 3_000,
+  faultMsMin: 2_000,
+  faultMsMax: 6_000,
+  pairShare: 0.25,
+};
+
+interface Described extends Pick<FaultSpan, "witness"> {
+  /** What was done to which nodes. */
+  readonly what: string;
+}
+
+interface ScheduledFault<Active> {
+  readonly name: string;
+  begin(): Promise<Active> | Active;
+}
+
+export interface Schedule<Active> extends Timing {
+  readonly faults: readonly ScheduledFault<Active>[];
+  /** Undoes the faults, which are given in the order of their injection. */
+  end(active: readonly Active[]): Promise<void>;
+}
+
+export interface SchedulerModules {
+  readonly rng: SeededRng;
+  readonly recorder: Pick<Recorder, "now">;
+  /** The run's folder. Its file of faults is always up to date, in case the process is killed. */
+  readonly folder: string;
+}
+
+/** Injects faults determined by its seed, one or two at a time, until it is stopped. */
+export class FaultScheduler<Active extends Described> {
+  /** Resolves after `stop`. Rejects as soon as a fault cannot be injected or undone. */
+  readonly finished: Promise<void>;
+  readonly #schedule: Schedule<Active>;
+  readonly #modules: SchedulerModules;
+  readonly #stopped = new AbortController();
+  readonly #spans: FaultSpan[] = [];
+  #left: ScheduledFault<Active>[] = [];
+
+  constructor(schedule: Schedule<Active>, modules: SchedulerModules) {
+    this.#schedule = schedule;
+    this.#modules = modules;
+    this.finished = this.#run();
+    // `stop` reports a failure; until then the rejection must not count as unhandled.
+    this.finished.catch(() => undefined);
+  }
+
+  /** Resolves when all faults are undone. @throws if a fault could not be injected or undone. */
+  stop(): Promise<void> {
+    this.#stopped.abort();
+    return this.finished;
+  }
+
+  /** Records that no fault is active any more. */
+  recordHealed(): void {
+    for (const span of this.#spans) span.end ??= this.#modules.recorder.now();
+    this.#save();
+  }
+
+  async #run(): Promise<void> {
+    const { rng, recorder } = this.#modules;
+    const { faults, pauseMsMax, faultMsMin, faultMsMax } = this.#schedule;
+    this.#save();
+    if (faults.length === 0) return;
+    while (!this.#stopped.signal.aborted) {
+      await this.#pause(rng.fraction() * pauseMsMax);
+      if (this.#stopped.signal.aborted) return;
+      const next = this.#next();
+      const lastingMs = faultMsMin + rng.fraction() * (faultMsMax - faultMsMin);
+      const active: Active[] = [];
+      for (const fault of next) active.push(await this.#begin(fault));
+      const from = recorder.now();
+      await this.#pause(lastingMs);
+      for (const span of this.#spans.slice(-next.length))
+        span.active = { from, to: recorder.now() };
+      await this.#schedule.end(active);
+      this.recordHealed();
+    }
+  }
+
+  /** Each fault comes up once before any comes up again, so that a short run has all of them. */
+  #next(): readonly ScheduledFault<Active>[] {
+    const { rng } = this.#modules;
+    const { faults, pairShare } = this.#schedule;
+    if (this.#left.length === 0) this.#left = [...shuffled(faults, rng)];
+    return this.#left.splice(rng.fraction() < pairShare ? -2 : -1).toReversed();
+  }
+
+  async #begin(fault: ScheduledFault<Active>): Promise<Active> {
+    const begin = this.#modules.recorder.now();
+    // Saved first, because an injection that fails may still have had an effect.
+    const span = { fault: fault.name, what: "injection not completed", begin, end: null };
+    this.#spans.push(span);
+    this.#save();
+    const active = await fault.begin();
+    Object.assign(span, { what: active.what, witness: active.witness });
+    this.#save();
+    return active;
+  }
+
+  #save(): void {
+    const file = join(this.#modules.folder, FAULTS_FILE);
+    writeFileSync(`${file}.new`, this.#spans.map((span) => `${JSON.stringify(span)}\n`).join(""));
+    renameSync(`${file}.new`, file);
+  }
+
+  async #pause(ms: number): Promise<void> {
+    await sleep(ms, undefined, { signal: this.#stopped.signal }).catch(() => undefined);
+  }
+}

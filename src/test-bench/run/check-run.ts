@@ -1,0 +1,153 @@
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { checkAll } from "../checker/check-all.ts";
+import { checkersFor } from "../checker/checkers-for.ts";
+import { asIfStrict } from "../checker/collections/as-if-strict.ts";
+import { countsByOperation } from "../report/operation-counts.ts";
+import { anomaliesOf, type Report } from "../report/report.ts";
+import { faultEffects } from "./fault-effects.ts";
+import { TIMEOUT_MS, type TestEnding } from "./run-test.ts";
+import { lostSiblings } from "../checker/guarantees/lost-siblings.ts";
+import {
+  allOperations,
+  isRead,
+  type AnyOperation,
+  type Checker,
+  type History,
+} from "../checker/history.ts";
+import { parseHistory } from "../checker/lines/history-lines.ts";
+import { FAULTS_FILE, HISTORY_FILE, type FaultSpan } from "../workload/recorder.ts";
+
+/** How long a write may be in flight beyond its timeout, on a busy machine. */
+const OVERDUE_MS_MAX = 2_000;
+
+export const RUN_FILE = "run.json";
+
+/** What a report needs besides the history and the faults. It is saved before the test, and again after it. */
+export interface RunRecord {
+  readonly name: string;
+  /** The command that repeats the test. */
+  readonly command: string;
+  readonly namespace: string;
+  /** How to remove the namespace by hand. */
+  readonly removal: string;
+  /** The command that undoes the faults; undefined if the test has none. */
+  readonly heal?: string | undefined;
+  readonly asIfStrict: boolean;
+  /** The timeout of one operation. Runs of 0.7.0 and earlier did not record it. */
+  readonly timeoutMs?: number | undefined;
+  /** undefined if the clients were never stopped. */
+  readonly ending?: TestEnding | undefined;
+}
+
+export function saveRun(folder: string, run: RunRecord): void {
+  writeFileSync(join(folder, RUN_FILE), `${JSON.stringify(run, undefined, 2)}\n`);
+}
+
+export function readRun(folder: string): RunRecord {
+  const run = JSON.parse(readFileSync(join(folder, RUN_FILE), "utf8")) as Partial<RunRecord> | null;
+  const texts = [run?.name, run?.command, run?.namespace, run?.removal];
+  if (texts.every((text) => typeof text === "string")) return run as RunRecord;
+  throw new Error(`${RUN_FILE} was not written by kv test run`);
+}
+
+/** Checks a test from its files. */
+export function checkRun(folder: string, run: Omit<RunRecord, "namespace" | "removal">): Report {
+  const { name, command, ending, heal, timeoutMs = TIMEOUT_MS } = run;
+  const recorded = readHistory(folder);
+  const history = ending === undefined ? beforeMissingWrites(recorded, timeoutMs) : recorded;
+  const checked = run.asIfStrict ? asIfStrict(history) : history;
+  const faults = readFaults(folder);
+  const effects = faultEffects(history, faults);
+  const isComplete = ending !== undefined && ending.incomplete === undefined;
+  return {
+    name,
+    command,
+    history,
+    faults,
+    findings: checkAll(checked, checkersFor(checked).map(withoutReplicas)),
+    anomalies: run.asIfStrict
+      ? []
+      : anomaliesOf(history).filter(({ verdict }) => verdict === "false"),
+    neverSeen: [
+      ...(hasAcknowledgedWrite(history) ? [] : ["a write was acknowledged"]),
+      ...(ending?.neverSeen ?? (isComplete ? unrecordedGaps(history, faults) : [])),
+      ...(heal === undefined || faults.length > 0 ? [] : ["a fault was injected"]),
+      ...effects.neverSeen,
+    ],
+    warnings: effects.warnings,
+    errors: ending?.errors,
+    incomplete:
+      ending === undefined
+        ? "it ended abruptly, so its last seconds are not checked"
+        : ending.incomplete,
+  };
+}
+
+/** A test has no dumps of the replicas. Its final reads at R = N take their place. */
+function withoutReplicas(checker: Checker): Checker {
+  return checker === lostSiblings ? (it) => lostSiblings(it, { needsReplicas: false }) : checker;
+}
+
+/** For a folder from 0.6.0. Its run did not wait for evidence, so less is required of it. */
+function unrecordedGaps(history: Report["history"], faults: Report["faults"]): readonly string[] {
+  const failing = countsByOperation(history).filter(({ ok }) => ok === 0);
+  const healed = faults.at(-1)?.end ?? undefined;
+  const isRecovered = healed === undefined || hasAcknowledgedWrite(history, healed);
+  return [
+    ...failing.map(({ operation }) => `a successful ${operation}`),
+    ...(isRecovered ? [] : ["a successful write after the last heal"]),
+  ];
+}
+
+function hasAcknowledgedWrite(history: History, since = 0): boolean {
+  return allOperations(history).some(
+    (it) => it.outcome === "ok" && it.call >= since && !isRead(it),
+  );
+}
+
+function readFaults(folder: string): readonly FaultSpan[] {
+  return linesOf(join(folder, FAULTS_FILE)).map((line) => JSON.parse(line) as FaultSpan);
+}
+
+/** @throws Error that names the first malformed line */
+function readHistory(folder: string): History {
+  const file = join(folder, HISTORY_FILE);
+  const lines = linesOf(file);
+  // A run may die before its first operation has ended.
+  if (lines.length === 0) return { operations: [], replicas: [] };
+  const parsed = parseHistory(lines);
+  if (parsed.kind === "history") return parsed.history;
+  const [first] = parsed.lines;
+  throw new Error(`${file}, line ${first?.line}: ${first?.problem}`);
+}
+
+/**
+ * The part of a killed run's history that can be checked. An operation is recorded when it ends, so the writes in flight
+ * are missing, and a read of their values would look like a violation. They all began after the cut-off.
+ */
+function beforeMissingWrites(history: History, timeoutMs: number): History {
+  const { operations, collections = [], transactions } = history;
+  const last = allOperations(history).reduce(
+    (latest, { call, end = call }) => Math.max(latest, end),
+    0,
+  );
+  const cutoff = last - (timeoutMs + OVERDUE_MS_MAX) * 1e6;
+  const asOfCutoff = <O extends AnyOperation>(operation: O): readonly O[] => {
+    const { call, end = call, outcome } = operation;
+    if (end <= cutoff) return [operation];
+    if (call > cutoff || isRead(operation) || outcome === "not-applied") return [];
+    return [{ ...operation, outcome: "unknown", end: undefined, result: undefined }];
+  };
+  return {
+    ...history,
+    operations: operations.flatMap(asOfCutoff),
+    collections: collections.flatMap(asOfCutoff),
+    transactions: transactions?.flatMap(asOfCutoff),
+  };
+}
+
+/** Without a last line that a killed process wrote only in part. */
+function linesOf(file: string): readonly string[] {
+  return existsSync(file) ? readFileSync(file, "utf8").split("\n").slice(0, -1) : [];
+}

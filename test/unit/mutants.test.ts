@@ -1,0 +1,11 @@
+// A mutant is a deliberate bug that the simulator patches into the build as text, to prove that its checkers find it.
+import { expect, test } from "vitest";
+import { editedModules } from "../support/build-of.ts";
+import { MUTANTS } from "../support/mutants/table.ts";
+
+test.each([...MUTANTS.keys()])(
+  "the patch for the deliberate bug '%s' still applies to the build",
+  (mutant) => {
+    expect(editedModules(mutant).size).toBeGreaterThan(0);
+  },
+);
