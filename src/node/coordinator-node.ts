@@ -241,15 +241,15 @@ function refusalOf(
   member: { readonly peer: NodeId; readonly nodeInfo: NodeInfo | undefined },
 ): string | undefined {
   if (clusterConfig.layout.isDead(member.peer)) return removalOf(clusterConfig, member);
-  return refusalOfPeer({ id, finality: clusterConfig.finality }, member);
+  return refusalOfPeer({ id, finalisation: clusterConfig.finalisation }, member);
 }
 
-function nodeInfoOf({ finality, layout }: ClusterConfig, to: NodeId): NodeInfo {
+function nodeInfoOf({ finalisation, layout }: ClusterConfig, to: NodeId): NodeInfo {
   return {
     release: VERSION,
     features: Object.keys(FEATURES),
     since: 0,
-    identity: finality?.identity,
+    identity: finalisation?.identity,
     established: layout.isEstablished(to),
     role: "coordinator",
   };

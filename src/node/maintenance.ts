@@ -25,7 +25,7 @@ import type { TombstoneGcOptions } from "./tombstone-gc/tombstone-gc.ts";
 import type { Ownership } from "./ownership.ts";
 import type { Membership } from "./membership/membership.ts";
 import type { MemberReplicas } from "./peers/member-replicas.ts";
-import { AntiEntropy, type AntiEntropyOptions } from "./repair/anti-entropy.ts";
+import { Scrub, type AntiEntropyOptions } from "./repair/scrub.ts";
 import { Hints } from "./repair/hints.ts";
 import { DamageRepair } from "./repair/damage-repair.ts";
 import { LeaseRevoker } from "./repair/lease-revoker.ts";
@@ -68,7 +68,7 @@ interface MaintenanceModules {
 
 /** A member's background tasks: repair, tombstone GC, rebalancing and automatic configuration changes. */
 export class Maintenance {
-  readonly antiEntropy: AntiEntropy;
+  readonly scrub: Scrub;
   readonly changeRecovery: ChangeRecovery;
   readonly compaction: LocalCompaction;
   readonly convergence: LocalConvergence;
@@ -100,7 +100,7 @@ export class Maintenance {
 
     this.#barrier = new SyncBarrier({ ...modules, self, resync: ownership.resync });
     const scrubbing = { barrier: this.#barrier, clientLoad, commits, repair, storage, tombstoneGc };
-    this.antiEntropy = new AntiEntropy(options, { ...modules, ...scrubbing });
+    this.scrub = new Scrub(options, { ...modules, ...scrubbing });
     this.treeExchange = createTreeExchange(options, modules);
     this.changeRecovery = new ChangeRecovery({ changes, clock, configManager, telemetry });
     this.enrolment = new VoterEnrolment({
@@ -142,12 +142,12 @@ export class Maintenance {
     this.compaction = new LocalCompaction(options, {
       ...modules,
       self,
-      scrub: this.antiEntropy,
+      scrub: this.scrub,
       sweeper: this.#sweeper,
       tombstoneGc,
     });
     this.#remote = [
-      this.antiEntropy,
+      this.scrub,
       this.changeRecovery,
       this.enrolment,
       this.finaliser,
@@ -327,7 +327,7 @@ function createDamageRepair(
 function createConvergence(
   { id }: MaintenanceOptions,
   { clock, configManager, ownership, store, telemetry }: MaintenanceModules,
-  { antiEntropy, treeExchange }: Pick<Maintenance, "antiEntropy" | "treeExchange">,
+  { scrub, treeExchange }: Pick<Maintenance, "scrub" | "treeExchange">,
 ): LocalConvergence {
   const knownGap = (): string | undefined => {
     if (!ownership.resync.isFullyInSync) return "it is resyncing";
@@ -337,7 +337,7 @@ function createConvergence(
       return "it has missed writes, and has too little disk space to fetch them";
     return store.quarantine.isEmpty ? undefined : "it has corrupt records in quarantine";
   };
-  const startScrub = (): void => antiEntropy.returned();
+  const startScrub = (): void => scrub.requestPass();
   return new LocalConvergence({ self: id, clock, knownGap, startScrub, telemetry, treeExchange });
 }
 

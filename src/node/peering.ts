@@ -176,7 +176,7 @@ export class Peering {
         membership.connected(peer);
         this.#heartbeats.beat(peer);
         maintenance.treeExchange.onMissed();
-        maintenance.antiEntropy.returned();
+        maintenance.scrub.requestPass();
       },
     });
   }

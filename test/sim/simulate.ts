@@ -52,7 +52,7 @@ export async function simulate(
   if ((scenario.coordination ?? scenario.retries) !== undefined && upgrade === undefined) {
     // Until then, touches and increments are refused, and delayed attempts are not guarded against.
     // Messages are already being lost, and a lost vote costs 20 s.
-    const isFinal = (): boolean => world.now.members.every((it) => it.clusterConfig?.finality);
+    const isFinal = (): boolean => world.now.members.every((it) => it.clusterConfig?.finalisation);
     await time.runUntil(isFinal, { withinMs: RUN_MS_MAX });
   }
   const nemesis = scenario.loneFaults === true ? new SingleNodeFaults(world) : new Nemesis(world);

@@ -26,7 +26,7 @@ export function longestChangesRequest({
   const ids = Array.from({ length: members }, (_, at) =>
     parseNodeId(`${at}`.padStart(idLength, "n")),
   );
-  const clusterConfig = { finality: { release, identity: "0".repeat(16) } };
+  const clusterConfig = { finalisation: { release, identity: "0".repeat(16) } };
   const cursor = cursorText(
     { followed: { bucket, prefix }, clusterConfig, members: ids },
     {

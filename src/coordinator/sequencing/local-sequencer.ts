@@ -318,12 +318,12 @@ function planOf(
     step,
   }: SequencerRequest,
   { properties, replicas }: { readonly properties: Bucket; readonly replicas: ReplicaSet },
-  { version, finality, mirrors }: ClusterConfig,
+  { version, finalisation, mirrors }: ClusterConfig,
   deadline: Deadline,
 ): SequencerPlan {
   const hasTtl = (ttlSeconds ?? properties.ttlSeconds) !== undefined;
   const hasLeases =
-    hasTtl && properties.mode === "strong" && isFinal({ finality }, FEATURES.leases.since);
+    hasTtl && properties.mode === "strong" && isFinal({ finalisation }, FEATURES.leases.since);
   return {
     intent,
     key,

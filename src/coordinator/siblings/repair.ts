@@ -23,7 +23,7 @@ export async function repair(
 
 /**
  * Sends the record without its expired siblings to all replicas concurrently, so that none of them appears stale. An
- * unreachable replica gets it in the next anti-entropy pass.
+ * unreachable replica gets it in the next scrub pass.
  */
 export function dropExpired(
   { key, preferenceList, deadline }: Pick<WriteBackPlan, "key" | "preferenceList" | "deadline">,

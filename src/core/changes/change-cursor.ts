@@ -40,7 +40,7 @@ export interface FeedScope {
 /** What a cursor is valid for. */
 export interface CursorScope {
   readonly followed: FeedScope;
-  readonly clusterConfig: Pick<ClusterConfig, "finality" | "gone" | "voters">;
+  readonly clusterConfig: Pick<ClusterConfig, "finalisation" | "removedDirectories" | "voters">;
   /** The members that store a part of the bucket. Positions of other nodes are dropped, so cursors do not grow. */
   readonly members: readonly NodeId[];
 }
@@ -190,10 +190,10 @@ function positionsIn(
   return positions;
 }
 
-function checkIdentity({ finality }: CursorScope["clusterConfig"], identity: string): void {
-  if (finality === undefined || finality.identity === identity) return;
+function checkIdentity({ finalisation }: CursorScope["clusterConfig"], identity: string): void {
+  if (finalisation === undefined || finalisation.identity === identity) return;
   throw cursorTooOld(
-    `another cluster issued the cursor (identity ${identity}; this cluster is ${finality.identity})`,
+    `another cluster issued the cursor (identity ${identity}; this cluster is ${finalisation.identity})`,
   );
 }
 
@@ -201,12 +201,15 @@ function checkIdentity({ finality }: CursorScope["clusterConfig"], identity: str
  * For cursors without a cluster identity: directory ids are random, so any that this cluster has or had identifies it.
  */
 function checkDirectories(
-  { gone, voters }: CursorScope["clusterConfig"],
+  { removedDirectories, voters }: CursorScope["clusterConfig"],
   positions: readonly LogPosition[],
 ): void {
   if (voters === undefined) return;
   const current = new Set(voters.values());
-  if (positions.some(({ directory }) => current.has(directory) || gone?.has(directory))) return;
+  if (
+    positions.some(({ directory }) => current.has(directory) || removedDirectories?.has(directory))
+  )
+    return;
   throw cursorTooOld(
     "another cluster issued the cursor, or every data directory has been replaced since",
   );

@@ -42,10 +42,11 @@ export function handedOverCursor(
   text: string,
 ): ChangeCursor | undefined {
   const { handover, peerIdentity: identity } = mirror ?? {};
-  const { finality } = scope.clusterConfig;
+  const { finalisation } = scope.clusterConfig;
   if (handover === undefined || handover.epoch !== mirror?.epoch) return undefined;
-  if (!finality || identity === undefined || identityOfCursor(text) !== identity) return undefined;
-  const clusterConfig = { finality: { ...finality, identity } };
+  if (!finalisation || identity === undefined || identityOfCursor(text) !== identity)
+    return undefined;
+  const clusterConfig = { finalisation: { ...finalisation, identity } };
   const cursor = parseCursor({ ...scope, clusterConfig }, text);
   const { fence } = cursor.snapshot?.hasCopy === false ? cursor.snapshot : cursor;
   return cursor.since === handover.since && fence >= handover.collectedUpTo ? cursor : undefined;

@@ -27,7 +27,7 @@ export interface ClusterConfig extends BucketNames, MirrorConfig {
   /** The `partitionSegments` of the removed buckets that had it. Release 0.7.0 needs it to list their records. */
   readonly removedSegments?: ReadonlyMap<BucketName, number> | undefined;
   /** undefined: a member may still roll back to release 0.1.0. */
-  readonly finality?: Finalisation | undefined;
+  readonly finalisation?: Finalisation | undefined;
   /**
    * The members whose majority decides the next configuration, each with the id of the data directory to which its vote
    * is bound. A member that loses its directory has no vote until it is enrolled again. undefined: release 0.2.0 may
@@ -42,7 +42,7 @@ export interface ClusterConfig extends BucketNames, MirrorConfig {
   /**
    * Data directory ids of removed members. They are never readmitted, because their data may have since been deleted.
    */
-  readonly gone?: ReadonlySet<string> | undefined;
+  readonly removedDirectories?: ReadonlySet<string> | undefined;
   /** The rate limit for transfers, in bytes per second and member; undefined: each member uses its own option. */
   readonly transferLimit?: number | undefined;
 }

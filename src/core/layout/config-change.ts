@@ -35,7 +35,7 @@ import { parsePlan, planJson } from "./plan-json.ts";
 import {
   changedVoters,
   checkVotesWithout,
-  parseGone,
+  parseDirectoryIds,
   parseVoterChange,
   parseVoters,
   voterChangeJson,
@@ -204,7 +204,7 @@ export function parseChange(json: unknown): ConfigChange | undefined {
     return parsed && { kind, ...parsed, ...(voters && { voters: Object.fromEntries(voters) }) };
   }
   if (kind === "advance") {
-    const gone = parseGone(goneJson) ?? [];
+    const gone = parseDirectoryIds(goneJson) ?? [];
     if (typeof epoch !== "number") return undefined;
     return { kind, epoch, ...(goneJson !== undefined && { gone: [...gone] }) };
   }

@@ -13,7 +13,7 @@ import { memberJson, parseMember } from "./member-change.ts";
 import type { Bucket, ReplicaSizes } from "./replica-set.ts";
 import type { KeptOrders } from "./preference-lists.ts";
 import { parseSizes } from "./quorum-resize.ts";
-import { parseGone, parseVoters } from "./voters.ts";
+import { parseDirectoryIds, parseVoters } from "./voters.ts";
 import type { Mirror } from "../mirror/mirror.ts";
 
 /** The JSON form of a cluster configuration, as stored and sent. */
@@ -25,11 +25,12 @@ export interface ClusterConfigJson {
   readonly removed: readonly string[];
   readonly removedSegments?: Readonly<Record<string, number>>;
   readonly removals?: unknown;
-  /** Absent until finalisation, so that the JSON is identical to that of release 0.1.0. */
+  /** `ClusterConfig.finalisation`. Absent until then, so that the JSON is identical to that of release 0.1.0. */
   readonly finality?: unknown;
   /** These three are absent until majority voting is enabled, because release 0.2.0 does not know them. */
   readonly voters?: unknown;
   readonly votedSince?: unknown;
+  /** `ClusterConfig.removedDirectories`. */
   readonly gone?: unknown;
   readonly transferLimit?: number;
   readonly mirrors?: Readonly<Record<string, Mirror>>;
@@ -42,10 +43,10 @@ export function clusterConfigJson({
   removed,
   removedSegments,
   removals,
-  finality,
+  finalisation,
   voters,
   votedSince,
-  gone = new Set(),
+  removedDirectories = new Set(),
   transferLimit,
   mirrors,
 }: ClusterConfig): ClusterConfigJson {
@@ -58,10 +59,10 @@ export function clusterConfigJson({
     removed: [...removed],
     ...(removedSegments && { removedSegments: Object.fromEntries(removedSegments) }),
     ...(removals && { removals: removalsJson(removals) }),
-    ...(finality && { finality }),
+    ...(finalisation && { finality: finalisation }),
     ...(voters && { voters: Object.fromEntries(voters) }),
     ...(votedSince !== undefined && { votedSince }),
-    ...(gone.size > 0 && { gone: [...gone] }),
+    ...(removedDirectories.size > 0 && { gone: [...removedDirectories] }),
     ...(transferLimit !== undefined && { transferLimit }),
     ...(mirrors && { mirrors: Object.fromEntries(mirrors) }),
   };
@@ -133,25 +134,25 @@ function parseDecided(
 ):
   | Pick<
       ClusterConfig,
-      "finality" | "voters" | "votedSince" | "gone" | "transferLimit" | "removals"
+      "finalisation" | "voters" | "votedSince" | "removedDirectories" | "transferLimit" | "removals"
     >
   | undefined {
-  const finality = parseFinalisation(fields.get("finality"));
+  const finalisation = parseFinalisation(fields.get("finality"));
   const voters = parseVoters(fields.get("voters"));
-  const gone = parseGone(fields.get("gone"));
-  if (finality === undefined && fields.has("finality")) return undefined;
+  const removedDirectories = parseDirectoryIds(fields.get("gone"));
+  if (finalisation === undefined && fields.has("finality")) return undefined;
   if (voters === undefined && fields.has("voters")) return undefined;
-  if (gone === undefined && fields.has("gone")) return undefined;
+  if (removedDirectories === undefined && fields.has("gone")) return undefined;
   const transferLimit = fields.get("transferLimit");
   if (transferLimit !== undefined && !isTransferLimit(transferLimit)) return undefined;
   const removals = parseRemovals(fields.get("removals"));
   if (removals === undefined && fields.has("removals")) return undefined;
   const votedSince = fields.get("votedSince");
   return {
-    ...(finality && { finality }),
+    ...(finalisation && { finalisation }),
     ...(voters && { voters }),
     ...(typeof votedSince === "number" && { votedSince }),
-    ...(gone && { gone }),
+    ...(removedDirectories && { removedDirectories }),
     ...(removals && { removals }),
     ...(transferLimit !== undefined && { transferLimit }),
   };

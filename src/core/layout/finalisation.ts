@@ -27,21 +27,21 @@ export function finaliseChange(random: Uint8Array, release = FORMAT_RELEASE): Fi
 
 /** Whether the upgrade to this release is finalised, which permanently excludes earlier releases. */
 export function isFinal(
-  { finality }: Pick<ClusterConfig, "finality">,
+  { finalisation }: Pick<ClusterConfig, "finalisation">,
   release = FORMAT_RELEASE,
 ): boolean {
-  if (finality === undefined) return false;
+  if (finalisation === undefined) return false;
   // Every write checks several features, and parsing the two releases each time would cost it 1 % of its CPU time.
-  let results = FINAL_RELEASES.get(finality);
-  if (results === undefined) FINAL_RELEASES.set(finality, (results = new Map()));
+  let results = FINAL_RELEASES.get(finalisation);
+  if (results === undefined) FINAL_RELEASES.set(finalisation, (results = new Map()));
   let result = results.get(release);
   if (result === undefined)
-    results.set(release, (result = !isEarlier(finality.release, withoutPatch(release))));
+    results.set(release, (result = !isEarlier(finalisation.release, withoutPatch(release))));
   return result;
 }
 
-export function tokenIdentityOf(config: Pick<ClusterConfig, "finality">): TokenIdentity {
-  const accepted = config.finality?.identity;
+export function tokenIdentityOf(config: Pick<ClusterConfig, "finalisation">): TokenIdentity {
+  const accepted = config.finalisation?.identity;
   const isIssued = isFinal(config, FEATURES["bound-tokens"].since);
   return { accepted, issued: isIssued ? accepted : undefined };
 }
@@ -60,23 +60,23 @@ export function notFinal(what: string, feature: Feature): KvError {
  * back, and the cluster identity never changes.
  */
 export function canSucceed(
-  { finality: next }: ClusterConfig,
-  { finality }: ClusterConfig,
+  { finalisation: next }: ClusterConfig,
+  { finalisation }: ClusterConfig,
 ): boolean {
-  if (finality === undefined) return true;
-  return next?.identity === finality.identity && !isEarlier(next.release, finality.release);
+  if (finalisation === undefined) return true;
+  return next?.identity === finalisation.identity && !isEarlier(next.release, finalisation.release);
 }
 
 /** The configuration after finalisation. An existing cluster identity is kept. */
 export function finalised(config: ClusterConfig, change: FinaliseChange): ClusterConfig {
   if (isFinal(config, change.release)) return config;
-  const identity = config.finality?.identity ?? change.identity;
+  const identity = config.finalisation?.identity ?? change.identity;
   // Only the first voters must reach every member. A member that misses a later finalisation loses its lease.
   const firstVoters = config.voters === undefined ? parseVoters(change.voters) : undefined;
   return {
     ...config,
     version: config.version + 1,
-    finality: { release: change.release, identity },
+    finalisation: { release: change.release, identity },
     ...(firstVoters && { voters: firstVoters, votedSince: config.version + 1 }),
   };
 }

@@ -17,7 +17,7 @@ import {
 import { NOTHING_KEPT, type SizeChange } from "./preference-lists.ts";
 import type { Bucket, ReplicaSizes } from "./replica-set.ts";
 import { sizesAfter, type WantedSizes } from "./quorum-resize.ts";
-import { withGone } from "./voters.ts";
+import { withRemovedDirectories } from "./voters.ts";
 
 /** From this many members on the bucket `default` has three replicas, unless an operator chose otherwise. */
 const SAFE_MEMBERS = 3;
@@ -138,7 +138,10 @@ export function advanced(
   return {
     ...withLayout(config, transfer.to, undefined, transfer.kept ?? NOTHING_KEPT),
     buckets,
-    gone: withGone(config, left.length === 0 ? [] : [...gone, ...voted]),
+    removedDirectories: withRemovedDirectories(
+      config,
+      left.length === 0 ? [] : [...gone, ...voted],
+    ),
   };
 }
 

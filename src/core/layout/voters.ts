@@ -7,7 +7,7 @@ import type { ClusterConfig } from "./cluster-config.ts";
 import { FIRST_EPOCH_NUMBER, Layout, type Member } from "./layout.ts";
 
 /** Limit on the recorded data directories of removed members. The oldest are evicted. */
-const GONE_MAX = 4_096;
+const REMOVED_DIRECTORIES_MAX = 4_096;
 const DIRECTORY = /^[0-9a-f]{16}$/;
 
 /** A member's announcement of its current address and the data directory with which it votes. */
@@ -166,11 +166,13 @@ function movedTo(layout: Layout, { id, address }: IntroduceChange): Layout {
 }
 
 /** Adds the data directories of members that have just left to those that are never readmitted. */
-export function withGone(
-  { gone = new Set() }: ClusterConfig,
+export function withRemovedDirectories(
+  { removedDirectories = new Set() }: ClusterConfig,
   directories: Iterable<string>,
 ): ReadonlySet<string> {
-  return new Set([...new Set([...gone, ...directories])].slice(-GONE_MAX));
+  return new Set(
+    [...new Set([...removedDirectories, ...directories])].slice(-REMOVED_DIRECTORIES_MAX),
+  );
 }
 
 export function voterChangeJson(change: VoterChange): unknown {
@@ -211,7 +213,7 @@ export function parseVoters(json: unknown): ReadonlyMap<NodeId, string> | undefi
 }
 
 /** @returns undefined if the JSON is invalid */
-export function parseGone(json: unknown): ReadonlySet<string> | undefined {
+export function parseDirectoryIds(json: unknown): ReadonlySet<string> | undefined {
   const isList = Array.isArray(json) && json.every((id) => DIRECTORY.test(String(id)));
   return isList ? new Set(json.map(String)) : undefined;
 }

@@ -7,7 +7,7 @@ import { refusalKindOf } from "./refusal-kind.ts";
 /** What a node knows when it receives a peer's node info. */
 interface Host extends Pick<NodeInfo, "directoryId" | "remembered"> {
   readonly id: NodeId;
-  readonly finality: Finalisation | undefined;
+  readonly finalisation: Finalisation | undefined;
   /** The id of the data directory with which the peer has presented another cluster's configuration. */
   readonly strangeId?: string | undefined;
 }
@@ -19,12 +19,12 @@ interface Host extends Pick<NodeInfo, "directoryId" | "remembered"> {
  * @returns undefined if the node was not removed
  */
 export function removalOf(
-  { gone, layout }: Pick<ClusterConfig, "gone" | "layout">,
+  { removedDirectories, layout }: Pick<ClusterConfig, "removedDirectories" | "layout">,
   { peer, nodeInfo }: { readonly peer: NodeId; readonly nodeInfo: NodeInfo | undefined },
 ): string | undefined {
   const directory = nodeInfo?.directoryId;
   // The data directory of a member that is still leaving is already listed as removed.
-  const isGone = directory !== undefined && gone?.has(directory) === true;
+  const isGone = directory !== undefined && removedDirectories?.has(directory) === true;
   if (!layout.isDead(peer) && (!isGone || layout.isFullMember(peer))) return undefined;
   return `'${peer}' was removed from the cluster: to add it again, start it with an empty directory`;
 }
@@ -58,23 +58,25 @@ export function refusalOfPeer(
   host: Host,
   { peer, nodeInfo }: { readonly peer: NodeId; readonly nodeInfo: NodeInfo | undefined },
 ): string | undefined {
-  const { id, finality } = host;
+  const { id, finalisation } = host;
   if (nodeInfo !== undefined && isUnrecognised(host, nodeInfo)) {
-    const [its, own] = [nodeInfo.identity, finality?.identity].map((it) => it ?? "still to come");
+    const [its, own] = [nodeInfo.identity, finalisation?.identity].map(
+      (it) => it ?? "still to come",
+    );
     return `'${peer}' belongs to another cluster of the same name (its identity is ${its}, that of '${id}' is ${own}): correct --peers, and give each cluster a --cluster-id and a --secret of its own`;
   }
   const running = nodeInfo?.release ?? SILENT_RELEASE;
-  const isFinalityStricter =
-    finality !== undefined && !isEarlier(finality.release, PEER_RELEASE_MIN);
-  const required = isFinalityStricter ? finality.release : PEER_RELEASE_MIN;
+  const isFinalisationStricter =
+    finalisation !== undefined && !isEarlier(finalisation.release, PEER_RELEASE_MIN);
+  const required = isFinalisationStricter ? finalisation.release : PEER_RELEASE_MIN;
   if (!isEarlier(running, required)) return undefined;
-  return isFinalityStricter
+  return isFinalisationStricter
     ? `'${peer}' runs release ${running}, and this cluster's upgrade to ${required} is final: start '${peer}' with ${required} or a later release`
     : `'${peer}' runs release ${running}, and '${id}' needs peers on ${required} or later: upgrade the cluster one release at a time, or stop all nodes and start them on the new release`;
 }
 
 function isUnrecognised(host: Host, nodeInfo: NodeInfo): boolean {
-  const identity = host.finality?.identity;
+  const identity = host.finalisation?.identity;
   if (nodeInfo.identity === identity) return false;
   if (nodeInfo.identity !== undefined && identity !== undefined) return true;
   // One of the two has no cluster identity. It may have missed the finalisation, or have an empty disk.

@@ -37,7 +37,7 @@ export interface WatermarkState {
    */
   readonly fence: HlcTimestamp;
   /**
-   * Anti-entropy found all replicas equal up to this timestamp, in the partitions of which this node is the first
+   * The scrub found all replicas equal up to this timestamp, in the partitions of which this node is the first
    * replica.
    */
   readonly compared: HlcTimestamp;

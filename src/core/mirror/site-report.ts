@@ -13,7 +13,7 @@ const ANY_MIRROR = "-";
 
 type SiteConfig = MirrorConfig &
   Parameters<typeof generationOf>[0] & {
-    readonly finality?: { readonly identity: string } | undefined;
+    readonly finalisation?: { readonly identity: string } | undefined;
   };
 
 export type MirrorHalf = Pick<Mirror, "id" | "peerId" | "peerSite" | "role" | "epoch"> & {
@@ -35,11 +35,11 @@ export interface SiteReport {
 /** The `site` of this cluster's half. A bucket that does not exist yet gets the generation of the next creation. */
 export function siteOf(config: SiteConfig, bucket: BucketName): string | undefined {
   const generation = generationOf(config, bucket) ?? config.removals?.released ?? 0;
-  return config.finality && `${config.finality.identity}/${generation}`;
+  return config.finalisation && `${config.finalisation.identity}/${generation}`;
 }
 
 export function siteReport(config: SiteConfig, bucket: BucketName, name: string): SiteReport {
-  const cluster = config.finality?.identity ?? name;
+  const cluster = config.finalisation?.identity ?? name;
   const mirror = mirrorOf(config, bucket);
   if (mirror !== undefined) {
     const { id, peerId, peerSite, role, epoch } = mirror;

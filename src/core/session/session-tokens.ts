@@ -74,7 +74,7 @@ export class SessionTokens {
   #handedOver(token: string, mirror: Mirror | undefined): Session | undefined {
     const config = this.#clusterConfig?.();
     const claimed = config?.mirrors && unverified(token);
-    if (!claimed || claimed.identity === config.finality?.identity) return undefined;
+    if (!claimed || claimed.identity === config.finalisation?.identity) return undefined;
     const lacking = lackingAfterHandover(config, claimed.identity, mirror);
     return lacking === undefined ? undefined : decode(claimed.body).handedOver(lacking);
   }

@@ -86,7 +86,7 @@ export class ConfigChanges {
     const { configManager, releases } = this.#modules;
     const mayBeNew = ({ release, since }: MemberReleaseInfo): boolean =>
       release === undefined || since === 0;
-    return configManager.current.finality === undefined && releases().every(mayBeNew);
+    return configManager.current.finalisation === undefined && releases().every(mayBeNew);
   }
 
   async #change(change: ConfigChange, timeoutMs: number): Promise<ClusterConfig> {

@@ -200,7 +200,7 @@ export class ConfigManager {
       configVersion: version,
       epoch: layout.epoch.number,
       stage: layout.transfer?.stage,
-      final: clusterConfig.finality?.release,
+      final: clusterConfig.finalisation?.release,
     };
     this.#modules.telemetry.log.info(about, "the cluster configuration has changed");
     for (const onChange of this.#onChange) onChange();

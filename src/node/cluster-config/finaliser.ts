@@ -95,9 +95,11 @@ export class Finaliser extends Worker {
   async #finalise(release: string): Promise<void> {
     const { changes, rng, telemetry } = this.#modules;
     try {
-      const { finality } = await changes.change(finaliseChange(rng.bytes(IDENTITY_BYTES), release));
+      const { finalisation } = await changes.change(
+        finaliseChange(rng.bytes(IDENTITY_BYTES), release),
+      );
       telemetry.log.info(
-        { ...finality },
+        { ...finalisation },
         "the upgrade is finalised: earlier releases can no longer join the cluster",
       );
     } catch (error) {

@@ -10,7 +10,7 @@ import type { NodeId } from "../../core/ids.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { Worker } from "../background/worker.ts";
-import type { AntiEntropy } from "../repair/anti-entropy.ts";
+import type { Scrub } from "../repair/scrub.ts";
 import type { Store } from "../store/store.ts";
 import type { KeptRecord, Sweeper, SweepRequest } from "../tombstone-gc/sweeper.ts";
 import type { TombstoneGc, TombstoneGcOptions } from "../tombstone-gc/tombstone-gc.ts";
@@ -34,7 +34,7 @@ export const SPANNING_WRITES = [0x00, 0xff].map((byte) => ({
 interface LocalCompactionModules {
   readonly self: NodeId;
   readonly clock: Clock;
-  readonly scrub: Pick<AntiEntropy, "isUrgent" | "passes" | "returned">;
+  readonly scrub: Pick<Scrub, "isUrgent" | "passes" | "requestPass">;
   readonly store: Pick<Store, "put" | "space" | "storage">;
   readonly sweeper: Pick<Sweeper, "sweepNow">;
   readonly telemetry: Telemetry;
@@ -138,7 +138,7 @@ export class LocalCompaction extends Worker {
         return "the scrub could not compare or repair some keys; a disk may be full or have corrupt records";
       } else if (requestedPass !== scrub.passes) {
         requestedPass = scrub.passes;
-        scrub.returned();
+        scrub.requestPass();
       }
     }
     return undefined;

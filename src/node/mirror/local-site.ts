@@ -130,7 +130,7 @@ export class LocalSite {
   ): CollectedDeletes {
     if (!isDetached) return { upTo: NO_TIMESTAMP, directories: [] };
     const { clock, clusterConfig } = this.#modules;
-    const { buckets, voters, gone = [] } = clusterConfig();
+    const { buckets, voters, removedDirectories = [] } = clusterConfig();
     const received = highest(
       seededUpTo,
       checkpoint.ceiling,
@@ -139,7 +139,7 @@ export class LocalSite {
     // A newer value's tombstone would still be here.
     const keptMs = 1_000 * (buckets.get(bucket)?.deletesKeptSeconds ?? 0);
     const upTo = highest(Math.min(received, fence, timestampOfMs(clock.wallMs() - keptMs)));
-    return { upTo, directories: [...(voters?.values() ?? []), ...gone] };
+    return { upTo, directories: [...(voters?.values() ?? []), ...removedDirectories] };
   }
 
   #query(

@@ -40,7 +40,7 @@ export class Handshakes {
       release: VERSION,
       features: Object.keys(FEATURES),
       since: directory.since,
-      identity: configManager.current.finality?.identity,
+      identity: configManager.current.finalisation?.identity,
       directoryId: directory.state.directoryId,
       remembered: this.#remembered(peer),
       established: configManager.current.layout.isEstablished(peer),
@@ -56,7 +56,7 @@ export class Handshakes {
     }
     const host = {
       id: self,
-      finality: configManager.current.finality,
+      finalisation: configManager.current.finalisation,
       directoryId: store.directory.state.directoryId,
       remembered: this.#remembered(peer),
       strangeId: configManager.foreignDirectoryOf(peer),

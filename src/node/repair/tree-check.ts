@@ -9,7 +9,7 @@ import { rangeOf } from "../resync/scan-server.ts";
 import type { Store } from "../store/store.ts";
 import { scanTrees } from "../store/trees/tree-scan.ts";
 import type { Trees } from "../store/trees/tree-store.ts";
-import type { AntiEntropyOptions } from "./anti-entropy.ts";
+import type { AntiEntropyOptions } from "./scrub.ts";
 
 const EVERY_MS_MIN = 3_600_000;
 

@@ -14,7 +14,7 @@ import type { ClientLoad } from "../background/client-load.ts";
 import { Pacer } from "../background/pacer.ts";
 import { Worker } from "../background/worker.ts";
 import { requestPeer } from "../request-peer.ts";
-import type { AntiEntropyOptions } from "./anti-entropy.ts";
+import type { AntiEntropyOptions } from "./scrub.ts";
 import { RecordPuller, type Difference, type RecordPullerModules } from "./record-puller.ts";
 import { TreeDescent, type KnownDifferences } from "./tree-descent.ts";
 import { TreeReader } from "./tree-reader.ts";

@@ -227,7 +227,7 @@ export class ResyncState {
     if (remembered !== undefined) {
       const { directoryId } = remembered;
       // The node was decommissioned with that directory and has joined again since, so nothing depends on its data.
-      const isRetired = clusterConfig().gone?.has(directoryId) === true;
+      const isRetired = clusterConfig().removedDirectories?.has(directoryId) === true;
       if (!isRetired && this.#isContradictedBy(remembered)) this.#onContradiction(from, remembered);
       else if (isRetired || directoryId === directory.state.directoryId) this.#confirmed.add(from);
     }

@@ -207,8 +207,8 @@ export class Store implements StoreParts {
   }
 
   /** Stores the cluster configuration. A finalised one also moves the data directory to the finalised format. */
-  putClusterConfig(write: StorageWrite, { finality }: ClusterConfig): Promise<void> {
-    if (finality === undefined) return this.putTracked(write);
+  putClusterConfig(write: StorageWrite, { finalisation }: ClusterConfig): Promise<void> {
+    if (finalisation === undefined) return this.putTracked(write);
     return this.directory.finalise([write], (writes) => this.putTracked(...writes));
   }
 
@@ -248,7 +248,7 @@ async function openDirectory(
 ): Promise<Pick<StoreParts, "directory" | "hadConfig">> {
   const first = current.get();
   const known = await findClusterConfig(id, first, storage);
-  const { layout, finality } = known.clusterConfig;
+  const { layout, finalisation } = known.clusterConfig;
   // A rebalance also changes the placement, and the data directory may still record the previous one.
   const isMoved = layout.epoch.number > FIRST_EPOCH_NUMBER;
   const directory = await Directory.open(
@@ -259,7 +259,7 @@ async function openDirectory(
       rng,
       layout,
       acceptLayout: acceptDataLoss || isMoved,
-      isFinal: finality !== undefined,
+      isFinal: finalisation !== undefined,
       firstEntries: firstEntries(known.clusterConfig),
     },
   );

@@ -130,7 +130,7 @@ describe("the peer handshake", () => {
     await using _listener = await openPeer(member2, [member2], {
       onLaterEpoch: () => void (laterEpochCalls += 1),
       // `identity` identifies the cluster, and differs from the dialler's below.
-      finality: () => ({ release: "0.5.0", identity: "b".repeat(16) }),
+      finalisation: () => ({ release: "0.5.0", identity: "b".repeat(16) }),
     });
     const handshakeData = {
       release: "0.5.0",

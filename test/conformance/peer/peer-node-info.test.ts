@@ -1,6 +1,6 @@
 // In the handshake each node announces its release, features and cluster identity. Once an upgrade is finalised, nodes
 // of earlier releases are rejected.
-// The option `nodeInfo` is what a node announces. `finality` returns its finalised release, if any; without that option
+// The option `nodeInfo` is what a node announces. `finalisation` returns its finalised release, if any; without that option
 // a node checks neither release nor identity.
 import { expect, test } from "vitest";
 import type { NodeInfo } from "../../../src/core/releases/features.ts";
@@ -72,7 +72,7 @@ test("a peer's announced release is discarded when it disconnects", async () => 
 const OWN_CLUSTER_IDENTITY = "aaaaaaaaaaaaaaaa";
 const OTHER_CLUSTER_IDENTITY = "bbbbbbbbbbbbbbbb";
 const finalised = (identity: string) => ({
-  finality: () => ({ release: "0.6.0", identity }),
+  finalisation: () => ({ release: "0.6.0", identity }),
   nodeInfo: () => nodeInfoFor("0.6.0", identity),
 });
 
@@ -103,7 +103,7 @@ test("nodes of two clusters with the same name reject each other and log it once
 test("a 0.1.0 peer, which announces no release, is rejected, and both sides report why", async () => {
   const { members, member1, member2 } = await twoMembers();
   await using old = await openPeer(member1, members);
-  await using current = await openPeer(member2, members, { finality: () => undefined });
+  await using current = await openPeer(member2, members, { finalisation: () => undefined });
   const earlier = "'n1' runs release 0.1.0, and 'n2' needs peers on 0.5.0 or later";
   await until("n1 is refused", () => unreachableReason(old.transport, N2).includes(earlier));
   await until("n2 refuses it", () => unreachableReason(current.transport, N1).startsWith(earlier));
@@ -113,15 +113,15 @@ test("a 0.1.0 peer, which announces no release, is rejected, and both sides repo
 
 test("finalising an upgrade closes open connections to earlier releases", async () => {
   const { members, member1, member2 } = await twoMembers();
-  let finality: Finalisation | undefined;
+  let finalisation: Finalisation | undefined;
   await using old = await openPeer(member1, members, { nodeInfo: () => nodeInfoFor("0.5.0") });
   await using current = await openPeer(member2, members, {
     nodeInfo: () => nodeInfoFor("0.6.0"),
-    finality: () => finality,
+    finalisation: () => finalisation,
   });
   await untilConnected(old.transport, N2);
   await untilConnected(current.transport, N1);
-  finality = { release: "0.6.0", identity: OWN_CLUSTER_IDENTITY };
+  finalisation = { release: "0.6.0", identity: OWN_CLUSTER_IDENTITY };
   // Setting the member list, as a configuration change does, makes n2 check its peers again.
   current.transport.reach(members);
   await until("n2 refuses n1", () => /is final/.test(unreachableReason(current.transport, N1)));

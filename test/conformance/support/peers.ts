@@ -59,7 +59,7 @@ type Options = Partial<Omit<PeerTransportOptions, "identity">> & {
   /** The release and features that the peer announces. Release 0.1.0 announces none. */
   readonly nodeInfo?: () => NodeInfo;
   /** The finalised release. Without this option, the peer checks neither release nor cluster identity. */
-  readonly finality?: () => Finalisation | undefined;
+  readonly finalisation?: () => Finalisation | undefined;
 };
 
 export interface OpenPeer extends AsyncDisposable {
@@ -86,7 +86,7 @@ export async function openPeer(
     epoch = FIRST_EPOCH_NUMBER,
     onLaterEpoch = () => {},
     nodeInfo,
-    finality,
+    finalisation,
     ...options
   } = others;
   const telemetry = new RecordingTelemetry();
@@ -119,8 +119,8 @@ export async function openPeer(
     handler,
     ...(nodeInfo && { nodeInfo }),
     refusalOfPeer: (peer, presented) =>
-      finality &&
-      refusalOfPeer({ id: member.id, finality: finality() }, { peer, nodeInfo: presented }),
+      finalisation &&
+      refusalOfPeer({ id: member.id, finalisation: finalisation() }, { peer, nodeInfo: presented }),
   });
   return { secret: shared, transport, telemetry, [Symbol.asyncDispose]: () => transport.close() };
 }

@@ -208,7 +208,7 @@ export class World {
    */
   get serving(): readonly SupervisedMachine[] {
     const { clusterConfig, members } = this.now;
-    return clusterConfig.finality === undefined ? members : [...members, ...this.coordinators];
+    return clusterConfig.finalisation === undefined ? members : [...members, ...this.coordinators];
   }
 
   /** The replicas of a key in the newest configuration. */

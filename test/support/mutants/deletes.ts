@@ -66,7 +66,7 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
   },
   "registers-not-compared": {
     breaks: "the GC watermark passes a register whose replicas differ",
-    file: "src/node/repair/anti-entropy",
+    file: "src/node/repair/scrub",
     find: "properties.n > 1",
     replace: 'properties.n > 1 && properties.mode === "lww"',
   },

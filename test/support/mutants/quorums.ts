@@ -164,7 +164,7 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     breaks: "a replica that missed writes gets them only when a client reads them",
     seeds: 200,
     checkers: ["liveness"],
-    file: "src/node/repair/anti-entropy",
+    file: "src/node/repair/scrub",
     find: "antiEntropyKeysPerSecond === 0",
     replace: "antiEntropyKeysPerSecond >= 0",
     also: [

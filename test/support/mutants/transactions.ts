@@ -69,7 +69,7 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
   },
   "scrub-ignores-intents": {
     breaks: "the GC watermark passes a version that a committed transaction has yet to write",
-    file: "src/node/repair/anti-entropy",
+    file: "src/node/repair/scrub",
     find: "return locksKey(intent) && ",
     replace: "return false && ",
   },

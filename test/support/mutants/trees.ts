@@ -20,7 +20,7 @@ export const TREES: Readonly<Record<string, Mutant>> = {
   },
   "tombstone-collected-on-equal-trees": {
     breaks: "equal trees count as an anti-entropy pass, so a wrong tree resurrects a deleted value",
-    file: "src/node/repair/anti-entropy",
+    file: "src/node/repair/scrub",
     find: "await this.#compareSegment(pass.next);",
     replace:
       'void (this.#isComplete = this.trees.view.peers.every((it) => it.result === "verified"));',
@@ -28,7 +28,7 @@ export const TREES: Readonly<Record<string, Mutant>> = {
       {
         file: "src/node/maintenance",
         find: "this.#remote = [",
-        replace: "this.antiEntropy.trees = this.treeExchange; this.#remote = [",
+        replace: "this.scrub.trees = this.treeExchange; this.#remote = [",
       },
     ],
   },

@@ -232,7 +232,7 @@ export class VirtualCluster {
     return this.time.runUntil(() =>
       this.nodes.every(
         ({ clusterConfig }) =>
-          clusterConfig.finality !== undefined && clusterConfig.votedSince === undefined,
+          clusterConfig.finalisation !== undefined && clusterConfig.votedSince === undefined,
       ),
     );
   }

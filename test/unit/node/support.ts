@@ -33,7 +33,7 @@ import { drain } from "../../support/virtual/virtual-cluster.ts";
 export const ACTOR = parseActorId("00112233445566778899aabb");
 const FINALISED_CONFIG: ClusterConfig = {
   ...firstClusterConfig(parsePeers("n1=h:1")),
-  finality: { release: FORMAT_RELEASE, identity: "0123456789abcdef" },
+  finalisation: { release: FORMAT_RELEASE, identity: "0123456789abcdef" },
 };
 const DEFAULT_TIMEOUT_MS = 60_000;
 

@@ -524,7 +524,7 @@ export class HttpApi {
 function checkCluster({ request }: Exchange, view: NodeView): void {
   const expected = request.headers[CLUSTER_HEADER];
   if (expected === undefined) return;
-  if (expected === view.clusterConfig.finality?.identity || expected === view.clusterId) return;
+  if (expected === view.clusterConfig.finalisation?.identity || expected === view.clusterId) return;
   const detail = "this node does not belong to the cluster that Quorate-Cluster names";
   throw new KvError("starting-or-draining", detail, { reason: "other-cluster" });
 }

@@ -217,11 +217,11 @@ describe("the health assessment", () => {
   });
 
   test("reports one problem, not one per side, if a member is rejected because its release is too old", () => {
-    const finality = { release: "0.5.0", identity: "aaaaaaaaaaaaaaaa" };
+    const finalisation = { release: "0.5.0", identity: "aaaaaaaaaaaaaaaa" };
     const peer = parseNodeId("n3");
     // The upgrade to 0.5.0 is finalised. A peer that sends no `nodeInfo` counts as release 0.1.0.
     const reason = refusalOfPeer(
-      { id: parseNodeId("n1"), finality },
+      { id: parseNodeId("n1"), finalisation },
       { peer, nodeInfo: undefined },
     );
     const unreachableView = (node: string, other: string, why: string) => ({

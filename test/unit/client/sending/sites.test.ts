@@ -45,7 +45,11 @@ function respond({ cluster, mirror, hangs, hasOthers }: Site, request: Arrival):
   const mirrors = new Map(mirror && [[BUCKET, mirror as Mirror]]);
   if (hasOthers === true) mirrors.set("other" as BucketName, east("source", 1) as Mirror);
   const buckets = new Map([BUCKET, "plain"].map((name) => [name, {}]));
-  const config = { mirrors, buckets, finality: { identity: cluster } } as unknown as ClusterConfig;
+  const config = {
+    mirrors,
+    buckets,
+    finalisation: { identity: cluster },
+  } as unknown as ClusterConfig;
   if (isCheck(request)) {
     const bucket = request.url.pathname.split("/")[3] as BucketName;
     return { status: 200, body: JSON.stringify(siteReport(config, bucket, cluster)) };

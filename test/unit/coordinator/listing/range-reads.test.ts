@@ -183,8 +183,8 @@ describe("a bucket with partition keys (N=3 R=W=2)", () => {
       properties: { partitionSegments: 2 },
       expect: "any",
     } as const;
-    const finality = { release: "0.6.0", identity: "0".repeat(16) };
-    expect(() => changedBuckets({ ...clusterConfig, finality }, change)).toThrow(
+    const finalisation = { release: "0.6.0", identity: "0".repeat(16) };
+    expect(() => changedBuckets({ ...clusterConfig, finalisation }, change)).toThrow(
       "upgrade to 0.7.0",
     );
     expect(() => changedBuckets(clusterConfig, { ...change, name: DEFAULT_BUCKET })).toThrow(

@@ -35,8 +35,8 @@ const SIMPLE_CURSOR: ChangeCursor = {
 
 // What a cursor is checked against: the feed, the members, and a configuration finalised at `release`.
 function scopeOf(release: string, clusterConfig: CursorScope["clusterConfig"] = {}): CursorScope {
-  const finality = { release, identity: IDENTITY };
-  return { followed: FEED, members: MEMBERS, clusterConfig: { finality, ...clusterConfig } };
+  const finalisation = { release, identity: IDENTITY };
+  return { followed: FEED, members: MEMBERS, clusterConfig: { finalisation, ...clusterConfig } };
 }
 
 const position: fc.Arbitrary<LogPosition> = fc.record({
@@ -127,8 +127,8 @@ describe("checking that a cursor belongs to this cluster", () => {
     );
     // This node has not heard yet that the upgrade is final.
     expect(parseCursor(scopeOf("0.5.0"), text)).toEqual(SIMPLE_CURSOR);
-    const finality = { release: "0.6.0", identity: "f".repeat(16) };
-    expect(() => parseCursor(scopeOf("0.6.0", { finality }), text)).toThrow(TOO_OLD);
+    const finalisation = { release: "0.6.0", identity: "f".repeat(16) };
+    expect(() => parseCursor(scopeOf("0.6.0", { finalisation }), text)).toThrow(TOO_OLD);
   });
 
   test("a 0.5.0 cursor must name a data directory of a current or removed member", () => {
@@ -136,9 +136,9 @@ describe("checking that a cursor belongs to this cluster", () => {
     const parsedBy = (clusterConfig: CursorScope["clusterConfig"]): ChangeCursor =>
       parseCursor(scopeOf("0.6.0", clusterConfig), text);
     expect(parsedBy({ voters: new Map([[N1, DIRECTORY]]) })).toEqual(SIMPLE_CURSOR);
-    expect(parsedBy({ voters: otherDirectories, gone: new Set([DIRECTORY]) })).toEqual(
-      SIMPLE_CURSOR,
-    );
+    expect(
+      parsedBy({ voters: otherDirectories, removedDirectories: new Set([DIRECTORY]) }),
+    ).toEqual(SIMPLE_CURSOR);
     expect(() => parsedBy({ voters: otherDirectories })).toThrow(TOO_OLD);
   });
 });

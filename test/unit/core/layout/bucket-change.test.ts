@@ -80,7 +80,7 @@ test("removing a bucket is idempotent and reserves its name", () => {
 });
 
 test("a released name gets a new generation, and a late repetition of the release does not free it again", () => {
-  const final = { ...CREATED, finality: { release: "0.8.0", identity: "0".repeat(16) } };
+  const final = { ...CREATED, finalisation: { release: "0.8.0", identity: "0".repeat(16) } };
   const remove = { kind: "remove", name: NAME } as const;
   const release = { kind: "release-names", upTo: 1 } as const;
   const removed = changedConfig(final, remove);
@@ -94,7 +94,7 @@ test("a released name gets a new generation, and a late repetition of the releas
 });
 
 test("a removal is not numbered while a member may still be rolled back to release 0.7.0", () => {
-  const before = { ...CREATED, finality: { release: "0.7.0", identity: "0".repeat(16) } };
+  const before = { ...CREATED, finalisation: { release: "0.7.0", identity: "0".repeat(16) } };
   expect(changedConfig(before, { kind: "remove", name: NAME }).removals).toBeUndefined();
 });
 

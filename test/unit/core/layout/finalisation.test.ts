@@ -1,4 +1,4 @@
-// Finalisation ends an upgrade, like etcd's cluster version update. The configuration's `finality`
+// Finalisation ends an upgrade, like etcd's cluster version update. The configuration's `finalisation`
 // then holds the release and the cluster's random identity.
 
 import { describe, expect, test } from "vitest";
@@ -38,13 +38,13 @@ describe("a cluster configuration", () => {
     );
     expect(changedConfig(finalised, { ...FINALISE, identity: "f".repeat(16) })).toBe(finalised);
     const later = { ...FINALISE, release: "9.0.0", identity: "f".repeat(16) };
-    expect(changedConfig(finalised, later).finality).toEqual({
+    expect(changedConfig(finalised, later).finalisation).toEqual({
       release: "9.0.0",
       identity: FINALISE.identity,
     });
     const removal = { kind: "remove-member", id: parseNodeId("n3") } as const;
     const fourMembers = changedConfig(firstClusterConfig(members(4)), FINALISE);
-    expect(changedConfig(fourMembers, removal).finality).toEqual(fourMembers.finality);
+    expect(changedConfig(fourMembers, removal).finalisation).toEqual(fourMembers.finalisation);
   });
 
   test("is rejected if it was finalised at a later release or its finality field is malformed", () => {

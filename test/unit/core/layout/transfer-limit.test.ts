@@ -20,7 +20,7 @@ const RESET = { ...LIMIT, bytesPerSecond: null };
 function finalAt(release: string): ClusterConfig {
   const first = firstClusterConfig(parsePeers("n1=h:1,n2=h:2,n3=h:3,n4=h:4"));
   const voters = new Map(first.layout.members.map(({ id }, i) => [id, String(i).repeat(16)]));
-  return { ...first, voters, finality: { release, identity: "0".repeat(16) } };
+  return { ...first, voters, finalisation: { release, identity: "0".repeat(16) } };
 }
 
 test("setting a transfer limit is rejected until the upgrade to 0.7.0 is finalised", () => {

@@ -17,10 +17,10 @@ function rejectionReason(
   release: string | undefined,
   { final, identity }: { final?: string; identity?: string },
 ) {
-  const finality = final === undefined ? undefined : { release: final, identity: OWN_IDENTITY };
+  const finalisation = final === undefined ? undefined : { release: final, identity: OWN_IDENTITY };
   const nodeInfo: NodeInfo | undefined =
     release === undefined ? undefined : { release, features: [], since: 0, identity };
-  return refusalOfPeer({ id: SELF, finality }, { peer: PEER, nodeInfo });
+  return refusalOfPeer({ id: SELF, finalisation }, { peer: PEER, nodeInfo });
 }
 
 test.each([
@@ -91,7 +91,7 @@ describe("two nodes, of which only one has finalised an upgrade,", () => {
   } as const;
   const refusalBetween = (host: object, peer: object) =>
     refusalOfPeer(
-      { id: SELF, finality: undefined, ...host },
+      { id: SELF, finalisation: undefined, ...host },
       {
         peer: PEER,
         nodeInfo: { release: "0.5.0", features: [], since: 0, identity: OWN_IDENTITY, ...peer },
@@ -119,7 +119,7 @@ describe("two nodes, of which only one has finalised an upgrade,", () => {
   ])("accept each other when %s", (_name, host, peer) => {
     expect(refusalBetween(host, peer)).toBeUndefined();
     expect(
-      refusalBetween({ ...peer, finality: { release: "0.5.0", identity: OWN_IDENTITY } }, host),
+      refusalBetween({ ...peer, finalisation: { release: "0.5.0", identity: OWN_IDENTITY } }, host),
     ).toBe(undefined);
   });
 

@@ -85,8 +85,8 @@ test("if two configurations have the same version, the one that finalises the la
     earlierRelease,
   ] as const;
   const [result, versions] = await applyChange(createBucket("b"), conflicting);
-  expect([result.finality, [...result.buckets.keys()]]).toEqual([
-    laterRelease.finality,
+  expect([result.finalisation, [...result.buckets.keys()]]).toEqual([
+    laterRelease.finalisation,
     ["default", "b"],
   ]);
   // Both conflicting configurations had version 3. Bucket "a" is lost with the losing one.

@@ -1,5 +1,5 @@
 // `ConfigManager` stores a node's cluster configuration and blocks requests while a peer has a newer
-// one. `finality` holds the cluster's identity and the release of its last finalised upgrade.
+// one. `finalisation` holds the cluster's identity and the release of its last finalised upgrade.
 
 import { expect, test } from "vitest";
 import { parsePeers } from "../../../../src/core/config/config.ts";
@@ -105,17 +105,17 @@ test("a node whose peer list names none of the current members does not form a c
 });
 
 test("after an upgrade is finalised, a node rejects configurations from before it or from another cluster", async () => {
-  const finality = { release: FORMAT_RELEASE, identity: "0123456789abcdef" };
+  const finalisation = { release: FORMAT_RELEASE, identity: "0123456789abcdef" };
   const initial = firstClusterConfig(parsePeers("n1=h:1,n2=h:2"));
-  const clusterConfig = { ...initial, version: 2, finality };
+  const clusterConfig = { ...initial, version: 2, finalisation };
   const configManager = configManagerOf("n1", { clusterConfig, isStored: true });
-  const otherCluster = { ...finality, identity: "fedcba9876543210" };
-  const older = { ...finality, release: FIRST_FINAL_RELEASE };
+  const otherCluster = { ...finalisation, identity: "fedcba9876543210" };
+  const older = { ...finalisation, release: FIRST_FINAL_RELEASE };
   for (const foreign of [undefined, otherCluster, older]) {
-    const adopted = configManager.adopt({ ...initial, version: 9, finality: foreign });
+    const adopted = configManager.adopt({ ...initial, version: 9, finalisation: foreign });
     await expect(adopted).rejects.toThrow("a different cluster");
   }
   expect(configManager.current).toBe(clusterConfig);
   await configManager.adopt({ ...clusterConfig, version: 3 });
-  expect(configManager.current).toMatchObject({ version: 3, finality });
+  expect(configManager.current).toMatchObject({ version: 3, finalisation });
 });

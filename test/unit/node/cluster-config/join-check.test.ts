@@ -43,10 +43,10 @@ test("a node of another cluster is not added, and keeps serving its own keys", a
   const cluster = await VirtualCluster.open();
   await cluster.coordinator();
   const [n1, n4] = [cluster.node(1), cluster.machine()];
-  // n4 founds a cluster of its own, which has an identity once `finality` is set.
+  // n4 founds a cluster of its own, which has an identity once `finalisation` is set.
   n4.initialConfig = clusterConfigOf([n4.id]);
   await cluster.run(n4.start());
-  await cluster.time.runUntil(() => n4.clusterConfig.finality !== undefined);
+  await cluster.time.runUntil(() => n4.clusterConfig.finalisation !== undefined);
   await cluster.run(n4.put("k", "mine"));
   const error = await cluster.errorOf(n1.change(additionOf(n4)));
   expect(error.code).toBe("members-refused");

@@ -69,7 +69,7 @@ test("a member stops tracking a coordinator-only node whose heartbeats have ende
 async function memberWithLease(release: string) {
   const time = new VirtualTime({ drain });
   const storage = await new MemoryDisk().open();
-  const state = { config: { ...CONFIG, finality: { release, identity: "0".repeat(16) } } };
+  const state = { config: { ...CONFIG, finalisation: { release, identity: "0".repeat(16) } } };
   const open = (): Promise<Coordinators> =>
     Coordinators.open(
       { requestTimeoutMaxMs: 30_000 },

@@ -214,7 +214,7 @@ describe("adding a mirror", () => {
     const sites = await TwoSites.open({ nodes: 1 });
     await sites.mirror();
     const { mirrors, ...config } = sites.a.node(1).clusterConfig;
-    const finality = { release: "0.6.0", identity: "0123456789abcdef" };
+    const finalisation = { release: "0.6.0", identity: "0123456789abcdef" };
     const change = {
       kind: "mirror",
       name: DEFAULT_BUCKET,
@@ -223,7 +223,9 @@ describe("adding a mirror", () => {
     } as const;
 
     expect(changedMirror(config, change).mirrors?.size).toBe(1);
-    expect(() => changedMirror({ ...config, finality }, change)).toThrow("mirrors are available");
+    expect(() => changedMirror({ ...config, finalisation }, change)).toThrow(
+      "mirrors are available",
+    );
   });
 
   test("is refused if the two buckets have different consistency modes", async () => {

@@ -14,7 +14,7 @@ import { ReplicaHarness } from "../support.ts";
 import { assert } from "../../../../src/core/assert.ts";
 
 const BEFORE = { directoryId: "00000000000000aa", startEpoch: 1, position: 5 };
-const FINALITY = { release: "0.8.0", identity: "0".repeat(32) };
+const FINALISATION = { release: "0.8.0", identity: "0".repeat(32) };
 
 test.each([
   { peer: "has kept running", after: BEFORE, isFinal: true, counts: true, resumes: true },
@@ -54,7 +54,7 @@ test.each([
     const barrier = new SyncBarrier({
       self: parseNodeId("n1"),
       clock,
-      clusterConfig: () => (isFinal ? { ...config, finality: FINALITY } : config),
+      clusterConfig: () => (isFinal ? { ...config, finalisation: FINALISATION } : config),
       membership: {
         isInSync: () => true,
         responseOf: () => ({ directory }) as HeartbeatResponse,

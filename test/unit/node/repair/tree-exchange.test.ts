@@ -3,7 +3,7 @@
 
 import { expect, onTestFinished, test, vi } from "vitest";
 import { parseBucketName } from "../../../../src/core/ids.ts";
-import { AntiEntropy } from "../../../../src/node/repair/anti-entropy.ts";
+import { Scrub } from "../../../../src/node/repair/scrub.ts";
 import {
   VirtualCluster,
   type VirtualClusterOptions,
@@ -20,7 +20,7 @@ const ANTI_ENTROPY_ON = {
 
 /** Only n3 repairs, and only with its trees: n1 and n2 keep no hints, and the key-by-key pass (scrub) is off. */
 async function restartN3AndExchangeTrees(cluster: VirtualCluster): Promise<void> {
-  const scrub = vi.spyOn(AntiEntropy.prototype, "wake").mockReturnValue();
+  const scrub = vi.spyOn(Scrub.prototype, "wake").mockReturnValue();
   onTestFinished(() => scrub.mockRestore());
   cluster.requests.length = 0;
   await cluster.run(cluster.node(3).start(ANTI_ENTROPY_ON));

@@ -8,7 +8,7 @@ import { parseNodeId } from "../../../../src/core/ids.ts";
 import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 import { SLOT_COUNT, slotOf } from "../../../../src/core/merkle/merkle-tree.ts";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
-import { AntiEntropy } from "../../../../src/node/repair/anti-entropy.ts";
+import { Scrub } from "../../../../src/node/repair/scrub.ts";
 import { TreeBuilder } from "../../../../src/node/repair/tree-builder.ts";
 import { TreeReader } from "../../../../src/node/repair/tree-reader.ts";
 import { VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
@@ -63,7 +63,7 @@ test("a periodic Merkle tree exchange lists keys at no more than 10 times antiEn
   await cluster.run(Promise.all(sharedKeys.map((key) => n1.put(key, "v", { w: 2 }))));
   n2.kill();
   // Disables the key-by-key anti-entropy pass, so that only tree exchanges run.
-  const scrub = vi.spyOn(AntiEntropy.prototype, "start").mockReturnValue();
+  const scrub = vi.spyOn(Scrub.prototype, "start").mockReturnValue();
   await cluster
     .run(n2.start({ antiEntropyKeysPerSecond: 1, antiEntropyEveryMs: 10_000 }))
     .finally(() => scrub.mockRestore());

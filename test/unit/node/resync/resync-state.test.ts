@@ -203,7 +203,7 @@ describe("a node that joins while a member is down", () => {
     const planned = changedConfig(configWithVoters("n1", "n2", "n3"), additionOf({ id: N4 }));
     const { directory, heartbeatFrom, resyncState } = await openResyncState(N4, {
       ...planned,
-      gone: new Set([EARLIER_DIRECTORY_ID]),
+      removedDirectories: new Set([EARLIER_DIRECTORY_ID]),
     });
     await heartbeatFrom("n1", { ...directory.state, directoryId: EARLIER_DIRECTORY_ID });
     await heartbeatFrom("n2", { ...directory.state, directoryId: EARLIER_DIRECTORY_ID });

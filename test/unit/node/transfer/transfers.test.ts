@@ -173,7 +173,7 @@ test("the configuration lists a decommissioned member's current and earlier data
   view.up.add(N3);
   await view.time.advance(5_000);
   expect(view.clusterConfig.layout.fullMembers.map(({ id }) => id)).toEqual([N1, N3, N4]);
-  expect([...(view.clusterConfig.gone ?? [])].toSorted()).toEqual([
+  expect([...(view.clusterConfig.removedDirectories ?? [])].toSorted()).toEqual([
     directoryIdOf(N2),
     EARLIER_DIRECTORY,
   ]);

@@ -1,5 +1,5 @@
 // Finalisation ends an upgrade, like etcd's cluster version update: it enables the new formats and
-// rules out a rollback. The configuration's `finality` records the release and the cluster identity.
+// rules out a rollback. The configuration's `finalisation` records the release and the cluster identity.
 // It also moves each data directory from format 1 to 2. `FORMAT_RELEASE` is the release that this
 // build finalises to, and `finaliseAfterMs: 0` disables automatic finalisation.
 
@@ -25,8 +25,8 @@ const FINALISE_AFTER_MS = 60_000;
 // The bytes become the cluster identity, unless the cluster already has one.
 const FINALISE = finaliseChange(new Uint8Array(8));
 
-const finalities = ({ nodes }: VirtualCluster) =>
-  nodes.map(({ clusterConfig }) => clusterConfig.finality);
+const finalisations = ({ nodes }: VirtualCluster) =>
+  nodes.map(({ clusterConfig }) => clusterConfig.finalisation);
 
 function readIdentityEntry({ disk }: VirtualNode) {
   const found = disk.entries().find(([key]) => latin1Text(key) === "midentity");
@@ -77,7 +77,7 @@ describe("a new cluster", () => {
       const cluster = VirtualCluster.stopped({ nodes });
       await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
       await cluster.time.advance(1_000);
-      const [first, ...others] = finalities(cluster);
+      const [first, ...others] = finalisations(cluster);
       expect(first).toEqual({
         release: FORMAT_RELEASE,
         identity: expect.stringMatching(/^[0-9a-f]{16}$/),
@@ -92,7 +92,10 @@ describe("a new cluster", () => {
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await cluster.run(Promise.all([n1.start(), n2.start()]));
     await cluster.time.advance(10_000);
-    expect([n1.clusterConfig.finality, n2.clusterConfig.finality]).toEqual([undefined, undefined]);
+    expect([n1.clusterConfig.finalisation, n2.clusterConfig.finalisation]).toEqual([
+      undefined,
+      undefined,
+    ]);
     await cluster.run(n3.start());
     await cluster.untilFinalised();
   });
@@ -102,7 +105,7 @@ describe("while a member runs release 0.5.0", () => {
   test("the upgrade cannot be finalised, automatically or manually, and the configuration keeps its old format", async () => {
     const cluster = await openMixedCluster({ options: { finaliseAfterMs: 1_000 } });
     await cluster.time.advance(10_000);
-    expect(finalities(cluster)).toEqual([undefined, undefined, undefined]);
+    expect(finalisations(cluster)).toEqual([undefined, undefined, undefined]);
     for (const node of [cluster.node(1), cluster.node(2)]) {
       const refused = await failureOf(cluster.run(node.change(FINALISE)));
       expect(refused).toMatchObject({ code: "upgrade-incomplete", message: "n3 runs 0.5.0" });
@@ -143,27 +146,28 @@ describe("an upgrade", () => {
     await cluster.time.advance(FINALISE_AFTER_MS / 2);
     await upgradeN3(cluster);
     await cluster.time.advance(FINALISE_AFTER_MS - 10_000);
-    expect(finalities(cluster)).toEqual([undefined, undefined, undefined]);
+    expect(finalisations(cluster)).toEqual([undefined, undefined, undefined]);
     const lines = cluster.node(1).telemetry.lines.map(({ message }) => message);
     expect(
       lines.filter((line) => line === "the upgrade will be finalised automatically"),
     ).toHaveLength(1);
     await cluster.time.advance(11_000);
-    expect(new Set(finalities(cluster).map((it) => it?.identity)).size).toBe(1);
-    expect(cluster.node(3).clusterConfig.finality).toBeDefined();
+    expect(new Set(finalisations(cluster).map((it) => it?.identity)).size).toBe(1);
+    expect(cluster.node(3).clusterConfig.finalisation).toBeDefined();
   });
 
   test("of a previously finalised cluster also waits finaliseAfterMs, and keeps the cluster identity", async () => {
-    const finality = { release: "0.1.0", identity: "0123456789abcdef" };
+    const finalisation = { release: "0.1.0", identity: "0123456789abcdef" };
     const cluster = VirtualCluster.stopped({ options: { finaliseAfterMs: FINALISE_AFTER_MS } });
-    for (const node of cluster.nodes) node.initialConfig = { ...cluster.clusterConfig, finality };
+    for (const node of cluster.nodes)
+      node.initialConfig = { ...cluster.clusterConfig, finalisation };
     await startMixed(cluster);
     await upgradeN3(cluster);
     await cluster.time.advance(FINALISE_AFTER_MS - 10_000);
-    expect(finalities(cluster)).toEqual([finality, finality, finality]);
+    expect(finalisations(cluster)).toEqual([finalisation, finalisation, finalisation]);
     await cluster.time.advance(20_000);
-    const now = { ...finality, release: FORMAT_RELEASE };
-    expect(finalities(cluster)).toEqual([now, now, now]);
+    const now = { ...finalisation, release: FORMAT_RELEASE };
+    expect(finalisations(cluster)).toEqual([now, now, now]);
   });
 
   test("restarts its finalisation timer when a member is rolled back and upgraded again", async () => {
@@ -177,9 +181,9 @@ describe("an upgrade", () => {
     killOldRelease(n3);
     await cluster.run(n3.start());
     await cluster.time.advance(FINALISE_AFTER_MS - 10_000);
-    expect(n3.clusterConfig.finality).toBeUndefined();
+    expect(n3.clusterConfig.finalisation).toBeUndefined();
     await cluster.time.advance(20_000);
-    expect(n3.clusterConfig.finality).toBeDefined();
+    expect(n3.clusterConfig.finalisation).toBeDefined();
   });
 
   test.each([1, 2, 3])(
@@ -187,14 +191,14 @@ describe("an upgrade", () => {
     async (number) => {
       const cluster = await openUpgradedCluster({ options: { finaliseAfterMs: 0 } });
       await cluster.time.advance(FINALISE_AFTER_MS);
-      expect(finalities(cluster)).toEqual([undefined, undefined, undefined]);
-      const { finality } = await cluster.run(cluster.node(number).change(FINALISE));
-      expect(finality).toEqual({ release: FORMAT_RELEASE, identity: FINALISE.identity });
+      expect(finalisations(cluster)).toEqual([undefined, undefined, undefined]);
+      const { finalisation } = await cluster.run(cluster.node(number).change(FINALISE));
+      expect(finalisation).toEqual({ release: FORMAT_RELEASE, identity: FINALISE.identity });
       await cluster.untilFinalised();
       const { version } = cluster.node(1).clusterConfig;
       for (const node of cluster.nodes) {
         const again = await cluster.run(node.change(finaliseChange(new Uint8Array(8).fill(7))));
-        expect([again.version, again.finality]).toEqual([version, finality]);
+        expect([again.version, again.finalisation]).toEqual([version, finalisation]);
       }
     },
   );
@@ -210,7 +214,7 @@ describe("an upgrade", () => {
         const before = victim.disk.calls.batch;
         const hasEnded = (): boolean =>
           cluster.nodes.every(
-            ({ clusterConfig: it }) => it.finality !== undefined && it.votedSince === undefined,
+            ({ clusterConfig: it }) => it.finalisation !== undefined && it.votedSince === undefined,
           );
         caller.change(FINALISE).catch(() => undefined);
         await cluster.time.runUntil(
@@ -229,7 +233,7 @@ describe("an upgrade", () => {
         await cluster.run(caller.change(FINALISE));
         await cluster.untilFinalised();
         for (const node of cluster.nodes) {
-          expect(node.clusterConfig.finality?.identity).toBe(FINALISE.identity);
+          expect(node.clusterConfig.finalisation?.identity).toBe(FINALISE.identity);
           expect(readIdentityEntry(node).fields["format"]).toBe(2);
         }
       }
@@ -251,7 +255,7 @@ describe("an upgrade under clock skew", () => {
     await cluster.untilConnected();
     await cluster.time.advance(10_000);
     expect(n1.clockProblem).toBeDefined();
-    expect(finalities(cluster)).toEqual([undefined, undefined, undefined]);
+    expect(finalisations(cluster)).toEqual([undefined, undefined, undefined]);
   });
 });
 
@@ -276,7 +280,7 @@ describe("a member on a newer release", () => {
       await expectReadsAndWrites("before");
       await upgradeN3(cluster);
       await cluster.run(other.change(FINALISE));
-      expect(new Set(finalities(cluster).map((it) => it?.release))).toEqual(
+      expect(new Set(finalisations(cluster).map((it) => it?.release))).toEqual(
         new Set([FORMAT_RELEASE]),
       );
       await expectReadsAndWrites("after");
@@ -299,9 +303,9 @@ describe("in a finalised cluster (one that can no longer be rolled back)", () =>
     await cluster.untilConnected();
     const n4 = await cluster.join();
     await cluster.untilRebalanced();
-    const { finality } = cluster.node(1).clusterConfig;
+    const { finalisation } = cluster.node(1).clusterConfig;
     for (const node of [n2, n4]) {
-      expect(node.clusterConfig.finality).toEqual(finality);
+      expect(node.clusterConfig.finalisation).toEqual(finalisation);
       expect(readIdentityEntry(node).fields["format"]).toBe(2);
     }
   });
@@ -316,7 +320,7 @@ describe("in a finalised cluster (one that can no longer be rolled back)", () =>
     await to.close();
     n2.disk = salvaged;
     await cluster.run(n2.start());
-    expect(n2.clusterConfig.finality).toBeDefined();
+    expect(n2.clusterConfig.finalisation).toBeDefined();
     expect(readIdentityEntry(n2).fields).toMatchObject({ format: 2, startEpoch: 1 });
   });
 

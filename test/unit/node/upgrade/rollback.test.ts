@@ -59,7 +59,7 @@ describe.skipIf(!needsPreviousReleases())(
         const startOutcomes = new Set<boolean>();
         for (let batches = 0; batches < 6; batches++) {
           const cluster = await openUpgradedCluster();
-          const identity = cluster.node(1).clusterConfig.finality?.identity;
+          const identity = cluster.node(1).clusterConfig.finalisation?.identity;
           const victim = cluster.node(number);
           const coordinator = cluster.node(number === 3 ? 2 : 3);
           const before = victim.disk.calls.batch;
@@ -81,7 +81,7 @@ describe.skipIf(!needsPreviousReleases())(
           await cluster.run(victim.change({ kind: "put", name, properties: {}, expect: "any" }));
           await cluster.run(victim.put("k", "v", { w: 3 }));
           const [first, ...others] = cluster.nodes.map(({ clusterConfig }) => clusterConfig);
-          expect(first?.finality).toEqual({ release: FORMAT_RELEASE, identity });
+          expect(first?.finalisation).toEqual({ release: FORMAT_RELEASE, identity });
           for (const other of others) expect(other).toEqual(first);
         }
         // The crashes fell both before and after the node had stored the finalisation.

@@ -1,6 +1,6 @@
 // Upgrades from the previous release, whose real code runs in the virtual cluster. A node's `program`
 // is either that release or `Node`, the current one. Finalisation ends the upgrade.
-// A configuration's `finality` holds the last finalised release and the cluster identity. On disk,
+// A configuration's `finalisation` holds the last finalised release and the cluster identity. On disk,
 // "mdocument" is the configuration, and keys that start with "v" are large values.
 
 import { beforeAll, describe, expect, test } from "vitest";
@@ -59,8 +59,8 @@ describe.skipIf(!needsPreviousReleases()).each([
     "stores an identical configuration on all disks while only n%i is upgraded",
     async (number) => {
       const cluster = await openOnPreviousRelease();
-      const { finality } = cluster.node(1).clusterConfig;
-      expect(finality?.release).toBe(version);
+      const { finalisation } = cluster.node(1).clusterConfig;
+      expect(finalisation?.release).toBe(version);
       await restart(cluster, cluster.node(number), Node);
       for (const node of cluster.nodes) {
         const name = parseBucketName(`made-by-${node.id}`);
@@ -74,7 +74,7 @@ describe.skipIf(!needsPreviousReleases()).each([
         message: expect.stringContaining(`runs ${version}`),
       });
       for (const { clusterConfig } of cluster.nodes)
-        expect(clusterConfig.finality).toEqual(finality);
+        expect(clusterConfig.finalisation).toEqual(finalisation);
     },
   );
 
@@ -101,10 +101,10 @@ describe.skipIf(!needsPreviousReleases()).each([
       await cluster.run(coordinator.change({ ...NO_PLAN, join, adjust, dead: [n3.id] }));
       await cluster.untilRebalanced();
       for (const node of [cluster.node(1), cluster.node(2), n4]) {
-        const { buckets, finality, layout } = node.clusterConfig;
+        const { buckets, finalisation, layout } = node.clusterConfig;
         expect(layout.members.map(({ id }) => id)).toEqual(["n1", "n2", "n4"]);
         expect(layout.members.find(({ id }) => id === coordinator.id)?.weight).toBe(2);
-        expect([buckets.has(name), finality?.release]).toEqual([true, version]);
+        expect([buckets.has(name), finalisation?.release]).toEqual([true, version]);
         expect(valueOf(await cluster.run(node.get("key", { r: 3 })))).toBe("value");
       }
     },
@@ -165,7 +165,7 @@ describe.skipIf(!needsPreviousReleases()).each([
     const startedAt = cluster.time.now();
     const finalising = n1.change(FINALISE);
     n3.kill();
-    expect((await cluster.run(finalising)).finality?.release).toBe(FORMAT_RELEASE);
+    expect((await cluster.run(finalising)).finalisation?.release).toBe(FORMAT_RELEASE);
     // n3 might be only partitioned, so its 8 s configuration lease must expire first.
     expect(cluster.time.now() - startedAt).toBeGreaterThan(8_000);
     const name = parseBucketName("carts");
@@ -175,11 +175,11 @@ describe.skipIf(!needsPreviousReleases()).each([
 
   test("keeps its identity when the upgrade is finalised, and then rejects the previous release", async () => {
     const cluster = await openOnPreviousRelease();
-    const identity = cluster.node(1).clusterConfig.finality?.identity;
+    const identity = cluster.node(1).clusterConfig.finalisation?.identity;
     for (const node of cluster.nodes) await restart(cluster, node, Node);
     await cluster.run(cluster.node(2).change(FINALISE));
     for (const { clusterConfig } of cluster.nodes) {
-      expect(clusterConfig.finality).toEqual({ release: FORMAT_RELEASE, identity });
+      expect(clusterConfig.finalisation).toEqual({ release: FORMAT_RELEASE, identity });
     }
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     await cluster.run(n3.stop());

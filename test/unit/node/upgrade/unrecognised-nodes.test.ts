@@ -51,12 +51,12 @@ test.each([
     const foreignCluster = await unfinalisedCluster({ buckets });
     const cluster = await VirtualCluster.open();
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
-    const { finality } = n2.clusterConfig;
+    const { finalisation } = n2.clusterConfig;
     await cluster.run(n2.put("customer", "own value"));
     await startOnForeignDisk(cluster, n1, foreignCluster.node(1));
-    expect(n1.clusterConfig.finality).toBeUndefined();
+    expect(n1.clusterConfig.finalisation).toBeUndefined();
     expect(n1.clusterConfig.buckets.size).toBe(1 + buckets);
-    expect(n2.clusterConfig.finality).toEqual(finality);
+    expect(n2.clusterConfig.finalisation).toEqual(finalisation);
     expect(disconnectReason(n1, n2)).toMatch(FOREIGN_CLUSTER_ERROR);
     expect(disconnectReason(n2, n1)).toMatch(FOREIGN_CLUSTER_ERROR);
     expect(valueOf(await cluster.run(n2.get("customer")))).toBe("own value");
@@ -74,11 +74,11 @@ test("a cluster rejects a member that starts with another cluster's configuratio
   }
   const cluster = await VirtualCluster.open();
   const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
-  const { finality } = n2.clusterConfig;
+  const { finalisation } = n2.clusterConfig;
   const ownDisk = n1.disk;
   await startOnForeignDisk(cluster, n1, foreignNode);
   for (const node of [n2, n3]) {
-    expect(node.clusterConfig.finality).toEqual(finality);
+    expect(node.clusterConfig.finalisation).toEqual(finalisation);
     expect(disconnectReason(node, n1)).toMatch(FOREIGN_CLUSTER_ERROR);
     expect(disconnectReason(n1, node)).toMatch(FOREIGN_CLUSTER_ERROR);
   }
@@ -87,5 +87,5 @@ test("a cluster rejects a member that starts with another cluster's configuratio
   n1.disk = ownDisk;
   await cluster.run(n1.start());
   await cluster.untilConnected();
-  expect(n1.clusterConfig.finality).toEqual(finality);
+  expect(n1.clusterConfig.finalisation).toEqual(finalisation);
 });

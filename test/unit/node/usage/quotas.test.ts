@@ -298,7 +298,7 @@ test("without a quota, nothing is sent or stored that 0.6.0 cannot read", async 
     expect: "any",
   } as const;
   // Nor can a quota be set before the upgrade is finalised.
-  expect(() => changedBuckets({ ...n1.clusterConfig, finality: undefined }, change)).toThrow(
+  expect(() => changedBuckets({ ...n1.clusterConfig, finalisation: undefined }, change)).toThrow(
     "upgrade to 0.7.0",
   );
 });

@@ -101,15 +101,15 @@ export function upgradeJson({
   clusterConfig,
   upgrade,
 }: Pick<NodeView, "clusterConfig" | "upgrade">): unknown {
-  const { finality } = clusterConfig;
+  const { finalisation } = clusterConfig;
   const awaited = isFinal(clusterConfig)
     ? undefined
     : finalisationBlocker(FORMAT_RELEASE, clusterConfig, upgrade.releases);
   const isWaiting = !isFinal(clusterConfig) && awaited === undefined;
   return {
     release: FORMAT_RELEASE,
-    final: finality?.release ?? null,
-    identity: finality?.identity ?? null,
+    final: finalisation?.release ?? null,
+    identity: finalisation?.identity ?? null,
     awaited: awaited ?? null,
     finalAt: isWaiting ? timeText(upgrade.finalAtMs) : null,
   };

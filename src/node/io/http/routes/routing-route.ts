@@ -14,7 +14,7 @@ export function showRouting(exchange: Exchange, { view }: NodeRouteModules): voi
   const { request } = exchange;
   const name = parseBucketName(splitTarget(request.url ?? "").path.slice(PATH.length));
   exchange.access.authorize({ role: "reader", bucket: name });
-  const { buckets, finality, layout } = view.clusterConfig;
+  const { buckets, finalisation, layout } = view.clusterConfig;
   const bucket = buckets.get(name);
   if (bucket === undefined) throw bucketNotFound(name);
   const ranks = Array.from({ length: layout.partitionCount }, (_, partition) =>
@@ -23,7 +23,7 @@ export function showRouting(exchange: Exchange, { view }: NodeRouteModules): voi
   const reads = ranks.flatMap((rank, partition) => (rank < 0 ? [] : [partition]));
   respondJson(exchange, {
     node: view.id,
-    cluster: finality?.identity ?? view.clusterId,
+    cluster: finalisation?.identity ?? view.clusterId,
     direct: view.role === "member" && !looksProxied(request),
     members: layout.members.map(({ id }) => id),
     partitionSegments: bucket.partitionSegments ?? 0,

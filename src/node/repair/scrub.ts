@@ -46,7 +46,7 @@ export interface AntiEntropyOptions {
   readonly antiEntropyEveryMs: number;
 }
 
-interface AntiEntropyModules extends ResumableScanModules {
+interface ScrubModules extends ResumableScanModules {
   readonly barrier: Pick<SyncBarrier, "close" | "open">;
   readonly clientLoad: Pick<ClientLoad, "checkBusy">;
   readonly clock: Clock;
@@ -106,7 +106,7 @@ interface PartitionGroup extends PlacedBucket {
  * Each partition is compared by the first of its replicas that is up. The replicas return record metadata page by page,
  * as for a key listing. See docs/design/003-anti-entropy.md for the rationale and the costs.
  */
-export class AntiEntropy extends Worker {
+export class Scrub extends Worker {
   /** Set while an operator waits for the GC watermark. */
   isUrgent = false;
   /** The passes that have ended. */
@@ -116,7 +116,7 @@ export class AntiEntropy extends Worker {
   /** The position of passes that only repair, because they cannot count as evidence. */
   readonly #repairing: ResumableScan<Position>;
   #failures = 0;
-  readonly #modules: AntiEntropyModules;
+  readonly #modules: ScrubModules;
   readonly #repairs: Repairs;
   readonly #pacer: Pacer;
   /** A pass is about to begin. */
@@ -124,7 +124,7 @@ export class AntiEntropy extends Worker {
   /** So far in this segment, all replicas of every key were compared, and all differences were repaired. */
   #isComplete = true;
 
-  constructor(options: AntiEntropyOptions & TombstoneGcOptions, modules: AntiEntropyModules) {
+  constructor(options: AntiEntropyOptions & TombstoneGcOptions, modules: ScrubModules) {
     super(modules.clock, {
       run: () => this.#run(),
       firstMs: 0,
@@ -147,7 +147,7 @@ export class AntiEntropy extends Worker {
   }
 
   /** Requests a pass. Called when a peer has reconnected, because either node may have missed writes. */
-  returned(): void {
+  requestPass(): void {
     if (!this.#isWaiting) this.wake();
   }
 
