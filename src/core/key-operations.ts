@@ -1,5 +1,5 @@
 import type { Feature } from "./releases/features.ts";
-import type { Update } from "./version/strong/update.ts";
+import type { Update } from "./version/update.ts";
 import type { Content } from "./version/version.ts";
 
 interface Definition {

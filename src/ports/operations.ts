@@ -6,7 +6,7 @@ import type { BucketName, Key, WriteId, NodeId } from "../core/ids.ts";
 import type { Epoch, Member } from "../core/layout/layout.ts";
 import type { KeySelection } from "../core/listing/key-range.ts";
 import type { Condition } from "../core/version/strong/condition.ts";
-import type { Increment, Update, WriteEffects } from "../core/version/strong/update.ts";
+import type { Increment, Update, WriteEffects } from "../core/version/update.ts";
 import type { Content, Version, VersionIdentity } from "../core/version/version.ts";
 import type { Span } from "./tracing.ts";
 import type { ListedMetadata } from "../core/listing/listed-metadata.ts";

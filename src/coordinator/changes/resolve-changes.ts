@@ -10,7 +10,7 @@ import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { ReplicaSet } from "../../core/layout/replica-set.ts";
 import { hasLapsed, type Mirror } from "../../core/mirror/mirror.ts";
 import { keyOfRecordKey, partitionOfRecordKey, type RecordKey } from "../../core/record-key.ts";
-import { withoutValue } from "../../core/version/record-metadata.ts";
+import { withoutValue } from "../../core/version/metadata-record.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { needsValues, viewOf } from "../../core/version/view.ts";
 import type { Change } from "../../ports/operations.ts";

@@ -8,7 +8,7 @@ import type { DigestResponse, ReadResponse } from "../../core/messages/response.
 import type { KeyedRecord } from "../../core/mirror/site-messages.ts";
 import { partitionOfRecordKey, type RecordKey } from "../../core/record-key.ts";
 import { responseAt, type OnResponse, type ReplicaResponse } from "../../core/response.ts";
-import { metadataOf } from "../../core/version/record-metadata.ts";
+import { metadataOf } from "../../core/version/metadata-record.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { ChangesModules, ChangesPlan } from "../changes/plan.ts";

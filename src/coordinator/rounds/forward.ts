@@ -7,7 +7,7 @@ import {
   type SequencerRequest,
 } from "../../core/messages/sequencer.ts";
 import { SequencerQuorum } from "../../core/quorum/sequencer-quorum.ts";
-import type { WriteEffects } from "../../core/version/strong/update.ts";
+import type { WriteEffects } from "../../core/version/update.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 import type { Sequencers } from "../../ports/sequencer.ts";
 import { when, writeFailure, type WritePlan, type Written } from "./replicate.ts";

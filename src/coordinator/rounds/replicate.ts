@@ -8,7 +8,7 @@ import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import type { LeaseKind } from "../../core/version/strong/lease.ts";
 import type { Content, VersionIdentity } from "../../core/version/version.ts";
-import type { Update } from "../../core/version/strong/update.ts";
+import type { Update } from "../../core/version/update.ts";
 import type { WriteIdentity } from "../../core/version/write-identity.ts";
 import type { ReplicaWrite } from "../../ports/peer-handler.ts";
 import type { Deadline } from "./deadline.ts";

@@ -10,7 +10,7 @@ import { isMet } from "../../core/version/strong/condition.ts";
 import { contentOfCounter, counterOf, lookUp, sumOf } from "../../core/version/strong/counter.ts";
 import { IncrementWindow, type WindowLimits } from "../../core/version/strong/increment-window.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
-import type { Increment } from "../../core/version/strong/update.ts";
+import type { Increment } from "../../core/version/update.ts";
 import type { Version } from "../../core/version/version.ts";
 import type { WriteIdentity } from "../../core/version/write-identity.ts";
 import type { SequencerPlan } from "../key-sequencer.ts";

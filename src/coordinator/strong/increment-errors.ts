@@ -1,7 +1,7 @@
 import { KvError } from "../../core/errors.ts";
 import { growthError } from "../../core/usage/quota.ts";
 import type { Sum, WindowVerdict } from "../../core/version/strong/counter.ts";
-import type { Increment } from "../../core/version/strong/update.ts";
+import type { Increment } from "../../core/version/update.ts";
 import type { WriteIdentity } from "../../core/version/write-identity.ts";
 
 /** Why a proposer did not apply an increment. */

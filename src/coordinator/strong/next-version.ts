@@ -2,7 +2,7 @@ import { KvError } from "../../core/errors.ts";
 import type { Condition } from "../../core/version/strong/condition.ts";
 import { isLabelled } from "../../core/version/strong/lease-label.ts";
 import { kindOfLease, type LeaseKind } from "../../core/version/strong/lease.ts";
-import type { WriteEffects } from "../../core/version/strong/update.ts";
+import type { WriteEffects } from "../../core/version/update.ts";
 import type { Content, Version } from "../../core/version/version.ts";
 import type { ForwardPlan } from "../rounds/forward.ts";
 import type { WritePlan } from "../rounds/replicate.ts";

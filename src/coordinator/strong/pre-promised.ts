@@ -1,6 +1,6 @@
 import { msOfTimestamp, type HlcTimestamp } from "../../core/hlc.ts";
 import { PackedCache, type Packing } from "../../core/limits/packed-cache.ts";
-import { decodeSound } from "../../core/version/record.ts";
+import { decodeSound, leasedIn } from "../../core/version/record.ts";
 import {
   BALLOT_BYTES,
   NO_BALLOT,
@@ -9,7 +9,7 @@ import {
   writeBallot,
   type Ballot,
 } from "../../core/version/strong/ballot.ts";
-import { kindOfLease, leasedIn } from "../../core/version/strong/lease.ts";
+import { kindOfLease } from "../../core/version/strong/lease.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { SequencerPlan } from "../key-sequencer.ts";
 import type { Decided, ProposalModules } from "./proposal.ts";

@@ -1,7 +1,7 @@
 import { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP } from "../../core/hlc.ts";
 import { RegisterQuorum } from "../../core/quorum/register-quorum.ts";
-import { asRegister } from "../../core/version/strong/strong.ts";
+import { asRegister } from "../../core/version/record.ts";
 import { isExpired } from "../../core/version/version.ts";
 import { viewOf } from "../../core/version/view.ts";
 import type { ReadResult } from "../../ports/operations.ts";

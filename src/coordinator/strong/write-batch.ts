@@ -17,7 +17,7 @@ import {
 } from "../../core/version/recent-writes.ts";
 import { isMet, namesVersion } from "../../core/version/strong/condition.ts";
 import { encodeStrong, type StrongRecord } from "../../core/version/strong/strong-record.ts";
-import type { WriteEffects } from "../../core/version/strong/update.ts";
+import type { WriteEffects } from "../../core/version/update.ts";
 import type { Version } from "../../core/version/version.ts";
 import type { SequencerPlan } from "../key-sequencer.ts";
 import { versionOf, type AssignedTimestamp } from "../rounds/assign-timestamp.ts";

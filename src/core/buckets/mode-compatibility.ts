@@ -2,7 +2,7 @@ import type { Mode } from "./bucket.ts";
 import { KvError } from "../errors.ts";
 import type { BucketName } from "../ids.ts";
 import type { Condition } from "../version/strong/condition.ts";
-import type { Update } from "../version/strong/update.ts";
+import type { Update } from "../version/update.ts";
 import { KEY_OPERATIONS } from "../key-operations.ts";
 
 /** Request options that not every mode supports. */

@@ -1,7 +1,7 @@
 import type { HlcTimestamp } from "../hlc.ts";
 import type { RecordKey } from "../record-key.ts";
 import { merge } from "../version/merge.ts";
-import { metadataOf } from "../version/record-metadata.ts";
+import { metadataOf } from "../version/metadata-record.ts";
 import { digestOf, type KvRecord } from "../version/record.ts";
 import { isExpired } from "../version/version.ts";
 

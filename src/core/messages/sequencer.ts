@@ -15,7 +15,7 @@ import type { WriteId } from "../ids.ts";
 import type { RecordKey } from "../record-key.ts";
 import { isRepair, REPAIR, type Condition } from "../version/strong/condition.ts";
 import type { StrongRecord } from "../version/strong/strong-record.ts";
-import type { Update, WriteEffects } from "../version/strong/update.ts";
+import type { Update, WriteEffects } from "../version/update.ts";
 import { ttlMsOf, type Content } from "../version/version.ts";
 import { writeIdentity, type WriteIdentity } from "../version/write-identity.ts";
 import { errorBytes, parseError, parseJson } from "./error.ts";

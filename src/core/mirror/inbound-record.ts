@@ -6,7 +6,7 @@ import type { LwwRecord } from "../version/lww/lww-record.ts";
 import type { KvRecord } from "../version/record.ts";
 import type { ActorEntry, SiblingsRecord } from "../version/siblings/siblings-record.ts";
 import { amended } from "../version/siblings/siblings.ts";
-import { staleSiblings, withOmitted } from "../version/siblings/stale-siblings.ts";
+import { staleSiblings, withOmitted } from "../version/stale-siblings.ts";
 import type { InboundFence } from "./mirror.ts";
 
 // A site has had everything that the peer had up to the inbound fence. A version up to the fence of which it has no

@@ -2,8 +2,7 @@ import { KvError, type Outcome } from "../errors.ts";
 import type { HlcTimestamp } from "../hlc.ts";
 import type { BucketName } from "../ids.ts";
 import { bucketOfRecordKey, type RecordKey } from "../record-key.ts";
-import type { KvRecord } from "../version/record.ts";
-import { leasedIn } from "../version/strong/lease.ts";
+import { leasedIn, type KvRecord } from "../version/record.ts";
 import { isExpired } from "../version/version.ts";
 
 export type MirrorRole = "source" | "target" | "two-way";

@@ -52,7 +52,7 @@ export const FEATURES = {
   /** Forwarded writes with a TTL in milliseconds, whose results include their effects: `messages/sequencer.ts`. */
   "write-effects": { since: "0.6.0", sent: "known" },
   /**
-   * Touches and increments: `version/strong/update.ts`. Every replica must be able to propose them, and to read
+   * Touches and increments: `version/update.ts`. Every replica must be able to propose them, and to read
    * a register with a write-id window (`MODE_COUNTER`).
    */
   updates: { since: "0.6.0", sent: "final" },

@@ -2,9 +2,8 @@ import { KvError } from "../errors.ts";
 import { msOfTimestamp, type HlcTimestamp } from "../hlc.ts";
 import { PARTITION_COUNT } from "../partition.ts";
 import { keyOfRecordKey, type RecordKey } from "../record-key.ts";
-import { MetadataRecord } from "../version/metadata-record.ts";
+import { MetadataRecord, valueBytesOf } from "../version/metadata-record.ts";
 import type { KvRecord } from "../version/record.ts";
-import { valueBytesOf } from "../version/value-bytes.ts";
 import type { Version } from "../version/version.ts";
 import { isLease } from "./reserve-writes.ts";
 

@@ -6,7 +6,7 @@ import type { KvRecord } from "../version/record.ts";
 import type { Condition } from "../version/strong/condition.ts";
 import { isLabelled } from "../version/strong/lease-label.ts";
 import { EXCLUSIVE_MS_MAX, kindOfLease } from "../version/strong/lease.ts";
-import type { Update } from "../version/strong/update.ts";
+import type { Update } from "../version/update.ts";
 import { ttlMsOf, type Content, type Version } from "../version/version.ts";
 
 export interface Requested {

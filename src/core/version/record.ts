@@ -1,3 +1,4 @@
+import { assert } from "../assert.ts";
 import { CHECKSUM_BYTES, isSound } from "../encoding/checksum.ts";
 import { ByteReader, DecodeError, NewerFormatError } from "../encoding/codec.ts";
 import type { RecordKey } from "../record-key.ts";
@@ -23,6 +24,7 @@ import {
   MODE_LWW,
   MODE_STRONG,
 } from "./record-format.ts";
+import type { Version } from "./version.ts";
 
 /** What a replica stores for a key; the bucket's mode decides which of the three it is. */
 export type KvRecord = LwwRecord | SiblingsRecord | StrongRecord;
@@ -109,4 +111,15 @@ export function recordOf(key: RecordKey, bytes: Uint8Array): KvRecord {
   if (record.kind === "newer") throw new NewerFormatError("a newer release wrote the record");
   if (record.kind === "damaged") throw new DecodeError(`corrupt record: ${record.reason}`);
   return record;
+}
+
+export function asRegister(record: KvRecord | undefined): StrongRecord | undefined {
+  if (record === undefined) return undefined;
+  assert(record.mode === "strong", "a key has one mode");
+  return record;
+}
+
+/** The version in a register if it has a TTL. Other versions are not even decoded. */
+export function leasedIn(record: KvRecord | undefined): Version | undefined {
+  return record?.mode === "strong" && record.held?.expires === true ? record.version : undefined;
 }

@@ -1,7 +1,6 @@
 import type { ByteReader, ByteWriter } from "../encoding/codec.ts";
 import type { WriteId } from "../ids.ts";
-import { LEASE_BYTES, readLease, writeLease, type Lease } from "./strong/lease.ts";
-import type { Version } from "./version.ts";
+import type { Lease, Version } from "./version.ts";
 
 /**
  * What all encodings of a version have in common: a byte of flags and, somewhere after it,
@@ -15,6 +14,9 @@ export const FLAG_EXPIRY = 8;
 const FLAG_LEASE = 32;
 export const FLAGS_WITHOUT_EXPIRY = FLAG_TOMBSTONE | FLAG_CONTENT_TYPE | FLAG_CONTENT_ENCODING;
 export const FLAGS_KNOWN = FLAGS_WITHOUT_EXPIRY | FLAG_EXPIRY | FLAG_LEASE;
+const LEASE_ID_BYTES = 8;
+/** Id, length in milliseconds, whether it is exclusive. */
+const LEASE_BYTES = LEASE_ID_BYTES + 8 + 1;
 export const FIELDS_BYTES_MAX = 8 + LEASE_BYTES + 3 * 256;
 
 export interface VersionFields {
@@ -75,4 +77,15 @@ export function readFields(reader: ByteReader, flags: number): VersionFields {
     contentType: flags & FLAG_CONTENT_TYPE ? reader.shortText() : undefined,
     contentEncoding: flags & FLAG_CONTENT_ENCODING ? reader.shortText() : undefined,
   };
+}
+
+function writeLease(writer: ByteWriter, { id, ms, isExclusive }: Lease): void {
+  writer.hex(id);
+  writer.u64(ms);
+  writer.u8(isExclusive ? 1 : 0);
+}
+
+/** @throws DecodeError */
+function readLease(reader: ByteReader): Lease {
+  return { id: reader.hex(LEASE_ID_BYTES), ms: reader.u64(), isExclusive: reader.u8() === 1 };
 }

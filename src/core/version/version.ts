@@ -1,6 +1,5 @@
 import { timestampOfMs, type HlcTimestamp } from "../hlc.ts";
 import type { ActorId, WriteId } from "../ids.ts";
-import type { Lease } from "./strong/lease.ts";
 
 /** Limit on a stored Content-Type or Content-Encoding, in characters. */
 export const CONTENT_HEADER_LENGTH_MAX = 255;
@@ -33,6 +32,18 @@ export interface Version extends VersionIdentity {
   readonly expiresAt: number | undefined;
   /** Only in `strong` buckets, and only with `expiresAt`. */
   readonly lease?: Lease | undefined;
+}
+
+/**
+ * The TTL of a `strong` version as a duration, which replicas measure on their monotonic clocks. `expiresAt` alone is
+ * wrong as soon as wall clocks are set (docs/design/012-leases.md).
+ */
+export interface Lease {
+  /** Identifies the write that started the lease. A later version that keeps the expiry keeps the lease too. */
+  readonly id: string;
+  readonly ms: number;
+  /** A client may rely on it for mutual exclusion, so no wall clock may end it while a replica has its timer. */
+  readonly isExclusive: boolean;
 }
 
 /**

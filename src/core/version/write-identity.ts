@@ -1,7 +1,7 @@
 import { latin1 } from "../encoding/bytes.ts";
 import { hash32, hash64 } from "../encoding/hash.ts";
 import type { WriteId } from "../ids.ts";
-import type { Update } from "./strong/update.ts";
+import type { Update } from "./update.ts";
 import { ttlMsOf, type Content, type Version } from "./version.ts";
 
 /** 64 bits of a write id's hash, 16 hex digits. */

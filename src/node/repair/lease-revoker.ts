@@ -1,6 +1,7 @@
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { bucketOfRecordKey, type RecordKey } from "../../core/record-key.ts";
-import { kindOfLease, leasedIn } from "../../core/version/strong/lease.ts";
+import { kindOfLease } from "../../core/version/strong/lease.ts";
+import { leasedIn } from "../../core/version/record.ts";
 import { awakeNow, type Clock } from "../../ports/clock.ts";
 import { StorageError } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";

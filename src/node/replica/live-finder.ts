@@ -7,10 +7,13 @@ import { LiveKeys, type LiveRun } from "../../core/listing/live-keys.ts";
 import type { PageEntry } from "../../core/listing/merge-pages.ts";
 import { listEntryBytes, type ListPage } from "../../core/messages/list.ts";
 import { keyOfRecordKey, parseRecordKey, type RecordKey } from "../../core/record-key.ts";
-import { metadataOf } from "../../core/version/record-metadata.ts";
+import {
+  metadataOf,
+  decodeMetadataRecord,
+  MetadataRecord,
+  valueBytesOf,
+} from "../../core/version/metadata-record.ts";
 import { isSoundTombstone, type KvRecord } from "../../core/version/record.ts";
-import { decodeMetadataRecord, MetadataRecord } from "../../core/version/metadata-record.ts";
-import { valueBytesOf } from "../../core/version/value-bytes.ts";
 import { isLive } from "../../core/version/view.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { MetadataStorage, ScanRange, StoragePage } from "../../ports/storage.ts";

@@ -1,10 +1,8 @@
 import type { RecordKey } from "../../core/record-key.ts";
-import { metadataOf } from "../../core/version/record-metadata.ts";
+import { metadataOf, MetadataRecord, valueBytesOf } from "../../core/version/metadata-record.ts";
 import type { CachedMetadata, MetadataCache } from "./metadata-cache.ts";
 import type { RecordCache } from "../store/record-cache.ts";
 import type { Stored, StoredRecords } from "../store/stored-records.ts";
-import { MetadataRecord } from "../../core/version/metadata-record.ts";
-import { valueBytesOf } from "../../core/version/value-bytes.ts";
 
 /** The byte limit of one read, estimated from the records read just before. */
 const READ_BYTES = 4 * 1024 * 1024;

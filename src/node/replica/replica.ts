@@ -31,10 +31,10 @@ import {
   type Ballot,
 } from "../../core/version/strong/ballot.ts";
 import { findRecent, newestListed } from "../../core/version/recent-writes.ts";
-import { digestOf, type KvRecord } from "../../core/version/record.ts";
-import { accept, asRegister, promise } from "../../core/version/strong/strong.ts";
+import { digestOf, leasedIn, asRegister, type KvRecord } from "../../core/version/record.ts";
+import { accept, promise } from "../../core/version/strong/strong.ts";
 import { IncrementWindow } from "../../core/version/strong/increment-window.ts";
-import { kindOfLease, leasedIn } from "../../core/version/strong/lease.ts";
+import { kindOfLease } from "../../core/version/strong/lease.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { WriteIdHash } from "../../core/version/write-identity.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";

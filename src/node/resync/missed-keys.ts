@@ -21,7 +21,7 @@ import {
   correctionOf,
   mergeCorrections,
   type Correction,
-} from "../../core/version/siblings/stale-siblings.ts";
+} from "../../core/version/stale-siblings.ts";
 import { NO_BALLOT, type Ballot } from "../../core/version/strong/ballot.ts";
 import type { MetadataStorage } from "../../ports/storage.ts";
 import type { Worker } from "../background/worker.ts";

@@ -4,7 +4,7 @@ import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { NO_BALLOT } from "../../core/version/strong/ballot.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
-import { corrected, type Correction } from "../../core/version/siblings/stale-siblings.ts";
+import { corrected, type Correction } from "../../core/version/stale-siblings.ts";
 import { encodeStrong, type StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { ReplicaWrite } from "../../ports/peer-handler.ts";

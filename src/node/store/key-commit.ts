@@ -7,7 +7,7 @@ import { partitionOfRecordKey, type RecordKey } from "../../core/record-key.ts";
 import { isCollectable, isExpiredEverywhere } from "../../core/version/gc-eligibility.ts";
 import { merge } from "../../core/version/merge.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import { correctedBy, staleSiblings } from "../../core/version/siblings/stale-siblings.ts";
+import { correctedBy, staleSiblings } from "../../core/version/stale-siblings.ts";
 import { unconfirmedBytes } from "../../core/version/unconfirmed.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { StorageWrite } from "../../ports/storage.ts";

@@ -11,8 +11,7 @@ import {
   recordKeysOf,
 } from "../../core/record-key.ts";
 import { scaledUsage, type ReplicaUsage } from "../../core/usage/usage.ts";
-import { decodeMetadataRecord } from "../../core/version/metadata-record.ts";
-import { valueBytesOf } from "../../core/version/value-bytes.ts";
+import { decodeMetadataRecord, valueBytesOf } from "../../core/version/metadata-record.ts";
 import { isLive } from "../../core/version/view.ts";
 import type { MetadataStorage, ScanRange, StoragePage } from "../../ports/storage.ts";
 

@@ -6,7 +6,7 @@ import type {
 import { checkCounters } from "../../../src/test-bench/checker/strong/counters.ts";
 import { utf8Text } from "../../../src/core/encoding/bytes.ts";
 import type { HlcTimestamp } from "../../../src/core/hlc.ts";
-import type { Increment } from "../../../src/core/version/strong/update.ts";
+import type { Increment } from "../../../src/core/version/update.ts";
 import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import { pickOf } from "../scenario/scenario.ts";
 import type { World } from "../world/world.ts";

@@ -3,8 +3,8 @@ import type { Operation } from "../../../src/test-bench/checker/history.ts";
 import { latin1Text } from "../../../src/core/encoding/bytes.ts";
 import { parseRecordKey } from "../../../src/core/record-key.ts";
 import { VALUE_RANGE } from "../../../src/core/value-key.ts";
-import { decodeRecord } from "../../../src/core/version/record.ts";
-import { kindOfLease, leasedIn } from "../../../src/core/version/strong/lease.ts";
+import { decodeRecord, leasedIn } from "../../../src/core/version/record.ts";
+import { kindOfLease } from "../../../src/core/version/strong/lease.ts";
 import type { Version } from "../../../src/core/version/version.ts";
 import { identityOf } from "../../../src/test-bench/workload/identity.ts";
 

@@ -9,7 +9,7 @@ import { recordKey } from "../../../src/core/record-key.ts";
 import { decodeRecord, type KvRecord } from "../../../src/core/version/record.ts";
 import type { LwwRecord } from "../../../src/core/version/lww/lww-record.ts";
 import type { SiblingsRecord } from "../../../src/core/version/siblings/siblings-record.ts";
-import type { Increment } from "../../../src/core/version/strong/update.ts";
+import type { Increment } from "../../../src/core/version/update.ts";
 import type { StrongRecord } from "../../../src/core/version/strong/strong-record.ts";
 import { Node } from "../../../src/node/node.ts";
 import type { ServedNode } from "../../../src/node/served-node.ts";

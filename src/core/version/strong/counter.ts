@@ -5,7 +5,7 @@ import type { EarlierVerdict } from "../recent-writes.ts";
 import type { Content } from "../version.ts";
 import type { WriteIdentity } from "../write-identity.ts";
 import { operandsOf, type Counted, type IncrementWindow } from "./increment-window.ts";
-import type { Increment } from "./update.ts";
+import type { Increment } from "../update.ts";
 
 /** A longer value is not parsed: the longest counter has 17 characters. */
 const VALUE_BYTES_MAX = 32;

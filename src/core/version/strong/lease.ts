@@ -1,8 +1,6 @@
 import { hash64 } from "../../encoding/hash.ts";
-import type { ByteReader, ByteWriter } from "../../encoding/codec.ts";
-import type { KvRecord } from "../record.ts";
 import type { Ballot } from "./ballot.ts";
-import type { Version, VersionIdentity } from "../version.ts";
+import type { Lease, Version, VersionIdentity } from "../version.ts";
 
 /**
  * The longest exclusive lease. Monotonic clocks do not survive a restart, so when all replicas restart, an exclusive
@@ -16,20 +14,6 @@ const CLOCK_MARGIN_MS = 1_000;
  * exclusive" during a rolling upgrade.
  */
 const REQUESTED_ID_PREFIX = "ffffff";
-const ID_BYTES = 8;
-export const LEASE_BYTES = ID_BYTES + 8 + 1;
-
-/**
- * The TTL of a `strong` version as a duration, which replicas measure on their monotonic clocks. `expiresAt` alone is
- * wrong as soon as wall clocks are set (docs/design/012-leases.md).
- */
-export interface Lease {
-  /** Identifies the write that started the lease. A later version that keeps the expiry keeps the lease too. */
-  readonly id: string;
-  readonly ms: number;
-  /** A client may rely on it for mutual exclusion, so no wall clock may end it while a replica has its timer. */
-  readonly isExclusive: boolean;
-}
 
 export type LeaseKind =
   /** An ordinary TTL. It ends by a timer or by the wall clock, whichever is first. */
@@ -85,20 +69,4 @@ export function expiresInMs(
 export function isLateCopy({ ms }: Lease, expiresAt: number, wallMs: number): boolean {
   const ageMs = wallMs - (expiresAt - ms);
   return ageMs >= Math.min(ms, CLOCK_MARGIN_MS);
-}
-
-/** The version in a register if it has a TTL. Other versions are not even decoded. */
-export function leasedIn(record: KvRecord | undefined): Version | undefined {
-  return record?.mode === "strong" && record.held?.expires === true ? record.version : undefined;
-}
-
-export function writeLease(writer: ByteWriter, { id, ms, isExclusive }: Lease): void {
-  writer.hex(id);
-  writer.u64(ms);
-  writer.u8(isExclusive ? 1 : 0);
-}
-
-/** @throws DecodeError */
-export function readLease(reader: ByteReader): Lease {
-  return { id: reader.hex(ID_BYTES), ms: reader.u64(), isExclusive: reader.u8() === 1 };
 }

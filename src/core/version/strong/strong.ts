@@ -1,7 +1,5 @@
-import { assert } from "../../assert.ts";
 import type { RecordKey } from "../../record-key.ts";
 import { NO_BALLOT, type Ballot } from "./ballot.ts";
-import type { KvRecord } from "../record.ts";
 import { encodeStrong, type StrongRecord } from "./strong-record.ts";
 
 const NOTHING = {
@@ -49,10 +47,4 @@ export function mergeStrong(
   if (newer.promised === promised) return newer;
   const { accepted, held, window, intent } = newer;
   return encodeStrong(key, { promised, accepted, held, window, intent });
-}
-
-export function asRegister(record: KvRecord | undefined): StrongRecord | undefined {
-  if (record === undefined) return undefined;
-  assert(record.mode === "strong", "a key has one mode");
-  return record;
 }

@@ -1,7 +1,7 @@
 import { concatBytes, EMPTY_BYTES } from "../../../core/encoding/bytes.ts";
 import { parseRecordKey, type RecordKey } from "../../../core/record-key.ts";
-import type { KvRecord } from "../../../core/version/record.ts";
-import { kindOfLease, leasedIn } from "../../../core/version/strong/lease.ts";
+import { leasedIn, type KvRecord } from "../../../core/version/record.ts";
+import { kindOfLease } from "../../../core/version/strong/lease.ts";
 import type { Storage, StorageWrite } from "../../../ports/storage.ts";
 
 const PAGE_KEYS = 128;

@@ -1,14 +1,8 @@
 import { latin1, latin1Text } from "../../../core/encoding/bytes.ts";
 import type { RecordKey } from "../../../core/record-key.ts";
-import type { KvRecord } from "../../../core/version/record.ts";
-import {
-  isLateCopy,
-  kindOfLease,
-  leasedIn,
-  type Lease,
-  type LeaseKind,
-} from "../../../core/version/strong/lease.ts";
-import type { Version } from "../../../core/version/version.ts";
+import { leasedIn, type KvRecord } from "../../../core/version/record.ts";
+import { isLateCopy, kindOfLease, type LeaseKind } from "../../../core/version/strong/lease.ts";
+import type { Lease, Version } from "../../../core/version/version.ts";
 import { awakeNow, type Clock } from "../../../ports/clock.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
 

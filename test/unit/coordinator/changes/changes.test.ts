@@ -10,7 +10,7 @@ import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET, type BucketProperties } from "../../../../src/core/buckets/bucket.ts";
 import { utf8Text } from "../../../../src/core/encoding/bytes.ts";
 import { parseBucketName, parseWriteId } from "../../../../src/core/ids.ts";
-import { withoutValue } from "../../../../src/core/version/record-metadata.ts";
+import { withoutValue } from "../../../../src/core/version/metadata-record.ts";
 import type { ChangesResult } from "../../../../src/ports/operations.ts";
 import { FeedSubscriber } from "../../../support/virtual/feed-subscriber.ts";
 import {

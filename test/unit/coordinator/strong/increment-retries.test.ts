@@ -4,7 +4,7 @@
 
 import { describe, expect, test } from "vitest";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
-import type { Increment } from "../../../../src/core/version/strong/update.ts";
+import type { Increment } from "../../../../src/core/version/update.ts";
 import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import {
   incrementOutcome,

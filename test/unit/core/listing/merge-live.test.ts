@@ -15,7 +15,7 @@ import {
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { ballotOf } from "../../../../src/core/version/strong/ballot.ts";
 import { merge } from "../../../../src/core/version/merge.ts";
-import { metadataOf } from "../../../../src/core/version/record-metadata.ts";
+import { metadataOf } from "../../../../src/core/version/metadata-record.ts";
 import { recentOf } from "../../../../src/core/version/recent-writes.ts";
 import type { KvRecord } from "../../../../src/core/version/record.ts";
 import { supersede } from "../../../../src/core/version/siblings/siblings.ts";

@@ -21,7 +21,7 @@ import {
 } from "../../../../src/core/messages/request.ts";
 import { partitionOfRecordKey, recordKey } from "../../../../src/core/record-key.ts";
 import type { KvRecord } from "../../../../src/core/version/record.ts";
-import type { Update } from "../../../../src/core/version/strong/update.ts";
+import type { Update } from "../../../../src/core/version/update.ts";
 import { writeIdentity, type WriteIdHash } from "../../../../src/core/version/write-identity.ts";
 import {
   bucketName,

@@ -12,8 +12,9 @@ import { encodeRecord } from "../../../../src/core/version/lww/lww-record.ts";
 import {
   decodeMetadataRecord,
   metadataBytes,
+  metadataOf,
+  valueBytesOf,
 } from "../../../../src/core/version/metadata-record.ts";
-import { metadataOf } from "../../../../src/core/version/record-metadata.ts";
 import { ballotAfter, ballotOf } from "../../../../src/core/version/strong/ballot.ts";
 import {
   contentOfCounter,
@@ -28,8 +29,7 @@ import {
 } from "../../../../src/core/version/strong/increment-window.ts";
 import { encodeStrong } from "../../../../src/core/version/strong/strong-record.ts";
 import { mergeStrong, promise } from "../../../../src/core/version/strong/strong.ts";
-import type { Increment } from "../../../../src/core/version/strong/update.ts";
-import { valueBytesOf } from "../../../../src/core/version/value-bytes.ts";
+import type { Increment } from "../../../../src/core/version/update.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
 import { forAll } from "../support/for-all.ts";
 

@@ -8,8 +8,8 @@ import { parseActorId, parseBucketName, parseKey, parseWriteId } from "../../../
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { encodeRecord } from "../../../../src/core/version/lww/lww-record.ts";
 import { ballotAfter, NO_BALLOT } from "../../../../src/core/version/strong/ballot.ts";
-import { metadataOf } from "../../../../src/core/version/record-metadata.ts";
 import {
+  metadataOf,
   decodeMetadataRecord,
   metadataBytes,
 } from "../../../../src/core/version/metadata-record.ts";

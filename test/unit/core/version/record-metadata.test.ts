@@ -10,7 +10,7 @@ import { parseActorId, parseBucketName, parseKey } from "../../../../src/core/id
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { encodeRecord } from "../../../../src/core/version/lww/lww-record.ts";
 import { merge } from "../../../../src/core/version/merge.ts";
-import { metadataOf, withoutValue } from "../../../../src/core/version/record-metadata.ts";
+import { metadataOf, withoutValue } from "../../../../src/core/version/metadata-record.ts";
 import { recentOf } from "../../../../src/core/version/recent-writes.ts";
 import { decodeRecord, digestOf, type KvRecord } from "../../../../src/core/version/record.ts";
 import { supersede } from "../../../../src/core/version/siblings/siblings.ts";

@@ -18,7 +18,7 @@ import {
   correctionOf,
   staleSiblings,
   withOmitted,
-} from "../../../../src/core/version/siblings/stale-siblings.ts";
+} from "../../../../src/core/version/stale-siblings.ts";
 import { seenBy } from "../../../../src/core/version/siblings/successor.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
 import type { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";

@@ -7,7 +7,7 @@ import { parseActorId, type WriteId } from "../../../../src/core/ids.ts";
 import { recentOf } from "../../../../src/core/version/recent-writes.ts";
 import type { SiblingsRecord } from "../../../../src/core/version/siblings/siblings-record.ts";
 import { mergeSiblings, supersede } from "../../../../src/core/version/siblings/siblings.ts";
-import { correctedBy } from "../../../../src/core/version/siblings/stale-siblings.ts";
+import { correctedBy } from "../../../../src/core/version/stale-siblings.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
 import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 

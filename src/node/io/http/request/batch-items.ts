@@ -30,7 +30,7 @@ import {
   KEY_OPERATIONS,
   type KeyOperation,
 } from "../../../../core/key-operations.ts";
-import type { Update } from "../../../../core/version/strong/update.ts";
+import type { Update } from "../../../../core/version/update.ts";
 
 const PUT_FIELDS = ["value", "value64", "contentType", "contentEncoding"] as const;
 const WRITE_FIELDS = ["writeId", "attempt", "context", "ifMatch", "ifNoneMatch"] as const;

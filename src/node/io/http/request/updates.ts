@@ -1,6 +1,6 @@
 import { KvError, excerpt } from "../../../../core/errors.ts";
 import { timestampOfEtag } from "../../../../core/version/etag.ts";
-import type { Increment, Touch } from "../../../../core/version/strong/update.ts";
+import type { Increment, Touch } from "../../../../core/version/update.ts";
 import type { Parameters } from "./parameters.ts";
 
 /** What the client says about earlier attempts of an increment. */

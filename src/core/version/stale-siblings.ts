@@ -1,10 +1,10 @@
-import { NO_TIMESTAMP, type HlcTimestamp } from "../../hlc.ts";
-import type { RecordKey } from "../../record-key.ts";
-import { dotOf, type Dot } from "../dot.ts";
-import type { KvRecord } from "../record.ts";
-import type { Sibling } from "./sibling.ts";
-import type { ActorEntry, SiblingsRecord } from "./siblings-record.ts";
-import { amended, mergeEntries } from "./siblings.ts";
+import { NO_TIMESTAMP, type HlcTimestamp } from "../hlc.ts";
+import type { RecordKey } from "../record-key.ts";
+import { dotOf, type Dot } from "./dot.ts";
+import type { KvRecord } from "./record.ts";
+import type { Sibling } from "./siblings/sibling.ts";
+import type { ActorEntry, SiblingsRecord } from "./siblings/siblings-record.ts";
+import { amended, mergeEntries } from "./siblings/siblings.ts";
 
 // Pruning and collection remove the proof that a version was superseded. An old copy of the record, from a disk that
 // was rolled back or in a message that was delayed, would then bring the version back as a sibling. The watermark

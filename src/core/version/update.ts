@@ -1,4 +1,4 @@
-import type { HlcTimestamp } from "../../hlc.ts";
+import type { HlcTimestamp } from "../hlc.ts";
 
 /**
  * A write to a `strong` key that carries no content: the proposer derives the new version from the current one. Its
