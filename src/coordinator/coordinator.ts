@@ -1,6 +1,6 @@
 import type { BucketProperties } from "../core/buckets/bucket.ts";
 import { KvError, type Outcome } from "../core/errors.ts";
-import type { BucketName, Key } from "../core/ids.ts";
+import { type BucketName, type Key, parseWriteId, type WriteId } from "../core/ids.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import { newerBucketError } from "../core/layout/bucket-change.ts";
 import { dependsOnConfig } from "../core/layout/replica-set.ts";
@@ -38,9 +38,9 @@ import {
   type AdmissionModules,
   type AdmissionOptions,
   type AdmissionRequest,
+  checkLease,
 } from "./admission/admission.ts";
 import { LeadingSlashLog } from "./admission/leading-slash-log.ts";
-import { checkLease } from "./admission/lease-check.ts";
 import { Quotas, type QuotasModules } from "./admission/quotas.ts";
 import { WriteBudget } from "./admission/write-budget.ts";
 import { Batches } from "./batching/batches.ts";
@@ -58,13 +58,14 @@ import { bucketFor, placementOf, propertiesOf, quorumOf, targetOf, type Target }
 import { WaitingWrites } from "./waiting/waiting-writes.ts";
 import { Watcher } from "./watching/watcher.ts";
 import type { Watches } from "./watching/watches.ts";
-import { WriteIds } from "./write-ids.ts";
 import { checkWritable } from "../core/mirror/mirror.ts";
 import { RecordFeed, type RecordFeedModules } from "./mirror/record-feed.ts";
 import { labelOfWrite } from "../core/key-operations.ts";
 import type { Intent } from "../core/version/strong/intent.ts";
 import { resolveIntent } from "./intents/resolve.ts";
 import { Transactions } from "./transactions/transactions.ts";
+import { assert } from "../core/assert.ts";
+import { hex } from "../core/encoding/bytes.ts";
 
 export interface CoordinatorOptions extends AdmissionOptions {
   readonly backgroundRepairsMax: number;
@@ -426,4 +427,23 @@ function checkSize(content: Content | undefined, { valueBytesMax }: BucketProper
   if (bytes <= valueBytesMax) return;
   const detail = `the value has ${bytes} bytes, but the bucket allows ${valueBytesMax}`;
   throw new KvError("value-too-large", detail);
+}
+
+const PREFIX_BYTES = 12;
+
+/** Generates ids for writes that have none. They are unique across nodes and restarts. */
+class WriteIds {
+  #prefix = "";
+  #count = 0;
+
+  /** Must be called before the first id is generated. */
+  start(rng: Rng): void {
+    this.#prefix = hex(rng.bytes(PREFIX_BYTES));
+  }
+
+  next(): WriteId {
+    assert(this.#prefix !== "", "ids are generated only after start()");
+    this.#count += 1;
+    return parseWriteId(`${this.#prefix}-${this.#count.toString(36)}`);
+  }
 }

@@ -22,7 +22,7 @@ import { Diagnostics } from "./io/debug/diagnostics.ts";
 import { Console } from "./io/http/console/console.ts";
 import { ownReport } from "./io/http/response/node-report.ts";
 import { HttpApi } from "./io/http/http-api.ts";
-import { KnownUsers } from "./io/http/known-users.ts";
+import { KnownUsers } from "./io/http/access/known-users.ts";
 import type { CheckedStorage } from "./io/level/checked-storage.ts";
 import { CompactionPriority } from "./io/level/compaction-priority.ts";
 import { directoryError, markForSalvage, openDatabase, recordOwner } from "./io/level/database.ts";

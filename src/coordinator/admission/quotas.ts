@@ -7,7 +7,12 @@ import { isFinal } from "../../core/layout/finalisation.ts";
 import { isWritable } from "../../core/mirror/mirror.ts";
 import { FEATURES } from "../../core/releases/features.ts";
 import { leaseAllowanceOf, type BucketSize, type QuotaPart } from "../../core/usage/quota.ts";
-import { fitsExclusiveLease } from "../../core/usage/reserve-writes.ts";
+import {
+  fitsExclusiveLease,
+  addsNothing,
+  reserveWriteOf,
+  type Requested,
+} from "../../core/usage/reserve-writes.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type {
   BatchItem,
@@ -16,12 +21,14 @@ import type {
   Operations,
   Received,
   WriteRequest,
+  ReadResult,
 } from "../../ports/operations.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Admission } from "./admission.ts";
 import { BucketQuota } from "./bucket-quota.ts";
 import { ConcurrencyLimit, OVERLOAD_RETRY_AFTER_MS } from "./concurrency-limit.ts";
-import { fitsStored, isLeaseWrite, isStored, type SizedWrite } from "./full-bucket.ts";
+import { msOfTimestamp } from "../../core/hlc.ts";
+import { RECENT_MS } from "../../core/version/recent-writes.ts";
 
 /** Limit on the requests that wait for a measurement. */
 const WAITING_MAX = 4_096;
@@ -359,4 +366,37 @@ export class Quotas {
   #leftOf(timeoutMs: number | undefined, until: Instant): number | undefined {
     return timeoutMs === undefined ? undefined : Math.max(1, until - this.#modules.clock.now());
   }
+}
+
+type SizedWrite = Omit<WriteRequest, "timeoutMs">;
+
+/** Whether the write acquires or renews a lock, an election or a registration. */
+function isLeaseWrite(write: SizedWrite): boolean {
+  return reserveWriteOf(requestedBy(write)) === "lease";
+}
+
+/**
+ * Whether a write to an `lww` or `strong` key adds no bytes to what was just read. Conditions are left to the proposer,
+ * because a retry may find its own version.
+ */
+function fitsStored(write: SizedWrite, { version, expired }: ReadResult): boolean {
+  return addsNothing(requestedBy(write), expired ? undefined : version);
+}
+
+function requestedBy(write: SizedWrite): Requested {
+  const lease = write.lease === true || write.wait !== undefined;
+  return { ...write, condition: write.condition && { ...write.condition, lease } };
+}
+
+/**
+ * Whether a retry finds its own sibling, which may be what filled the bucket. The replicas then recognise its write id.
+ * The checks of age and size keep a client from storing more under an id that they have forgotten.
+ */
+function isStored(write: SizedWrite, { siblings }: ReadResult, wallMs: number): boolean {
+  return siblings.some(
+    ({ writeId, timestamp, content }) =>
+      writeId === write.writeId &&
+      msOfTimestamp(timestamp) > wallMs - RECENT_MS &&
+      (write.content?.value.length ?? 0) <= (content?.value.length ?? -1),
+  );
 }

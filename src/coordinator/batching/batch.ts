@@ -4,9 +4,13 @@ import { ByteBudget } from "../../core/limits/byte-budget.ts";
 import type { BatchItem, BatchResult, Operations, ReadResult } from "../../ports/operations.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import type { Admission, AdmissionModules, AdmittedKeys } from "../admission/admission.ts";
+import {
+  type Admission,
+  type AdmissionModules,
+  type AdmittedKeys,
+  checkLease,
+} from "../admission/admission.ts";
 import type { AdmissionQueue } from "../admission/admission-queue.ts";
-import { checkLease } from "../admission/lease-check.ts";
 import { RESPONSE_BYTES_MAX, type ResponseBudget } from "../admission/response-budget.ts";
 import { measureRead, measureWrite } from "../measure.ts";
 import type { ProtocolModules } from "../protocol.ts";

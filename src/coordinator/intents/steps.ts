@@ -12,8 +12,7 @@ import {
 import { writeIdentity } from "../../core/version/write-identity.ts";
 import { sleep, type Instant } from "../../ports/clock.ts";
 import type { Span } from "../../ports/tracing.ts";
-import type { AdmissionModules } from "../admission/admission.ts";
-import { checkLease } from "../admission/lease-check.ts";
+import { type AdmissionModules, checkLease } from "../admission/admission.ts";
 import { Deadline } from "../rounds/deadline.ts";
 import {
   forward,

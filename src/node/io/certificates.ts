@@ -8,7 +8,7 @@ import { flagOf } from "../../core/config/config.ts";
 import { KvError } from "../../core/errors.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { firstContent, WatchedFiles, type WatchedFilesModules } from "./files/watched-files.ts";
-import { acceptPlaintext } from "./optional-tls.ts";
+import { assert } from "../../core/assert.ts";
 
 /** This node's certificate and key, and the CAs that it trusts, as PEM text for node:tls. */
 interface Credentials {
@@ -182,4 +182,36 @@ function refusal(files: Files, name: keyof Files, rejection: string, cause: unkn
 
 function isSame(a: Credentials, b: Credentials): boolean {
   return a.cert === b.cert && a.key === b.key && a.ca === b.ca;
+}
+
+/** The first byte of every TLS connection. No HTTP request begins with it. */
+const TLS_HANDSHAKE = 22;
+
+/**
+ * Makes an HTTPS server also accept plaintext connections. They are emitted as `secureConnection` too, so listeners
+ * must expect sockets that are not TLSSockets.
+ */
+function acceptPlaintext(server: Server, { waitMs }: { readonly waitMs: number }): void {
+  const [beginTls, ...others] = server.listeners("connection");
+  assert(
+    beginTls !== undefined && others.length === 0,
+    "the server has only its own connection listener",
+  );
+  server.removeAllListeners("connection");
+  server.on("connection", (socket: Socket) => {
+    const giveUp = (): void => void socket.destroy();
+    socket.setTimeout(waitMs);
+    socket.once("timeout", giveUp);
+    // An error without a listener would end the process.
+    socket.once("error", giveUp);
+    socket.once("readable", () => {
+      const first: unknown = socket.read(1);
+      socket.off("timeout", giveUp).setTimeout(0);
+      if (!(first instanceof Uint8Array)) return giveUp();
+      socket.unshift(first);
+      if (first[0] === TLS_HANDSHAKE) beginTls.call(server, socket);
+      else server.emit("secureConnection", socket);
+      socket.off("error", giveUp);
+    });
+  });
 }

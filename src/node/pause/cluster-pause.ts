@@ -1,5 +1,4 @@
-import type { AdmissionModules } from "../../coordinator/admission/admission.ts";
-import { checkLease } from "../../coordinator/admission/lease-check.ts";
+import { type AdmissionModules, checkLease } from "../../coordinator/admission/admission.ts";
 import { partitionsMissed } from "../../core/changes/coverage.ts";
 import { EMPTY_BYTES, utf8 } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";

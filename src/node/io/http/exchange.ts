@@ -8,7 +8,7 @@ import type { Telemetry } from "../../../ports/telemetry.ts";
 import type { Span, Tracer } from "../../../ports/tracing.ts";
 import { OPEN_ACCESS, type RequestAccess } from "./access/request-access.ts";
 import { UNCOUNTED_BYTES_MAX, type ClientBytes } from "./request/client-bytes.ts";
-import type { HttpResponder } from "./response/response.ts";
+import type { HttpResponder } from "./response/http-responder.ts";
 import type { HttpDates } from "./response/http-dates.ts";
 import { PROBLEM_TYPE, problemBody, problemHeaders } from "./response/problem.ts";
 import { Timing, traceparentOf } from "./request/trace.ts";

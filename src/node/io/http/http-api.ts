@@ -16,21 +16,21 @@ import type { SystemTelemetry } from "../telemetry.ts";
 import { AuditLog } from "./access/audit-log.ts";
 import { UserAccess } from "./access/request-access.ts";
 import { ClientBytes } from "./request/client-bytes.ts";
-import { Cors } from "./response/cors.ts";
+import { Cors } from "./access/cors.ts";
 import type { Console } from "./console/console.ts";
 import { readDirectly } from "./direct/direct-connection.ts";
 import type { BufferedRequest } from "./direct/buffered-request.ts";
-import type { HttpResponder } from "./response/response.ts";
+import type { HttpResponder } from "./response/http-responder.ts";
 import { Exchange } from "./exchange.ts";
 import { Handshakes } from "./handshakes.ts";
 import { HttpDates } from "./response/http-dates.ts";
-import type { KnownUsers } from "./known-users.ts";
-import { OriginGuard } from "./request/origin-guard.ts";
+import type { KnownUsers } from "./access/known-users.ts";
+import { OriginGuard } from "./access/origin-guard.ts";
 import { requestIdOf } from "./request/parameters.ts";
 import { routeOf, ROUTES, type Route, type RouteModules } from "./routes/routes.ts";
-import { checkBody, checkHost, hasBody } from "./request/shape.ts";
+import { checkBody, checkHost, hasBody } from "./request/request-head.ts";
 import { originForm } from "./request/target.ts";
-import { Unparsed } from "./request/unparsed.ts";
+import { ParseErrors } from "./parse-errors.ts";
 import { UserRates } from "./access/user-rates.ts";
 import { SendTimes, type SharedArrival } from "./request/send-times.ts";
 import { createClientListener, type Workers } from "./client-listener.ts";
@@ -113,7 +113,7 @@ export class HttpApi {
   readonly #cors: Cors;
   readonly #sendTimes: SendTimes;
   readonly #originGuard: OriginGuard;
-  readonly #unparsed = new Unparsed({ headerBytesMax: HEADER_BYTES_MAX });
+  readonly #parseErrors = new ParseErrors({ headerBytesMax: HEADER_BYTES_MAX });
   /** Each open connection with its latest request, whose response is sent last. */
   readonly #connections = new Map<Duplex, Exchange | undefined>();
   /** The number of queued responses per connection. */
@@ -251,7 +251,7 @@ export class HttpApi {
     }
     const newest = this.#connections.get(socket);
     const requestId = this.#nextRequestId();
-    const problem = this.#unparsed.refuse(error, { socket: target, newest, requestId });
+    const problem = this.#parseErrors.refuse(error, { socket: target, newest, requestId });
     if (problem !== undefined) problems.with(problem.code).add();
   }
 

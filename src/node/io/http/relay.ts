@@ -15,10 +15,9 @@ import { certificateNameOf } from "../certificates.ts";
 import { listen } from "../listen.ts";
 import type { Exchange } from "./exchange.ts";
 import { RELAYED_CLIENTS, type RelayedClient } from "./request/relayed-client.ts";
-import type { RequestHead } from "./request/request-head.ts";
+import { type RequestHead, hasBody } from "./request/request-head.ts";
 import { sharedArrival, type SendTimes } from "./request/send-times.ts";
-import type { HttpResponder } from "./response/response.ts";
-import { hasBody } from "./request/shape.ts";
+import type { HttpResponder } from "./response/http-responder.ts";
 
 // A worker relays the requests that only its member can answer, over HTTP on loopback. Bodies and streamed responses
 // keep their backpressure that way. The client's request line and headers travel in the target, so that the member

@@ -4,7 +4,7 @@
 // current.
 
 import { expect, test } from "vitest";
-import { checkLease } from "../../../../src/coordinator/admission/lease-check.ts";
+import { checkLease } from "../../../../src/coordinator/admission/admission.ts";
 import { parsePeers } from "../../../../src/core/config/config.ts";
 import { firstClusterConfig } from "../../../../src/core/layout/cluster-config.ts";
 

@@ -11,7 +11,7 @@ import { ClusterSecret } from "../../../../src/core/access/cluster-secret.ts";
 import { defaultBucketProperties } from "../../../../src/core/buckets/bucket-properties.ts";
 import { KvError } from "../../../../src/core/errors.ts";
 import type { HttpApi } from "../../../../src/node/io/http/http-api.ts";
-import { KnownUsers } from "../../../../src/node/io/http/known-users.ts";
+import { KnownUsers } from "../../../../src/node/io/http/access/known-users.ts";
 import { systemClock } from "../../../../src/node/io/system-clock.ts";
 import type { Clock } from "../../../../src/ports/clock.ts";
 import type { Operations } from "../../../../src/ports/operations.ts";

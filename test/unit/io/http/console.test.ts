@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Console } from "../../../../src/node/io/http/console/console.ts";
 import type { HttpApi } from "../../../../src/node/io/http/http-api.ts";
-import type { KnownUsers } from "../../../../src/node/io/http/known-users.ts";
+import type { KnownUsers } from "../../../../src/node/io/http/access/known-users.ts";
 import { KvError } from "../../../../src/core/errors.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { fetchFrom, startApi, problemOf } from "./api.ts";

@@ -10,7 +10,7 @@ import { KvError } from "../../../../src/core/errors.ts";
 import { parseBucketName, parseNodeId } from "../../../../src/core/ids.ts";
 import { changedConfig, type ConfigChange } from "../../../../src/core/layout/config-change.ts";
 import type { HttpApi } from "../../../../src/node/io/http/http-api.ts";
-import { KnownUsers } from "../../../../src/node/io/http/known-users.ts";
+import { KnownUsers } from "../../../../src/node/io/http/access/known-users.ts";
 import { ROUTES } from "../../../../src/node/io/http/routes/routes.ts";
 import { systemClock } from "../../../../src/node/io/system-clock.ts";
 import type { Clock } from "../../../../src/ports/clock.ts";

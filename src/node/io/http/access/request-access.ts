@@ -5,7 +5,7 @@ import {
   type User,
 } from "../../../../core/access/users.ts";
 import { KvError } from "../../../../core/errors.ts";
-import type { KnownUsers } from "../known-users.ts";
+import type { KnownUsers } from "./known-users.ts";
 import type { AuditedRequest, AuditLog } from "./audit-log.ts";
 import type { Allowance, UserRates } from "./user-rates.ts";
 

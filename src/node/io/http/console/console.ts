@@ -4,7 +4,7 @@ import { createHash } from "node:crypto";
 import { dirname, extname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { Logger } from "../../../../ports/telemetry.ts";
-import { codingFor, compressed, type Coding } from "../response/coding.ts";
+import { codingFor, compressed, type Coding } from "../response/content-coding.ts";
 import { readerHas } from "../request/conditions.ts";
 import { splitTarget } from "../request/target.ts";
 import type { Exchange } from "../exchange.ts";

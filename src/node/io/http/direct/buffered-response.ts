@@ -1,5 +1,5 @@
 import type { Socket } from "node:net";
-import type { HttpResponder } from "../response/response.ts";
+import type { HttpResponder } from "../response/http-responder.ts";
 import type { ResponseHeads } from "./response-heads.ts";
 
 interface ResponseModules {

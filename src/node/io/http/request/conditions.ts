@@ -1,7 +1,6 @@
 import type { IncomingHttpHeaders } from "node:http";
 import { KvError } from "../../../../core/errors.ts";
 import type { Condition } from "../../../../core/version/strong/condition.ts";
-import { parseHttpDate } from "../response/http-dates.ts";
 import type { RequestHead } from "./request-head.ts";
 
 /** The longest header that the proxies allow. The same limit applies to conditions in a batch. */
@@ -10,6 +9,12 @@ const ETAGS_LENGTH_MAX = 8 * 1024;
 const ETAG = String.raw`(?:W/)?"[\x21\x23-\x7e\x80-\xff]*"`;
 const EACH_ETAG = new RegExp(ETAG, "g");
 const ETAGS = new RegExp(String.raw`^[ \t,]*${ETAG}(?:[ \t]*,[ \t,]*${ETAG})*[ \t,]*$`);
+const TIME = String.raw`\d\d:\d\d:\d\d`;
+/** The three forms of an HTTP-date (RFC 9110, section 5.6.7). The last names no time zone and means GMT too. */
+const ZONED = new RegExp(
+  String.raw`^[A-Z][a-z]{2}, \d\d [A-Z][a-z]{2} \d{4} ${TIME} GMT$|^[A-Z][a-z]+day, \d\d-[A-Z][a-z]{2}-\d\d ${TIME} GMT$`,
+);
+const UNZONED = new RegExp(String.raw`^[A-Z][a-z]{2} [A-Z][a-z]{2} [ \d]\d ${TIME} \d{4}$`);
 
 /**
  * Rejects conditional headers that are valid only on a single-key write, so that they are never silently ignored.
@@ -103,4 +108,11 @@ export function readerHas({ headers }: RequestHead, etag: string, modifiedMs?: n
 /** An invalid date is ignored (RFC 9110, section 13.1.3). */
 function sinceOf({ "if-modified-since": since }: IncomingHttpHeaders): number | undefined {
   return since === undefined ? undefined : parseHttpDate(since);
+}
+
+/** @returns ms since 1970; undefined if the text is not an HTTP date */
+export function parseHttpDate(text: string): number | undefined {
+  const zoned = ZONED.test(text) ? text : UNZONED.test(text) ? `${text} GMT` : "";
+  const ms = Date.parse(zoned);
+  return Number.isNaN(ms) ? undefined : ms;
 }

@@ -7,7 +7,7 @@ import { TTL_FORM, ttlSecondsOf } from "../../../../core/version/ttl-text.ts";
 import { CONTENT_HEADER_LENGTH_MAX } from "../../../../core/version/version.ts";
 import { DEBUG_SECONDS_MAX, debugSecondsOf } from "../../../../ports/debug.ts";
 import { LIST_LIMIT_MAX, type QuorumChoice } from "../../../../ports/operations.ts";
-import { queryBytes } from "./percent.ts";
+import { queryBytes } from "./target.ts";
 import type { RequestHead } from "./request-head.ts";
 import {
   isKeyOperation,

@@ -1,11 +1,5 @@
 const DAY_MS = 24 * 3_600_000;
 const DAY_TEXT_LENGTH = "Thu, 01 Jan 1970 ".length;
-const TIME = String.raw`\d\d:\d\d:\d\d`;
-/** The three forms of an HTTP-date (RFC 9110, section 5.6.7). The last names no time zone and means GMT too. */
-const ZONED = new RegExp(
-  String.raw`^[A-Z][a-z]{2}, \d\d [A-Z][a-z]{2} \d{4} ${TIME} GMT$|^[A-Z][a-z]+day, \d\d-[A-Z][a-z]{2}-\d\d ${TIME} GMT$`,
-);
-const UNZONED = new RegExp(String.raw`^[A-Z][a-z]{2} [A-Z][a-z]{2} [ \d]\d ${TIME} \d{4}$`);
 
 /** Formats HTTP dates. `toUTCString` is slow, so the day part is cached. */
 export class HttpDates {
@@ -51,13 +45,6 @@ export class HttpDates {
     const hours = Math.floor(minutes / 60);
     return `${this.#dayText}${twoDigits(hours)}:${twoDigits(minutes % 60)}:${twoDigits(seconds % 60)} GMT`;
   }
-}
-
-/** @returns ms since 1970; undefined if the text is not an HTTP date */
-export function parseHttpDate(text: string): number | undefined {
-  const zoned = ZONED.test(text) ? text : UNZONED.test(text) ? `${text} GMT` : "";
-  const ms = Date.parse(zoned);
-  return Number.isNaN(ms) ? undefined : ms;
 }
 
 function twoDigits(integer: number): string {

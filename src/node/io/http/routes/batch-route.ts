@@ -6,7 +6,7 @@ import { fieldsOf } from "../../../../core/encoding/json-fields.ts";
 import type { BatchItem, BatchResult, Operations } from "../../../../ports/operations.ts";
 import type { Diagnostics } from "../../debug/diagnostics.ts";
 import { BatchItemParser, itemsOf } from "../request/batch-items.ts";
-import { readBody } from "../request/body.ts";
+import { readBody } from "../request-body.ts";
 import { checkDigests } from "../request/digests.ts";
 import type { Exchange } from "../exchange.ts";
 import { checkConditionals } from "../request/conditions.ts";

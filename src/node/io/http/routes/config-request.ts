@@ -7,7 +7,7 @@ import { traceFields } from "../../../../core/trace-context.ts";
 import type { NodeView } from "../../../../ports/node-view.ts";
 import type { Operations } from "../../../../ports/operations.ts";
 import type { Telemetry } from "../../../../ports/telemetry.ts";
-import { readBody } from "../request/body.ts";
+import { readBody } from "../request-body.ts";
 import { checkDigests } from "../request/digests.ts";
 import type { Exchange } from "../exchange.ts";
 import { checkKvHeaders, parseQuery, type Parameters } from "../request/parameters.ts";

@@ -7,9 +7,10 @@ import type {
   ReadResult,
   WriteRequest,
   WriteResult,
+  QuorumFacts,
 } from "../../../../ports/operations.ts";
 import type { Diagnostics } from "../../debug/diagnostics.ts";
-import { readBody } from "../request/body.ts";
+import { readBody } from "../request-body.ts";
 import {
   checkConditionals,
   checkLeaseCondition,
@@ -36,7 +37,6 @@ import {
   type Parameters,
 } from "../request/parameters.ts";
 import { incrementOf, touchOf } from "../request/updates.ts";
-import { quorumText } from "../response/quorum-text.ts";
 import {
   isConflict,
   siblingOf,
@@ -348,4 +348,9 @@ function tokenHeaders({
   const headers = context === undefined ? [] : ["KV-Context", context];
   if (session !== undefined) headers.push("KV-Session", session);
   return headers;
+}
+
+/** The header KV-Quorum: a structured field (RFC 9651). */
+export function quorumText({ needed, acked, epoch }: QuorumFacts): string {
+  return `needed=${needed}, acked=${acked}, epoch=${epoch}`;
 }

@@ -10,7 +10,7 @@ import { checkConditionals } from "../request/conditions.ts";
 import { checkKvHeaders, parseQuery, sessionOf } from "../request/parameters.ts";
 import { keyJson } from "../response/key-json.ts";
 import { listBody } from "../response/list-body.ts";
-import { quorumText } from "../response/quorum-text.ts";
+import { quorumText } from "./key-routes.ts";
 import { addValue, metadataJson, type EntryJson } from "../response/value-json.ts";
 import { parseListTarget } from "../request/target.ts";
 

@@ -18,7 +18,7 @@ import type { NodeView } from "../../../../ports/node-view.ts";
 import type { Operations } from "../../../../ports/operations.ts";
 import type { LogFields, Telemetry } from "../../../../ports/telemetry.ts";
 import type { Exchange } from "../exchange.ts";
-import { readBody } from "../request/body.ts";
+import { readBody } from "../request-body.ts";
 import { checkConditionals } from "../request/conditions.ts";
 import { checkDigests } from "../request/digests.ts";
 import { checkMirrorAction, checkSiteAction } from "../request/mirror-action.ts";

@@ -8,6 +8,10 @@ import { notReadyReason } from "../response/node-report.ts";
 import type { Exchange } from "../exchange.ts";
 import { checkKvHeaders, parseQuery } from "../request/parameters.ts";
 import { splitTarget } from "../request/target.ts";
+import { bucketNotFound } from "../../../../core/buckets/bucket.ts";
+import { parseBucketName } from "../../../../core/ids.ts";
+import type { NodeRoutes } from "../../../../core/node-routes.ts";
+import { looksProxied } from "../access/origin-guard.ts";
 
 const ERRORS_PATH = "/v1/errors/";
 
@@ -74,4 +78,31 @@ export function showError(exchange: Exchange): void {
 export function checkPlain({ request }: Exchange): void {
   parseQuery(splitTarget(request.url ?? "").query, "plain");
   checkKvHeaders(request);
+}
+
+const ROUTING_PATH = "/v1/routing/";
+
+/** `GET /v1/routing/{bucket}`: the partitions for which this node is the best coordinator. It needs no quorum. */
+export function showRouting(exchange: Exchange, { view }: NodeRouteModules): void {
+  checkPlain(exchange);
+  const { request } = exchange;
+  const name = parseBucketName(splitTarget(request.url ?? "").path.slice(ROUTING_PATH.length));
+  exchange.access.authorize({ role: "reader", bucket: name });
+  const { buckets, finalisation, layout } = view.clusterConfig;
+  const bucket = buckets.get(name);
+  if (bucket === undefined) throw bucketNotFound(name);
+  const ranks = Array.from({ length: layout.partitionCount }, (_, partition) =>
+    layout.replicaSet(partition, bucket).list.findIndex((id) => id === view.id),
+  );
+  const reads = ranks.flatMap((rank, partition) => (rank < 0 ? [] : [partition]));
+  respondJson(exchange, {
+    node: view.id,
+    cluster: finalisation?.identity ?? view.clusterId,
+    direct: view.role === "member" && !looksProxied(request),
+    members: layout.members.map(({ id }) => id),
+    partitionSegments: bucket.partitionSegments ?? 0,
+    reads,
+    // The first replica is the proposer. Any replica can sequence a `siblings` write, but each adds to the key's context.
+    writes: bucket.mode === "lww" ? reads : reads.filter((partition) => ranks[partition] === 0),
+  } satisfies NodeRoutes);
 }

@@ -4,7 +4,7 @@ import type { DevNodes } from "../../../../ports/dev-nodes.ts";
 import type { NodeView, ProcessView } from "../../../../ports/node-view.ts";
 import type { TrafficLog } from "../../traffic/traffic-log.ts";
 import { bucketsJson, statusVisibleTo } from "../response/cluster-json.ts";
-import { codingFor, compressed } from "../response/coding.ts";
+import { codingFor, compressed } from "../response/content-coding.ts";
 import { peerReport, nodeReport } from "../response/node-report.ts";
 import type { Exchange } from "../exchange.ts";
 import { checkPlain } from "./node-routes.ts";

@@ -27,14 +27,18 @@ import {
   showCluster,
   showError,
   type NodeRouteModules,
+  showRouting,
 } from "./node-routes.ts";
 import { showNodes, type NodesRouteModules } from "./nodes-route.ts";
 import { isListTarget, splitTarget } from "../request/target.ts";
 import { handlePlan, handleTransferLimit } from "./plan-route.ts";
-import { handleCompaction, handlePause, handleRepair } from "./maintenance-routes.ts";
-import { showRouting } from "./routing-route.ts";
+import {
+  handleCompaction,
+  handlePause,
+  handleRepair,
+  handleUpgrade,
+} from "./maintenance-routes.ts";
 import { handleAtomicRead, handleTransaction } from "./transaction-routes.ts";
-import { handleUpgrade } from "./upgrade-route.ts";
 import { KEY_METHODS } from "../../../../core/key-operations.ts";
 
 export type RouteModules = ChangesRouteModules &

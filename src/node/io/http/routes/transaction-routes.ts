@@ -6,7 +6,7 @@ import type { KeyAddress, Operations, TransactionOperation } from "../../../../p
 import type { Diagnostics } from "../../debug/diagnostics.ts";
 import type { Exchange } from "../exchange.ts";
 import { itemsOf } from "../request/batch-items.ts";
-import { readBody } from "../request/body.ts";
+import { readBody } from "../request-body.ts";
 import { checkConditionals } from "../request/conditions.ts";
 import { checkDigests } from "../request/digests.ts";
 import { attemptOf, checkKvHeaders, parseQuery, writeIdOf } from "../request/parameters.ts";

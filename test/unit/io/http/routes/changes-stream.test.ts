@@ -6,7 +6,7 @@ import { KvError } from "../../../../../src/core/errors.ts";
 import { parseKey } from "../../../../../src/core/ids.ts";
 import type { Version } from "../../../../../src/core/version/version.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
-import type { KnownUsers } from "../../../../../src/node/io/http/known-users.ts";
+import type { KnownUsers } from "../../../../../src/node/io/http/access/known-users.ts";
 import type { Change, ChangesRequest, ChangesResult } from "../../../../../src/ports/operations.ts";
 import { fetchFrom, startApi, problemOf } from "../api.ts";
 import { eventually } from "../../../../support/eventually.ts";

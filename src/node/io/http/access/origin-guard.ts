@@ -2,8 +2,8 @@ import type { IncomingHttpHeaders } from "node:http";
 import type { Config } from "../../../../core/config/config.ts";
 import { KvError } from "../../../../core/errors.ts";
 import { hostNameOf, isPublicName, relationOf } from "../../../../core/access/origins.ts";
-import type { Cors } from "../response/cors.ts";
-import type { RequestHead } from "./request-head.ts";
+import type { Cors } from "./cors.ts";
+import type { RequestHead } from "../request/request-head.ts";
 
 /** Headers that proxies add, including the supplied nginx.conf and haproxy.cfg. */
 const BY_PROXIES = ["forwarded", "kv-request-id", "via", "x-forwarded-for", "x-real-ip"];

@@ -1,7 +1,7 @@
-import { concatBytes, EMPTY_BYTES } from "../../../../core/encoding/bytes.ts";
-import { KvError, type Outcome } from "../../../../core/errors.ts";
-import { UNCOUNTED_BYTES_MAX } from "./client-bytes.ts";
-import type { Exchange } from "../exchange.ts";
+import { concatBytes, EMPTY_BYTES } from "../../../core/encoding/bytes.ts";
+import { KvError, type Outcome } from "../../../core/errors.ts";
+import { UNCOUNTED_BYTES_MAX } from "./request/client-bytes.ts";
+import type { Exchange } from "./exchange.ts";
 
 interface BodyLimits {
   readonly bytesMax: number;

@@ -1,16 +1,21 @@
 import { createHash } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import type { Socket } from "node:net";
-import { fileText } from "../../../core/encoding/file-text.ts";
-import { KvError, messageOf } from "../../../core/errors.ts";
-import { userChanges } from "../../../core/access/user-changes.ts";
-import { markOf, parseUsers, type User, type Users } from "../../../core/access/users.ts";
-import type { ClusterSecret } from "../../../core/access/cluster-secret.ts";
-import type { LogFields, Logger } from "../../../ports/telemetry.ts";
-import { certificateNameOf } from "../certificates.ts";
-import { firstContent, WatchedFiles, type WatchedFilesModules } from "../files/watched-files.ts";
-import { RELAYED_CLIENTS } from "./request/relayed-client.ts";
-import type { RequestHead } from "./request/request-head.ts";
+import { fileText } from "../../../../core/encoding/file-text.ts";
+import { KvError, messageOf } from "../../../../core/errors.ts";
+import {
+  markOf,
+  parseUsers,
+  type User,
+  type Users,
+  type Role,
+} from "../../../../core/access/users.ts";
+import type { ClusterSecret } from "../../../../core/access/cluster-secret.ts";
+import type { LogFields, Logger } from "../../../../ports/telemetry.ts";
+import { certificateNameOf } from "../../certificates.ts";
+import { firstContent, WatchedFiles, type WatchedFilesModules } from "../../files/watched-files.ts";
+import { RELAYED_CLIENTS } from "../request/relayed-client.ts";
+import type { RequestHead } from "../request/request-head.ts";
 
 interface KnownUsersModules extends WatchedFilesModules {
   /** The cluster secret. */
@@ -140,4 +145,44 @@ export class KnownUsers {
       ),
     );
   }
+}
+
+/** The fields of an audit line. The role and buckets are the new ones, or the last ones of a removed user. */
+type UserChange = {
+  readonly audit: "user-added" | "user-changed" | "user-removed";
+  readonly user: string;
+  readonly role: Role;
+  readonly buckets: readonly string[];
+  readonly changed?: readonly string[];
+};
+
+/** The differences between two versions of the users file, without token hashes. */
+function userChanges(before: Users, after: Users): readonly UserChange[] {
+  const changes = [...before.values()]
+    .filter(({ name }) => !after.has(name))
+    .map((user) => changeOf("user-removed", user));
+  for (const user of after.values()) {
+    const old = before.get(user.name);
+    const changed = old && changedFields(old, user);
+    if (changed === undefined) changes.push(changeOf("user-added", user));
+    else if (changed.length > 0) changes.push({ ...changeOf("user-changed", user), changed });
+  }
+  return changes;
+}
+
+function changeOf(audit: UserChange["audit"], user: User): UserChange {
+  return { audit, user: user.name, role: user.role, buckets: bucketNames(user) };
+}
+
+function changedFields(old: User, user: User): readonly string[] {
+  const changed: string[] = [];
+  if (old.role !== user.role) changed.push("role");
+  if (bucketNames(old).join() !== bucketNames(user).join()) changed.push("buckets");
+  if (old.tokenSha256 !== user.tokenSha256) changed.push("token");
+  if (old.requestsPerSecond !== user.requestsPerSecond) changed.push("requestsPerSecond");
+  return changed;
+}
+
+function bucketNames({ buckets }: User): readonly string[] {
+  return buckets === undefined ? ["*"] : [...buckets].toSorted();
 }

@@ -1,10 +1,10 @@
 import type { Socket } from "node:net";
-import { KvError } from "../../../../core/errors.ts";
-import { VALUE_SECURITY_HEADERS, type Exchange } from "../exchange.ts";
-import { closeLingering } from "../lingering-close.ts";
-import { PROBLEM_TYPE, problemBody } from "../response/problem.ts";
+import { KvError } from "../../../core/errors.ts";
+import { VALUE_SECURITY_HEADERS, type Exchange } from "./exchange.ts";
+import { closeLingering } from "./lingering-close.ts";
+import { PROBLEM_TYPE, problemBody } from "./response/problem.ts";
 
-interface Unread {
+interface Connection {
   readonly socket: Socket;
   readonly newest: Exchange | undefined;
   readonly requestId: string;
@@ -14,7 +14,7 @@ interface Unread {
  * Responds to input that the HTTP parser rejected, and closes the connection. The error must follow the responses to
  * earlier requests: clients match responses by order, and would otherwise attribute it to a write still in flight.
  */
-export class Unparsed {
+export class ParseErrors {
   readonly #headerBytesMax: number;
   readonly #refused = new WeakSet<Socket>();
 
@@ -26,7 +26,7 @@ export class Unparsed {
    * @param newest the latest valid request; it and earlier ones may still be waiting for their responses
    * @returns the error that was sent to the client, if any
    */
-  refuse(error: Error, { socket, newest, requestId }: Unread): KvError | undefined {
+  refuse(error: Error, { socket, newest, requestId }: Connection): KvError | undefined {
     // The connection was already rejected, so further input is ignored.
     if (this.#refused.has(socket)) return undefined;
     this.#refused.add(socket);
