@@ -108,7 +108,7 @@ export async function startNode(
   const ended = deferred();
   // The storage may fail while the node opens, before anything awaits this.
   ended.promise.catch(() => {});
-  const priority = await CompactionPriority.open({ clock: systemClock, telemetry });
+  const priority = await CompactionPriority.open(systemClock, telemetry);
   const open = isCoordinator ? openCoordinator : openMember;
   const { storage, node } = await open(config, outside, (error) => {
     // The outcome of the failed write is unknown until the data directory is reopened.
@@ -409,7 +409,7 @@ async function openMember(
   const modules = {
     telemetry,
     onDamage: onStorageError,
-    rescue: salvageDatabase,
+    copyRecords: salvageDatabase,
     ownership: (storage: StorageReader) => Directory.ownership({ clusterId, nodeId }, storage),
   };
   const storage = await openDatabase({ ...config, owner }, modules);

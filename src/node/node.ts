@@ -70,7 +70,7 @@ export interface NodeModules extends CommonModules {
   /** The caller owns the storage, and closes it after the node. */
   readonly storage: Storage;
   /** The record size at which key-value separation starts. Simulations lower it, because their values are small. */
-  readonly apartBytesMin?: number;
+  readonly separatedBytesMin?: number;
   /** The size of a counter's write-id window. Simulations lower it, so that entries are evicted. */
   readonly incrementWindowMax?: number;
   /** Called when the storage has failed permanently. The outcome of the last batch is unknown, and the node must stop. */
@@ -141,9 +141,9 @@ export class Node extends BaseNode implements ServedNode {
     const environment = createEnvironment(options.id, modules);
     const { self, clock, current, clusterConfig, rng, telemetry } = environment;
     // The raw storage is only for loading metadata here. All records, and all writes, go through the store.
-    const { apartBytesMin, onStorageError, storage } = modules;
+    const { separatedBytesMin, onStorageError, storage } = modules;
     const store = await Store.open(options, {
-      apartBytesMin,
+      separatedBytesMin,
       clock,
       current,
       firstEntries,

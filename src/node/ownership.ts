@@ -15,7 +15,7 @@ import { LogKeeper } from "./changes/log-keeper.ts";
 import { TombstoneGc, type TombstoneGcOptions } from "./tombstone-gc/tombstone-gc.ts";
 import type { Coordinators } from "./membership/coordinators.ts";
 import type { Membership } from "./membership/membership.ts";
-import { Copying } from "./resync/copying.ts";
+import { Copiers } from "./resync/copiers.ts";
 import type { CopierOptions } from "./resync/copier.ts";
 import { Resync } from "./resync/resync.ts";
 import type { ResyncStateOptions } from "./resync/resync-state.ts";
@@ -47,7 +47,7 @@ interface OwnershipParts {
   readonly inboundTransfers: InboundTransfers;
   readonly handoffCleanup: HandoffCleanup;
   readonly tombstoneGc: TombstoneGc;
-  readonly copying: Copying;
+  readonly copying: Copiers;
 }
 
 /**
@@ -62,7 +62,7 @@ export class Ownership {
   readonly inboundTransfers: InboundTransfers;
   readonly handoffCleanup: HandoffCleanup;
   readonly tombstoneGc: TombstoneGc;
-  readonly copying: Copying;
+  readonly copying: Copiers;
   readonly #clusterConfig: () => ClusterConfig;
 
   private constructor(parts: OwnershipParts) {
@@ -119,9 +119,9 @@ export class Ownership {
       isFinal: (feature) => isFinal(clusterConfig(), FEATURES[feature].since),
       confirmedDirectory: () => confirmedDirectory(modules, resync),
     });
-    changeLog.watchOthers(() => tombstoneGc.watermarkOfOthers);
+    changeLog.setWatermarkOfOthers(() => tombstoneGc.watermarkOfOthers);
     const changes = new LogKeeper({ ...modules, changeLog, commits, storage, stored });
-    const copying = new Copying(options, {
+    const copying = new Copiers(options, {
       clientLoad,
       clock,
       commits,

@@ -65,7 +65,7 @@ export class Peering {
     const { membership, replica, reports, sequencer, store, telemetry, maintenance } = modules;
     const { tombstoneGc, resync } = ownership;
     this.#modules = modules;
-    coordinators.isDirectoryCurrent = () => resync.hasListened && resync.isFullyInSync;
+    coordinators.isDirectoryCurrent = () => resync.hasWaitedForPeers && resync.isFullyInSync;
     this.#heartbeats = this.#createHeartbeats(options);
     const configServer = new ConfigServer({ ballots, changes, configManager, store });
     this.#server = new PeerServer({
@@ -95,7 +95,7 @@ export class Peering {
       onPurge: () => maintenance.purger.respond(),
       onUsage: () => modules.usage.respond(),
       onPeerReport: (report) => reports.receive(report),
-      isVouchedFor: () => resync.isVouchedFor,
+      isVouchedFor: () => resync.hasMajorityOfReports,
       highestWatermark: (mode) => tombstoneGc.highestWatermarkFor(mode),
       onConfig: (query, deadline) => configServer.respond(query, deadline),
       onScan: (scan, deadline) => resync.scan(scan, deadline),
@@ -159,7 +159,7 @@ export class Peering {
   get #mayReportVersion(): boolean {
     const { clusterConfig, ownership, store } = this.#modules;
     if (clusterConfig().voters === undefined) return true;
-    return ownership.resync.hasListened && !store.directory.isAwaitingNewId;
+    return ownership.resync.hasWaitedForPeers && !store.directory.isAwaitingNewId;
   }
 
   /** Starts accepting peer connections. Requests arrive from then on, so all other parts must already exist. */

@@ -57,7 +57,7 @@ function openStorage(options: { salvage?: boolean; nodeId?: string } = {}): Prom
     { data, owner: `c1/${nodeId}`, salvage: options.salvage ?? false },
     {
       telemetry,
-      rescue: salvageDatabase,
+      copyRecords: salvageDatabase,
       ownership: (storage) => Directory.ownership({ ...OWNER, nodeId }, storage),
     },
   );
@@ -120,7 +120,7 @@ describe("an unusable data directory", () => {
       const path = kind === "a file" ? file : join(file, "deeper");
       const modules = {
         telemetry,
-        rescue: salvageDatabase,
+        copyRecords: salvageDatabase,
         ownership: () => Promise.resolve("own" as const),
       };
       await expect(openDatabase({ data: path, salvage: false }, modules)).rejects.toMatchObject({
@@ -365,7 +365,7 @@ describe("a salvage that fails", () => {
     const modules = {
       telemetry,
       ownership: () => Promise.resolve("own" as const),
-      async rescue({ to }: { to: Storage }) {
+      async copyRecords({ to }: { to: Storage }) {
         await to.batch([Directory.leaseWrite(CLOCK_LEASE)], { sync: true });
         throw new StorageError(kind, "it went wrong");
       },
@@ -385,7 +385,7 @@ test("a failed salvage is retried at the next start", async () => {
   const modules = {
     telemetry,
     ownership: () => Promise.resolve("own" as const),
-    rescue: () => Promise.reject(new StorageError("no-space", "the disk is full")),
+    copyRecords: () => Promise.reject(new StorageError("no-space", "the disk is full")),
   };
   const opening = openDatabase({ data, salvage: false }, modules);
   await expect(opening).rejects.toMatchObject({ code: "disk-full" });
@@ -448,7 +448,7 @@ describe("database ownership", () => {
       {
         telemetry,
         ownership: (from) => Directory.ownership(OWNER, from),
-        async rescue(parts) {
+        async copyRecords(parts) {
           await expect(openStorage()).rejects.toMatchObject({ code: "directory-in-use" });
           return salvageDatabase(parts);
         },
@@ -577,18 +577,18 @@ describe("a salvage records that writes may be lost", () => {
       await flipFooter(join(data, "db.damaged", basename(table)));
       return "own";
     };
-    const modules = { telemetry, rescue: salvageDatabase, ownership };
+    const modules = { telemetry, copyRecords: salvageDatabase, ownership };
     expect(await isLossRecorded(openDatabase({ data, salvage: true }, modules))).toBe(true);
   });
 
   test("if a running node found the damage, and the salvage fails at its last rename", async () => {
     await fillDatabase();
     await markForSalvage(data);
-    const rescue: typeof salvageDatabase = async (parts) => {
+    const copyRecords: typeof salvageDatabase = async (parts) => {
       await writeFile(join(data, "db"), "");
       return salvageDatabase(parts);
     };
-    const modules = { telemetry, rescue, ownership: () => Promise.resolve("own" as const) };
+    const modules = { telemetry, copyRecords, ownership: () => Promise.resolve("own" as const) };
     await expect(openDatabase({ data, salvage: false }, modules)).rejects.toThrow(/rename/);
     await rm(join(data, "db"));
     expect(await isLossRecorded(openStorage())).toBe(true);
@@ -673,10 +673,10 @@ describe("salvage with key-value separation", () => {
     return [metadata, value];
   }
 
-  /** The key's value after salvaging these parts in order. `isPart`: each is one file, not a whole database. */
+  /** The key's value after salvaging these parts in order. `isIncomplete`: each is one file, not a whole database. */
   async function valueAfterSalvage(
     parts: readonly (readonly Entry[])[],
-    isPart: boolean,
+    isIncomplete: boolean,
     damage = (_disk: MemoryDisk): void => {},
   ) {
     const to = await new MemoryDisk().open();
@@ -684,7 +684,7 @@ describe("salvage with key-value separation", () => {
       const disk = new MemoryDisk();
       for (const [key, value] of entries) disk.overwrite(key, value);
       damage(disk);
-      await salvageDatabase({ from: await disk.open(), to, isPart });
+      await salvageDatabase({ from: await disk.open(), to, isIncomplete });
     }
     const [bytes] = await to.getMany([storageKeyOf("k")]);
     const record = bytes && decodeRecord(storageKeyOf("k"), bytes);

@@ -1,6 +1,6 @@
 // Key-value separation stores a large value under its own storage key, as WiscKey does. The wrapper that does so must
 // meet the contract of Storage, and keep a record's two entries consistent.
-// The wrapper separates values of at least `apartBytesMin` bytes, and only while `isFinal()` (the upgrade is
+// The wrapper separates values of at least `separatedBytesMin` bytes, and only while `isFinal()` (the upgrade is
 // finalised).
 import { randomBytes } from "node:crypto";
 import { cp, mkdtemp, readdir, readFile, rm, stat, truncate, writeFile } from "node:fs/promises";
@@ -100,7 +100,7 @@ function withSeparation(storage: Storage): Storage {
   let calls = 0;
   const isFinal = (): boolean => ++calls % 4 > 0;
   return asRecords(
-    new ValueSeparatingStorage(storage, { isFinal, apartBytesMin: recordOverhead() + 10 }),
+    new ValueSeparatingStorage(storage, { isFinal, separatedBytesMin: recordOverhead() + 10 }),
   );
 }
 

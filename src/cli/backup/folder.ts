@@ -5,7 +5,7 @@ import { fileError } from "../files/file-error.ts";
 import { BackupFile, Damaged } from "./backup-file.ts";
 import { PART_SUFFIX } from "../rows/sink.ts";
 import { compareCluster, identityOf, type ClusterName, type Manifest } from "./manifest.ts";
-import { isFolder } from "../../node/io/files/make-folder.ts";
+import { isFolder } from "../../node/io/files/folders.ts";
 
 const SUFFIX = ".backup.gz";
 

@@ -3,7 +3,7 @@ import { readFile, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { hasErrno } from "../../node/io/files/has-errno.ts";
 import { syncDirectory } from "../../node/io/files/sync-directory.ts";
-import { makePrivateFolder } from "../../node/io/files/private-folder.ts";
+import { makePrivateFolder } from "../../node/io/files/folders.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
 

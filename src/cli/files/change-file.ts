@@ -1,7 +1,7 @@
 import { open, realpath, rename, rm, stat, type FileHandle } from "node:fs/promises";
 import { dirname } from "node:path";
 import { hasErrno } from "../../node/io/files/has-errno.ts";
-import { makeFolder } from "../../node/io/files/make-folder.ts";
+import { makeFolder } from "../../node/io/files/folders.ts";
 import { syncDirectory } from "../../node/io/files/sync-directory.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "./file-error.ts";

@@ -15,7 +15,7 @@ const SUPERSEDED = Number.MAX_SAFE_INTEGER;
  * The new directory acknowledges writes during its resync, and the old one lacks them. So once the new one has committed
  * anything, the old one must not count as in sync again, as it would if its disk had only been unmounted.
  */
-export function remember(
+export function updatedHistory(
   known: RememberedDirectory | undefined,
   { directory, resynchronising }: { directory: DirectoryState; resynchronising: boolean },
 ): RememberedDirectory {
@@ -27,8 +27,8 @@ export function remember(
   }
   const startEpoch = Math.max(known.startEpoch, directory.startEpoch);
   const position = Math.max(known.position, directory.position);
-  const grows = startEpoch > known.startEpoch || position > known.position;
-  return grows ? { ...known, startEpoch, position } : known;
+  const hasAdvanced = startEpoch > known.startEpoch || position > known.position;
+  return hasAdvanced ? { ...known, startEpoch, position } : known;
 }
 
 /** Ids of the directory and of those before it, the newest last. */
@@ -60,16 +60,16 @@ export interface DirectoryProgress extends DirectoryState {
  */
 export function contradicts(
   remembered: DirectoryState,
-  own: DirectoryProgress,
+  local: DirectoryProgress,
   predecessors: readonly string[],
 ): boolean {
-  if (remembered.directoryId !== own.directoryId)
+  if (remembered.directoryId !== local.directoryId)
     return !predecessors.includes(remembered.directoryId);
   const { startEpoch, position } = remembered;
-  if (startEpoch === own.startEpoch) return position > own.position;
-  const [oldest] = own.runs;
+  if (startEpoch === local.startEpoch) return position > local.position;
+  const [oldest] = local.runs;
   // Runs this old are no longer recorded, so compare with the oldest that is.
   if (oldest !== undefined && startEpoch < oldest.epoch) return position > oldest.position;
-  const run = own.runs.find(({ epoch }) => epoch === startEpoch);
+  const run = local.runs.find(({ epoch }) => epoch === startEpoch);
   return run === undefined || position > run.position;
 }

@@ -10,10 +10,10 @@ import type { KvRecord } from "../version/record.ts";
 
 /** The partitions that a node owns for at least one bucket. */
 export function partitionsOf({ layout, buckets }: ClusterConfig, node: NodeId): readonly number[] {
-  const alike = [...new Set(buckets.values())];
+  const distinctBuckets = [...new Set(buckets.values())];
   const partitions = Array.from({ length: layout.partitionCount }, (_, i) => i);
   return partitions.filter((partition) =>
-    alike.some((bucket) => layout.replicaSet(partition, bucket).list.includes(node)),
+    distinctBuckets.some((bucket) => layout.replicaSet(partition, bucket).list.includes(node)),
   );
 }
 
@@ -28,25 +28,25 @@ export interface Copy {
 
 /** The other replicas that have what the node is to copy, for all buckets together, in the layout's order. */
 export function sourcesOf(copy: Copy): readonly NodeId[] {
-  const lists = sharers(copy).map(({ others }) => others);
+  const lists = sourcesPerBucket(copy).map(({ others }) => others);
   return [...new Set(lists.toSorted((a, b) => b.length - a.length).flat())];
 }
 
 /**
  * Whether the replicas in `copied` together have every acknowledged write, for each bucket.
  *
- * An inbound transfer must copy from all previous replicas except those in `away`. It then also gets writes that fewer
+ * An inbound transfer must copy from all previous replicas except those in `skippable`. It then also gets writes that fewer
  * than W replicas have, so that a client that wrote with w=1 still reads its write in its session.
  */
 export function areEnough(
   copied: ReadonlySet<NodeId>,
   copy: Copy,
-  away: ReadonlySet<NodeId> = NOBODY,
+  skippable: ReadonlySet<NodeId> = NOBODY,
 ): boolean {
-  return sharers(copy).every(
+  return sourcesPerBucket(copy).every(
     ({ others, needed }) =>
       others.filter((other) => copied.has(other)).length >= needed &&
-      (!copy.isInbound || others.every((other) => copied.has(other) || away.has(other))),
+      (!copy.isInbound || others.every((other) => copied.has(other) || skippable.has(other))),
   );
 }
 
@@ -60,7 +60,7 @@ export function coversCopy(
   after: ClusterConfig,
 ): boolean {
   const sourcesBy = (clusterConfig: ClusterConfig): readonly string[] =>
-    sharers({ clusterConfig, partition, node, isInbound: false }).map(
+    sourcesPerBucket({ clusterConfig, partition, node, isInbound: false }).map(
       ({ others, needed }) => `${needed} of ${others.join(" ")}`,
     );
   const known = new Set(sourcesBy(before));
@@ -73,7 +73,7 @@ const NOBODY: ReadonlySet<NodeId> = new Set();
  * For each bucket that the node must copy: the other replicas that have it, and how many of them together have every
  * acknowledged write. While the partition is moving, these are its previous replicas.
  */
-function sharers({
+function sourcesPerBucket({
   clusterConfig: { layout, buckets },
   partition,
   node,
@@ -86,12 +86,19 @@ function sharers({
     if (!replicas.includes(node)) return [];
     const sources = layout.sources(partition, bucket);
     const others = sources.filter((other) => other !== node);
-    const holdAll = othersThatHoldAll(bucket);
+    const coveringCount = othersThatHoldAll(bucket);
     // An operator has accepted the loss of writes that only the dead members had.
-    if (sources.length < holdAll) return [{ others, needed: others.length }];
+    if (sources.length < coveringCount) return [{ others, needed: others.length }];
     // If N is being lowered, the node is itself a previous replica and counts towards the number needed.
-    const own = sources.includes(node) ? 1 : 0;
-    return [{ others, needed: isInbound ? holdAll - own : Math.min(bucket.n - own, holdAll) }];
+    const selfCount = sources.includes(node) ? 1 : 0;
+    return [
+      {
+        others,
+        needed: isInbound
+          ? coveringCount - selfCount
+          : Math.min(bucket.n - selfCount, coveringCount),
+      },
+    ];
   });
 }
 
@@ -131,7 +138,7 @@ export function mayBeCollected(
 }
 
 /** @returns undefined unless both nodes are replicas of the key; otherwise a difference between them means nothing */
-export function bucketOfBoth(
+export function sharedBucket(
   { buckets, layout }: ClusterConfig,
   key: RecordKey,
   [one, other]: readonly [NodeId, NodeId],

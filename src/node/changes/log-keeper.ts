@@ -14,7 +14,7 @@ import type { ScanRange } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { Worker } from "../background/worker.ts";
 import { Expiries, type ExpiriesModules } from "./expiries.ts";
-import { holdsOnly, type Logged } from "../store/change-log.ts";
+import { hasOnlyKeys, type BucketLog } from "../store/change-log.ts";
 
 /** The interval between checks for expired values. */
 const POLL_MS = 1_000;
@@ -105,7 +105,7 @@ export class LogKeeper extends Worker {
   /**
    * Detects buckets that were empty when logging began. Their log covers everything this data directory ever stored.
    */
-  async #detectEmptyBuckets(begun: readonly (readonly [BucketName, Logged])[]): Promise<void> {
+  async #detectEmptyBuckets(begun: readonly (readonly [BucketName, BucketLog])[]): Promise<void> {
     const { changeLog, commits, storage } = this.#modules;
     for (const [bucket, { from }] of begun) {
       const range = {
@@ -118,7 +118,7 @@ export class LogKeeper extends Worker {
           parseChangeValue(key, value) ?? parseChangeValue(mirroredName(key), value) ?? [],
       );
       const isFullyLogged =
-        ended && (await holdsOnly(storage, bucket, new Set(named.map(latin1Text))));
+        ended && (await hasOnlyKeys(storage, bucket, new Set(named.map(latin1Text))));
       if (!isFullyLogged) continue;
       const write = changeLog.update(bucket, { stamp: NO_TIMESTAMP, knowsExpiries: true });
       if (write !== undefined) await commits.put({ kind: "local", writes: [write] });
@@ -132,7 +132,7 @@ export class LogKeeper extends Worker {
     this.#trimAt = changeLog.end + TRIM_EVERY;
     const cut = changeLog.end - ENTRIES_MAX;
     for (const name of changeLog.buckets.keys()) {
-      const write = changeLog.cut(name, cut);
+      const write = changeLog.truncate(name, cut);
       if (write !== undefined) await commits.put({ kind: "local", writes: [write] });
     }
     let range: ScanRange = CHANGES_RANGE;

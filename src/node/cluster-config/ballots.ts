@@ -37,7 +37,7 @@ interface BallotsModules {
     readonly propagation: Pick<ConfigurationPropagation, "previousLeaseAgesMs">;
     readonly configLease: Pick<ConfigLease, "onAccepted">;
   };
-  readonly resync: Pick<Resync, "hasListened">;
+  readonly resync: Pick<Resync, "hasWaitedForPeers">;
   readonly store: Pick<Store, "directory" | "putTracked" | "space">;
 }
 
@@ -93,7 +93,7 @@ export class Ballots {
     // This member lacks the previous version, whose voters decide this one. The next heartbeat will announce it.
     if (version < request.version - 1) return this.#voteOf({ granted: false });
     // Until peers have had time to report a rollback, the data directory may be missing earlier promises.
-    if (!resync.hasListened || store.directory.isAwaitingNewId)
+    if (!resync.hasWaitedForPeers || store.directory.isAwaitingNewId)
       return this.#voteOf({ granted: false });
     const entry = this.#entry?.version === request.version ? this.#entry : undefined;
     const { ballot } = request;

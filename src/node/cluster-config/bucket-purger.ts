@@ -118,7 +118,7 @@ export class BucketPurger extends Worker {
       .flatMap(([name]) => (isSalvaged(name) ? [] : [name]));
     if (names.length === 0) return;
     this.#replaced = { version: next.version, names: new Set(names) };
-    await store.commits.expelRefused();
+    await store.commits.rejectUnadmitted();
     for (const name of names) await this.#purge(name, () => this.#isReplaced(name));
   }
 
@@ -136,7 +136,7 @@ export class BucketPurger extends Worker {
     if (!hasClusterConfig()) return;
     const { removals } = clusterConfig();
     if (removals === undefined || removals.last <= this.#purgedUpTo) return;
-    await store.commits.expelRefused();
+    await store.commits.rejectUnadmitted();
     for (const [name, number] of removals.reserved) {
       if (number > this.#purgedUpTo && !isUndefined(name))
         await this.#purge(name, () => clusterConfig().removed.has(name));

@@ -91,6 +91,6 @@ export class VoterEnrolment extends Worker {
     const { voters } = await changes.inOrder(change, clock.now() + CHANGE_MS_MAX);
     const { directory } = store;
     const isAdmitted = voters?.get(self) === directory.state.directoryId;
-    if (isAdmitted && directory.claims) await directory.admitted((writes) => store.put(...writes));
+    if (isAdmitted && directory.claims) await directory.dropClaim((writes) => store.put(...writes));
   }
 }

@@ -74,7 +74,7 @@ interface ReadRun extends LiveRun<KvRecord> {
 export interface LiveFinderModules {
   readonly cache: Pick<
     RecordCache,
-    "partitionTicket" | "isBeingWritten" | "observe" | "tickets" | "enterRead"
+    "partitionTicket" | "isBeingWritten" | "observe" | "tickets" | "addRead"
   >;
   readonly clock: Clock;
   readonly quarantine: Pick<Quarantine, "has">;
@@ -221,7 +221,7 @@ export class LiveFinder {
       const isSmall = stored.kind === "metadata" && stored.hasValues && value.length <= SMALL_BYTES;
       // A quarantined key may have valid bytes, which must not be served.
       if (tickets !== undefined && isSmall && !quarantine.has(address))
-        cache.enterRead(address, { kind: "full", record }, tickets(address));
+        cache.addRead(address, { kind: "full", record }, tickets(address));
       const isFull = withValues === true && isListedInFull(record);
       const listed = isFull ? record : metadataOf(address, record);
       const entry = { key: keyOfRecordKey(address), value: listed };

@@ -15,7 +15,7 @@ import type { Storage } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { MetadataCache } from "./metadata-cache.ts";
 import { MetadataReader, type MetadataResult } from "./metadata-reader.ts";
-import type { ChangeLog, Logged } from "../store/change-log.ts";
+import type { ChangeLog, BucketLog } from "../store/change-log.ts";
 import type { Directory } from "../store/directory.ts";
 import type { RecordCache } from "../store/record-cache.ts";
 import type { StoredRecords } from "../store/stored-records.ts";
@@ -87,7 +87,7 @@ export class LogReader {
     }
   }
 
-  async #page(request: LogRequest, logged: Logged): Promise<LogResponse> {
+  async #page(request: LogRequest, logged: BucketLog): Promise<LogResponse> {
     const { changeLog, clockReading, directory, clusterWatermark } = this.#modules;
     const { directoryId } = directory.state;
     // Computed before reading, so that a partition copied meanwhile counts only from the next page.
@@ -126,13 +126,13 @@ export class LogReader {
     return counts;
   }
 
-  #beginning({ fence, position }: LogRequest, logged: Logged): number | undefined {
+  #beginning({ fence, position }: LogRequest, logged: BucketLog): number | undefined {
     const { changeLog, directory } = this.#modules;
     if (position === "end") return changeLog.endOf(logged);
     const isKnown =
       position?.directory === directory.state.directoryId &&
       changeLog.isKnown(logged, position.number);
-    return isKnown ? position.number : changeLog.beginning(logged, fence);
+    return isKnown ? position.number : changeLog.resumeAfter(logged, fence);
   }
 
   /** The first log entry of each key after `begin`. */

@@ -93,7 +93,7 @@ export class ReadQueue {
     for (const [i, { key, span, ticket, onResponse }] of batch.entries()) {
       span?.end();
       const each = found[i];
-      if (each?.kind === "full" || each?.kind === "metadata") cache.enterRead(key, each, ticket);
+      if (each?.kind === "full" || each?.kind === "metadata") cache.addRead(key, each, ticket);
       onResponse(responseOf(each));
     }
   }

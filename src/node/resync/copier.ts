@@ -10,7 +10,11 @@ import type { CopyView } from "../../ports/node-view.ts";
 import { StorageError } from "../../ports/storage.ts";
 import { SerialQueue } from "../serial-queue.ts";
 import { Worker } from "../background/worker.ts";
-import { mayHoldCollected, MissedKeys, type MissedKeysModules } from "./missed-keys.ts";
+import {
+  mayHaveCollectedKeys,
+  LocalOnlyKeys,
+  type LocalOnlyKeysModules,
+} from "./local-only-keys.ts";
 import {
   PageCopier,
   type CopiedPage,
@@ -57,7 +61,7 @@ export interface MissingPartitions {
 }
 
 export type CopierModules = PageCopierModules &
-  MissedKeysModules & {
+  LocalOnlyKeysModules & {
     readonly isResponding: (peer: NodeId) => boolean;
     /** The peer reports that it is out of sync. */
     readonly isResyncing: (peer: NodeId) => boolean;
@@ -74,9 +78,9 @@ export type CopierModules = PageCopierModules &
   };
 
 /** The state that the copy of one partition accumulates across its sources, the replicas from which it is copied. */
-interface Found {
+interface CopyState {
   /** undefined if this data directory has nothing that others may have garbage-collected. */
-  readonly missed: MissedKeys | undefined;
+  readonly localOnly: LocalOnlyKeys | undefined;
   /** The sources that could not be copied, with the reason. */
   readonly failures: Map<NodeId, string>;
 }
@@ -105,7 +109,7 @@ export class Copier extends Worker {
   /** For each partition that was copied from too few sources: the peers that block it, and since when. */
   readonly #incomplete = new Map<number, ReadonlyMap<NodeId, Instant>>();
   /** Completions are serialised, because each rewrites the stored list of remaining partitions. */
-  readonly #ending = new SerialQueue();
+  readonly #completions = new SerialQueue();
   /** undefined while nothing is being copied. */
   #progress: CopyProgress | undefined;
 
@@ -116,7 +120,7 @@ export class Copier extends Worker {
     this.#pages = new PageCopier(options, modules, this);
   }
 
-  get obstacles(): ReadonlyMap<NodeId, string> {
+  get blockers(): ReadonlyMap<NodeId, string> {
     return this.#blockers;
   }
 
@@ -143,12 +147,12 @@ export class Copier extends Worker {
       "copying from other replicas",
     );
     let pauseMs = PASS_PAUSE_MS;
-    let waitedFor: number | undefined;
+    let delayedGeneration: number | undefined;
     let lastLogged = "";
     let isLossAccepted = false;
     while (!this.isStopped && missingPartitions.checkToCopy().length > 0) {
-      if (waitedFor !== missingPartitions.generation) {
-        waitedFor = missingPartitions.generation;
+      if (delayedGeneration !== missingPartitions.generation) {
+        delayedGeneration = missingPartitions.generation;
         this.#incomplete.clear();
         this.#progress = undefined;
         if (!missingPartitions.areInbound) await this.pause(this.#options.requestTimeoutMaxMs);
@@ -196,19 +200,19 @@ export class Copier extends Worker {
   async #copyPartition(partition: number): Promise<void> {
     const { clusterConfig, missingPartitions } = this.#modules;
     const { acceptedLoss, areInbound: isInbound, generation } = missingPartitions;
-    const at = { clusterConfig: clusterConfig(), partition, node: this.#options.id, isInbound };
-    const missed = (await mayHoldCollected(partition, this.#modules))
-      ? new MissedKeys(this.#options.id, this.#modules, this)
+    const copy = { clusterConfig: clusterConfig(), partition, node: this.#options.id, isInbound };
+    const localOnly = (await mayHaveCollectedKeys(partition, this.#modules))
+      ? new LocalOnlyKeys(this.#options.id, this.#modules, this)
       : undefined;
     this.#progress?.begin(partition);
     const copied =
       acceptedLoss === undefined
-        ? await this.#copyEnough(at, missed)
-        : await this.#copySurviving(at, missed);
+        ? await this.#copyEnough(copy, localOnly)
+        : await this.#copySurviving(copy, localOnly);
     if (copied === undefined) return;
-    const isClean = await (missed?.forget(copied, at) ?? true);
-    if (!isClean) return;
-    await this.#ending.run(async () => {
+    const isPurged = await (localOnly?.purge(copied, copy) ?? true);
+    if (!isPurged) return;
+    await this.#completions.run(async () => {
       await this.#modules.beforeInSync(partition);
       await missingPartitions.copied(partition, generation);
       this.#progress?.complete(partition);
@@ -217,29 +221,29 @@ export class Copier extends Worker {
 
   /** @returns the sources that were copied; undefined unless they together have every acknowledged write */
   async #copyEnough(
-    at: Copy,
-    missed: MissedKeys | undefined,
+    copy: Copy,
+    localOnly: LocalOnlyKeys | undefined,
   ): Promise<ReadonlySet<NodeId> | undefined> {
     const { clock } = this.#modules;
-    const { partition } = at;
+    const { partition } = copy;
     const copied = new Set<NodeId>();
-    const sources = sourcesOf(at);
+    const sources = sourcesOf(copy);
     const blockers = this.#incomplete.get(partition);
-    const away = this.#downForLong(at.clusterConfig, blockers);
+    const skippable = this.#unreachableTooLong(copy.clusterConfig, blockers);
     const failed = new Map<NodeId, Instant>();
     // The other sources were copied before. Try the blockers first, and recopy the rest only if that succeeds.
-    const isLater = (peer: NodeId): number => (blockers?.has(peer) === true ? 0 : 1);
-    const untried = sources.toSorted((a, b) => isLater(a) - isLater(b));
-    while (untried.length > 0 && !areEnough(copied, at, away)) {
-      if (blockers !== undefined && !areEnough(without(failed, sources), at, away)) break;
+    const rank = (peer: NodeId): number => (blockers?.has(peer) === true ? 0 : 1);
+    const untried = sources.toSorted((a, b) => rank(a) - rank(b));
+    while (untried.length > 0 && !areEnough(copied, copy, skippable)) {
+      if (blockers !== undefined && !areEnough(without(failed, sources), copy, skippable)) break;
       // The fewest sources that would be enough are read together; a blocker is tried alone.
       const last = untried.findIndex(
         (peer, i) =>
-          isLater(peer) === 0 ||
-          areEnough(new Set([...copied, ...untried.slice(0, i + 1)]), at, away),
+          rank(peer) === 0 ||
+          areEnough(new Set([...copied, ...untried.slice(0, i + 1)]), copy, skippable),
       );
       const peers = untried.splice(0, last < 0 ? untried.length : last + 1);
-      const failures = await this.#copyFrom(peers, partition, missed);
+      const failures = await this.#copyFrom(peers, partition, localOnly);
       for (const peer of peers) if (!failures.has(peer)) copied.add(peer);
       for (const [peer, reason] of failures) {
         this.#blockers.set(peer, reason);
@@ -247,13 +251,13 @@ export class Copier extends Worker {
       }
       if (this.isStopped) return undefined;
     }
-    if (!areEnough(copied, at, away)) {
+    if (!areEnough(copied, copy, skippable)) {
       this.#incomplete.set(
         partition,
         new Map([...(blockers ?? []), ...failed].filter(([peer]) => !copied.has(peer))),
       );
       // All live sources were copied, so only dead members may have had the rest. An operator must accept the loss.
-      const dead = failed.size === 0 ? at.clusterConfig.layout.transfer?.dead : undefined;
+      const dead = failed.size === 0 ? copy.clusterConfig.layout.transfer?.dead : undefined;
       for (const peer of dead ?? []) this.#blockers.set(peer, "declared dead");
       return undefined;
     }
@@ -272,27 +276,29 @@ export class Copier extends Worker {
    * @returns the in-sync sources that were copied; undefined if a surviving source could not be read
    */
   async #copySurviving(
-    at: Copy,
-    missed: MissedKeys | undefined,
+    copy: Copy,
+    localOnly: LocalOnlyKeys | undefined,
   ): Promise<ReadonlySet<NodeId> | undefined> {
     const { isResponding, missingPartitions, watermarkOf } = this.#modules;
     const isLost = (peer: NodeId): boolean =>
       !isResponding(peer) && missingPartitions.acceptedLoss?.survivors.includes(peer) === false;
-    const sources = sourcesOf(at).filter((peer) => !isLost(peer));
+    const sources = sourcesOf(copy).filter((peer) => !isLost(peer));
     const down = sources.filter((peer) => !isResponding(peer));
-    if (down.length > 0 && !areEnough(new Set(sources.filter(isResponding)), at)) {
+    if (down.length > 0 && !areEnough(new Set(sources.filter(isResponding)), copy)) {
       for (const peer of down) this.#blockers.set(peer, "unreachable");
       return undefined;
     }
     // Read before the copy: a later watermark may cover records that the source received only after its scan.
     const watermarks = new Map(sources.map((peer) => [peer, watermarkOf(peer) ?? NO_TIMESTAMP]));
-    const failures = await this.#copyFrom(sources, at.partition, missed);
+    const failures = await this.#copyFrom(sources, copy.partition, localOnly);
     if (this.isStopped) return undefined;
     const copied = without(failures, sources);
-    if (areEnough(copied, at)) return copied;
+    if (areEnough(copied, copy)) return copied;
     for (const peer of failures.keys()) watermarks.delete(peer);
     for (const [peer, reason] of failures) {
-      const blocker = HAS_GAPS.has(reason) ? await this.#copyPartial(peer, at, watermarks) : reason;
+      const blocker = HAS_GAPS.has(reason)
+        ? await this.#copyPartial(peer, copy, watermarks)
+        : reason;
       if (blocker === undefined) continue;
       this.#blockers.set(peer, blocker);
       return undefined;
@@ -311,7 +317,7 @@ export class Copier extends Worker {
     watermarks: ReadonlyMap<NodeId, HlcTimestamp>,
   ): Promise<string | undefined> {
     const { siblingsLimit } = this.#modules;
-    const ofSiblings = new Map(
+    const siblingsWatermarks = new Map(
       [...watermarks].map(([node, local]) => [node, siblingsLimit.applied(local)]),
     );
     let after: RecordKey | undefined;
@@ -327,7 +333,7 @@ export class Copier extends Worker {
           !mayBeCollected(
             clusterConfig,
             entry,
-            entry.record.mode === "siblings" ? ofSiblings : watermarks,
+            entry.record.mode === "siblings" ? siblingsWatermarks : watermarks,
           ),
       });
       if (response.kind !== "ok") {
@@ -344,7 +350,7 @@ export class Copier extends Worker {
   }
 
   /** The peers that have been blocking the copy for too long to be merely restarting. */
-  #downForLong(
+  #unreachableTooLong(
     { voters }: ClusterConfig,
     blockers: ReadonlyMap<NodeId, Instant> = new Map(),
   ): ReadonlySet<NodeId> {
@@ -370,7 +376,7 @@ export class Copier extends Worker {
   async #copyFrom(
     peers: readonly NodeId[],
     partition: number,
-    missed: MissedKeys | undefined,
+    localOnly: LocalOnlyKeys | undefined,
   ): Promise<ReadonlyMap<NodeId, string>> {
     const down = peers.filter((peer) => !this.#modules.isResponding(peer));
     const failures = new Map(down.map((peer) => [peer, "unreachable"]));
@@ -378,7 +384,7 @@ export class Copier extends Worker {
       await this.#copyRange(
         [...without(failures, peers)],
         { partition, bucket },
-        { missed, failures },
+        { localOnly, failures },
       );
     }
     return failures;
@@ -387,10 +393,10 @@ export class Copier extends Worker {
   async #copyRange(
     peers: readonly NodeId[],
     range: Range,
-    { missed, failures }: Found,
+    { localOnly, failures }: CopyState,
   ): Promise<void> {
     const { clock, watermarkOf } = this.#modules;
-    const ofPeers = new Map(peers.map((peer) => [peer, watermarkOf(peer)]));
+    const watermarks = new Map(peers.map((peer) => [peer, watermarkOf(peer)]));
     const cursors = new SourceCursors(peers);
     const fail = (peer: NodeId, reason: string): void => {
       failures.set(peer, reason);
@@ -417,7 +423,10 @@ export class Copier extends Worker {
       const through = ended ? undefined : entries.at(-1)?.key;
       this.#progress?.advance(range.partition, { source: peer, bytes }, clock.now());
       const page = { ...range, after, through, entries };
-      const isTrusted = await (missed?.note(page, { peer, watermark: ofPeers.get(peer) }) ?? true);
+      const isTrusted = await (localOnly?.comparePage(page, {
+        peer,
+        watermark: watermarks.get(peer),
+      }) ?? true);
       if (isTrusted) cursors.advance(peer, through);
       else fail(peer, "resynchronising");
     }
@@ -425,8 +434,8 @@ export class Copier extends Worker {
 }
 
 function without(
-  some: ReadonlyMap<NodeId, unknown>,
+  excluded: ReadonlyMap<NodeId, unknown>,
   nodes: readonly NodeId[],
 ): ReadonlySet<NodeId> {
-  return new Set(nodes.filter((node) => !some.has(node)));
+  return new Set(nodes.filter((node) => !excluded.has(node)));
 }

@@ -9,7 +9,7 @@ import {
   type ScanResponse,
 } from "../../core/messages/scan.ts";
 import { bucketOfRecordKey, isInBucket, type RecordKey } from "../../core/record-key.ts";
-import { bucketOfBoth } from "../../core/resync/sources.ts";
+import { sharedBucket } from "../../core/resync/sources.ts";
 import { recordOf } from "../../core/version/record.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
@@ -35,7 +35,7 @@ const PAGE_PAUSE_MS = 100;
 const OUTDATED: Failure = { kind: "refused", reason: "expired" };
 
 /** Failures for which retrying the same page from the same peer would give the same result. */
-const FINAL: ReadonlySet<string> = new Set([
+const PERMANENT_FAILURES: ReadonlySet<string> = new Set([
   "not-sent",
   "connection-lost",
   "epoch-mismatch",
@@ -114,7 +114,7 @@ export class PageCopier {
       const result = response.kind === "ok" ? "ok" : response.reason;
       this.#modules.telemetry.metrics.resyncPages.with(request.peer, result).add();
       if (result === "overloaded") this.pacer.onBusy();
-      const isFinal = response.kind === "ok" || FINAL.has(response.reason);
+      const isFinal = response.kind === "ok" || PERMANENT_FAILURES.has(response.reason);
       if (isFinal || attempt === PAGE_ATTEMPTS_MAX || this.#worker.isStopped) return response;
       await this.#worker.pause(PAGE_PAUSE_MS * 2 ** attempt);
     }
@@ -131,9 +131,9 @@ export class PageCopier {
     const wasSent = sent !== "same";
     const page = wasSent ? { ...sent, bytes: pageBytes(sent), digest: pageDigest(sent) } : expected;
     if (page === undefined) return { kind: "unknown", reason: "damaged-answer" };
-    const shared = this.#entriesOfBoth(page, peer);
+    const shared = this.#sharedEntries(page, peer);
     const merged = isWanted === undefined ? shared : shared.filter(isWanted);
-    const entries = notIn(expected?.merged ?? [], merged);
+    const entries = notYetMerged(expected?.merged ?? [], merged);
     const after = request.after ?? rangeOf(request.partition, request.bucket).after;
     const failure =
       entries.length === 0
@@ -177,9 +177,9 @@ export class PageCopier {
     // Never submit more than the commit queue can hold, or the rest of every page would be rejected forever.
     for (let at = 0; at < rest.length;) {
       if (isOutdated()) return OUTDATED;
-      const some = rest.slice(at, at + this.#options.commitQueueMax);
-      const failure = await this.#storeAll(some, deadline);
-      if (failure === undefined) at += some.length;
+      const chunk = rest.slice(at, at + this.#options.commitQueueMax);
+      const failure = await this.#storeAll(chunk, deadline);
+      if (failure === undefined) at += chunk.length;
       else if (failure.reason !== "overloaded" || clock.now() >= deadline) return failure;
       else if (this.#worker.isStopped) return failure;
       else await this.#worker.pause(PAGE_PAUSE_MS);
@@ -190,15 +190,15 @@ export class PageCopier {
   /**
    * The entries for which both this node and the peer are replicas. Adjacent entries are usually in the same bucket.
    */
-  #entriesOfBoth({ entries }: ScanPage, peer: NodeId): ScanPage["entries"] {
+  #sharedEntries({ entries }: ScanPage, peer: NodeId): ScanPage["entries"] {
     const clusterConfig = this.#modules.clusterConfig();
     let last: BucketName | undefined;
-    let isOfBoth = false;
+    let isShared = false;
     return entries.filter(({ key }) => {
-      if (last !== undefined && isInBucket(key, last)) return isOfBoth;
+      if (last !== undefined && isInBucket(key, last)) return isShared;
       last = bucketOfRecordKey(key);
-      isOfBoth = bucketOfBoth(clusterConfig, key, [this.#options.id, peer]) !== undefined;
-      return isOfBoth;
+      isShared = sharedBucket(clusterConfig, key, [this.#options.id, peer]) !== undefined;
+      return isShared;
     });
   }
 
@@ -213,11 +213,11 @@ export class PageCopier {
   ): Promise<Failure | undefined> {
     const { commits } = this.#modules;
     // Copy the bytes: the record may be cached for long, and must not keep the whole page in memory.
-    const own = recordOf(key, copyBytes(record.bytes));
+    const detached = recordOf(key, copyBytes(record.bytes));
     return new Promise((resolve) => {
       const write = {
         key,
-        record: own,
+        record: detached,
         durability: "sync",
         purpose: "repair",
         isCopy: true,
@@ -230,7 +230,10 @@ export class PageCopier {
 }
 
 /** The entries that are not in `merged` with the same record. Both lists are in key order. */
-function notIn(merged: ScanPage["entries"], entries: ScanPage["entries"]): ScanPage["entries"] {
+function notYetMerged(
+  merged: ScanPage["entries"],
+  entries: ScanPage["entries"],
+): ScanPage["entries"] {
   let at = 0;
   return entries.filter((entry) => {
     for (let other = merged[at]; other !== undefined; other = merged[at]) {

@@ -4,7 +4,7 @@ import type {
   HeartbeatResponse,
   RememberedDirectory,
 } from "../../core/messages/heartbeat.ts";
-import { remember } from "../../core/resync/directory-history.ts";
+import { updatedHistory } from "../../core/resync/directory-history.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
@@ -21,7 +21,7 @@ interface PeerDirectoriesModules {
   readonly put: (write: StorageWrite) => Promise<void>;
 }
 
-interface Known {
+interface PeerHistory {
   readonly state: RememberedDirectory;
   /** The state that is on disk, and when it was last written. */
   readonly persisted: RememberedDirectory;
@@ -35,13 +35,13 @@ interface Known {
  */
 export class PeerDirectories {
   readonly #modules: PeerDirectoriesModules;
-  readonly #known: Map<NodeId, Known>;
+  readonly #known: Map<NodeId, PeerHistory>;
   /** Peers whose state is being written to disk. */
   readonly #persisting = new Set<NodeId>();
   /** Peers for which the last write failed. */
-  readonly #unstored = new Set<NodeId>();
+  readonly #failing = new Set<NodeId>();
 
-  private constructor(modules: PeerDirectoriesModules, known: Map<NodeId, Known>) {
+  private constructor(modules: PeerDirectoriesModules, known: Map<NodeId, PeerHistory>) {
     this.#modules = modules;
     this.#known = known;
   }
@@ -51,7 +51,7 @@ export class PeerDirectories {
     modules: PeerDirectoriesModules & { readonly storage: Storage },
   ): Promise<PeerDirectories> {
     const entries = await modules.storage.getMany(peers.map(peerKey));
-    const known = new Map<NodeId, Known>();
+    const known = new Map<NodeId, PeerHistory>();
     for (const [i, peer] of peers.entries()) {
       const bytes = entries[i];
       if (bytes === undefined) continue;
@@ -71,7 +71,7 @@ export class PeerDirectories {
   onHeartbeatResponse(peer: NodeId, response: HeartbeatResponse): void {
     const now = this.#modules.clock.now();
     const known = this.#known.get(peer);
-    const state = remember(known?.state, response);
+    const state = updatedHistory(known?.state, response);
     if (known === undefined || isOtherRun(known.state, state)) {
       // The peer relies on this state being durable, so it is not reported back until it is on disk.
       void this.#persist(peer, state, now);
@@ -107,16 +107,16 @@ export class PeerDirectories {
       const isSame = known !== undefined && !isOtherRun(known.state, state);
       const latest = isSame ? known.state : state;
       this.#known.set(peer, { state: latest, persisted: state, persistedAt: at });
-      this.#unstored.delete(peer);
+      this.#failing.delete(peer);
     } catch (error) {
       // The next heartbeat tries again. Only the first failure is logged.
-      if (!this.#unstored.has(peer)) {
+      if (!this.#failing.has(peer)) {
         this.#modules.telemetry.log.warn(
           { err: error, peer },
           "could not store the directory history of the peer",
         );
       }
-      this.#unstored.add(peer);
+      this.#failing.add(peer);
     } finally {
       this.#persisting.delete(peer);
     }

@@ -12,11 +12,11 @@ import { coversCopy } from "../../core/resync/sources.ts";
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Directory } from "../store/directory.ts";
-import { ResyncEntryWriter } from "./resync-entry-writer.ts";
 import {
   NOTHING_MISSING,
   parseResyncEntry,
   RESYNC_KEY,
+  ResyncEntryWriter,
   resyncWrite,
   type AcceptedLoss,
   type ResyncCause,
@@ -36,13 +36,14 @@ export interface ResyncStateOptions {
   readonly acceptDataLoss: boolean;
 }
 
-interface ResyncStateModules {
+export interface ResyncStateModules {
   readonly directory: Directory;
   readonly clusterConfig: () => ClusterConfig;
   /** Whether a peer has a newer cluster configuration than this node. */
   readonly isBehind: () => boolean;
   /** Writes metadata atomically, with fsync. */
   readonly put: (...writes: readonly StorageWrite[]) => Promise<void>;
+  readonly storage: Storage;
   readonly telemetry: Telemetry;
 }
 
@@ -83,7 +84,7 @@ export class ResyncState {
     const vote = (): { readonly claims?: true } =>
       options.acceptDataLoss || this.acceptedLoss !== undefined ? CLAIMS_VOTE : {};
     this.#writer = new ResyncEntryWriter({
-      directory: { replace: (entries, store) => directory.replace(entries, store, vote()) },
+      directory: { replaceId: (entries, store) => directory.replaceId(entries, store, vote()) },
       entry: () => this.#state.entry,
       onFailure: (error) => this.#logWriteFailure(error),
       put,
@@ -98,15 +99,15 @@ export class ResyncState {
   /** @throws KvError `directory-damaged` */
   static async open(
     options: ResyncStateOptions,
-    modules: ResyncStateModules & { readonly storage: Storage },
+    modules: ResyncStateModules,
   ): Promise<ResyncState> {
     const [bytes] = await modules.storage.getMany([RESYNC_KEY]);
     const entry = bytes === undefined ? NOTHING_MISSING : parseResyncEntry(bytes);
     if (!options.acceptDataLoss) return new ResyncState(options, modules, entry);
     const { clusterConfig, directory, telemetry } = modules;
-    const own = { ...directory.state, runs: directory.runs };
-    const predecessors = withId(entry.predecessors, own.directoryId);
-    const renamed = [...(entry.renamed ?? []), own].filter(({ directoryId }) =>
+    const progress = { ...directory.state, runs: directory.runs };
+    const predecessors = withId(entry.predecessors, progress.directoryId);
+    const renamed = [...(entry.renamed ?? []), progress].filter(({ directoryId }) =>
       predecessors.includes(directoryId),
     );
     const hasSources = clusterConfig().layout.others(options.id).length > 0;
@@ -116,7 +117,7 @@ export class ResyncState {
         ? { cause: "lost", missing: entry.missing, predecessors, acceptedLoss: { survivors: [] } }
         : { ...NOTHING_MISSING, predecessors };
     const accepted = { ...resync, renamed };
-    await directory.replace([resyncWrite(accepted)], undefined, CLAIMS_VOTE);
+    await directory.replaceId([resyncWrite(accepted)], undefined, CLAIMS_VOTE);
     telemetry.log.warn(
       { partitions: entry.missing.length },
       "data loss accepted: a resync copies what the surviving replicas have; writes that none of them has are gone, and reads will not report the loss",
@@ -178,7 +179,7 @@ export class ResyncState {
   }
 
   /** This node and the peers that have reported form a majority. */
-  get isVouchedFor(): boolean {
+  get hasMajorityOfReports(): boolean {
     const peers = this.#peers();
     const reported = peers.filter((peer) => this.#reported.has(peer));
     return reported.length + 1 >= majority(peers.length + 1);
@@ -253,12 +254,12 @@ export class ResyncState {
 
   #isContradictedBy(remembered: RememberedDirectory): boolean {
     const { state, runs } = this.#modules.directory;
-    const own = this.#renamed(remembered) ?? { ...state, runs };
-    return contradicts(remembered, own, this.#state.entry.predecessors);
+    const local = this.#progressUnderOldId(remembered) ?? { ...state, runs };
+    return contradicts(remembered, local, this.#state.entry.predecessors);
   }
 
   /** This data directory as it was when a start accepted data loss, if the peer remembers it under its id of then. */
-  #renamed({ directoryId }: RememberedDirectory): DirectoryProgress | undefined {
+  #progressUnderOldId({ directoryId }: RememberedDirectory): DirectoryProgress | undefined {
     return this.#state.entry.renamed?.find((found) => found.directoryId === directoryId);
   }
 
@@ -266,7 +267,8 @@ export class ResyncState {
     const { directory, clusterConfig, telemetry } = this.#modules;
     const own = directory.state;
     const before = this.#state;
-    const isAccepted = this.#options.acceptDataLoss || this.#renamed(remembered) !== undefined;
+    const isAccepted =
+      this.#options.acceptDataLoss || this.#progressUnderOldId(remembered) !== undefined;
     const survivors = new Set([...(this.acceptedLoss?.survivors ?? []), ...this.#reported]);
     this.#apply({
       kind: "contradicted",

@@ -1,6 +1,5 @@
 import type { ReplicaResponse } from "../../core/response.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type {
   DirectoryState,
   Heartbeat,
@@ -8,37 +7,18 @@ import type {
   RememberedDirectory,
 } from "../../core/messages/heartbeat.ts";
 import type { ScanRequest, ScanResponse } from "../../core/messages/scan.ts";
-import type { RecordKey } from "../../core/record-key.ts";
-import type { DamagedRecord } from "../../core/version/record.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
+import type { Instant } from "../../ports/clock.ts";
 import type { ResyncView } from "../../ports/node-view.ts";
-import type { MetadataStorage, StorageWrite } from "../../ports/storage.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
-import type { Directory } from "../store/directory.ts";
-import type { ClientLoad } from "../background/client-load.ts";
 import type { MissingPartitions } from "./copier.ts";
 import { PeerDirectories } from "./peer-directories.ts";
-import { ScanServer } from "./scan-server.ts";
+import { ScanServer, type ScanServerModules } from "./scan-server.ts";
 import { SoleCopies } from "./sole-copies.ts";
-import { ResyncState, type ResyncStateOptions } from "./resync-state.ts";
+import { ResyncState, type ResyncStateModules, type ResyncStateOptions } from "./resync-state.ts";
 
 /** How long a starting node waits for its peers' reports (see {@link Resync}) before it assumes that they are down. */
 export const PEER_REPORTS_MS_MAX = 2_000;
 
-interface ResyncModules {
-  readonly clientLoad: Pick<ClientLoad, "checkBusy">;
-  readonly clock: Clock;
-  readonly directory: Directory;
-  readonly clusterConfig: () => ClusterConfig;
-  /** A newer cluster configuration exists, which may have more buckets. */
-  readonly isBehind: () => boolean;
-  /** Called when a stored record is found to be corrupt. */
-  readonly onDamaged: (key: RecordKey, reason: DamagedRecord["reason"]) => void;
-  /** Writes metadata atomically, with fsync. */
-  readonly put: (...writes: readonly StorageWrite[]) => Promise<void>;
-  readonly storage: MetadataStorage;
-  readonly telemetry: Telemetry;
-}
+type ResyncModules = ResyncStateModules & Omit<ScanServerModules, "isInSync">;
 
 /**
  * Detects whether this node's data directory is missing acknowledged writes, and keeps the replica from serving reads
@@ -48,11 +28,11 @@ interface ResyncModules {
  * that it has seen (directory id, start epoch and commit position), and reports it in its heartbeats. A report that is
  * ahead of the data directory proves a loss. Peers may be down, so callers require different amounts of evidence:
  *
- * - `isVouchedFor`: a majority has reported, counting this node. Needed to serve queries of coordinator-only nodes.
+ * - `hasMajorityOfReports`: a majority has reported, counting this node. Needed to serve queries of coordinator-only nodes.
  * - `hasAllPeerReports`: every peer has reported. Needed to trust that no `siblings` version created here was lost.
  * - `ResyncState.isDirectoryChecked`: every peer has reported and, if the directory is new, it is known whether it
  *   replaces a lost one. `startupChecked` is the same condition as a promise.
- * - `hasListened`: `isDirectoryChecked`, or `PEER_REPORTS_MS_MAX` has passed. Needed to serve reads and to vote.
+ * - `hasWaitedForPeers`: `isDirectoryChecked`, or `PEER_REPORTS_MS_MAX` has passed. Needed to serve reads and to vote.
  *
  * These say only that reports have arrived. `isInSync` and `isFullyInSync` say whether data is missing.
  */
@@ -63,7 +43,7 @@ export class Resync {
   readonly #resyncState: ResyncState;
   readonly #openedAt: Instant;
   readonly #scans: ScanServer;
-  #hasListened = false;
+  #hasWaitedForPeers = false;
   #onMissing = (): void => {};
   #onDirectoryChecked: (() => void)[] = [];
 
@@ -103,15 +83,15 @@ export class Resync {
 
   /** No partition counts as in sync until every peer has had time to report a data loss on this node. */
   isInSync(partition: number): boolean {
-    return this.#resyncState.isInSync(partition) && this.hasListened;
+    return this.#resyncState.isInSync(partition) && this.hasWaitedForPeers;
   }
 
   /** Every peer has reported, or has had `PEER_REPORTS_MS_MAX` since startup to do so. Members that join later do not count. */
-  get hasListened(): boolean {
-    this.#hasListened ||=
+  get hasWaitedForPeers(): boolean {
+    this.#hasWaitedForPeers ||=
       this.#resyncState.isDirectoryChecked ||
       this.#modules.clock.now() - this.#openedAt >= PEER_REPORTS_MS_MAX;
-    return this.#hasListened;
+    return this.#hasWaitedForPeers;
   }
 
   /** Every peer has reported what it remembers of this node's data directory. There is no timeout. */
@@ -120,8 +100,8 @@ export class Resync {
   }
 
   /** This node and the peers that have reported form a majority of the members. */
-  get isVouchedFor(): boolean {
-    return this.#resyncState.isVouchedFor;
+  get hasMajorityOfReports(): boolean {
+    return this.#resyncState.hasMajorityOfReports;
   }
 
   /** Changes whenever the partitions copied so far must be copied again, for example after another data loss. */

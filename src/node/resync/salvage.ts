@@ -39,9 +39,9 @@ interface Salvage {
   readonly from: StorageReader;
   readonly to: Storage;
   /** `from` has lost files or log records, so related entries may be missing. */
-  readonly isPart?: boolean;
+  readonly isIncomplete?: boolean;
   /** The files of `from` are known to have every fsynced write. */
-  readonly isWhole?: boolean;
+  readonly hasAllWrites?: boolean;
   /** If given, `from` loses the records that have been copied. */
   readonly progress?: CopyProgress | undefined;
 }
@@ -56,8 +56,8 @@ interface Salvage {
 export async function salvageDatabase({
   from,
   to,
-  isPart = false,
-  isWhole = false,
+  isIncomplete = false,
+  hasAllWrites = false,
   progress,
 }: Salvage): Promise<SalvageCount> {
   const count = { kept: 0, damaged: 0, gaps: 0 };
@@ -71,16 +71,17 @@ export async function salvageDatabase({
   // Uses fsync, because a new database may fail to open if it loses power before its first synced write.
   await to.batch(entries, { sync: true });
   await copyIntact(
-    { from, to, range: PEERS, isSound: isPeerEntry },
+    { from, to, range: PEERS, isValid: isPeerEntry },
     { kept: 0, damaged: 0, gaps: 0 },
   );
-  const records = { from, to, progress, isSound: isRecord };
+  const records = { from, to, progress, isValid: isRecord };
   await copyIntact({ ...records, range: RECORDS, read: withoutMetadata }, count);
   // In an incomplete database, a value's metadata may have been lost, or may be stored under a corrupted key.
-  const isIntact = !isPart && progress === undefined && count.gaps === 0 && count.damaged === 0;
+  const isIntact =
+    !isIncomplete && progress === undefined && count.gaps === 0 && count.damaged === 0;
   const read = (entries: Entries) => separatedRecords(entries, isIntact ? from : undefined);
   await copyIntact({ ...records, range: VALUE_RANGE, read }, count);
-  if (isWhole && count.gaps === 0 && count.damaged === 0) {
+  if (hasAllWrites && count.gaps === 0 && count.damaged === 0) {
     // The loss of an earlier salvage may still be waiting for an operator.
     const [earlier] = await from.getMany([LOSS_KEY]);
     await to.batch([{ key: LOSS_KEY, value: earlier }], { sync: true });
@@ -93,13 +94,13 @@ interface Copy {
   readonly to: Storage;
   readonly range: ScanRange;
   readonly progress?: CopyProgress | undefined;
-  readonly isSound: (key: Uint8Array, value: Uint8Array) => boolean;
+  readonly isValid: (key: Uint8Array, value: Uint8Array) => boolean;
   /** Transforms the entries of a page. Defaults to no change. */
   readonly read?: (entries: Entries) => Entries | Promise<Entries>;
 }
 
 async function copyIntact(
-  { from, to, range, progress, isSound, read = (entries) => entries }: Copy,
+  { from, to, range, progress, isValid, read = (entries) => entries }: Copy,
   count: SalvageCount,
 ): Promise<void> {
   let { after } = range;
@@ -112,7 +113,7 @@ async function copyIntact(
   for (;;) {
     const page: StoragePage = await from.scan({ after, before: range.before }, PAGE);
     const entries = await read(page.entries);
-    const intact = entries.filter(({ key, value }) => isSound(key, value));
+    const intact = entries.filter(({ key, value }) => isValid(key, value));
     const writes = await mergedWith(to, intact);
     if (writes.length > 0) await to.batch(writes, { sync: true });
     count.kept += intact.length;
@@ -130,8 +131,8 @@ async function copyIntact(
 /** Drops intact record metadata. It can be derived from the full record, and must never be mistaken for it. */
 function withoutMetadata(entries: Entries): Entries {
   return entries.filter(({ key, value }) => {
-    const address = isMetadataEntry(value) ? parseRecordKey(key) : undefined;
-    return address === undefined || decodeMetadataRecord(address, value).kind === "damaged";
+    const recordKey = isMetadataEntry(value) ? parseRecordKey(key) : undefined;
+    return recordKey === undefined || decodeMetadataRecord(recordKey, value).kind === "damaged";
   });
 }
 
@@ -139,22 +140,22 @@ function withoutMetadata(entries: Entries): Entries {
  * A separately stored value is a full record, so it is enough to restore its key. The new database stores it directly
  * under that key, which every release can read.
  *
- * @param whole the database, if it is intact; a value without metadata then belongs to a removed record
+ * @param intactDatabase the database, if it is intact; a value without metadata then belongs to a removed record
  */
 async function separatedRecords(
   entries: Entries,
-  whole: StorageReader | undefined,
+  intactDatabase: StorageReader | undefined,
 ): Promise<Entries> {
   const records = entries.map(({ key, value }) => ({ key: key.subarray(1), value }));
-  const metadata = await readable(
-    whole,
+  const metadata = await readUnlessCorrupt(
+    intactDatabase,
     records.map(({ key }) => key),
   );
   return records.filter((_, i) => metadata === undefined || metadata[i] !== undefined);
 }
 
 /** @returns undefined if corruption prevents the read. */
-async function readable(
+async function readUnlessCorrupt(
   storage: StorageReader | undefined,
   keys: readonly Uint8Array[],
 ): Promise<readonly (Uint8Array | undefined)[] | undefined> {
@@ -174,15 +175,15 @@ async function mergedWith(
   to: Storage,
   intact: readonly { readonly key: Uint8Array; readonly value: Uint8Array }[],
 ): Promise<readonly StorageWrite[]> {
-  const there = await to.getMany(intact.map(({ key }) => key));
+  const existing = await to.getMany(intact.map(({ key }) => key));
   return intact.map(({ key, value }, i) => {
-    const address = parseRecordKey(key);
-    const record = address && recordOf(decodeStored(address, value));
-    if (address === undefined || record === undefined) return { key, value };
-    const before = there[i] && decodeStored(address, there[i]);
+    const recordKey = parseRecordKey(key);
+    const record = recordKey && recordOf(decodeStored(recordKey, value));
+    if (recordKey === undefined || record === undefined) return { key, value };
+    const before = existing[i] && decodeStored(recordKey, existing[i]);
     // A record written by a newer release cannot be merged, and is not overwritten.
-    if (before?.kind === "newer") return { key, value: there[i] };
-    return { key, value: merge(address, before && recordOf(before), record).bytes };
+    if (before?.kind === "newer") return { key, value: existing[i] };
+    return { key, value: merge(recordKey, before && recordOf(before), record).bytes };
   });
 }
 
@@ -192,8 +193,8 @@ function recordOf(stored: ReturnType<typeof decodeStored>): KvRecord | undefined
 }
 
 function isRecord(key: Uint8Array, value: Uint8Array): boolean {
-  const address = parseRecordKey(key);
-  return address !== undefined && decodeStored(address, value).kind !== "damaged";
+  const recordKey = parseRecordKey(key);
+  return recordKey !== undefined && decodeStored(recordKey, value).kind !== "damaged";
 }
 
 function isPeerEntry(key: Uint8Array, value: Uint8Array): boolean {

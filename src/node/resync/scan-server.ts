@@ -29,7 +29,7 @@ const SCAN_ENTRIES_MAX = 1_000;
 /** The concurrency limit for scans, across all peers. */
 const SCANS_MAX = 4;
 
-interface ScanServerModules {
+export interface ScanServerModules {
   readonly clientLoad: Pick<ClientLoad, "checkBusy">;
   readonly clock: Clock;
   readonly storage: Storage;

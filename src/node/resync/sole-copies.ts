@@ -12,10 +12,9 @@ import {
 } from "../../core/record-key.ts";
 import { decodeRecord } from "../../core/version/record.ts";
 import type { SalvageLoss, UndefinedBucket } from "../../ports/node-view.ts";
-import type { StorageReader, StorageWrite } from "../../ports/storage.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { StorageWrite } from "../../ports/storage.ts";
 import { damagedEntry, decodeMeta, encodeMeta, metaKey } from "../store/meta.ts";
-import type { ResyncStateOptions } from "./resync-state.ts";
+import type { ResyncStateModules, ResyncStateOptions } from "./resync-state.ts";
 
 export const LOSS_KEY = metaKey("salvage-loss");
 /** The value of the entry until the node has determined which buckets the loss affects. */
@@ -25,16 +24,6 @@ const NO_LOSS: SalvageLoss = { refusedBuckets: [], undefinedBuckets: [] };
 /** Stored by a salvage that may have lost acknowledged writes. Releases up to 0.7.0 ignore it, and keep it. */
 export function lossWrite(): StorageWrite {
   return { key: LOSS_KEY, value: encodeMeta(LOSS_KEY, UNASSESSED) };
-}
-
-interface SoleCopiesModules {
-  readonly clusterConfig: () => ClusterConfig;
-  /** A newer cluster configuration may exist. */
-  readonly isBehind: () => boolean;
-  /** Writes metadata atomically, with fsync. */
-  readonly put: (...writes: readonly StorageWrite[]) => Promise<void>;
-  readonly storage: StorageReader;
-  readonly telemetry: Telemetry;
 }
 
 /**
@@ -47,14 +36,14 @@ interface SoleCopiesModules {
  */
 export class SoleCopies {
   readonly #self: NodeId;
-  readonly #modules: SoleCopiesModules;
+  readonly #modules: ResyncStateModules;
   #loss: SalvageLoss;
   #refused: ReadonlySet<BucketName>;
   #isAssessed: boolean;
 
   private constructor(
     self: NodeId,
-    modules: SoleCopiesModules,
+    modules: ResyncStateModules,
     found: { readonly loss: SalvageLoss; readonly isAssessed: boolean },
   ) {
     this.#self = self;
@@ -67,7 +56,7 @@ export class SoleCopies {
   /** @throws KvError `directory-damaged` */
   static async open(
     { id, acceptDataLoss }: ResyncStateOptions,
-    modules: SoleCopiesModules,
+    modules: ResyncStateModules,
   ): Promise<SoleCopies> {
     const [bytes] = await modules.storage.getMany([LOSS_KEY]);
     const stored = bytes === undefined ? NO_LOSS : decodeMeta(LOSS_KEY, bytes);
@@ -168,7 +157,7 @@ function soleBuckets({ buckets, layout }: ClusterConfig, self: NodeId): readonly
 /** Reads one record of each bucket in each partition. A node with peers gets the definitions from them instead. */
 async function findUndefinedBuckets(
   self: NodeId,
-  { clusterConfig, storage }: SoleCopiesModules,
+  { clusterConfig, storage }: ResyncStateModules,
 ): Promise<readonly UndefinedBucket[]> {
   const config = clusterConfig();
   if (config.layout.others(self).length > 0) return [];

@@ -1,6 +1,7 @@
 import type { Failure } from "../../core/response.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { storedBytesOf, type KeyCommit, type Mergeable, type QueuedWrite } from "./key-commit.ts";
+import type { QueuedWrite } from "./commit-requests.ts";
+import { storedBytesOf, type KeyCommit, type Mergeable } from "./key-commit.ts";
 
 /** A tombstone is smaller. Such records are limited only by the free space at which they were queued. */
 const SMALL_BYTES_MAX = 1024;

@@ -1,6 +1,6 @@
 import type { StorageWrite } from "../../ports/storage.ts";
-import type { MetadataWrite } from "./commit-requests.ts";
-import type { KeyCommit, QueuedWrite } from "./key-commit.ts";
+import type { MetadataWrite, QueuedWrite } from "./commit-requests.ts";
+import type { KeyCommit } from "./key-commit.ts";
 
 /**
  * How durable a batch is. The commit position is a counter in the data directory that peers remember. If a node
@@ -75,8 +75,8 @@ function addRecords(
   commits: readonly KeyCommit[],
   which: "all" | "changed",
 ): void {
-  for (const { changes, write, indexWrites } of commits) {
-    if (write !== undefined && (changes || which === "all")) writes.push(write);
+  for (const { isChanged, write, indexWrites } of commits) {
+    if (write !== undefined && (isChanged || which === "all")) writes.push(write);
     if (indexWrites !== undefined) writes.push(...indexWrites);
   }
 }

@@ -24,12 +24,12 @@ const STATE_KEY = metaKey("changes");
  * How many entry numbers are reserved by one write of the state. A restart skips the unused ones, and they count
  * towards the length of the log, so this must be far below the limit on that length.
  */
-const LEASE = 10_000;
+const RESERVED_NUMBERS = 10_000;
 /** The assumed maximum by which other nodes' clocks are ahead of this one. */
 const CLOCK_SKEW_MS = 60_000;
 
 /** The logging state of one bucket in this data directory. */
-export interface Logged {
+export interface BucketLog {
   /** The configuration version in which the bucket's change feed was enabled. */
   readonly since: number;
   /** The number of the first entry that is still kept. */
@@ -43,7 +43,7 @@ export interface Logged {
 interface State {
   /** The highest reserved entry number. No entry has a higher one. */
   readonly lease: number;
-  readonly buckets: Readonly<Record<string, Logged>>;
+  readonly buckets: Readonly<Record<string, BucketLog>>;
   /** Records up to this timestamp may have been copied into this data directory without a log entry. */
   readonly skipped: HlcTimestamp;
   /** The same for each partition whose copy has finished. */
@@ -52,18 +52,18 @@ interface State {
 }
 
 /** What the change log adds to a batch. */
-interface Announced {
+interface StagedEntries {
   readonly writes: readonly StorageWrite[];
   /** The batch needs an fsync, or an entry number could be used twice. */
   readonly sync: boolean;
 }
 
 /** What a commit does to a key. */
-type Change = Pick<KeyCommit, "isCopy" | "isNews" | "key" | "merged"> & {
+type Change = Pick<KeyCommit, "isCopy" | "isVisibleChange" | "key" | "merged"> & {
   readonly isMirrored?: boolean;
 };
 
-const NOTHING: Announced = { writes: [], sync: false };
+const NOTHING: StagedEntries = { writes: [], sync: false };
 
 interface ChangeLogModules {
   readonly clock: Pick<Clock, "wallMs">;
@@ -74,7 +74,7 @@ interface ChangeLogModules {
 /** Logs which keys change in the buckets that have a change feed. See docs/design/009-changes.md for the design. */
 export class ChangeLog {
   readonly #modules: ChangeLogModules;
-  readonly #logged: Map<BucketName, Logged>;
+  readonly #logged: Map<BucketName, BucketLog>;
   readonly #copied: Map<number, HlcTimestamp>;
   readonly #marks: LogMarks;
   /** Buckets for which every record written from now on gets a log entry. */
@@ -84,7 +84,7 @@ export class ChangeLog {
   /** The lease on disk. It is behind `#lease` until a batch with the new state has succeeded. */
   #storedLease: number;
   /** The lease in the current batch; undefined if that batch does not write the state. */
-  #announcedLease: number | undefined;
+  #stagedLease: number | undefined;
   /** The last number assigned. Its entry may not be stored yet. */
   #last: number;
   #end: number;
@@ -93,9 +93,9 @@ export class ChangeLog {
 
   private constructor(modules: ChangeLogModules, state: State) {
     this.#modules = modules;
-    this.#logged = new Map(Object.entries(state.buckets) as [BucketName, Logged][]);
+    this.#logged = new Map(Object.entries(state.buckets) as [BucketName, BucketLog][]);
     this.#copied = new Map(Object.entries(state.copied).map(([at, to]) => [Number(at), to]));
-    this.#marks = new LogMarks(state.marks, this.#latest());
+    this.#marks = new LogMarks(state.marks, this.#timestampUpperBound());
     this.#ready = new Set(this.#logged.keys());
     this.#skipped = state.skipped;
     this.#storedLease = state.lease;
@@ -121,11 +121,11 @@ export class ChangeLog {
   }
 
   /** The position of a subscriber that skips everything logged so far. */
-  endOf({ from }: Logged): number {
+  endOf({ from }: BucketLog): number {
     return Math.max(from - 1, this.#end);
   }
 
-  get buckets(): ReadonlyMap<BucketName, Logged> {
+  get buckets(): ReadonlyMap<BucketName, BucketLog> {
     return this.#logged;
   }
 
@@ -139,15 +139,15 @@ export class ChangeLog {
     for (const name of names) if (this.#logged.has(name)) this.#ready.add(name);
   }
 
-  watchOthers(alike: () => HlcTimestamp): void {
-    this.#watermarkOfOthers = alike;
+  setWatermarkOfOthers(othersWatermark: () => HlcTimestamp): void {
+    this.#watermarkOfOthers = othersWatermark;
   }
 
   /**
    * Whether a subscriber can resume from this position. No entry need have that number: numbers are never reused, so
    * every later change is above it.
    */
-  isKnown(logged: Logged, number: number): boolean {
+  isKnown(logged: BucketLog, number: number): boolean {
     return number >= logged.from - 1 && number <= this.endOf(logged);
   }
 
@@ -172,7 +172,7 @@ export class ChangeLog {
    * The entry after which to resume for a subscriber that has received everything up to the timestamp `fence`.
    * @returns undefined if the log does not go back that far.
    */
-  beginning({ from, stamp: timestamp }: Logged, fence: HlcTimestamp): number | undefined {
+  resumeAfter({ from, stamp: timestamp }: BucketLog, fence: HlcTimestamp): number | undefined {
     if (timestamp > fence) return undefined;
     return Math.max(from - 1, this.#marks.before(fence) ?? 0);
   }
@@ -182,30 +182,30 @@ export class ChangeLog {
    * @returns the state to store; undefined if nothing changed
    */
   onConfig({ buckets }: Pick<ClusterConfig, "buckets">): StorageWrite | undefined {
-    let isNews = false;
+    let hasChanged = false;
     for (const name of this.#logged.keys()) {
       if (buckets.get(name)?.changesSince !== undefined) continue;
-      isNews = this.#logged.delete(name);
+      hasChanged = this.#logged.delete(name);
       this.#ready.delete(name);
     }
     for (const [name, { changesSince: since }] of buckets) {
       if (since === undefined || this.#logged.get(name)?.since === since) continue;
-      const before = { from: this.#last + 1, stamp: this.#latest() };
+      const before = { from: this.#last + 1, stamp: this.#timestampUpperBound() };
       this.#logged.set(name, { since, ...before, knowsExpiries: false });
       this.#ready.delete(name);
-      isNews = true;
+      hasChanged = true;
     }
-    return isNews ? this.#stateWrite() : undefined;
+    return hasChanged ? this.#stateWrite() : undefined;
   }
 
   /**
    * Updates the logging state of a bucket.
    * @returns the state to store
    */
-  update(name: BucketName, known: Partial<Logged>): StorageWrite | undefined {
+  update(name: BucketName, given: Partial<BucketLog>): StorageWrite | undefined {
     const logged = this.#logged.get(name);
     if (logged === undefined) return undefined;
-    this.#logged.set(name, { ...logged, ...known });
+    this.#logged.set(name, { ...logged, ...given });
     return this.#stateWrite();
   }
 
@@ -213,7 +213,7 @@ export class ChangeLog {
    * Truncates the log up to and including this entry.
    * @returns the state to store before deleting the entries
    */
-  cut(name: BucketName, number: number): StorageWrite | undefined {
+  truncate(name: BucketName, number: number): StorageWrite | undefined {
     const logged = this.#logged.get(name);
     if (logged === undefined || logged.from > number) return undefined;
     const upTo = Math.max(logged.stamp, this.#marks.highestUpTo(number)) as HlcTimestamp;
@@ -235,20 +235,20 @@ export class ChangeLog {
    * @param expired keys with a value that has expired since the last batch
    * @param metadata the other writes of the batch, which precede the returned ones
    */
-  announce(
+  stage(
     commits: readonly Change[],
     expired: readonly RecordKey[],
-    metadata: readonly Pick<Announced, "writes">[],
-  ): Announced {
-    this.#announcedLease = undefined;
+    metadata: readonly Pick<StagedEntries, "writes">[],
+  ): StagedEntries {
+    this.#stagedLease = undefined;
     if (this.#logged.size === 0) return NOTHING;
     const writes: StorageWrite[] = [];
     const now = timestampOfMs(this.#modules.clock.wallMs());
-    const alike = this.#watermarkOfOthers();
+    const othersWatermark = this.#watermarkOfOthers();
     let skipped = this.#skipped;
     for (const commit of commits) {
-      const { key, isCopy, isNews, merged } = commit;
-      if (!isNews || merged === undefined) continue;
+      const { key, isCopy, isVisibleChange, merged } = commit;
+      if (!isVisibleChange || merged === undefined) continue;
       // A promise or an intent on a key that was never written is no delete.
       if (merged.mode === "strong" && merged.held === undefined) continue;
       const bucket = bucketOfRecordKey(key);
@@ -258,8 +258,8 @@ export class ChangeLog {
       const isLww = merged.mode === "lww";
       const mirror = this.#mirrorOf(bucket);
       const isMirrored = mirror?.role === "two-way" && commit.isMirrored === true;
-      if (isCopy && isLww && merged.timestamp <= alike && mirror?.inbound === undefined)
-        skipped = alike;
+      if (isCopy && isLww && merged.timestamp <= othersWatermark && mirror?.inbound === undefined)
+        skipped = othersWatermark;
       else writes.push(this.#entry(bucket, key, isLww ? merged.timestamp : now, isMirrored));
     }
     for (const key of expired) {
@@ -268,20 +268,20 @@ export class ChangeLog {
       const isMirrored = this.#mirrorOf(bucket)?.role === "two-way";
       if (this.#logged.has(bucket)) writes.push(this.#entry(bucket, key, now, isMirrored));
     }
-    const isOver = this.#last > this.#storedLease;
+    const isLeaseExceeded = this.#last > this.#storedLease;
     // A state that waited in the queue may have an older lease, so the current state must overwrite it.
     const hasState = metadata.some((put) => put.writes.some(({ key }) => key === STATE_KEY));
-    if (!isOver && !hasState && skipped <= this.#skipped) return { writes, sync: false };
+    if (!isLeaseExceeded && !hasState && skipped <= this.#skipped) return { writes, sync: false };
     this.#skipped = Math.max(this.#skipped, skipped) as HlcTimestamp;
     writes.push(this.#stateWrite());
-    this.#announcedLease = this.#lease;
+    this.#stagedLease = this.#lease;
     return { writes, sync: true };
   }
 
-  /** Call this when the batch with the entries from {@link announce} has been stored. */
+  /** Call this when the batch with the entries from {@link stage} has been stored. */
   stored(): void {
     this.#end = this.#last;
-    this.#storedLease = this.#announcedLease ?? this.#storedLease;
+    this.#storedLease = this.#stagedLease ?? this.#storedLease;
   }
 
   #entry(
@@ -298,12 +298,12 @@ export class ChangeLog {
   }
 
   /** An upper bound on all timestamps assigned so far, on any node. */
-  #latest(): HlcTimestamp {
+  #timestampUpperBound(): HlcTimestamp {
     return timestampOfMs(this.#modules.clock.wallMs() + CLOCK_SKEW_MS);
   }
 
   #stateWrite(): StorageWrite {
-    if (this.#last >= this.#lease) this.#lease = this.#last + LEASE;
+    if (this.#last >= this.#lease) this.#lease = this.#last + RESERVED_NUMBERS;
     const state: State = {
       lease: this.#lease,
       buckets: Object.fromEntries(this.#logged),
@@ -327,22 +327,22 @@ function expiriesOf(key: RecordKey, record: KvRecord): readonly StorageWrite[] {
   );
 }
 
-/** Whether every record of the bucket in this data directory has one of the `known` keys. */
-export async function holdsOnly(
+/** Whether every record of the bucket in this data directory has one of the `given` keys. */
+export async function hasOnlyKeys(
   storage: Pick<Storage, "scanKeys">,
   bucket: BucketName,
-  known: ReadonlySet<string>,
+  given: ReadonlySet<string>,
 ): Promise<boolean> {
   for (let partition = 0; partition < PARTITION_COUNT; partition++) {
     const { keys, damaged } = await storage.scanKeys(
       recordKeysOf(partition, bucket),
-      known.size + 1,
+      given.size + 1,
     );
-    const strange = keys.some((bytes) => {
+    const hasOtherKey = keys.some((bytes) => {
       const key = parseRecordKey(bytes);
-      return key === undefined || !known.has(latin1Text(keyOfRecordKey(key)));
+      return key === undefined || !given.has(latin1Text(keyOfRecordKey(key)));
     });
-    if (damaged || strange) return false;
+    if (damaged || hasOtherKey) return false;
   }
   return true;
 }

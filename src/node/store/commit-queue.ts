@@ -30,9 +30,10 @@ import {
   type MaintenanceTask,
   type MetadataWrite,
   type RegisterWrite,
+  type QueuedWrite,
 } from "./commit-requests.ts";
 import type { GcWatermark } from "./gc-watermark.ts";
-import { KeyCommit, type QueuedWrite } from "./key-commit.ts";
+import { KeyCommit } from "./key-commit.ts";
 import { indexWritesOf } from "./indexes/key-index.ts";
 import type { OpenIntents } from "./indexes/open-intents.ts";
 import type { LeaseTimers } from "./leases/lease-timers.ts";
@@ -61,7 +62,7 @@ type WaitingPut = MetadataWrite & {
 interface CopiedRecord extends RecordChange {
   readonly merged: KvRecord;
   readonly isCopy: true;
-  readonly isNews: true;
+  readonly isVisibleChange: true;
 }
 
 interface WaitingCopy extends CopiedRange {
@@ -90,14 +91,14 @@ export interface CommitQueueOptions {
   readonly slowOperationMs: number;
 }
 
-interface CommitJournal {
+interface CommitPosition {
   positionWrite(): StorageWrite;
   advance(): void;
 }
 
 interface CommitQueueModules {
   readonly cache: RecordCache;
-  readonly changeLog: Pick<ChangeLog, "announce" | "stored">;
+  readonly changeLog: Pick<ChangeLog, "stage" | "stored">;
   readonly clock: Clock;
   readonly clusterConfig?: () => MirrorConfig;
   readonly watermark: GcWatermark;
@@ -111,7 +112,7 @@ interface CommitQueueModules {
   readonly telemetry: Telemetry;
   readonly trees: TreeStore;
   /** Keeps the commit position: the number of tracked batches, which is stored in each of them. */
-  readonly journal: CommitJournal;
+  readonly commitPosition: CommitPosition;
   /** Called when a batch fails for any reason but a full disk. Only a restart shows whether it was written. */
   readonly onStorageError: (error: unknown) => void;
 }
@@ -234,7 +235,7 @@ export class CommitQueue {
   }
 
   /** Refuses the queued writes that `admits` no longer allows. Once it has resolved, none of them is being stored. */
-  expelRefused(): Promise<void> {
+  rejectUnadmitted(): Promise<void> {
     const waiting = this.#waiting;
     this.#waiting = new WaitingWrites();
     const refused: QueuedWrite[] = [];
@@ -356,7 +357,13 @@ export class CommitQueue {
       leases.note(key, undefined, record);
       writes.push({ key, value: record.bytes, replacedBytes: 0 });
       writes.push(...(indexWritesOf(key, undefined, record) ?? []));
-      copied.push({ key, merged: record, replacedHash: NO_HASH, isCopy: true, isNews: true });
+      copied.push({
+        key,
+        merged: record,
+        replacedHash: NO_HASH,
+        isCopy: true,
+        isVisibleChange: true,
+      });
     }
     const onWritten = (error: unknown): void => onDone(error === undefined ? rest : entries);
     await this.#commit([], [{ kind: "tracked", writes, copied, onDone: onWritten }]);
@@ -379,17 +386,17 @@ export class CommitQueue {
   }
 
   async #commit(writers: readonly QueuedWrite[], puts: readonly WaitingPut[]): Promise<void> {
-    const { cache, changeLog, clock, journal, space, storage, telemetry } = this.#modules;
+    const { cache, changeLog, clock, commitPosition, space, storage, telemetry } = this.#modules;
     const takenAt = clock.now();
     const budget = new BatchBudget(space.largeBytesMax, telemetry);
     const commits = await this.#merge(KeyCommit.group(writers, this.#modules), budget);
     const expired = flatten(puts.map((put) => (put.kind === "expiry" ? put.expired : undefined)));
     const copied = flatten(puts.map((put) => put.copied));
-    const announced = changeLog.announce(copied.length > 0 ? copied : commits, expired, puts);
-    const content = { writers, commits, metadata: puts, changeLog: announced };
+    const logEntries = changeLog.stage(copied.length > 0 ? copied : commits, expired, puts);
+    const content = { writers, commits, metadata: puts, changeLog: logEntries };
     const { durability, writes } = planBatch(content, this.#buffered);
-    if (durability === "tracked") writes.push(journal.positionWrite());
-    writes.push(...announced.writes);
+    if (durability === "tracked") writes.push(commitPosition.positionWrite());
+    writes.push(...logEntries.writes);
     this.#updateTrees(commits, copied, writes);
     this.#modules.history.stage(writes);
     const sync = durability !== "buffered";
@@ -406,7 +413,7 @@ export class CommitQueue {
       );
       return;
     }
-    if (durability === "tracked") journal.advance();
+    if (durability === "tracked") commitPosition.advance();
     changeLog.stored();
     this.#modules.trees.stored();
     this.#modules.history.stored();
@@ -440,7 +447,7 @@ export class CommitQueue {
     const { trees } = this.#modules;
     if (copied.length > 0) trees.stage(copied, writes);
     else if ((commits.length > 0 && writes.length > 0) || trees.hasUnsaved) {
-      const changed = commits.filter((commit) => commit.changes && commit.isConfirmed);
+      const changed = commits.filter((commit) => commit.isChanged && commit.isConfirmed);
       trees.stage(changed, writes);
     }
   }
@@ -485,8 +492,8 @@ export class CommitQueue {
     }
     for (let at = 0; at < uncached.length; at += KEYS_AT_A_TIME) {
       const chunk = uncached.slice(at, at + KEYS_AT_A_TIME);
-      const olds = await stored.getMetadata(chunk.map(({ key }) => key));
-      for (const commit of this.#mergeWith(chunk, olds, budget)) {
+      const storedRecords = await stored.getMetadata(chunk.map(({ key }) => key));
+      for (const commit of this.#mergeWith(chunk, storedRecords, budget)) {
         (commit.needsValues ? needingValues : merged).push(commit);
       }
     }
@@ -500,12 +507,12 @@ export class CommitQueue {
   /** @param budget undefined if the commits have been charged */
   #mergeWith(
     commits: readonly KeyCommit[],
-    olds: readonly StoredMetadata[],
+    storedRecords: readonly StoredMetadata[],
     budget?: BatchBudget,
   ): readonly KeyCommit[] {
     const { watermark } = this.#modules;
     return commits.filter((commit, i) => {
-      const old = olds[i];
+      const old = storedRecords[i];
       if (old === undefined || old.kind === "failed" || old.kind === "newer") {
         for (const { onResponse } of commit.writers)
           onResponse(old?.kind === "newer" ? NEWER : OUTCOME_UNKNOWN);
@@ -520,13 +527,13 @@ export class CommitQueue {
   #finish(commit: KeyCommit): void {
     const { cache, quarantine } = this.#modules;
     const { key, merged } = commit;
-    if (commit.isConfirmed && commit.changes)
+    if (commit.isConfirmed && commit.isChanged)
       this.sizes.changed(key, merged, commit.replacedCharge);
     if (commit.endsQuarantine) quarantine.release(key);
-    if (commit.isNews) for (const listener of this.#listeners) listener(key);
+    if (commit.isVisibleChange) for (const listener of this.#listeners) listener(key);
     if (!commit.isConfirmed || merged === undefined || quarantine.has(key)) cache.drop(key);
     else if (commit.isBulkDelete) cache.drop(key, commit.id);
-    else if (commit.changes) cache.enterCommit(key, merged, commit.id);
+    else if (commit.isChanged) cache.addCommitted(key, merged, commit.id);
     for (const writer of commit.writers) writer.onResponse(commit.responseTo(writer));
   }
 

@@ -1,3 +1,4 @@
+import type { Durability } from "../../core/buckets/bucket.ts";
 import type { OnResponse } from "../../core/response.ts";
 import type { MaintenanceWrite, WritePurpose } from "../../core/limits/free-space.ts";
 import type { RecordKey } from "../../core/record-key.ts";
@@ -9,8 +10,39 @@ import { encodeStrong, type StrongRecord } from "../../core/version/strong/stron
 import type { Instant } from "../../ports/clock.ts";
 import type { ReplicaWrite } from "../../ports/peer-handler.ts";
 import type { StorageWrite } from "../../ports/storage.ts";
-import type { QueuedWrite } from "./key-commit.ts";
+import type { Span } from "../../ports/tracing.ts";
 import { isWritable, mirrorOfKey, type MirrorConfig } from "../../core/mirror/mirror.ts";
+
+/** A write that is waiting in the commit queue. */
+export interface QueuedWrite {
+  readonly key: RecordKey;
+  /** undefined if enough peers store nothing for the key, or if `next` alone determines the result. */
+  readonly record: KvRecord | undefined;
+  /** Computes the new record from the stored one instead of merging. Used for registers and for garbage collection. */
+  readonly next?: ((stored: KvRecord | undefined) => KvRecord | undefined) | undefined;
+  /** Writes the record even if it is unchanged. */
+  readonly rewrites?: boolean;
+  readonly durability: Durability;
+  /** A client write, as opposed to a repair or a copy from other replicas. */
+  readonly isClientWrite?: boolean;
+  /** As in `ReplicaWrite`. */
+  readonly above?: HlcTimestamp | undefined;
+  /** As in `ReplicaWrite`. */
+  readonly correctsUpTo?: HlcTimestamp | undefined;
+  /** As in `ReplicaWrite`. */
+  readonly isCopy?: boolean | undefined;
+  /** As in `ReplicaWrite`. */
+  readonly isMirrored?: boolean | undefined;
+  /** As in `ReplicaWrite`. */
+  readonly isGrouped?: boolean | undefined;
+  readonly isMaintenance?: true;
+  /** `record` was merged from enough peers to cover all that this replica acknowledged, so it ends a quarantine. */
+  readonly isRestore: boolean;
+  readonly queuedAt: Instant;
+  readonly deadline: Instant;
+  readonly onResponse: OnResponse<"applied">;
+  readonly span?: Span | undefined;
+}
 
 /** A promise or an accept for the consensus register of a key. It is always written with fsync. */
 export interface RegisterWrite extends Pick<QueuedWrite, "key" | "record"> {
@@ -95,7 +127,7 @@ export function queuedWriteOf(
       next,
       isClientWrite: purpose === "client",
       durability: "sync",
-      proven: false,
+      isRestore: false,
       queuedAt,
       deadline,
       onResponse,
@@ -113,7 +145,7 @@ export function queuedWriteOf(
     above,
     correctsUpTo,
     isCopy,
-    proven: false,
+    isRestore: false,
     queuedAt,
     deadline,
     onResponse,
@@ -131,7 +163,7 @@ export function queuedMaintenanceOf(
     record: undefined,
     isMaintenance: true,
     durability: "sync",
-    proven: false,
+    isRestore: false,
     queuedAt,
     deadline: Number.POSITIVE_INFINITY,
     onResponse,
@@ -177,7 +209,7 @@ export function queuedMaintenanceOf(
     case "rewrite":
       return { ...common, next: (stored) => stored, rewrites: true };
     case "restore":
-      return { ...common, record: task.record, proven: true, deadline: task.deadline };
+      return { ...common, record: task.record, isRestore: true, deadline: task.deadline };
   }
 }
 

@@ -67,7 +67,7 @@ interface Placement {
 }
 
 /** Resolves when all writes are on disk. After a rejection, their outcome is unknown. */
-type Store = (writes: readonly StorageWrite[]) => Promise<void>;
+type WriteDurably = (writes: readonly StorageWrite[]) => Promise<void>;
 
 interface DirectoryModules {
   readonly clock: Pick<Clock, "wallMs">;
@@ -94,7 +94,8 @@ export class Directory {
   readonly isNew: boolean;
   readonly #modules: DirectoryModules;
   /** Writes directly to the storage. Use only while nothing else writes to it. */
-  readonly #storeDirectly: Store = (writes) => this.#modules.storage.batch(writes, { sync: true });
+  readonly #storeDirectly: WriteDurably = (writes) =>
+    this.#modules.storage.batch(writes, { sync: true });
   #identity: Identity;
   /** Cached from the identity, because every write needs it. */
   #actor: ActorId;
@@ -131,11 +132,13 @@ export class Directory {
     const found = identityBytes === undefined ? undefined : parseIdentity(identityBytes);
     if (found !== undefined) checkOwner(found, { clusterId, nodeId });
     const placement = placementOf(layout);
-    const isMoved = (found?.placement?.hash ?? placement.hash) !== placement.hash && !acceptLayout;
+    const hasOtherLayout =
+      (found?.placement?.hash ?? placement.hash) !== placement.hash && !acceptLayout;
     // A wrong initial peer list can be corrected: a data directory without records is reinitialised.
-    const isEmpty = (isMoved || found === undefined) && !(await holdsRecords(storage));
-    const before = isMoved && isEmpty ? undefined : found;
-    if (before?.placement !== undefined && isMoved) refusePlaced(before.placement, placement);
+    const isEmpty = (hasOtherLayout || found === undefined) && !(await hasRecords(storage));
+    const before = hasOtherLayout && isEmpty ? undefined : found;
+    if (before?.placement !== undefined && hasOtherLayout)
+      refuseOtherLayout(before.placement, placement);
     const lease = leaseBytes === undefined ? NO_TIMESTAMP : parseLease(leaseBytes);
     const isNew = before === undefined;
     const position = isNew || positionBytes === undefined ? 0 : parsePosition(positionBytes);
@@ -155,7 +158,7 @@ export class Directory {
       // A salvaged data directory has no identity, but has records that another release may have written.
       since: isEmpty ? 0 : sinceOf(found, nowMs),
     };
-    const staleMetadata = isNew && found !== undefined ? await removals(storage) : [];
+    const staleMetadata = isNew && found !== undefined ? await metadataDeletions(storage) : [];
     // Uses fsync, because a new database fails to open if it loses power before its first synced write.
     const writes = [...staleMetadata, identityWrite(identity), ...(isNew ? firstEntries : [])];
     if (found === undefined ? !isEmpty : found.keepsTrees !== true) writes.push(STALE_TREES);
@@ -233,26 +236,28 @@ export class Directory {
    *
    * @param store must be the commit queue once that is running, because the queue has to see every failed batch.
    */
-  async renew(store: Store = this.#storeDirectly): Promise<void> {
+  async renewActor(store: WriteDurably = this.#storeDirectly): Promise<void> {
     const { rng } = this.#modules;
-    await this.#update((now) => ({ ...now, actorEpoch: nextEpoch(now, rng) }), { store });
+    await this.#update((current) => ({ ...current, actorEpoch: nextEpoch(current, rng) }), {
+      store,
+    });
   }
 
   /**
    * Gives the data directory a new id, because it is missing acknowledged writes and it is unknown which epochs it has
    * used. `entries` are stored atomically with the new identity.
    *
-   * @param store as for {@link renew}
+   * @param store as for {@link renewActor}
    */
-  async replace(
+  async replaceId(
     entries: readonly StorageWrite[],
-    store: Store = this.#storeDirectly,
+    store: WriteDurably = this.#storeDirectly,
     { claims }: { readonly claims?: true } = {},
   ): Promise<void> {
     this.#isAwaitingNewId = true;
     const directoryId = hex(this.#modules.rng.bytes(DIRECTORY_ID_BYTES));
-    const renamed = { directoryId, ...FIRST_EPOCHS, claims };
-    await this.#update((now) => ({ ...now, ...renamed }), { entries, store });
+    const newId = { directoryId, ...FIRST_EPOCHS, claims };
+    await this.#update((current) => ({ ...current, ...newId }), { entries, store });
     this.#isAwaitingNewId = false;
   }
 
@@ -268,8 +273,8 @@ export class Directory {
   }
 
   /** Drops the claim once the cluster configuration lists this data directory, so that it replaces no later one. */
-  async admitted(store: Store): Promise<void> {
-    await this.#update((now) => ({ ...now, claims: undefined }), { store });
+  async dropClaim(store: WriteDurably): Promise<void> {
+    await this.#update((current) => ({ ...current, claims: undefined }), { store });
   }
 
   /** It is known to be missing data, but its new id is not stored yet, so peers still trust the old one. */
@@ -281,23 +286,26 @@ export class Directory {
    * Stores the configuration of a finalised cluster, and locks out release 0.1.0 in the same batch. If the batch fails,
    * the configuration may still be on disk, so the next identity write has the new format regardless.
    */
-  async finalise(entries: readonly StorageWrite[], store: Store): Promise<void> {
+  async finalise(entries: readonly StorageWrite[], store: WriteDurably): Promise<void> {
     this.#format = FINAL_FORMAT;
-    await this.#update((now) => now, { entries, store });
+    await this.#update((current) => current, { entries, store });
   }
 
   /** Changes the identity. Changes run serially, so that none overwrites another. */
   #update(
-    next: (now: Identity) => Identity,
-    { entries = [], store }: { readonly entries?: readonly StorageWrite[]; readonly store: Store },
+    next: (current: Identity) => Identity,
+    {
+      entries = [],
+      store,
+    }: { readonly entries?: readonly StorageWrite[]; readonly store: WriteDurably },
   ): Promise<void> {
-    const become = async (): Promise<void> => {
+    const apply = async (): Promise<void> => {
       const identity = { ...next(this.#identity), format: this.#format };
       await store([identityWrite(identity), ...entries]);
       this.#identity = identity;
       this.#actor = actorOf(identity);
     };
-    return this.#identityChanges.run(become);
+    return this.#identityChanges.run(apply);
   }
 
   /** Records a clean shutdown, so that the next start keeps the actor. Call this after the last commit. */
@@ -330,9 +338,9 @@ function sinceOf(found: Identity | undefined, nowMs: number): number {
   return Math.min(isSame ? (found.since ?? nowMs) : nowMs, nowMs);
 }
 
-function nextEpoch(now: Identity, rng: Rng): number {
+function nextEpoch(current: Identity, rng: Rng): number {
   const step = 1 + Math.floor(rng.fraction() * EPOCH_STEP_MAX);
-  return Math.max(now.startEpoch, actorEpochOf(now)) + step;
+  return Math.max(current.startEpoch, actorEpochOf(current)) + step;
 }
 
 function actorOf(identity: Identity): ActorId {
@@ -419,17 +427,17 @@ function parsePosition(bytes: Uint8Array): number {
   return value;
 }
 
-function checkOwner(identity: Identity, mine: { clusterId: string; nodeId: string }): void {
+function checkOwner(identity: Identity, expected: { clusterId: string; nodeId: string }): void {
   const refuse = (what: string): never => {
     throw new KvError("directory-refused", `the data directory ${what}`);
   };
-  if (identity.clusterId !== mine.clusterId) {
+  if (identity.clusterId !== expected.clusterId) {
     refuse(
-      `belongs to cluster '${identity.clusterId}', not '${mine.clusterId}'; check --data and --cluster-id`,
+      `belongs to cluster '${identity.clusterId}', not '${expected.clusterId}'; check --data and --cluster-id`,
     );
   }
-  if (identity.nodeId !== mine.nodeId) {
-    refuse(`belongs to node '${identity.nodeId}', not '${mine.nodeId}'; check --data and --id`);
+  if (identity.nodeId !== expected.nodeId) {
+    refuse(`belongs to node '${identity.nodeId}', not '${expected.nodeId}'; check --data and --id`);
   }
 }
 
@@ -443,25 +451,25 @@ function placementOf({ epoch, members }: Layout): Placement {
  * with a higher version would replace the members' own. The timestamp lease is kept, because timestamps must keep
  * increasing.
  */
-async function removals(storage: Storage): Promise<readonly StorageWrite[]> {
+async function metadataDeletions(storage: Storage): Promise<readonly StorageWrite[]> {
   const { entries } = await storage.scan(META_RANGE, ENTRIES_MAX);
   return entries
     .filter(({ key }) => !equalBytes(key, LEASE_KEY))
     .map(({ key }) => ({ key, value: undefined }));
 }
 
-async function holdsRecords(storage: Storage): Promise<boolean> {
+async function hasRecords(storage: Storage): Promise<boolean> {
   const range = { after: recordKeyPrefix(0), before: recordKeyPrefix(PARTITION_COUNT) };
   const { entries, ended } = await storage.scan(range, { entriesMax: 1, bytesMax: 1 });
   return entries.length > 0 || !ended;
 }
 
 /** With a different layout, reads would look for acknowledged writes on nodes that never had them. */
-function refusePlaced(before: Placement, now: Placement): never {
+function refuseOtherLayout(before: Placement, current: Placement): never {
   const other =
-    before.members === now.members
+    before.members === current.members
       ? "and this release places keys differently from the one that wrote them"
-      : `not ${now.members}`;
+      : `not ${current.members}`;
   throw new KvError(
     "directory-refused",
     `the keys in the data directory were placed on the members ${before.members}, ${other}: reads would miss some of them. Start with the original --peers and release`,

@@ -1,5 +1,4 @@
-import type { ReplicaResponse, OnResponse } from "../../core/response.ts";
-import type { Durability } from "../../core/buckets/bucket.ts";
+import type { ReplicaResponse } from "../../core/response.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import { recordHash } from "../../core/merkle/record-hash.ts";
@@ -9,9 +8,8 @@ import { merge } from "../../core/version/merge.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { correctedBy, staleSiblings } from "../../core/version/stale-siblings.ts";
 import { unconfirmedBytes } from "../../core/version/unconfirmed.ts";
-import type { Instant } from "../../ports/clock.ts";
 import type { StorageWrite } from "../../ports/storage.ts";
-import type { Span } from "../../ports/tracing.ts";
+import type { QueuedWrite } from "./commit-requests.ts";
 import { indexWritesOf } from "./indexes/key-index.ts";
 import type { OpenIntents } from "./indexes/open-intents.ts";
 import type { LeaseTimers } from "./leases/lease-timers.ts";
@@ -20,40 +18,9 @@ import type { StoredSizes } from "./quotas/stored-sizes.ts";
 import { chargeOf, type Charge } from "../../core/usage/quota.ts";
 import type { WriteHistory } from "./history/write-history.ts";
 
-/** A write that is waiting in the commit queue. */
-export interface QueuedWrite {
-  readonly key: RecordKey;
-  /** undefined if enough peers store nothing for the key, or if `next` alone determines the result. */
-  readonly record: KvRecord | undefined;
-  /** Computes the new record from the stored one instead of merging. Used for registers and for garbage collection. */
-  readonly next?: ((stored: KvRecord | undefined) => KvRecord | undefined) | undefined;
-  /** Writes the record even if it is unchanged. */
-  readonly rewrites?: boolean;
-  readonly durability: Durability;
-  /** A client write, as opposed to a repair or a copy from other replicas. */
-  readonly isClientWrite?: boolean;
-  /** As in `ReplicaWrite`. */
-  readonly above?: HlcTimestamp | undefined;
-  /** As in `ReplicaWrite`. */
-  readonly correctsUpTo?: HlcTimestamp | undefined;
-  /** As in `ReplicaWrite`. */
-  readonly isCopy?: boolean | undefined;
-  /** As in `ReplicaWrite`. */
-  readonly isMirrored?: boolean | undefined;
-  /** As in `ReplicaWrite`. */
-  readonly isGrouped?: boolean | undefined;
-  readonly isMaintenance?: true;
-  /** `record` was merged from enough peers to cover all that this replica acknowledged, so it ends a quarantine. */
-  readonly proven: boolean;
-  readonly queuedAt: Instant;
-  readonly deadline: Instant;
-  readonly onResponse: OnResponse<"applied">;
-  readonly span?: Span | undefined;
-}
-
 const APPLIED: ReplicaResponse<"applied"> = { kind: "ok", value: "applied" };
 const DAMAGED: ReplicaResponse<"applied"> = { kind: "refused", reason: "damaged-record" };
-const TOO_LATE: ReplicaResponse<"applied"> = { kind: "refused", reason: "expired" };
+const FENCED: ReplicaResponse<"applied"> = { kind: "refused", reason: "expired" };
 
 /** A stored state that a write can be merged with. */
 export type Mergeable = Exclude<StoredMetadata, { kind: "failed" | "newer" }>;
@@ -71,11 +38,11 @@ export class KeyCommit {
   readonly id: string;
   readonly writers: QueuedWrite[];
   /** Writes rejected because a tombstone that superseded them may have been garbage-collected. Very rare. */
-  #late: Set<QueuedWrite> | undefined;
+  #fenced: Set<QueuedWrite> | undefined;
   merged: KvRecord | undefined;
   /** Readers may see a different result than before. A register's new promise alone is invisible to them. */
-  isNews = false;
-  changes = false;
+  isVisibleChange = false;
+  isChanged = false;
   #before: "intact" | "quarantined" = "intact";
   /** The size of the stored record; undefined if it is corrupt. */
   #replacedBytes: number | undefined;
@@ -126,23 +93,23 @@ export class KeyCommit {
         ? chargeOf(this.key, stored.kind === "metadata" ? stored.metadata : before)
         : undefined;
     this.merged = before;
-    this.#late = undefined;
+    this.#fenced = undefined;
     for (const writer of this.writers) {
       const { record, next } = writer;
       if (next !== undefined) {
-        if (stored.kind !== "quarantined") this.#advance(next(this.merged));
+        if (stored.kind !== "quarantined") this.#setMerged(next(this.merged));
         continue;
       }
       // A quarantined register has not voted, and may hold a value whose tombstone the other replicas have collected.
-      if (writer.proven && stored.kind === "quarantined" && this.merged?.mode === "strong")
+      if (writer.isRestore && stored.kind === "quarantined" && this.merged?.mode === "strong")
         this.merged = undefined;
       if (record === undefined) continue;
-      if (this.#isLate(writer, record, fence)) {
-        this.#late ??= new Set();
-        this.#late.add(writer);
+      if (this.#isFenced(writer, record, fence)) {
+        this.#fenced ??= new Set();
+        this.#fenced.add(writer);
         continue;
       }
-      this.#advance(merge(this.key, this.#baseFor(writer), record));
+      this.#setMerged(merge(this.key, this.#baseFor(writer), record));
       // A register that loses a merge may hold an abandoned proposal, whose writes were never applied.
       if (record.mode !== "strong") history.noteArrived(this.key, record, this.merged);
     }
@@ -151,9 +118,9 @@ export class KeyCommit {
     const isRewritten =
       stored.kind !== "quarantined" && this.writers.some(({ rewrites }) => rewrites === true);
     if (isRewritten) this.#replacedBytes = undefined;
-    this.changes = this.merged !== before || this.endsQuarantine || isRewritten;
-    this.isNews = this.changes && !isSameToReaders(before, this.merged);
-    this.indexWrites = this.changes
+    this.isChanged = this.merged !== before || this.endsQuarantine || isRewritten;
+    this.isVisibleChange = this.isChanged && !isSameToReaders(before, this.merged);
+    this.indexWrites = this.isChanged
       ? indexWritesOf(this.key, isRewritten ? "unknown" : before, this.merged)
       : undefined;
     this.needsValues =
@@ -171,7 +138,7 @@ export class KeyCommit {
   }
 
   /** A lease starts here, because a promise in the same batch already reports what is left of it. */
-  #advance(merged: KvRecord | undefined): void {
+  #setMerged(merged: KvRecord | undefined): void {
     this.#modules.leases.note(this.key, this.merged, merged);
     this.#modules.intents.note(this.key, this.merged, merged);
     this.#modules.history.noteReplaced(this.key, this.merged, merged);
@@ -181,17 +148,17 @@ export class KeyCommit {
   /**
    * Whether the write would replace the stored record although a newer tombstone may have been garbage-collected here.
    */
-  #isLate({ above, isClientWrite }: QueuedWrite, record: KvRecord, fence: HlcTimestamp): boolean {
-    const last = isClientWrite === true ? fence : above;
-    if (last !== undefined && record.mode === "siblings") {
+  #isFenced({ above, isClientWrite }: QueuedWrite, record: KvRecord, fence: HlcTimestamp): boolean {
+    const limit = isClientWrite === true ? fence : above;
+    if (limit !== undefined && record.mode === "siblings") {
       const merged = (): KvRecord => merge(this.key, this.merged, record);
-      if (isClientWrite === true) return record.lastWriteAt <= last && merged() !== this.merged;
-      return revives(this.merged, merged(), last);
+      if (isClientWrite === true) return record.lastWriteAt <= limit && merged() !== this.merged;
+      return resurrectsSibling(this.merged, merged(), limit);
     }
-    if (last === undefined || record.timestamp > last || record.mode !== "lww") return false;
+    if (limit === undefined || record.timestamp > limit || record.mode !== "lww") return false;
     if (record.timestamp <= (this.merged?.timestamp ?? NO_TIMESTAMP)) return false;
     // Other replicas may still have a tombstone that this one has collected, and read repair may write it back.
-    return isClientWrite === true || !isCollectable(record, last);
+    return isClientWrite === true || !isCollectable(record, limit);
   }
 
   /** All writes to the key in this batch come from the copy of its partition. */
@@ -212,7 +179,7 @@ export class KeyCommit {
   }
 
   get endsQuarantine(): boolean {
-    return this.#before === "quarantined" && this.writers.some(({ proven }) => proven);
+    return this.#before === "quarantined" && this.writers.some(({ isRestore }) => isRestore);
   }
 
   /** The record is not quarantined after this commit. */
@@ -222,7 +189,7 @@ export class KeyCommit {
 
   /** A corrupt register rejects promises and accepts, because its earlier promises are unknown. */
   responseTo(writer: QueuedWrite): ReplicaResponse<"applied"> {
-    if (this.#late?.has(writer) === true) return TOO_LATE;
+    if (this.#fenced?.has(writer) === true) return FENCED;
     return writer.next === undefined || this.#before === "intact" ? APPLIED : DAMAGED;
   }
 
@@ -231,7 +198,7 @@ export class KeyCommit {
     const { key, merged } = this;
     const replacedBytes = this.#replacedBytes;
     if (merged === undefined)
-      return this.changes ? { key, value: undefined, replacedBytes } : undefined;
+      return this.isChanged ? { key, value: undefined, replacedBytes } : undefined;
     return {
       key,
       value: this.isConfirmed ? merged.bytes : unconfirmedBytes(merged),
@@ -241,7 +208,11 @@ export class KeyCommit {
 }
 
 /** Whether a merge would add a live sibling that is so old that the entry which superseded it may have been pruned. */
-function revives(stored: KvRecord | undefined, merged: KvRecord, watermark: HlcTimestamp): boolean {
+function resurrectsSibling(
+  stored: KvRecord | undefined,
+  merged: KvRecord,
+  watermark: HlcTimestamp,
+): boolean {
   if (merged.mode !== "siblings") return false;
   const added = staleSiblings(merged, stored, watermark);
   return added.some(({ version }) => !isExpiredEverywhere(version, watermark));

@@ -17,24 +17,21 @@ const QUARANTINE_MAX = 65_536;
 /** A bad checksum or format, an unreadable LevelDB block, or a record written after such corruption. */
 type QuarantineReason = DamagedRecord["reason"] | "block" | UnconfirmedRecord["kind"];
 
-interface QuarantineModules {
-  readonly cache: RecordCache;
-  readonly telemetry: Telemetry;
-}
-
 /**
  * The keys whose stored record cannot be trusted. This replica serves no reads for them and creates no versions from
  * them. Writes to them are stored as unconfirmed. A key leaves the quarantine only when its record has been merged from
  * enough peers to cover everything that this replica may have acknowledged.
  */
 export class Quarantine {
-  readonly #modules: QuarantineModules;
+  readonly #cache: RecordCache;
+  readonly #telemetry: Telemetry;
   readonly #keys = new Map<string, RecordKey>();
   #onAdded: (key: RecordKey) => void = () => {};
   #released = 0;
 
-  constructor(modules: QuarantineModules) {
-    this.#modules = modules;
+  constructor(cache: RecordCache, telemetry: Telemetry) {
+    this.#cache = cache;
+    this.#telemetry = telemetry;
     this.#updateGauge();
   }
 
@@ -59,9 +56,9 @@ export class Quarantine {
 
   add(key: RecordKey, reason: QuarantineReason): void {
     if (this.has(key)) return;
-    const { cache, telemetry } = this.#modules;
+    const telemetry = this.#telemetry;
     telemetry.metrics.damagedRecords.with(reason).add();
-    cache.drop(key);
+    this.#cache.drop(key);
     if (this.#keys.size >= QUARANTINE_MAX) {
       telemetry.metrics.refused.with("quarantineMax").add();
       return;
@@ -94,6 +91,6 @@ export class Quarantine {
   }
 
   #updateGauge(): void {
-    this.#modules.telemetry.metrics.quarantinedRecords.with().set(this.#keys.size);
+    this.#telemetry.metrics.quarantinedRecords.with().set(this.#keys.size);
   }
 }

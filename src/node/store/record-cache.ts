@@ -81,7 +81,7 @@ export class RecordCache {
     return known;
   }
 
-  /** Take this before a storage read of `key`, and pass it to `enterRead` with the result. */
+  /** Take this before a storage read of `key`, and pass it to `addRead` with the result. */
   ticket(key: RecordKey): ReadTicket {
     return this.#commits[slotOf(key)] ?? 0;
   }
@@ -118,14 +118,14 @@ export class RecordCache {
     for (const observer of this.#observers) observer.endWrite();
   }
 
-  enterRead(key: RecordKey, known: KnownRecord, ticket: ReadTicket): void {
+  addRead(key: RecordKey, known: KnownRecord, ticket: ReadTicket): void {
     if (this.ticket(key) !== ticket) return;
     const id = latin1Text(key);
     // An existing entry has at least as much information as the metadata.
     if (known.kind === "full" || this.#entries.get(id) === undefined) this.#entries.set(id, known);
   }
 
-  enterCommit(key: RecordKey, record: KvRecord, id: string = latin1Text(key)): void {
+  addCommitted(key: RecordKey, record: KvRecord, id: string = latin1Text(key)): void {
     this.#outdateTickets(key);
     this.#entries.set(id, { kind: "full", record });
   }

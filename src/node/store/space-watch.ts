@@ -31,9 +31,9 @@ export class SpaceWatch extends Worker {
   readonly #modules: SpaceWatchModules;
   readonly #space: FreeSpace;
   #last: StorageSpace | undefined;
-  #full = false;
-  #shown = false;
-  #measurable = true;
+  #isFull = false;
+  #loggedReadOnly = false;
+  #isMeasurable = true;
 
   private constructor(opts: SpaceWatchOptions, modules: SpaceWatchModules) {
     super(modules.clock, { run: () => this.#poll(), everyMs: opts.diskPollMs });
@@ -54,7 +54,7 @@ export class SpaceWatch extends Worker {
   }
 
   get readOnly(): boolean {
-    return this.#full || this.#space.readOnly;
+    return this.#isFull || this.#space.readOnly;
   }
 
   /** The resource that the disk is short of; undefined if it accepts writes. */
@@ -64,16 +64,16 @@ export class SpaceWatch extends Worker {
 
   /** A batch failed for lack of space, and the storage has not been reopened since. */
   get isFull(): boolean {
-    return this.#full;
+    return this.#isFull;
   }
 
   admits(write: WriteClass): boolean {
-    return !this.#full && this.#space.admits(write);
+    return !this.#isFull && this.#space.admits(write);
   }
 
   /** undefined if the disk accepts writes, or lacks inodes. */
   get shortfall(): DiskShortfall | undefined {
-    return this.lacks === "space" ? this.#space.shortfall({ mustReopen: this.#full }) : undefined;
+    return this.lacks === "space" ? this.#space.shortfall({ mustReopen: this.#isFull }) : undefined;
   }
 
   get largeBytesMax(): number {
@@ -88,14 +88,14 @@ export class SpaceWatch extends Worker {
 
   /** Called when a batch has failed for lack of space. No write is accepted until the storage has been reopened. */
   filled(error: unknown): void {
-    this.#full = true;
+    this.#isFull = true;
     this.#modules.telemetry.log.error({ err: error }, "the disk is full");
     this.#reportState();
   }
 
   async #poll(): Promise<void> {
     await this.#measure();
-    if (this.#full && this.#space.mayReopen && !this.isStopped) await this.#recover();
+    if (this.#isFull && this.#space.mayReopen && !this.isStopped) await this.#recover();
   }
 
   async #measure(): Promise<void> {
@@ -106,10 +106,10 @@ export class SpaceWatch extends Worker {
       this.#last = space;
       telemetry.metrics.diskFree.with().set(space.freeBytes);
       telemetry.metrics.diskSize.with().set(space.totalBytes);
-      this.#measurable = true;
+      this.#isMeasurable = true;
     } catch (error) {
-      if (this.#measurable) telemetry.log.warn({ err: error }, "free space cannot be measured");
-      this.#measurable = false;
+      if (this.#isMeasurable) telemetry.log.warn({ err: error }, "free space cannot be measured");
+      this.#isMeasurable = false;
     }
     this.#reportState();
   }
@@ -119,7 +119,7 @@ export class SpaceWatch extends Worker {
     try {
       await recover();
       this.#space.reopened();
-      this.#full = false;
+      this.#isFull = false;
       this.#reportState();
     } catch (error) {
       if (storageErrorKind(error) === "no-space") {
@@ -134,8 +134,8 @@ export class SpaceWatch extends Worker {
   #reportState(): void {
     const { telemetry } = this.#modules;
     telemetry.metrics.readOnly.with().set(this.readOnly ? 1 : 0);
-    if (this.readOnly === this.#shown) return;
-    this.#shown = this.readOnly;
+    if (this.readOnly === this.#loggedReadOnly) return;
+    this.#loggedReadOnly = this.readOnly;
     if (this.readOnly)
       telemetry.log.warn(
         { lacks: this.lacks },

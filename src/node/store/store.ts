@@ -39,7 +39,7 @@ export interface StoreModules {
   /** The caller owns the storage, and closes it after the store. */
   readonly storage: Storage;
   /** The record size at which key-value separation starts. Simulations lower it, because their values are small. */
-  readonly apartBytesMin?: number | undefined;
+  readonly separatedBytesMin?: number | undefined;
   readonly telemetry: Telemetry;
   /** Holds the initial cluster configuration. `open` replaces it with the one on disk. */
   readonly current: CurrentConfig;
@@ -111,9 +111,10 @@ export class Store implements StoreParts {
 
   /** @throws KvError `directory-refused`, `directory-damaged` */
   static async open(options: StoreOptions, modules: StoreModules): Promise<Store> {
-    const { apartBytesMin, clock, current, firstEntries, onStorageError, rng, telemetry } = modules;
+    const { separatedBytesMin, clock, current, firstEntries, onStorageError, rng, telemetry } =
+      modules;
     const storage = new ValueSeparatingStorage(modules.storage, {
-      apartBytesMin,
+      separatedBytesMin,
       isFinal: () => isFinal(current.get(), FEATURES["values-apart"].since),
     });
     const { directory, hadConfig } = await openDirectory(options, {
@@ -124,7 +125,7 @@ export class Store implements StoreParts {
       storage,
     });
     const cache = new RecordCache(options, { telemetry });
-    const quarantine = new Quarantine({ cache, telemetry });
+    const quarantine = new Quarantine(cache, telemetry);
     const stored = new StoredRecords({ clock, quarantine, storage, telemetry });
     const intents = new OpenIntents(clock);
     const leases = new LeaseTimers({ clock, telemetry });
@@ -142,7 +143,7 @@ export class Store implements StoreParts {
         intents.isComplete = false;
         leases.needsRestore = true;
         await trees.load(storage);
-        await directory.renew();
+        await directory.renewActor();
       },
     });
     const watermark = await GcWatermark.open(storage);
@@ -162,7 +163,7 @@ export class Store implements StoreParts {
       clusterConfig: current.get,
       watermark,
       history,
-      journal: directory,
+      commitPosition: directory,
       intents,
       leases,
       onStorageError,
@@ -214,7 +215,7 @@ export class Store implements StoreParts {
 
   /** Switches this node to a new actor for the versions that it creates. */
   renewActor(): Promise<void> {
-    return this.directory.renew((writes) => this.put(...writes));
+    return this.directory.renewActor((writes) => this.put(...writes));
   }
 
   /**
@@ -250,7 +251,7 @@ async function openDirectory(
   const known = await findClusterConfig(id, first, storage);
   const { layout, finalisation } = known.clusterConfig;
   // A rebalance also changes the placement, and the data directory may still record the previous one.
-  const isMoved = layout.epoch.number > FIRST_EPOCH_NUMBER;
+  const hasRebalanced = layout.epoch.number > FIRST_EPOCH_NUMBER;
   const directory = await Directory.open(
     { clusterId, nodeId: id },
     {
@@ -258,7 +259,7 @@ async function openDirectory(
       storage,
       rng,
       layout,
-      acceptLayout: acceptDataLoss || isMoved,
+      acceptLayout: acceptDataLoss || hasRebalanced,
       isFinal: finalisation !== undefined,
       firstEntries: firstEntries(known.clusterConfig),
     },

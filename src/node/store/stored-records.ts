@@ -57,7 +57,7 @@ interface StoredRecordsModules {
 /** Reads records from the storage, so that a corrupt record affects no other key. */
 export class StoredRecords {
   readonly #modules: StoredRecordsModules;
-  readonly #newerLines = new LogRateLimiter({ perSecond: 0.1, burst: 1 });
+  readonly #newerLogLimiter = new LogRateLimiter({ perSecond: 0.1, burst: 1 });
 
   constructor(modules: StoredRecordsModules) {
     this.#modules = modules;
@@ -83,13 +83,13 @@ export class StoredRecords {
 
   async #read(keys: readonly RecordKey[], read: Read): Promise<readonly StoredMetadata[]> {
     const { clock, quarantine, telemetry } = this.#modules;
-    const begun = clock.now();
+    const startedAt = clock.now();
     let found: readonly Found[] = [];
     for (let tries = 0, seen = -1; tries < READS_MAX && seen !== quarantine.released; tries++) {
       seen = quarantine.released;
       found = await this.#find(keys, read);
     }
-    telemetry.metrics.readDuration.with().observe((clock.now() - begun) / 1_000);
+    telemetry.metrics.readDuration.with().observe((clock.now() - startedAt) / 1_000);
     const classified = keys.map((key, i) =>
       this.#classify(key, found[i] ?? { kind: "bytes", bytes: undefined }),
     );
@@ -148,7 +148,7 @@ export class StoredRecords {
 
   #reportNewer(key: RecordKey): void {
     const { clock, telemetry } = this.#modules;
-    const suppressed = this.#newerLines.take(clock.now());
+    const suppressed = this.#newerLogLimiter.take(clock.now());
     if (suppressed === undefined) return;
     telemetry.log.error(
       { bucket: bucketOfRecordKey(key), keyHash: keyHash(key), suppressed },

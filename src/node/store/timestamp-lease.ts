@@ -91,8 +91,8 @@ export class TimestampLease implements Timestamps {
     const { clock, clockOffsetMaxMs } = this.#modules;
     const reading = this.reading();
     if (reported <= reading) return reading;
-    const most = timestampOfMs(clock.wallMs() + clockOffsetMaxMs);
-    return reported < most ? reported : most;
+    const highestPlausible = timestampOfMs(clock.wallMs() + clockOffsetMaxMs);
+    return reported < highestPlausible ? reported : highestPlausible;
   }
 
   /** Renews in the background once less than half of the lease is left. */
@@ -129,10 +129,10 @@ export class TimestampLease implements Timestamps {
       throw error;
     });
     let timer: Timer | undefined;
-    const late = new Promise<undefined>((resolve) => {
+    const timeout = new Promise<undefined>((resolve) => {
       timer = clock.after(Math.max(0, this.#waitLeftMs), () => resolve(undefined));
     });
-    const timestamp = await Promise.race([leased, late]).finally(() => timer?.cancel());
+    const timestamp = await Promise.race([leased, timeout]).finally(() => timer?.cancel());
     if (timestamp !== undefined) return { timestamp, actor: this.actor };
     checkClock();
     return this.#assignWithoutLease(clock.wallMs());

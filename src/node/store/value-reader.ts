@@ -17,7 +17,7 @@ const DAMAGED = EMPTY_BYTES;
  * After a read has found a separately stored value, this many further reads fetch value and metadata together. A second
  * read for the value costs twenty times as much as looking up a value that does not exist.
  */
-const READS_EXPECTING = 20;
+const SPECULATIVE_READS = 20;
 
 type Wanted = (key: Uint8Array) => boolean;
 
@@ -34,7 +34,7 @@ interface MetadataEntry {
 export class ValueReader {
   readonly #storage: Pick<Storage, "getMany">;
   /** How many more reads will fetch value and metadata together. */
-  #expecting = 0;
+  #speculativeReadsLeft = 0;
 
   constructor(storage: Pick<Storage, "getMany">) {
     this.#storage = storage;
@@ -42,7 +42,7 @@ export class ValueReader {
 
   /** @param isWanted selects the keys whose full record is needed; the others may be returned as metadata */
   async read(keys: readonly Uint8Array[], isWanted = ALL): Promise<Found> {
-    if (this.#expecting > 0) {
+    if (this.#speculativeReadsLeft > 0) {
       try {
         return await this.#readTogether(keys, isWanted);
       } catch (error) {
@@ -61,20 +61,20 @@ export class ValueReader {
   async join(keys: readonly Uint8Array[], found: Found, isWanted = ALL): Promise<Found> {
     const metadata = metadataAmong(keys, found).filter(({ key }) => isWanted(key));
     if (metadata.length === 0) return found;
-    this.#expecting = READS_EXPECTING;
+    this.#speculativeReadsLeft = SPECULATIVE_READS;
     const values = await this.#storage.getMany(metadata.map(({ key }) => valueKey(key)));
     const joined = [...found];
-    const others: MetadataEntry[] = [];
+    const mismatched: MetadataEntry[] = [];
     for (const [i, recordMetadata] of metadata.entries()) {
       const value = values[i];
       if (value !== undefined && recordMetadata.metadataRecord.isOf(value))
         joined[recordMetadata.at] = value;
-      else others.push(recordMetadata);
+      else mismatched.push(recordMetadata);
     }
-    if (others.length === 0) return joined;
+    if (mismatched.length === 0) return joined;
     // A batch may have replaced them between the two reads.
-    const again = await this.#readTogether(others.map(({ key }) => key));
-    for (const [i, { at }] of others.entries()) joined[at] = again[i];
+    const reread = await this.#readTogether(mismatched.map(({ key }) => key));
+    for (const [i, { at }] of mismatched.entries()) joined[at] = reread[i];
     return joined;
   }
 
@@ -102,8 +102,8 @@ export class ValueReader {
       const value = values.get(key);
       joined[at] = value !== undefined && metadataRecord.isOf(value) ? value : DAMAGED;
     }
-    if (metadata.length > 0) this.#expecting = READS_EXPECTING;
-    else if (wanted.length > 0) this.#expecting -= 1;
+    if (metadata.length > 0) this.#speculativeReadsLeft = SPECULATIVE_READS;
+    else if (wanted.length > 0) this.#speculativeReadsLeft -= 1;
     return joined;
   }
 }

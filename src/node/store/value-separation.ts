@@ -28,7 +28,7 @@ export const SEPARATED_BYTES_MIN = 16 * 1024;
 interface ValueSeparationOptions {
   /** Whether the cluster is finalised at a release that knows this format. Until then, nothing is stored separately. */
   readonly isFinal: () => boolean;
-  readonly apartBytesMin?: number | undefined;
+  readonly separatedBytesMin?: number | undefined;
 }
 
 /**
@@ -45,12 +45,12 @@ export class ValueSeparatingStorage implements MetadataStorage {
 
   constructor(
     storage: Storage,
-    { isFinal, apartBytesMin = SEPARATED_BYTES_MIN }: ValueSeparationOptions,
+    { isFinal, separatedBytesMin = SEPARATED_BYTES_MIN }: ValueSeparationOptions,
   ) {
     this.#storage = storage;
     this.#values = new ValueReader(storage);
     this.#isFinal = isFinal;
-    this.#bytesMin = apartBytesMin;
+    this.#bytesMin = separatedBytesMin;
   }
 
   getMany(keys: readonly Uint8Array[]): Promise<readonly (Uint8Array | undefined)[]> {
@@ -130,10 +130,10 @@ export class ValueSeparatingStorage implements MetadataStorage {
     let damaged = false;
     for (;;) {
       const page = await this.#storage.scan(rest, bounds);
-      const taken = within(page.entries, bounds.bytesMax);
+      const taken = firstPage(page.entries, bounds.bytesMax);
       const ended = page.ended && taken.length === page.entries.length;
-      const isTogether = !taken.some(({ value }) => isMetadataEntry(value));
-      if (isTogether) return { entries: taken, ended, damaged: damaged || page.damaged };
+      const areAllInline = !taken.some(({ value }) => isMetadataEntry(value));
+      if (areAllInline) return { entries: taken, ended, damaged: damaged || page.damaged };
       const keys = taken.map(({ key }) => key);
       const joined = await this.#values.joinIntact(
         keys,
@@ -164,7 +164,7 @@ export class ValueSeparatingStorage implements MetadataStorage {
         ? decodeRecord(key, value)
         : undefined;
     // An unconfirmed record, written over a corrupt one, is not separated.
-    if (record?.kind !== "record" || this.#staysTogether(record)) {
+    if (record?.kind !== "record" || this.#staysInline(record)) {
       // The replaced bytes may be under either key.
       return [write, { key: valueKey(key), value: undefined, replacedBytes }];
     }
@@ -178,7 +178,7 @@ export class ValueSeparatingStorage implements MetadataStorage {
    * A counter's write-id window is part of its metadata, so separating a small value would write the window twice. An
    * intent lasts milliseconds, and its staged value must not count as the key's.
    */
-  #staysTogether(record: KvRecord): boolean {
+  #staysInline(record: KvRecord): boolean {
     if (record.mode !== "strong") return false;
     if (record.intent !== undefined) return true;
     return record.bytes.length - (record.window?.length ?? 0) < this.#bytesMin;
@@ -186,7 +186,7 @@ export class ValueSeparatingStorage implements MetadataStorage {
 }
 
 /** The first entries whose full records fill a page. */
-function within(entries: StoragePage["entries"], bytesMax: number): StoragePage["entries"] {
+function firstPage(entries: StoragePage["entries"], bytesMax: number): StoragePage["entries"] {
   let bytes = 0;
   const end = entries.findIndex(({ key, value }) => {
     if (bytes > bytesMax) return true;

@@ -1,5 +1,5 @@
 import type { Instant } from "../../ports/clock.ts";
-import type { QueuedWrite } from "./key-commit.ts";
+import type { QueuedWrite } from "./commit-requests.ts";
 
 /** Records above this size are queued separately, so that they do not delay small ones. */
 const SMALL_RECORD_BYTES_MAX = 64 * 1024;

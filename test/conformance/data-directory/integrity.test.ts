@@ -23,7 +23,7 @@ import { checkAtStartup } from "../../../src/node/io/level/integrity/startup-che
 import {
   HOLD_AFTER_MS,
   PASS_EVERY_MS,
-} from "../../../src/node/io/level/integrity/table-scrubber.ts";
+} from "../../../src/node/io/level/integrity/table-verifier.ts";
 import { SalvageReader } from "../../../src/node/io/level/salvage-reader.ts";
 import type { Storage, StorageError } from "../../../src/ports/storage.ts";
 import { RecordingTelemetry } from "../../../src/simulation/adapters/recording-telemetry.ts";
@@ -58,7 +58,7 @@ function open(options = {}): Promise<CheckedStorage> {
       telemetry: new RecordingTelemetry(),
       onDamage: (error) => void reported.push(error),
       ownership: () => Promise.resolve("own"),
-      rescue: () => Promise.resolve({}),
+      copyRecords: () => Promise.resolve({}),
     },
   );
 }

@@ -18,8 +18,11 @@ beforeEach(() => {
 async function openAndClose(data: string): Promise<readonly string[]> {
   const telemetry = new RecordingTelemetry();
   const ownership = () => Promise.resolve("own" as const);
-  const rescue = () => Promise.resolve({});
-  const storage = await openDatabase({ data, salvage: false }, { ownership, rescue, telemetry });
+  const copyRecords = () => Promise.resolve({});
+  const storage = await openDatabase(
+    { data, salvage: false },
+    { ownership, copyRecords, telemetry },
+  );
   await storage.close();
   return telemetry.lines.map(({ message }) => message);
 }

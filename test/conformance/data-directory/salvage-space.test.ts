@@ -82,7 +82,7 @@ async function salvage({ diskFreeBytesMin = NO_ROOM, onPage = (_page: number): v
     {
       telemetry: new RecordingTelemetry(),
       ownership: () => Promise.resolve("own"),
-      rescue: (parts) => salvageDatabase({ ...parts, from: paged(parts.from) }),
+      copyRecords: (parts) => salvageDatabase({ ...parts, from: paged(parts.from) }),
     },
   );
   const all = { after: Buffer.from("r"), before: Buffer.from("w") };

@@ -200,7 +200,7 @@ export class SupervisedMachine extends Machine {
     this.run(async (options, equipment) => {
       const node = await program.open(options, {
         ...equipment,
-        ...(scenario.valuesApart === true && { apartBytesMin: 1 }),
+        ...(scenario.valuesApart === true && { separatedBytesMin: 1 }),
         ...(scenario.coordination && { incrementWindowMax: scenario.coordination.windowMax }),
         clusterConfig: this.#world.initialConfigOf(this),
         buggify: (point) => this.#world.buggify(this.id, point),

@@ -27,7 +27,7 @@ export const CHANGES: Readonly<Record<string, Mutant>> = {
     breaks:
       "records that a replica copies are not logged, even if subscribers have not received them",
     file: "src/node/store/change-log",
-    find: "if (isCopy && isLww && merged.timestamp <= alike && mirror?.inbound === undefined)",
+    find: "if (isCopy && isLww && merged.timestamp <= othersWatermark && mirror?.inbound === undefined)",
     replace: "if (isCopy)",
   },
   "tombstone-collected-before-delivery": {

@@ -46,7 +46,7 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
   "resync-keeps-deleted-keys": {
     breaks: "a rolled-back data directory resurrects deleted keys",
     checkers: TOMBSTONE_CHECKERS,
-    file: "src/node/resync/missed-keys",
+    file: "src/node/resync/local-only-keys",
     find: "if (highestFence() === NO_TIMESTAMP && !mayHaveReusedName)",
     replace: "if (true)",
   },
@@ -78,14 +78,14 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
   },
   "resync-keeps-collected-register": {
     breaks: "a rolled-back data directory resurrects a deleted strong key",
-    file: "src/node/resync/missed-keys",
+    file: "src/node/resync/local-only-keys",
     find: "if (mode === undefined)",
     replace: 'if (mode !== "lww")',
   },
   "promise-hides-collected-register": {
     breaks: "a resync takes a source's empty register for proof that the key was not collected",
-    file: "src/node/resync/missed-keys",
-    find: "!isEmptyRegister(theirs, highestFence())",
+    file: "src/node/resync/local-only-keys",
+    find: "!isEmptyRegister(remote, highestFence())",
     replace: "true",
   },
   "pruned-above-watermark": {
@@ -110,16 +110,16 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
   "resync-keeps-collected-siblings": {
     breaks: "a rolled-back data directory brings back a collected siblings key",
     checkers: ["false-siblings"],
-    file: "src/node/resync/missed-keys",
+    file: "src/node/resync/local-only-keys",
     find: "yield { key, correction }",
     replace: "continue",
   },
   "resync-trusts-rewritten-key": {
     breaks: "a resync keeps the superseded values of a siblings key that its sources also have",
     checkers: ["false-siblings"],
-    file: "src/node/resync/missed-keys",
+    file: "src/node/resync/local-only-keys",
     find: "yield { key, correction }",
-    replace: "if (theirs === undefined) yield { key, correction }",
+    replace: "if (remote === undefined) yield { key, correction }",
   },
   "watermark-before-fsync": {
     breaks: "the GC watermark advances past writes that a power loss can undo",

@@ -41,7 +41,7 @@ export const DISKS: Readonly<Record<string, Mutant>> = {
   "reads-served-during-resync": {
     breaks: "a wiped node serves reads and timestamp queries before its resync",
     file: "src/node/resync/resync",
-    find: "return this.#resyncState.isInSync(partition) && this.hasListened;",
+    find: "return this.#resyncState.isInSync(partition) && this.hasWaitedForPeers;",
     replace: "return true;",
   },
   "disk-rollback-undetected": {

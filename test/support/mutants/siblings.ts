@@ -18,7 +18,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
   "actor-not-renewed-after-full-disk": {
     breaks: "a node whose batch failed on a full disk keeps its actor id",
     file: "src/node/store/store",
-    find: "await directory.renew();",
+    find: "await directory.renewActor();",
     replace: "",
   },
   "context-ignored": {
@@ -140,8 +140,8 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
       "a node whose new actor id did not fit on its disk acknowledges writes that a restart loses",
     checkers: ["lost-siblings"],
     file: "src/node/store/store",
-    find: "this.directory.renew((writes) => this.put(...writes))",
-    replace: "this.directory.renew()",
+    find: "this.directory.renewActor((writes) => this.put(...writes))",
+    replace: "this.directory.renewActor()",
   },
   "older-siblings-expire-too": {
     breaks: "an expiring sibling also removes the earlier siblings of its actor",

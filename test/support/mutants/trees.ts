@@ -8,9 +8,9 @@ export const TREES: Readonly<Record<string, Mutant>> = {
     first: 2,
     checkers: ["liveness"],
     file: "src/node/store/commit-queue",
-    find: "commit.changes && commit.isConfirmed",
+    find: "commit.isChanged && commit.isConfirmed",
     replace:
-      "commit.changes && commit.isConfirmed && commit.writers.some((it) => it.isClientWrite)",
+      "commit.isChanged && commit.isConfirmed && commit.writers.some((it) => it.isClientWrite)",
   },
   "stale-tree-trusted": {
     breaks: "after a power loss, a node trusts trees whose journal has a gap",

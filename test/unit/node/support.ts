@@ -44,7 +44,7 @@ export interface ReplicaOptions {
   readonly readQueueMax?: number;
   readonly recordCacheBytes?: number;
   readonly diskFreeBytesMin?: number;
-  readonly apartBytesMin?: number;
+  readonly separatedBytesMin?: number;
 }
 
 export const SLOW_OPERATION_MS = 500;
@@ -62,7 +62,7 @@ const DEFAULTS = {
   diskFreeBytesMin: 0,
   diskPollMs: DISK_POLL_MS,
   slowOperationMs: SLOW_OPERATION_MS,
-  apartBytesMin: SEPARATED_BYTES_MIN,
+  separatedBytesMin: SEPARATED_BYTES_MIN,
 };
 
 /** One replica on a memory disk and virtual time, driven through its peer interface. */
@@ -103,7 +103,7 @@ export class ReplicaHarness {
       clock,
       rng: new SeededRng("replica"),
       storage,
-      apartBytesMin: options.apartBytesMin,
+      separatedBytesMin: options.separatedBytesMin,
       telemetry,
       current: new CurrentConfig(FINALISED_CONFIG),
       firstEntries: () => [],

@@ -25,7 +25,7 @@ import { readManifest } from "./format/manifest.ts";
 import { findLogDamage } from "./integrity/log-check.ts";
 import type { CheckedTables } from "./integrity/startup-check.ts";
 import { SyncWitness } from "./integrity/sync-witness.ts";
-import { TableScrubber } from "./integrity/table-scrubber.ts";
+import { TableVerifier } from "./integrity/table-verifier.ts";
 import { storageError } from "./level-errors.ts";
 import type { StorageLimits } from "./level-options.ts";
 import type { LevelStats } from "./level-stats.ts";
@@ -47,7 +47,7 @@ export interface CheckedStorageModules {
 interface Parts {
   readonly clientLoad: ClientLoad;
   readonly level: LevelStorage;
-  readonly scrubber: TableScrubber;
+  readonly verifier: TableVerifier;
   readonly witness: SyncWitness;
 }
 
@@ -58,7 +58,7 @@ export class CheckedStorage implements Storage {
   /** The storage does not know clients, so every lookup counts as a request. A write begins with one. */
   readonly #clientLoad: ClientLoad;
   readonly #level: LevelStorage;
-  readonly #scrubber: TableScrubber;
+  readonly #verifier: TableVerifier;
   readonly #witness: SyncWitness;
   readonly #growth: Worker;
   /** Drawn once, because the earliest of many wake-ups counts. */
@@ -74,7 +74,7 @@ export class CheckedStorage implements Storage {
     this.#modules = modules;
     this.#clientLoad = parts.clientLoad;
     this.#level = parts.level;
-    this.#scrubber = parts.scrubber;
+    this.#verifier = parts.verifier;
     this.#witness = parts.witness;
     const { rng = systemRng() } = modules;
     this.#growthCheckMs = GROWTH_CHECK_MS + Math.floor(rng.fraction() * GROWTH_JITTER_MS);
@@ -93,7 +93,7 @@ export class CheckedStorage implements Storage {
     const { clock = systemClock, telemetry } = modules;
     const onDamage = (damage: string): void => storage.#fail(damage);
     const clientLoad = new ClientLoad(clock);
-    const scrubber = await TableScrubber.open(path, options.tables, {
+    const verifier = await TableVerifier.open(path, options.tables, {
       clientLoad,
       clock,
       telemetry,
@@ -103,8 +103,8 @@ export class CheckedStorage implements Storage {
     const witness = await SyncWitness.open(path, (err) =>
       telemetry.log.warn({ err }, "damage to the end of the write-ahead log cannot be detected"),
     );
-    const storage = new CheckedStorage(path, { clientLoad, level, scrubber, witness }, modules);
-    scrubber.start(options.tables);
+    const storage = new CheckedStorage(path, { clientLoad, level, verifier, witness }, modules);
+    verifier.start(options.tables);
     return storage;
   }
 
@@ -112,7 +112,7 @@ export class CheckedStorage implements Storage {
     if (this.#damage !== undefined) return Promise.reject(this.#damage);
     this.#clientLoad.onRequest(keys.length);
     return this.#level.getMany(keys).catch((error: unknown) => {
-      if (storageErrorKind(error) === "corruption") this.#scrubber.hurry();
+      if (storageErrorKind(error) === "corruption") this.#verifier.verifyUrgently();
       throw error;
     });
   }
@@ -171,7 +171,7 @@ export class CheckedStorage implements Storage {
     await this.#growth.close();
     return this.#writes.run(async () => {
       await this.#level.close();
-      await this.#scrubber.close();
+      await this.#verifier.close();
       await this.#witness.close();
     });
   }
@@ -179,7 +179,7 @@ export class CheckedStorage implements Storage {
   /** LevelDB replays its logs as at a start, so they are checked as at a start. */
   async #reopen(): Promise<void> {
     try {
-      await this.#scrubber.prepareReopen();
+      await this.#verifier.prepareReopen();
       // A flush that completes during the check deletes a log, so a finding counts only if it is repeated.
       let damage = await this.#findLogDamage();
       for (let before: string | undefined; damage !== undefined && damage !== before;) {
@@ -209,7 +209,7 @@ export class CheckedStorage implements Storage {
   async #scanned<T extends { readonly damaged: boolean }>(scan: () => Promise<T>): Promise<T> {
     if (this.#damage !== undefined) throw this.#damage;
     const page = await scan();
-    if (page.damaged) this.#scrubber.hurry();
+    if (page.damaged) this.#verifier.verifyUrgently();
     return page;
   }
 

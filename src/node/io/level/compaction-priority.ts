@@ -12,11 +12,6 @@ const POLL_MS = 1_000;
  */
 export const NICENESS = 10;
 
-interface CompactionPriorityModules {
-  readonly clock: Clock;
-  readonly telemetry: Telemetry;
-}
-
 /**
  * Makes compactions yield the CPU to requests, by lowering the priority of LevelDB's one background thread. LevelDB has
  * no rate limit, and starts most compactions by itself. If they fall behind, `WriteThrottle` slows writes down, which
@@ -26,29 +21,29 @@ interface CompactionPriorityModules {
  * starts after the thread pool and writes to files.
  */
 export class CompactionPriority extends Worker {
-  readonly #earlier: ReadonlySet<string>;
+  readonly #earlierThreads: ReadonlySet<string>;
 
-  private constructor(earlier: readonly string[], { clock, telemetry }: CompactionPriorityModules) {
+  private constructor(earlierThreads: readonly string[], clock: Clock, telemetry: Telemetry) {
     super(clock, {
       run: () => this.#lower(),
       firstMs: POLL_MS,
       // Only Linux lists threads, and has a priority for each.
-      isDisabled: earlier.length === 0,
+      isDisabled: earlierThreads.length === 0,
       onError: (err) => telemetry.log.info({ err }, "compactions run at normal CPU priority"),
     });
-    this.#earlier = new Set(earlier);
+    this.#earlierThreads = new Set(earlierThreads);
   }
 
   /** Call this before the process opens its first database. */
-  static async open(modules: CompactionPriorityModules): Promise<CompactionPriority> {
+  static async open(clock: Clock, telemetry: Telemetry): Promise<CompactionPriority> {
     // The listing itself runs in the thread pool, so the pool is complete by then.
-    return new CompactionPriority(await readdir(THREADS).catch(() => []), modules);
+    return new CompactionPriority(await readdir(THREADS).catch(() => []), clock, telemetry);
   }
 
   /** @returns the delay before the next search */
   async #lower(): Promise<number> {
     for (const thread of await readdir(THREADS)) {
-      if (this.#earlier.has(thread)) continue;
+      if (this.#earlierThreads.has(thread)) continue;
       const io = await readFile(`${THREADS}/${thread}/io`, "latin1").catch(() => "");
       if (!/^wchar: [1-9]\d{2}/m.test(io)) continue;
       const niceness = Math.min(getPriority() + NICENESS, constants.priority.PRIORITY_LOW);

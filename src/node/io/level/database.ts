@@ -10,15 +10,18 @@ import {
   type StorageReader,
 } from "../../../ports/storage.ts";
 import { CheckedStorage, type CheckedStorageModules } from "./checked-storage.ts";
-import { hasAllWrites } from "./integrity/loss-check.ts";
-import { checkAtStartup, type StartupCheckOptions } from "./integrity/startup-check.ts";
+import {
+  checkAtStartup,
+  hasAllWrites,
+  type StartupCheckOptions,
+} from "./integrity/startup-check.ts";
 import { ENDING_CODES, isLocked, storageError } from "./level-errors.ts";
 import type { StorageLimits } from "./level-options.ts";
 import { diskUsageAt, LevelStorage } from "./level-storage.ts";
 import { SalvageReader } from "./salvage-reader.ts";
 import { COPY_SPACE_FACTOR, spaceAdvice } from "./salvage-space.ts";
 import { TableRelease } from "./table-release.ts";
-import { closeToOthers, makePrivateFolder } from "../files/private-folder.ts";
+import { closeToOthers, makePrivateFolder } from "../files/folders.ts";
 import { syncDirectory } from "../files/sync-directory.ts";
 import { exists } from "../files/exists.ts";
 
@@ -61,11 +64,11 @@ export interface DatabaseModules extends CheckedStorageModules {
    * Copies the intact records.
    * @returns counts of the copied and skipped records, for the log
    */
-  readonly rescue: (parts: {
+  readonly copyRecords: (parts: {
     from: StorageReader;
     to: Storage;
-    isPart?: boolean;
-    isWhole?: boolean;
+    isIncomplete?: boolean;
+    hasAllWrites?: boolean;
     progress?: CopyProgress | undefined;
   }) => Promise<object>;
 }
@@ -96,8 +99,8 @@ export async function openDatabase(
  * directory. Returns any other error unchanged.
  */
 export function directoryError({ data }: { readonly data: string }, error: unknown): unknown {
-  const isOfSystem = error instanceof Error && "syscall" in error;
-  if (!isOfSystem && !(error instanceof StorageError)) return error;
+  const isSystemError = error instanceof Error && "syscall" in error;
+  if (!isSystemError && !(error instanceof StorageError)) return error;
   const code = ENDING_CODES[storageError(error).kind];
   return new KvError(
     code,
@@ -272,16 +275,22 @@ async function salvage(
     await (isResumed ? checkMoved(data, modules) : TableRelease.reset(damaged));
     // Without room, the write buffers must fit the space that is free, not the space that should be.
     const limits = name === MOVED ? { ...options, diskFreeBytesMin: 0 } : options;
-    const count = await withNew(join(data, name), limits, async (to) => {
+    const count = await withNewDatabase(join(data, name), limits, async (to) => {
       // The new database must not lose its name in a power cut.
       await syncDirectory(data);
       const from = await SalvageReader.open(damaged);
       try {
         await checkOwner(from, options, modules);
         // A failing disk may return a file at one read and not at the next.
-        const isWhole = !isResumed && !from.hasUnreadableFile && (await isDamageHarmless(data));
+        const isLossless = !isResumed && !from.hasUnreadableFile && (await isDamageHarmless(data));
         if (name === MOVED) progress = await TableRelease.open(damaged, from);
-        return await modules.rescue({ from, to, isPart: from.isIncomplete, isWhole, progress });
+        return await modules.copyRecords({
+          from,
+          to,
+          isIncomplete: from.isIncomplete,
+          hasAllWrites: isLossless,
+          progress,
+        });
       } finally {
         await from.close();
       }
@@ -356,14 +365,14 @@ async function refuseIfInUse(path: string): Promise<void> {
 /** Records of another cluster must not be merged into this one. */
 async function checkOwner(
   from: StorageReader,
-  { data, owner, salvage: isVouchedFor }: DatabaseOptions,
+  { data, owner, salvage: isForced }: DatabaseOptions,
   { ownership }: DatabaseModules,
 ): Promise<void> {
   const isOwn = (await ownership(from)) === "own" || (await ownerOf(join(data, DAMAGED))) === owner;
-  if (!isOwn && !isVouchedFor) throw ownerless(data);
+  if (!isOwn && !isForced) throw unknownOwnerError(data);
 }
 
-async function withNew<T>(
+async function withNewDatabase<T>(
   path: string,
   limits: StorageLimits,
   use: (storage: Storage) => Promise<T>,
@@ -376,7 +385,7 @@ async function withNew<T>(
   }
 }
 
-function ownerless(data: string): KvError {
+function unknownOwnerError(data: string): KvError {
   return new KvError(
     "directory-damaged",
     `${data}: the damaged database does not say which node it belongs to, so it was not salvaged; if it is this node's, start once with --salvage true`,

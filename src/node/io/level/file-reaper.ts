@@ -18,7 +18,7 @@ const ACTIVE_BYTES = 4 * 1024 * 1024;
  */
 export class FileReaper extends Worker {
   readonly #path: string;
-  readonly #held = new Map<string, FileHandle>();
+  readonly #openFiles = new Map<string, FileHandle>();
   #bytes = 0;
   #pollsLeft = 0;
 
@@ -37,7 +37,7 @@ export class FileReaper extends Worker {
 
   override async close(): Promise<void> {
     await super.close();
-    await this.#holdOnly(new Set());
+    await this.#keepOpenOnly(new Set());
   }
 
   /** Errors are ignored: a file that is not held only takes LevelDB longer to delete. */
@@ -46,21 +46,21 @@ export class FileReaper extends Worker {
     const names = isActive ? await readdir(this.#path).catch(() => []) : [];
     const files = names.filter((name) => TABLE_OR_LOG.test(name));
     files.sort((a, b) => Number.parseInt(b, 10) - Number.parseInt(a, 10));
-    await this.#holdOnly(new Set(files.slice(0, HELD_FILES_MAX)));
+    await this.#keepOpenOnly(new Set(files.slice(0, HELD_FILES_MAX)));
     return this.#pollsLeft >= 0 ? POLL_MS : Infinity;
   }
 
   /** Handles one file at a time, because LevelDB's reads and writes share the thread pool. */
-  async #holdOnly(names: ReadonlySet<string>): Promise<void> {
-    for (const [name, file] of this.#held) {
+  async #keepOpenOnly(names: ReadonlySet<string>): Promise<void> {
+    for (const [name, file] of this.#openFiles) {
       if (names.has(name)) continue;
-      this.#held.delete(name);
+      this.#openFiles.delete(name);
       await file.close().catch(() => {});
     }
     for (const name of names) {
-      if (this.#held.has(name)) continue;
+      if (this.#openFiles.has(name)) continue;
       const file = await open(join(this.#path, name), "r").catch(() => undefined);
-      if (file !== undefined) this.#held.set(name, file);
+      if (file !== undefined) this.#openFiles.set(name, file);
     }
   }
 }

@@ -42,7 +42,7 @@ import { findMisorderedKeys, markOrdered, repairsOf } from "./misordered-keys.ts
 import { SnapshotGate } from "./snapshot-gate.ts";
 import type { KeyRange } from "./split-range.ts";
 import { WriteThrottle } from "./write-throttle.ts";
-import { makePrivateFolder } from "../files/private-folder.ts";
+import { makePrivateFolder } from "../files/folders.ts";
 import { sizeOfFiles } from "../files/size-of-files.ts";
 import { syncDirectory } from "../files/sync-directory.ts";
 
@@ -92,9 +92,9 @@ export class LevelStorage implements Storage {
   #maxFileSize: number;
   #stats = parseLevelStats("");
   #hasFailedWrite = false;
-  /** Writes wait for all of a reopen, and reads only for the part in `#switching`. */
+  /** Writes wait for all of a reopen, and reads only for the part in `#closingAndOpening`. */
   #reopening: Promise<void> | undefined;
-  #switching: Promise<void> | undefined;
+  #closingAndOpening: Promise<void> | undefined;
   /** A reopen has begun to close LevelDB, and has not yet made the new files durable. */
   #isHalfReopened = false;
   #isDamaged = false;
@@ -112,10 +112,10 @@ export class LevelStorage implements Storage {
     this.#db = db;
     this.#writeBufferBytes = writeBufferSize;
     this.#clock = clock;
-    this.#gate = new SnapshotGate({
+    this.#gate = new SnapshotGate(
       // The property adds the block cache and a memtable that is being flushed, so it is an upper limit.
-      mayBeFull: () => Number(db.getProperty("leveldb.approximate-memory-usage")) > writeBufferSize,
-    });
+      () => Number(db.getProperty("leveldb.approximate-memory-usage")) > writeBufferSize,
+    );
     const stalled = telemetry?.metrics.writeStall.with();
     this.#throttle = new WriteThrottle({
       clock,
@@ -204,7 +204,7 @@ export class LevelStorage implements Storage {
   }
 
   async getMany(keys: readonly Uint8Array[]): Promise<readonly (Uint8Array | undefined)[]> {
-    if (this.#switching !== undefined) await this.#reopened();
+    if (this.#closingAndOpening !== undefined) await this.#reopened();
     try {
       const wanted = keys.filter((key) => this.#filter.mayHave(key));
       const values: readonly (Uint8Array | undefined)[] = await this.#gate.read(() =>
@@ -235,7 +235,7 @@ export class LevelStorage implements Storage {
   }
 
   async #scanned<T extends { readonly damaged: boolean }>(scan: () => Promise<T>): Promise<T> {
-    if (this.#switching !== undefined) await this.#reopened();
+    if (this.#closingAndOpening !== undefined) await this.#reopened();
     try {
       const page = await this.#tracked(scan());
       this.#isDamaged ||= page.damaged;
@@ -427,15 +427,15 @@ export class LevelStorage implements Storage {
   async #reopen(): Promise<void> {
     try {
       await this.#checkCapacity();
-      this.#switching = this.#closeAndOpen();
-      await this.#switching;
+      this.#closingAndOpening = this.#closeAndOpen();
+      await this.#closingAndOpening;
       if (this.#isOrdered) await markOrdered(this.#path);
       this.#hasFailedWrite = false;
       this.#filterSaver.changed();
     } catch (error) {
       throw storageError(error);
     } finally {
-      this.#switching = undefined;
+      this.#closingAndOpening = undefined;
     }
   }
 

@@ -77,7 +77,7 @@ export class RangeCompactor extends Worker {
 
   constructor(modules: RangeCompactorModules) {
     super(modules.clock, {
-      run: () => this.#inTurn(() => this.#run()),
+      run: () => this.#enqueue(() => this.#run()),
       onError: modules.onError,
     });
     this.#modules = modules;
@@ -113,12 +113,12 @@ export class RangeCompactor extends Worker {
   /** Compacts all records and separated values, after the compaction in progress. */
   compactAll(mayContinue: () => Promise<boolean>): Promise<void> {
     const ranges = Array.from({ length: RANGE_COUNT }, (_, range) => range);
-    return this.#inTurn(() => this.#compact(ranges, () => true, mayContinue));
+    return this.#enqueue(() => this.#compact(ranges, () => true, mayContinue));
   }
 
   /** Runs `work` unless a compaction is in progress, and starts none until it has ended. */
   async runIfIdle(work: () => Promise<void>): Promise<void> {
-    if (this.#queued === 0) await this.#inTurn(work);
+    if (this.#queued === 0) await this.#enqueue(work);
   }
 
   /** Schedules a check, although nothing may have been written. */
@@ -132,7 +132,7 @@ export class RangeCompactor extends Worker {
     await this.#compactions.run(() => this.#save());
   }
 
-  #inTurn(work: () => Promise<void>): Promise<void> {
+  #enqueue(work: () => Promise<void>): Promise<void> {
     this.#queued += 1;
     return this.#compactions.run(work).finally(() => (this.#queued -= 1));
   }
@@ -280,9 +280,9 @@ export class RangeCompactor extends Worker {
  */
 function rangeOf(key: Uint8Array): number | undefined {
   const isValue = key[0] === VALUE_RANGE.after[0];
-  const address = isValue ? key.subarray(1) : key;
-  if (!isRecordKey(address)) return undefined;
-  return partitionOfRecordKey(address) + (isValue ? PARTITION_COUNT : 0);
+  const recordKey = isValue ? key.subarray(1) : key;
+  if (!isRecordKey(recordKey)) return undefined;
+  return partitionOfRecordKey(recordKey) + (isValue ? PARTITION_COUNT : 0);
 }
 
 function keysOf(first: number, last: number): KeyRange {

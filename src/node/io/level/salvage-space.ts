@@ -29,7 +29,7 @@ export async function spaceAdvice(damaged: string): Promise<string> {
 export function neededBytes(sizes: readonly number[], freeBytes: number): number {
   const sum = (some: readonly number[]): number => some.reduce((a, b) => a + b, 0);
   const largest = sizes.toSorted((a, b) => b - a).slice(0, UNFREED_FILES);
-  const usual = MARGIN * (sum(largest) + WORKING_BYTES);
+  const typicalBytes = MARGIN * (sum(largest) + WORKING_BYTES);
   // If that much was not enough, many tables are damaged, and those are never freed.
-  return usual > freeBytes ? usual : COPY_SPACE_FACTOR * (sum(sizes) + WORKING_BYTES);
+  return typicalBytes > freeBytes ? typicalBytes : COPY_SPACE_FACTOR * (sum(sizes) + WORKING_BYTES);
 }

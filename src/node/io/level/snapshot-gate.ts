@@ -4,11 +4,6 @@ import { SerialQueue } from "../../serial-queue.ts";
 
 type Snapshot = ReturnType<Level["snapshot"]>;
 
-interface SnapshotGateModules {
-  /** False only if the memtable is certain to have room, so that the next write does not switch it. */
-  readonly mayBeFull: () => boolean;
-}
-
 /**
  * Keeps LevelDB 1.20 from reviving overwritten and deleted values (google/leveldb#320).
  *
@@ -38,7 +33,7 @@ interface SnapshotGateModules {
  * so later reads cannot starve it. The queue has one entry per caller that awaits a write, flush or compaction.
  */
 export class SnapshotGate {
-  readonly #modules: SnapshotGateModules;
+  readonly #mayBeFull: () => boolean;
   readonly #queue = new SerialQueue();
   #endedWrites = 0;
   /** The reads in progress that began after the last write ended, and those that began before. */
@@ -47,8 +42,9 @@ export class SnapshotGate {
   #onNoStaleReads: (() => void) | undefined;
   #isRunning = false;
 
-  constructor(modules: SnapshotGateModules) {
-    this.#modules = modules;
+  /** @param mayBeFull false only if the memtable is certain to have room, so that the next write does not switch it */
+  constructor(mayBeFull: () => boolean) {
+    this.#mayBeFull = mayBeFull;
   }
 
   /** @param read holds a snapshot until it settles, and must not wait for a write */
@@ -66,7 +62,7 @@ export class SnapshotGate {
   /** Writes run in the order of their calls. */
   write(write: () => Promise<void>): Promise<void> {
     return this.#queue.run(async () => {
-      const maySwitch = this.#staleReads === 0 || this.#modules.mayBeFull();
+      const maySwitch = this.#staleReads === 0 || this.#mayBeFull();
       if (maySwitch && this.#staleReads > 0) await this.#noStaleReads();
       this.#begin({ maySwitch });
       try {

@@ -74,8 +74,8 @@ export class TableRelease implements CopyProgress {
   }
 
   async copied(through: Uint8Array, lastSkipped: Uint8Array | undefined): Promise<void> {
-    const doubts = [this.#reader.lastSuspectKey, lastSkipped ? latin1Text(lastSkipped) : ""];
-    const after = doubts.reduce((a, b) => (a > b ? a : b), this.#range[0]);
+    const unsafeKeys = [this.#reader.lastSuspectKey, lastSkipped ? latin1Text(lastSkipped) : ""];
+    const after = unsafeKeys.reduce((a, b) => (a > b ? a : b), this.#range[0]);
     this.#range = [after, latin1Text(through)];
     const names = (await this.#reader.dropTablesWithin(...this.#range)).map((it) => basename(it));
     if (names.length === 0) return;

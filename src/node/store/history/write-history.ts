@@ -79,7 +79,7 @@ export class WriteHistory implements EvictedWrites {
   readonly #gaps = new Float64Array(PARTITION_COUNT).fill(Number.NEGATIVE_INFINITY);
   #latestGap = Number.NEGATIVE_INFINITY;
   /** The ids that `noteArrived` hides, with the number of their batch. Those of a failed batch stay hidden. */
-  readonly #unstored = new Map<string, number>();
+  readonly #uncommitted = new Map<string, number>();
   #batch = 0;
   #gapCount = 0;
   #timeOffsetMs: number;
@@ -150,7 +150,8 @@ export class WriteHistory implements EvictedWrites {
   noteArrived(key: RecordKey, arrived: KvRecord, merged: KvRecord | undefined): void {
     if (merged === undefined) return;
     const hide = (id: KeyedId, isNew: boolean): void => {
-      if (isNew || this.#unstored.has(textOf(id))) this.#unstored.set(textOf(id), this.#batch);
+      if (isNew || this.#uncommitted.has(textOf(id)))
+        this.#uncommitted.set(textOf(id), this.#batch);
     };
     if (arrived !== merged) this.#note(key, arrived.recent, merged.recent, hide);
     if (arrived.mode === "siblings") this.#noteUnlisted(key, arrived, hide);
@@ -169,7 +170,7 @@ export class WriteHistory implements EvictedWrites {
         const { version } = sibling;
         const idHash = hash64(version.writeId) as WriteIdHash;
         if (version.content === undefined || findRecent(recent, idHash) !== undefined) continue;
-        const id = this.#inGeneration(key, keyedIdOf(key, idHash));
+        const id = this.#scopedToGeneration(key, keyedIdOf(key, idHash));
         const isNew = !this.#table.find(id).some((entry) => entry.timestamp === timestamp);
         if (isNew)
           this.#table.add(
@@ -204,7 +205,7 @@ export class WriteHistory implements EvictedWrites {
     const flag = evictions.areConsecutive;
     for (const { idAt, timestamp, contentHash } of evictions.writes) {
       if (timestamp <= agedUpTo) return;
-      const id = this.#inGeneration(key, keyedIdAt(key, before, idAt));
+      const id = this.#scopedToGeneration(key, keyedIdAt(key, before, idAt));
       const isNoted = this.#table
         .find(id)
         .some((entry) => entry.timestamp === timestamp && (entry.flag || !flag));
@@ -218,7 +219,7 @@ export class WriteHistory implements EvictedWrites {
     for (const evicted of evictedEntries(before, after)) {
       const { timestamp, operands: tag, isDecided: flag, value: counter } = evicted;
       if (timestamp <= agedUpTo) continue;
-      const id = this.#inGeneration(key, keyedIncrementId(key, evicted));
+      const id = this.#scopedToGeneration(key, keyedIncrementId(key, evicted));
       const isNoted = this.#table
         .find(id)
         .some((entry) => entry.timestamp === timestamp && (entry.flag || !flag));
@@ -228,7 +229,7 @@ export class WriteHistory implements EvictedWrites {
 
   findIncrement(key: RecordKey, idHash: WriteIdHash): PastWrite | undefined {
     const entries = this.#table.find(
-      this.#inGeneration(key, keyedIncrementId(key, halvesOf(idHash))),
+      this.#scopedToGeneration(key, keyedIncrementId(key, halvesOf(idHash))),
     );
     const entry = entries.find(({ flag }) => flag) ?? entries[0];
     if (entry === undefined) return undefined;
@@ -251,8 +252,8 @@ export class WriteHistory implements EvictedWrites {
 
   find(key: RecordKey, idHash: WriteIdHash): PastWrite | undefined {
     if (this.#table.first === this.#table.end) return undefined;
-    const id = this.#inGeneration(key, keyedIdOf(key, idHash));
-    if (this.#unstored.size > 0 && this.#unstored.has(textOf(id))) return undefined;
+    const id = this.#scopedToGeneration(key, keyedIdOf(key, idHash));
+    if (this.#uncommitted.size > 0 && this.#uncommitted.has(textOf(id))) return undefined;
     const entries = this.#table.find(id);
     const entry = entries.find(({ flag }) => flag) ?? entries[0];
     return entry && { timestamp: entry.timestamp, contentHash: entry.tag, isDecided: entry.flag };
@@ -289,12 +290,12 @@ export class WriteHistory implements EvictedWrites {
   /** Called when the batch of the last `stage` has been written. */
   stored(): void {
     this.#stored = this.#staged ?? this.#stored;
-    if (this.#unstored.size === 0) return;
-    for (const [id, batch] of this.#unstored)
-      if (batch === this.#batch - 1) this.#unstored.delete(id);
+    if (this.#uncommitted.size === 0) return;
+    for (const [id, batch] of this.#uncommitted)
+      if (batch === this.#batch - 1) this.#uncommitted.delete(id);
   }
 
-  #inGeneration(key: RecordKey, id: KeyedId): KeyedId {
+  #scopedToGeneration(key: RecordKey, id: KeyedId): KeyedId {
     const generation = this.#modules.generationOf?.(key) ?? 0;
     return generation === 0 ? id : { high: id.high ^ generation, low: id.low };
   }

@@ -48,11 +48,11 @@ export class LeaseTimers {
     inferred: new TimerTable(),
     plain: new TimerTable(),
   };
-  #since: number;
+  #timingSince: number;
 
   constructor(modules: LeaseTimersModules) {
     this.#modules = modules;
-    this.#since = awakeNow(modules.clock);
+    this.#timingSince = awakeNow(modules.clock);
   }
 
   /** To be called for every change of a record, before it becomes visible. */
@@ -91,7 +91,7 @@ export class LeaseTimers {
     const [table, id] = [this.#tables.requested, latin1Text(key)];
     if (lease === undefined || table.timers.has(id)) return true;
     if (!this.hasCapacity) return false;
-    const startedAt = Math.max(this.#since, table.evictedUpTo);
+    const startedAt = Math.max(this.#timingSince, table.evictedUpTo);
     table.set(id, {
       leaseId: lease.id,
       startedAt,
@@ -112,7 +112,7 @@ export class LeaseTimers {
   /** Starts all leases again. After a failed commit it is unknown which of them are stored. */
   reset(): void {
     this.needsRestore = true;
-    this.#since = awakeNow(this.#modules.clock);
+    this.#timingSince = awakeNow(this.#modules.clock);
     for (const table of Object.values(this.#tables)) {
       table.shrinkTo(0);
       table.evictedUpTo = -Infinity;
@@ -132,7 +132,7 @@ export class LeaseTimers {
     const timer = table.timers.get(latin1Text(key));
     if (timer !== undefined && timer.leaseId !== lease.id) return lease.ms;
     if (timer === undefined && table.evictedUpTo + lease.ms > now) return undefined;
-    const leftMs = (timer?.endsAt ?? this.#since + lease.ms) - now;
+    const leftMs = (timer?.endsAt ?? this.#timingSince + lease.ms) - now;
     if (leftMs <= 0) return 0;
     return timer?.isLate !== false && kindOfLease(lease) === "inferred" ? undefined : leftMs;
   }

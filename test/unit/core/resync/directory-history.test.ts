@@ -6,7 +6,7 @@ import { describe, expect, test } from "vitest";
 import {
   contradicts,
   idsOf,
-  remember,
+  updatedHistory,
   type EndedRun,
 } from "../../../../src/core/resync/directory-history.ts";
 import { forAll } from "../support/for-all.ts";
@@ -20,7 +20,7 @@ const state = fc.record({
 describe("what a node remembers of a peer's data directory", () => {
   test("is initially the first state that the peer announces, even during a resync", () => {
     forAll([state, fc.boolean()], (directory, resynchronising) => {
-      expect(remember(undefined, { directory, resynchronising })).toBe(directory);
+      expect(updatedHistory(undefined, { directory, resynchronising })).toBe(directory);
     });
   });
 
@@ -29,7 +29,7 @@ describe("what a node remembers of a peer's data directory", () => {
       const sameDirectory = announced.map((each) => ({ ...each, directoryId: "aaaaaaaaaaaaaaaa" }));
       let known = undefined;
       for (const directory of sameDirectory)
-        known = remember(known, { directory, resynchronising: true });
+        known = updatedHistory(known, { directory, resynchronising: true });
       expect(known).toEqual({
         directoryId: "aaaaaaaaaaaaaaaa",
         startEpoch: Math.max(...sameDirectory.map(({ startEpoch }) => startEpoch)),
@@ -41,14 +41,14 @@ describe("what a node remembers of a peer's data directory", () => {
   test("switches to a new data directory only after its resync has finished", () => {
     forAll([state, state], (known, directory) => {
       fc.pre(known.directoryId !== directory.directoryId);
-      const during = remember(known, { directory, resynchronising: true });
+      const during = updatedHistory(known, { directory, resynchronising: true });
       expect(idsOf(during)).toEqual([known.directoryId]);
       // The old directory may return only while the new one has committed nothing.
       expect(contradicts(during, { ...known, runs: [] }, [])).toBe(directory.position > 0);
-      expect(remember(during, { directory, resynchronising: true })).toBe(during);
+      expect(updatedHistory(during, { directory, resynchronising: true })).toBe(during);
       // `succeeded` lists the data directories that the new one replaced.
       const succeeded = [known.directoryId];
-      const next = remember(known, { directory, resynchronising: false });
+      const next = updatedHistory(known, { directory, resynchronising: false });
       expect(next).toEqual({ ...directory, succeeded });
       expect(idsOf(next)).toEqual([known.directoryId, directory.directoryId]);
     });
@@ -100,7 +100,7 @@ describe("detecting a lost or rolled-back data directory", () => {
       fc.record({ epochs: fc.integer({ min: 1, max: 9 }), batches: fc.nat(2) }),
     );
     forAll([state, restarts], (announced, later) => {
-      const known = remember(undefined, { directory: announced, resynchronising: false });
+      const known = updatedHistory(undefined, { directory: announced, resynchronising: false });
       let now = { ...announced, runs: [] as readonly EndedRun[] };
       for (const { epochs, batches } of later) {
         const { startEpoch: epoch, position, runs: before } = now;

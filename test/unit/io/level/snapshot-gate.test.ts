@@ -8,7 +8,7 @@ import { temporaryFolder } from "../../../support/temporary-folder.ts";
 
 /** A gate with named operations that run until the test ends them. */
 function gateWith({ isFull }: { readonly isFull: boolean }) {
-  const gate = new SnapshotGate({ mayBeFull: () => isFull });
+  const gate = new SnapshotGate(() => isFull);
   const running = new Map<string, (error?: Error) => void>();
   return {
     async start(kind: "read" | "write" | "switchMemtable", name: string): Promise<void> {

@@ -17,7 +17,7 @@ function prepareRequest(round: number): VoteRequest {
 
 test("a member does not vote on configuration changes while its disk may have lost earlier Paxos promises", async () => {
   const storage = await new MemoryDisk().open();
-  const resync = { hasListened: false };
+  const resync = { hasWaitedForPeers: false };
   const directory = {
     claims: false,
     isAwaitingNewId: false,
@@ -45,7 +45,7 @@ test("a member does not vote on configuration changes while its disk may have lo
   });
   // The node has just started, and its peers may yet report that it was rolled back.
   expect(await ballots.respond(prepareRequest(1))).toMatchObject({ granted: false });
-  resync.hasListened = true;
+  resync.hasWaitedForPeers = true;
   // A rollback was detected, and the data directory has not been given a new id yet.
   directory.isAwaitingNewId = true;
   expect(await ballots.respond(prepareRequest(2))).toMatchObject({ granted: false });

@@ -225,7 +225,7 @@ async function salvageWith(
   const fresh = new MemoryDisk();
   const [from, to] = [await node.disk.open(), await fresh.open()];
   await from.batch([{ key, value }], { sync: true });
-  await salvageDatabase({ from, to, isWhole: false });
+  await salvageDatabase({ from, to, hasAllWrites: false });
   await Promise.all([from.close(), to.close()]);
   node.disk = fresh;
 }

@@ -82,7 +82,7 @@ async function harnessWith(
 }
 
 /** Disables key-value separation, as in release 0.1.0. */
-const INLINE_VALUES = { apartBytesMin: Infinity };
+const INLINE_VALUES = { separatedBytesMin: Infinity };
 
 const KEYS = Array.from({ length: 300 }, (_, i) => `key-${String(i).padStart(3, "0")}`);
 

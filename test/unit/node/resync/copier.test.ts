@@ -175,7 +175,7 @@ test("a resync that needs a member declared dead stalls, and reports that member
   const lost = { id: N1, clusterConfig, partition: 0, areInbound: false };
   const { copier, missingPartitions } = await startCopier(time, lost);
   await time.advance(60_000);
-  expect([...copier.obstacles]).toEqual([[N2, "declared dead"]]);
+  expect([...copier.blockers]).toEqual([[N2, "declared dead"]]);
   expect(missingPartitions.toCopy).toHaveLength(1);
   await time.settled(copier.close());
 });

@@ -66,7 +66,7 @@ test("partitions that a node gains while it records a data loss are also marked 
     release = resolve;
   });
   // Holds up the directory's writes, so that the loss is not yet stored when the configuration changes.
-  const renewed = directory.renew(async (writes) => {
+  const renewed = directory.renewActor(async (writes) => {
     await gate;
     await put(...writes);
   });
@@ -83,7 +83,7 @@ test("partitions that a node gains while it records a data loss are also marked 
   release();
   await renewed;
   // Queued after the replacement, so this waits for it.
-  await directory.renew();
+  await directory.renewActor();
   const [bytes] = await storage.getMany([RESYNC_KEY]);
   const { missing } = parseResyncEntry(bytes ?? new Uint8Array(0));
   expect(partitionsOf(first, N1).length).toBeLessThan(256);

@@ -14,11 +14,11 @@ const bucket = parseBucketName("one");
 const CAUSE = /n1 may have lost writes.*--accept-data-loss true/;
 const KEYS = Array.from({ length: 12 }, (_, i) => `key-${i}`);
 
-async function salvage(node: VirtualNode, { isWhole = false } = {}): Promise<void> {
+async function salvage(node: VirtualNode, { hasAllWrites = false } = {}): Promise<void> {
   node.kill();
   const fresh = new MemoryDisk();
   const [from, to] = [await node.disk.open(), await fresh.open()];
-  await salvageDatabase({ from, to, isWhole });
+  await salvageDatabase({ from, to, hasAllWrites });
   await Promise.all([from.close(), to.close()]);
   node.disk = fresh;
 }
@@ -89,11 +89,11 @@ test("a salvage that lost nothing needs no operator, but keeps the refusal of an
   const cluster = await VirtualCluster.open({ nodes: 1 });
   const n1 = cluster.node(1);
   await cluster.run(n1.put("k", "v"));
-  await salvage(n1, { isWhole: true });
+  await salvage(n1, { hasAllWrites: true });
   await restart(cluster, n1);
   expect(valueOf(await cluster.run(n1.get("k")))).toBe("v");
-  for (const isWhole of [false, true]) {
-    await salvage(n1, { isWhole });
+  for (const hasAllWrites of [false, true]) {
+    await salvage(n1, { hasAllWrites });
     await restart(cluster, n1);
     await expect(cluster.run(n1.get("k"))).rejects.toThrow(CAUSE);
   }

@@ -28,7 +28,7 @@ test.each(["failed on a full disk", "was overwritten by an older log state"])(
       state?: StorageWrite,
     ): Promise<void> => {
       const writes = state === undefined ? [] : [state];
-      await storage.batch([...writes, ...log.announce([], keys, [{ writes }]).writes], {
+      await storage.batch([...writes, ...log.stage([], keys, [{ writes }]).writes], {
         sync: true,
       });
       log.stored();
@@ -36,7 +36,7 @@ test.each(["failed on a full disk", "was overwritten by an older log state"])(
     await commit([], log.onConfig(CONFIG));
     if (fault === "failed on a full disk") {
       // `announce` numbers the entries and returns their writes, which are not stored here.
-      log.announce([], MORE_THAN_ONE_BLOCK, []);
+      log.stage([], MORE_THAN_ONE_BLOCK, []);
       await commit([KEY]);
     } else {
       // A state write that is prepared before the reservation, but stored after it.

@@ -326,9 +326,9 @@ describe("merging writes with the stored record", () => {
           // Returns the disk's contents. `choices` randomises durability and batch boundaries.
           const store = async (
             order: readonly Write[],
-            apartBytesMin: number,
+            separatedBytesMin: number,
           ): Promise<readonly string[]> => {
-            const harness = await ReplicaHarness.open({ recordCacheBytes, apartBytesMin });
+            const harness = await ReplicaHarness.open({ recordCacheBytes, separatedBytesMin });
             const responses: unknown[][] = [];
             for (const each of order) {
               responses.push(

@@ -94,7 +94,7 @@ describe("a data directory's actor id (the writer's identity in version vectors)
       const disk = new MemoryDisk();
       const first = await open(disk);
       const seen = new Set([first.directory.actor]);
-      await first.directory.renew();
+      await first.directory.renewActor();
       seen.add(first.directory.actor);
       const renewed = first.directory.actor;
       await first.end(how);
@@ -120,7 +120,7 @@ describe("a data directory's actor id (the writer's identity in version vectors)
     const { directory } = await open(disk);
     const before = directory.actor;
     disk.fail("batch", { kind: "no-space" });
-    await expect(directory.renew()).rejects.toMatchObject({ kind: "no-space" });
+    await expect(directory.renewActor()).rejects.toMatchObject({ kind: "no-space" });
     expect(directory.actor).toBe(before);
   });
 
@@ -249,7 +249,7 @@ describe("a data directory's identity", () => {
     const run = await open(disk);
     const { directory } = run;
     const id = directory.actor.slice(0, 16);
-    const renewal = directory.renew();
+    const renewal = directory.renewActor();
     expect(directory.actor).toBe(`${id}00000001`);
     await renewal;
     const renewed = directory.actor;
@@ -266,12 +266,12 @@ describe("a data directory's identity", () => {
     const { directory } = run;
     const before = directory.actor;
     disk.fail("batch");
-    await expect(directory.replace([{ key: utf8("mx"), value: utf8("1") }])).rejects.toThrow(
+    await expect(directory.replaceId([{ key: utf8("mx"), value: utf8("1") }])).rejects.toThrow(
       "injected",
     );
     expect(directory.actor).toBe(before);
     expect(disk.get(utf8("mx"))).toBeUndefined();
-    await directory.replace([{ key: utf8("mx"), value: utf8("1") }]);
+    await directory.replaceId([{ key: utf8("mx"), value: utf8("1") }]);
     expect(directory.actor).toMatch(/^[0-9a-f]{16}00000001$/);
     expect(directory.actor).not.toBe(before);
     const now = directory.actor.slice(0, 16);
@@ -503,7 +503,7 @@ describe("once an upgrade is finalised, the data directory", () => {
     const { directory } = await open(disk);
     const failed = directory.finalise([configEntry], () => Promise.reject(new Error("in doubt")));
     await expect(failed).rejects.toThrow("in doubt");
-    await directory.renew();
+    await directory.renewActor();
     expect(formatOf(disk)).toBe(2);
   });
 

@@ -37,7 +37,7 @@ test("a cached record does not keep the message that it arrived in", () => {
     const { bytes, versions } = received(key, value);
     const message = Buffer.alloc(2 ** 20);
     message.set(bytes);
-    cache.enterCommit(key, receivedRecord(key, message.subarray(0, bytes.length)));
+    cache.addCommitted(key, receivedRecord(key, message.subarray(0, bytes.length)));
     const kept = cache.lookUp(key)?.record;
     expect(kept?.versions).toEqual(versions);
     expect(kept?.bytes.buffer).not.toBe(message.buffer);
@@ -46,13 +46,13 @@ test("a cached record does not keep the message that it arrived in", () => {
 
 test("the cache tells an absent record and a record's metadata from a full record", () => {
   const [cache, absent, large] = [open(), keyOf("absent"), keyOf("large")];
-  cache.enterRead(absent, { kind: "full", record: undefined }, cache.ticket(absent));
+  cache.addRead(absent, { kind: "full", record: undefined }, cache.ticket(absent));
   expect(cache.lookUp(absent)).toEqual({ kind: "full", record: undefined });
 
   const record = received(large, "v".repeat(20_000));
   const metadata = decodeMetadataRecord(large, metadataBytes(large, record));
   assert(metadata.kind === "metadata");
-  cache.enterRead(large, { kind: "metadata", metadata }, cache.ticket(large));
+  cache.addRead(large, { kind: "metadata", metadata }, cache.ticket(large));
   expect(cache.lookUp(large)).toBeUndefined();
   const known = cache.lookUpMetadata(large);
   assert(known?.kind === "metadata");

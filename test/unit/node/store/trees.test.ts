@@ -29,7 +29,10 @@ const [KEY = "", OTHER = ""] = KEYS;
 // Starts a replica on the disk, after crashing any replica that was using it.
 async function open(disk = new MemoryDisk()): Promise<ReplicaHarness> {
   disk.kill();
-  const harness = await ReplicaHarness.open({ apartBytesMin: 200, commitQueueMax: 2_000 }, disk);
+  const harness = await ReplicaHarness.open(
+    { separatedBytesMin: 200, commitQueueMax: 2_000 },
+    disk,
+  );
   const { store, telemetry, time } = harness;
   const modules = {
     clock: time.clock(),

@@ -107,7 +107,7 @@ export async function readSynced(database: string): Promise<ReadonlyMap<number, 
 }
 
 /** Call this before a database is created, because it reuses the numbers of its predecessor's logs. */
-export function forgetSynced(database: string): Promise<void> {
+export function removeSyncWitness(database: string): Promise<void> {
   return rm(join(database, NAME), { force: true });
 }
 

@@ -23,7 +23,7 @@ const BYTES_PER_SECOND = { urgent: 128 * MiB, routine: 4 * MiB } as const;
 /** Why a pass runs. All but a routine one are urgent. */
 type Urgency = "routine" | "unverified" | "corruption";
 
-interface TableScrubberModules {
+interface TableVerifierModules {
   readonly clientLoad?: Pick<ClientLoad, "checkBusy">;
   readonly clock: Clock;
   readonly telemetry: Telemetry;
@@ -32,25 +32,25 @@ interface TableScrubberModules {
 }
 
 /** Verifies the tables of an open database: all of them periodically, and each once more after its compaction. */
-export class TableScrubber {
+export class TableVerifier {
   readonly #database: string;
-  readonly #modules: TableScrubberModules;
+  readonly #modules: TableVerifierModules;
   readonly #held: HeldTables;
   readonly #poller: Worker;
-  readonly #verifier: Worker;
+  readonly #passes: Worker;
   readonly #pacer: Pacer;
   readonly #polls = new SerialQueue();
   /** When each table that is not held yet was first seen. */
   #seenAt = new Map<number, Instant>();
   /** The tables that the next pass is limited to. */
   #unverified: readonly number[] | undefined;
-  #hurriedAt = -Infinity;
+  #lastUrgentAt = -Infinity;
   #urgency: Urgency = "routine";
   #nextUrgency: Urgency = "routine";
   #isDamaged = false;
   #hasWarned = false;
 
-  private constructor(database: string, held: HeldTables, modules: TableScrubberModules) {
+  private constructor(database: string, held: HeldTables, modules: TableVerifierModules) {
     this.#database = database;
     this.#modules = modules;
     this.#held = held;
@@ -58,8 +58,8 @@ export class TableScrubber {
     const poll = (): Promise<void> => this.#polls.run(() => this.#poll());
     this.#poller = new Worker(modules.clock, { run: poll, everyMs: POLL_MS, onError });
     const verify = (): Promise<void> => this.#verify();
-    this.#verifier = new Worker(modules.clock, { run: verify, everyMs: PASS_EVERY_MS, onError });
-    this.#pacer = new Pacer(this.#verifier, {
+    this.#passes = new Worker(modules.clock, { run: verify, everyMs: PASS_EVERY_MS, onError });
+    this.#pacer = new Pacer(this.#passes, {
       // Once a read has met corruption, finding it matters more than latency.
       clientLoad: {
         checkBusy: () => this.#urgency !== "corruption" && modules.clientLoad?.checkBusy() === true,
@@ -73,32 +73,32 @@ export class TableScrubber {
   static async open(
     database: string,
     { live }: CheckedTables,
-    modules: TableScrubberModules,
-  ): Promise<TableScrubber> {
-    const scrubber = new TableScrubber(database, await HeldTables.open(database), modules);
-    await scrubber.#hold(live);
-    return scrubber;
+    modules: TableVerifierModules,
+  ): Promise<TableVerifier> {
+    const verifier = new TableVerifier(database, await HeldTables.open(database), modules);
+    await verifier.#hold(live);
+    return verifier;
   }
 
   /** A pass needs no stored cursor, because every start verifies all tables. */
   start({ unverified }: CheckedTables): void {
     this.#poller.start();
-    this.#verifier.start();
+    this.#passes.start();
     if (unverified.length === 0) return;
     this.#unverified = unverified;
     this.#nextUrgency = "unverified";
-    this.#verifier.wake();
+    this.#passes.wake();
   }
 
   /** Verifies all tables soon and quickly. Corruption with valid checksums would repeat the call forever, so it is limited. */
-  hurry(): void {
+  verifyUrgently(): void {
     const now = this.#modules.clock.now();
-    if (now - this.#hurriedAt < PASS_EVERY_MS) return;
-    this.#hurriedAt = now;
+    if (now - this.#lastUrgentAt < PASS_EVERY_MS) return;
+    this.#lastUrgentAt = now;
     this.#urgency = "corruption";
     // The current pass may be past the corrupt table.
     this.#nextUrgency = "corruption";
-    this.#verifier.wake();
+    this.#passes.wake();
   }
 
   /** Call this before LevelDB reopens the database. It releases the tables that are not live, and holds no more for now. */
@@ -113,7 +113,7 @@ export class TableScrubber {
 
   /** Call this after LevelDB has closed the database. The links are removed, so that a copy does not double in size. */
   async close(): Promise<void> {
-    await Promise.all([this.#poller.close(), this.#verifier.close()]);
+    await Promise.all([this.#poller.close(), this.#passes.close()]);
     try {
       await this.#polls.run(() => this.#releaseDeleted());
       if (this.#isDamaged) return;
@@ -157,10 +157,10 @@ export class TableScrubber {
     this.#unverified = undefined;
     const pace = async (bytes: number): Promise<boolean> => {
       await this.#pacer.pace(bytes);
-      return !this.#verifier.isStopped;
+      return !this.#passes.isStopped;
     };
     for (const [number, name] of await filesIn(database, "table")) {
-      if (this.#verifier.isStopped) return;
+      if (this.#passes.isStopped) return;
       if (
         wanted?.includes(number) === false ||
         (await findTableDamage(database, name, pace)) === undefined
@@ -171,14 +171,14 @@ export class TableScrubber {
       const damage = await findTableDamage(database, name, pace);
       if (await isLive(database, number)) this.#report(damage);
     }
-    if (!this.#verifier.isStopped) await resetUnverifiedRuns(database);
+    if (!this.#passes.isStopped) await resetUnverifiedRuns(database);
   }
 
   #report(damage: string | undefined): void {
     if (damage === undefined || this.#isDamaged) return;
     this.#isDamaged = true;
     this.#poller.stop();
-    this.#verifier.stop();
+    this.#passes.stop();
     this.#modules.onDamage(damage);
   }
 

@@ -13,7 +13,7 @@ import {
 } from "./copier.ts";
 import type { Resync } from "./resync.ts";
 
-interface CopyingModules extends Omit<CopierModules, "missingPartitions" | "onCopied" | "scan"> {
+interface CopiersModules extends Omit<CopierModules, "missingPartitions" | "onCopied" | "scan"> {
   /** Called when this node has copied everything that its peers have. */
   readonly onCopied: () => Promise<void>;
   /** The partitions that a rebalance moves to this node. */
@@ -24,14 +24,14 @@ interface CopyingModules extends Omit<CopierModules, "missingPartitions" | "onCo
 }
 
 /** Runs two copiers: one for the resync of lost partitions, and one for inbound transfers. */
-export class Copying {
-  readonly #modules: CopyingModules;
-  readonly #lost: Copier;
-  readonly #inbound: Copier;
+export class Copiers {
+  readonly #modules: CopiersModules;
+  readonly #resyncCopier: Copier;
+  readonly #inboundCopier: Copier;
 
-  constructor(options: CopierOptions, modules: CopyingModules) {
+  constructor(options: CopierOptions, modules: CopiersModules) {
     const { inboundTransfers, clusterConfig, onCopied, resync, telemetry } = modules;
-    const copying: Omit<CopierModules, "missingPartitions"> = {
+    const shared: Omit<CopierModules, "missingPartitions"> = {
       ...modules,
       scan: (peer, scan, deadline) => {
         const info = modules.nodeInfoOf(peer);
@@ -46,8 +46,8 @@ export class Copying {
       },
     };
     this.#modules = modules;
-    this.#lost = new Copier(options, {
-      ...copying,
+    this.#resyncCopier = new Copier(options, {
+      ...shared,
       missingPartitions: resync.missingPartitions,
       onCopied: async ({ isLossAccepted }) => {
         telemetry.log.info({}, "resync complete: the data directory is in sync");
@@ -56,8 +56,8 @@ export class Copying {
         if (!isLossAccepted) await onCopied();
       },
     });
-    this.#inbound = new Copier(options, {
-      ...copying,
+    this.#inboundCopier = new Copier(options, {
+      ...shared,
       missingPartitions: inboundTransfers,
       onCopied: async () => {
         telemetry.log.info({}, "inbound transfer complete: all partitions are copied");
@@ -70,36 +70,36 @@ export class Copying {
 
   /** Called when there may be something to copy, or a peer to copy it from. */
   wake(): void {
-    this.#lost.wake();
-    this.#inbound.wake();
+    this.#resyncCopier.wake();
+    this.#inboundCopier.wake();
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.#lost.close(), this.#inbound.close()]);
+    await Promise.all([this.#resyncCopier.close(), this.#inboundCopier.close()]);
   }
 
   /** undefined unless an inbound transfer is copying. */
   get inboundProgress(): CopyView | undefined {
-    return this.#inbound.progress(this.#modules.inboundTransfers.left);
+    return this.#inboundCopier.progress(this.#modules.inboundTransfers.left);
   }
 
   get inboundBlockers(): readonly CopyBlocker[] {
     if (this.#modules.inboundTransfers.left === 0) return [];
-    return [...this.#inbound.obstacles].map(([node, why]) => ({ node, why }));
+    return [...this.#inboundCopier.blockers].map(([node, why]) => ({ node, why }));
   }
 
   /** The resync status, including the peers that block the copy. */
   get view(): ResyncView | undefined {
     const { view } = this.#modules.resync;
     if (view === undefined) return undefined;
-    const blockers = [...this.#lost.obstacles].map(([node, blocker]) => ({
+    const blockers = [...this.#resyncCopier.blockers].map(([node, blocker]) => ({
       node,
       what: `a copy of its partitions: ${blocker}`,
     }));
     return {
       ...view,
       awaited: [...view.awaited, ...blockers],
-      progress: this.#lost.progress(view.partitions),
+      progress: this.#resyncCopier.progress(view.partitions),
     };
   }
 }

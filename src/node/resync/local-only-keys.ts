@@ -12,7 +12,7 @@ import {
   recordKeyPrefix,
   type RecordKey,
 } from "../../core/record-key.ts";
-import { bucketOfBoth, isSourceOf, type Copy } from "../../core/resync/sources.ts";
+import { sharedBucket, isSourceOf, type Copy } from "../../core/resync/sources.ts";
 import { hasNoValue } from "../../core/version/gc-eligibility.ts";
 import { decodeMetadataRecord } from "../../core/version/metadata-record.ts";
 import { merge } from "../../core/version/merge.ts";
@@ -33,12 +33,12 @@ import { keyWatermark, mirrorOfKey } from "../../core/mirror/mirror.ts";
 import { changedAt } from "../../core/merkle/record-hash.ts";
 
 /** The page size for reading the local data directory. */
-const OWN_PAGE = { entriesMax: 1_000, bytesMax: 256 * 1024 };
+const LOCAL_PAGE = { entriesMax: 1_000, bytesMax: 256 * 1024 };
 
 /** Failures that do not block the copy: a corrupt record stays quarantined, and a newer release's record is kept. */
-const STAYS: ReadonlySet<string> = new Set(["damaged-record", "newer-record"]);
+const TOLERATED_FAILURES: ReadonlySet<string> = new Set(["damaged-record", "newer-record"]);
 
-export interface MissedKeysModules {
+export interface LocalOnlyKeysModules {
   readonly clusterConfig: () => ClusterConfig;
   readonly commits: Pick<CommitQueue, "maintain">;
   /** The highest write fence of any member. No record with a higher timestamp has ever been garbage-collected. */
@@ -64,17 +64,17 @@ interface Source {
 }
 
 /** A local key that a source lacks. A `siblings` key has a `correction`, and may differ only in some values. */
-interface Lacked {
+interface Difference {
   readonly key: RecordKey;
   correction?: Correction | undefined;
   /** In a mirrored `lww` bucket: the source lacks the local version, but has this earlier one. */
   older?: KvRecord | undefined;
 }
 
-/** What is stored locally, but not on any of the sources in `by`. */
-interface Missed extends Lacked {
+/** What is stored locally, but not on any of the sources in `lackedBy`. */
+interface Candidate extends Difference {
   readonly mode: Mode;
-  readonly by: Set<NodeId>;
+  readonly lackedBy: Set<NodeId>;
   /** The highest GC watermark of those sources. */
   watermark: HlcTimestamp;
 }
@@ -83,9 +83,9 @@ interface Missed extends Lacked {
  * Whether the partition may have keys that others have garbage-collected. False if it is empty, or GC has never run
  * and no name was reused.
  */
-export async function mayHoldCollected(
+export async function mayHaveCollectedKeys(
   partition: number,
-  { clusterConfig, highestFence, storage }: MissedKeysModules,
+  { clusterConfig, highestFence, storage }: LocalOnlyKeysModules,
 ): Promise<boolean> {
   const mayHaveReusedName = (clusterConfig().removals?.generations.size ?? 0) > 0;
   if (highestFence() === NO_TIMESTAMP && !mayHaveReusedName) return false;
@@ -99,35 +99,40 @@ export async function mayHoldCollected(
  * copied. Without this, a data directory that was rolled back would resurrect keys whose tombstones the other replicas
  * have garbage-collected.
  */
-export class MissedKeys {
+export class LocalOnlyKeys {
   readonly #self: NodeId;
-  readonly #modules: MissedKeysModules;
+  readonly #modules: LocalOnlyKeysModules;
   readonly #copy: Pick<Worker, "isStopped">;
-  readonly #missed = new Map<string, Missed>();
+  readonly #candidates = new Map<string, Candidate>();
 
-  constructor(self: NodeId, modules: MissedKeysModules, copy: Pick<Worker, "isStopped">) {
+  constructor(self: NodeId, modules: LocalOnlyKeysModules, copy: Pick<Worker, "isStopped">) {
     this.#self = self;
     this.#modules = modules;
     this.#copy = copy;
   }
 
   /** @returns false if the page lacks a local key and the source is out of sync, so that it may have lost the key. */
-  async note(page: Page, { peer, watermark }: Source): Promise<boolean> {
-    for await (const { key, correction, older } of this.#notIn(page)) {
+  async comparePage(page: Page, { peer, watermark }: Source): Promise<boolean> {
+    for await (const { key, correction, older } of this.#differences(page)) {
       const clusterConfig = this.#modules.clusterConfig();
       if (!isSourceOf(clusterConfig, key, peer)) continue;
-      const mode = bucketOfBoth(clusterConfig, key, [this.#self, peer])?.mode;
+      const mode = sharedBucket(clusterConfig, key, [this.#self, peer])?.mode;
       if (mode === undefined) continue;
       if (mode === "siblings" && !isFinal(clusterConfig, FEATURES["siblings-gc"].since)) continue;
       if (watermark === undefined && older !== undefined) continue;
       if (watermark === undefined) return false;
       const id = latin1Text(key);
-      const known: Missed = this.#missed.get(id) ?? { key, mode, by: new Set(), watermark };
+      const known: Candidate = this.#candidates.get(id) ?? {
+        key,
+        mode,
+        lackedBy: new Set(),
+        watermark,
+      };
       known.correction = correction && mergeCorrections(known.correction ?? correction, correction);
       if (older !== undefined) known.older = merge(key, known.older, older);
-      known.by.add(peer);
+      known.lackedBy.add(peer);
       known.watermark = Math.max(known.watermark, watermark) as HlcTimestamp;
-      this.#missed.set(id, known);
+      this.#candidates.set(id, known);
     }
     return true;
   }
@@ -143,67 +148,77 @@ export class MissedKeys {
    * @param isInbound the copy is an inbound transfer, not a resync
    * @returns false if a purge failed.
    */
-  async forget(
+  async purge(
     copied: ReadonlySet<NodeId>,
     { isInbound }: Pick<Copy, "isInbound">,
   ): Promise<boolean> {
     const { commits, clusterConfig, siblingsLimit } = this.#modules;
-    for (const missed of this.#missed.values()) {
-      const { key, mode, by } = missed;
+    for (const candidate of this.#candidates.values()) {
+      const { key, mode, lackedBy } = candidate;
       // While N is lowered, this node counts as one of its own sources, so the others need not have a decided value.
       if (mode === "strong" && isInbound && isSourceOf(clusterConfig(), key, this.#self)) continue;
       const sources = [...copied].filter((peer) => isSourceOf(clusterConfig(), key, peer));
-      if (!sources.every((peer) => by.has(peer))) continue;
+      if (!sources.every((peer) => lackedBy.has(peer))) continue;
       const createdAt = isInbound ? NO_TIMESTAMP : creationOf(clusterConfig(), key);
       const applied =
-        mode === "siblings" ? siblingsLimit.applied(missed.watermark) : missed.watermark;
+        mode === "siblings" ? siblingsLimit.applied(candidate.watermark) : candidate.watermark;
       const collected = keyWatermark(clusterConfig(), key, applied);
       const watermark = Math.max(collected, createdAt) as HlcTimestamp;
       if (createdAt > NO_TIMESTAMP) {
         const canPurge = (record: KvRecord): boolean => record.mode !== mode;
         const purged = await commits.maintain({ kind: "purge", key, canPurge });
-        if (purged.kind !== "ok" && !STAYS.has(purged.reason)) return false;
+        if (purged.kind !== "ok" && !TOLERATED_FAILURES.has(purged.reason)) return false;
       }
-      const response = await commits.maintain(removalOf({ ...missed, watermark }));
-      if (response.kind !== "ok" && !STAYS.has(response.reason)) return false;
+      const response = await commits.maintain(removalOf({ ...candidate, watermark }));
+      if (response.kind !== "ok" && !TOLERATED_FAILURES.has(response.reason)) return false;
     }
     return true;
   }
 
   /** The local keys in the page's range that the page lacks, and that are old enough to have been garbage-collected. */
-  async *#notIn({ partition, bucket, after, through, entries }: Page): AsyncIterable<Lacked> {
+  async *#differences({
+    partition,
+    bucket,
+    after,
+    through,
+    entries,
+  }: Page): AsyncIterable<Difference> {
     const { clusterConfig, highestFence, storage } = this.#modules;
-    const stored = new Map(entries.map(({ key, record }) => [latin1Text(key), record]));
-    const whole = rangeOf(partition, bucket);
+    const remoteRecords = new Map(entries.map(({ key, record }) => [latin1Text(key), record]));
+    const fullRange = rangeOf(partition, bucket);
     // The page's last key is included, because it may be an empty register.
-    const before = through === undefined ? whole.before : Uint8Array.of(...through, 0);
-    const range = { after: after ?? whole.after, before };
-    for await (const page of metadataPages(storage, range, OWN_PAGE)) {
+    const before = through === undefined ? fullRange.before : Uint8Array.of(...through, 0);
+    const range = { after: after ?? fullRange.after, before };
+    for await (const page of metadataPages(storage, range, LOCAL_PAGE)) {
       if (this.#copy.isStopped) return;
       for (const { key: bytes, value } of page) {
         const key = parseRecordKey(bytes);
         if (key === undefined) continue;
-        const theirs = stored.get(latin1Text(key));
+        const remote = remoteRecords.get(latin1Text(key));
         const fence = Math.max(highestFence(), creationOf(clusterConfig(), key)) as HlcTimestamp;
-        const hasKey = theirs !== undefined && theirs.mode !== "siblings";
-        const mayRevert = theirs?.mode === "lww" && mirrorOfKey(clusterConfig(), key) !== undefined;
-        if (hasKey && !mayRevert && !isEmptyRegister(theirs, highestFence())) continue;
+        const hasKey = remote !== undefined && remote.mode !== "siblings";
+        const mayRevert = remote?.mode === "lww" && mirrorOfKey(clusterConfig(), key) !== undefined;
+        if (hasKey && !mayRevert && !isEmptyRegister(remote, highestFence())) continue;
         const decoded = decodeMetadataRecord(key, value);
-        const own = decoded.kind === "metadata" ? decoded.record : undefined;
+        const local = decoded.kind === "metadata" ? decoded.record : undefined;
         if (mayRevert) {
           // The bytes are copied, so that the record does not keep its whole page in memory.
-          if (own?.mode === "lww" && own.timestamp > theirs.timestamp && own.timestamp <= fence)
-            yield { key, older: recordOf(key, copyBytes(theirs.bytes)) };
+          if (
+            local?.mode === "lww" &&
+            local.timestamp > remote.timestamp &&
+            local.timestamp <= fence
+          )
+            yield { key, older: recordOf(key, copyBytes(remote.bytes)) };
           continue;
         }
-        if (own?.mode === "siblings") {
-          const correction = correctionOf(own, theirs, fence);
+        if (local?.mode === "siblings") {
+          const correction = correctionOf(local, remote, fence);
           if (correction !== undefined) yield { key, correction };
           continue;
         }
-        const isMissed =
-          own?.mode === "strong" ? own.accepted > acceptedBy(theirs) : theirs === undefined;
-        if (isMissed && (own === undefined || changedAt(own) <= fence)) yield { key };
+        const isLocalOnly =
+          local?.mode === "strong" ? local.accepted > acceptedBy(remote) : remote === undefined;
+        if (isLocalOnly && (local === undefined || changedAt(local) <= fence)) yield { key };
       }
     }
   }
@@ -229,7 +244,7 @@ function acceptedBy(record: KvRecord | undefined): Ballot {
   return record?.mode === "strong" ? record.accepted : NO_BALLOT;
 }
 
-function removalOf({ key, mode, correction, older, watermark }: Missed): MaintenanceTask {
+function removalOf({ key, mode, correction, older, watermark }: Candidate): MaintenanceTask {
   if (older !== undefined) return { kind: "revert", key, record: older, watermark };
   if (correction !== undefined) return { kind: "correct", key, correction, watermark };
   const isOld = (record: KvRecord): boolean =>
