@@ -126,7 +126,7 @@ export class Coordinator implements Operations {
     this.#changeFeed = new ChangeFeed({
       ...shared,
       batches: this.#batches,
-      settle: (key, replicas, until) => this.#readAndRepair(key, replicas, { until }),
+      readAndRepair: (key, replicas, until) => this.#readAndRepair(key, replicas, { until }),
       isEnding: () => modules.watches.isEnded,
     });
     this.waitingWrites = new WaitingWrites({
@@ -303,9 +303,9 @@ export class Coordinator implements Operations {
 
   /** The change feeds as mirrors read them. Their repairs wait for no more replicas than they read. */
   recordFeed(scan: RecordFeedModules["scan"]): RecordFeed {
-    const settle: RecordFeedModules["settle"] = (key, replicas) =>
+    const readAndRepair: RecordFeedModules["readAndRepair"] = (key, replicas) =>
       this.#readAndRepair(key, replicas, { wMax: replicas });
-    return new RecordFeed({ ...this.#modules, changeFeed: this.#changeFeed, scan, settle });
+    return new RecordFeed({ ...this.#modules, changeFeed: this.#changeFeed, scan, readAndRepair });
   }
 
   batch(request: BatchRequest): Promise<readonly BatchResult[]> {

@@ -1,4 +1,3 @@
-import { AllResponses } from "../core/explain/all-responses.ts";
 import { explain } from "../core/explain/explanation.ts";
 import type { ReadResponse } from "../core/messages/response.ts";
 import type { ExplainResult } from "../ports/operations.ts";
@@ -6,6 +5,10 @@ import type { Timestamps } from "../ports/timestamps.ts";
 import type { Deadline } from "./rounds/deadline.ts";
 import { Round, type RoundModules } from "./rounds/round.ts";
 import type { Target } from "./target.ts";
+import type { ReplicaResponse } from "../core/response.ts";
+import { assert } from "../core/assert.ts";
+import type { NodeId } from "../core/ids.ts";
+import type { Verdict } from "../core/quorum/tally.ts";
 
 interface ExplainModules extends RoundModules {
   readonly timestamps: Timestamps;
@@ -39,3 +42,30 @@ export async function explainKey(
   const clock = modules.timestamps.reading();
   return { ...explain({ key, properties, clock, responses: responses.all() }), clock };
 }
+
+/** A quorum that waits for every replica, because an explanation also reports those that fail. */
+class AllResponses<T> {
+  readonly #replicas: readonly NodeId[];
+  readonly #responses = new Map<NodeId, ReplicaResponse<T>>();
+
+  constructor(replicas: readonly NodeId[]) {
+    this.#replicas = replicas;
+  }
+
+  add(node: NodeId, response: ReplicaResponse<T>): void {
+    assert(this.#replicas.includes(node), `${node} is not in the preference list`);
+    assert(!this.#responses.has(node), `second answer of ${node}`);
+    this.#responses.set(node, response);
+  }
+
+  verdict(): Verdict {
+    return this.#responses.size === this.#replicas.length ? "met" : "pending";
+  }
+
+  /** The responses in preference list order. A replica that has not responded yet counts as timed out. */
+  all(): ReadonlyMap<NodeId, ReplicaResponse<T>> {
+    return new Map(this.#replicas.map((node) => [node, this.#responses.get(node) ?? SILENT]));
+  }
+}
+
+const SILENT = { kind: "unknown", reason: "deadline" } as const;

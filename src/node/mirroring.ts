@@ -7,8 +7,8 @@ import type { BaseNodeParts } from "./base-node.ts";
 import type { Maintenance, MaintenanceOptions } from "./maintenance.ts";
 import { LocalSite } from "./mirror/local-site.ts";
 import { MirrorMember } from "./mirror/mirror-member.ts";
-import { MirrorService, type MirrorServiceModules } from "./mirror/mirror-service.ts";
-import { MirrorWorker, type MirrorWorkerModules } from "./mirror/mirror-worker.ts";
+import { MirrorService } from "./mirror/mirror-service.ts";
+import { MirrorWorker } from "./mirror/mirror-worker.ts";
 import { PeerSite } from "./mirror/peer-site.ts";
 import type { Ownership } from "./ownership.ts";
 import type { Store } from "./store/store.ts";
@@ -18,6 +18,7 @@ import type { LocalSequencer } from "../coordinator/sequencing/local-sequencer.t
 import type { Replicas } from "../ports/replicas.ts";
 import { requestPeer } from "./request-peer.ts";
 import { decodeScanResponse } from "../core/messages/response.ts";
+import type { MirrorModules, MirrorWorkerModules } from "./mirror/modules.ts";
 
 type CommonParts = Omit<BaseNodeParts, "mirrors">;
 
@@ -37,7 +38,7 @@ export function mirrorModulesOf(
   { environment, cluster, coordination: { coordinator }, changes }: CommonParts,
   member?: MirrorMember,
   resync?: Ownership["resync"],
-): MirrorServiceModules {
+): MirrorModules {
   const { transport } = cluster.membership;
   const feed = coordinator.recordFeed(async (peer, scan, deadline) => {
     const request = { kind: "scan", scan } as const;
@@ -53,8 +54,8 @@ export function mirrorModulesOf(
       ? { kind: "unknown", reason: "damaged-answer" }
       : { kind: "ok", value: page };
   });
-  const local = new LocalSite({ ...environment, transport, changes, member });
-  const peer = new PeerSite({ ...environment, feed });
+  const localSite = new LocalSite({ ...environment, transport, changes, member });
+  const peerSite = new PeerSite({ ...environment, feed });
   return {
     ...environment,
     ...cluster.guards,
@@ -62,8 +63,8 @@ export function mirrorModulesOf(
     configLease: cluster.membership.configLease,
     configManager: cluster.configManager,
     feed,
-    local,
-    peer,
+    localSite,
+    peerSite,
     operations: coordinator,
   };
 }

@@ -28,7 +28,7 @@ export function longestChangesRequest({
   );
   const clusterConfig = { finalisation: { release, identity: "0".repeat(16) } };
   const cursor = cursorText(
-    { followed: { bucket, prefix }, clusterConfig, members: ids },
+    { feed: { bucket, prefix }, clusterConfig, members: ids },
     {
       since: 1,
       fence: NO_TIMESTAMP,

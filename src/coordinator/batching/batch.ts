@@ -15,8 +15,7 @@ import { RESPONSE_BYTES_MAX, type ResponseBudget } from "../admission/response-b
 import { measureRead, measureWrite } from "../measure.ts";
 import type { ProtocolModules } from "../protocol.ts";
 import { forwardGroup } from "./forward-group.ts";
-import type { GroupRun } from "./group-run.ts";
-import type { Group, Indexed, Planner, ReadItem } from "./plan.ts";
+import type { GroupRun, Group, Indexed, Planner, ReadItem } from "./plan.ts";
 import { readGroup } from "./read-group.ts";
 import { writeGroup } from "./write-group.ts";
 
@@ -87,7 +86,7 @@ export class Batch {
       this.results[at] = result;
       if (result.kind === "failed") keys.errors.push(result.error);
     };
-    const drop: GroupRun["drop"] = (key, size) => {
+    const runAsSingle: GroupRun["runAsSingle"] = (key, size) => {
       dropped.add(key.at);
       admission.release(keys);
       this.#startSingle(key, size);
@@ -100,14 +99,14 @@ export class Batch {
     try {
       const facts = { op, mode, key: undefined, keys, request, timeoutMs, begun, refused } as const;
       await admission.run(facts, async (deadline) => {
-        await rounds(group, { deadline, settle, drop }, this.#modules);
+        await rounds(group, { deadline, settle, runAsSingle }, this.#modules);
         if (!needsLease || keys.errors.length === keys.count) return;
         const outcome = op === "read" ? refused : "unknown";
         const leaseCheck = checkLease({ version, outcome, until: deadline.endsAt }, this.#modules);
         if (leaseCheck !== undefined) await leaseCheck;
       });
     } catch (error) {
-      failure = known(error, telemetry);
+      failure = asKvError(error, telemetry);
     }
     telemetry.metrics.batchItems.with("grouped").add(keys.count);
     telemetry.metrics.batchItems.with("dropped").add(dropped.size);
@@ -158,18 +157,18 @@ export class Batch {
         this.results[at] = { kind: "read", result };
       }
     } catch (error) {
-      this.results[at] = { kind: "failed", error: known(error, telemetry) };
+      this.results[at] = { kind: "failed", error: asKvError(error, telemetry) };
     }
   }
 
   /** The wait has no timer of its own, because the reads ahead of it end at the same deadline. */
   async #readLarge(item: ReadItem): Promise<ReadResult> {
-    const slots = (this.#largeReads ??= new ByteBudget(LARGE_READS_MAX));
-    if (!slots.enter(1)) await new Promise<void>((resolve) => slots.wait(1, resolve));
+    const limit = (this.#largeReads ??= new ByteBudget(LARGE_READS_MAX));
+    if (!limit.enter(1)) await new Promise<void>((resolve) => limit.wait(1, resolve));
     try {
       return await this.#read(item);
     } finally {
-      slots.leave(1);
+      limit.leave(1);
     }
   }
 
@@ -214,7 +213,7 @@ export function sizeOf({ version, siblings }: ReadResult): number {
 /**
  * Converts an unexpected exception to `internal`, so that a bug in one item does not hide the results of the others.
  */
-function known(error: unknown, { log }: Telemetry): KvError {
+function asKvError(error: unknown, { log }: Telemetry): KvError {
   if (error instanceof KvError) return error;
   log.error({ err: error }, "internal error in a batch item");
   return new KvError(

@@ -40,8 +40,8 @@ export class Batches {
       singleReads: new AdmissionQueue(reads, new ByteBudget(SINGLE_READS_MAX), modules),
     };
     this.#itemsMax = Math.ceil(options.operationsMax * OPERATIONS_SHARE);
-    const about = { ...options, bound: "batchesMax", what: "batches" };
-    this.#queue = new AdmissionQueue(about, new ByteBudget(this.#itemsMax), modules);
+    const batchLimits = { ...options, bound: "batchesMax", what: "batches" };
+    this.#queue = new AdmissionQueue(batchLimits, new ByteBudget(this.#itemsMax), modules);
   }
 
   run(request: BatchRequest): Promise<readonly BatchResult[]> {
@@ -64,20 +64,20 @@ export class Batches {
     }
     const run = async (leftMs: number | undefined): Promise<readonly BatchResult[]> => {
       const batch = new Batch(clock.now() + admission.timeoutMs(leftMs), this.#modules);
-      const turn = { user, waitMsMax: admission.timeoutMs(leftMs) / 2 };
+      const pacing = { user, waitMsMax: admission.timeoutMs(leftMs) / 2 };
       const indexed = items.map((item, at) => ({ at, item }));
       // There is more than one part only if `operationsMax` is very low.
       for (let at = 0; at < items.length; at += this.#itemsMax) {
         const part = indexed.slice(at, at + this.#itemsMax);
         if (admission.pacer.mustPace(user))
-          await admission.pacer.pace(part, turn, (slice) => batch.run(slice));
+          await admission.pacer.pace(part, pacing, (slice) => batch.run(slice));
         else await batch.run(part);
       }
       return batch.results;
     };
     return this.#queue.run({ size: items.length, timeoutMs, refused, user }, (leftMs) =>
-      responseBudget.run({ reads, timeoutMs: leftMs, refused, user }, (stillMs) =>
-        writeBudget.run({ size, timeoutMs: stillMs, refused, user }, run),
+      responseBudget.run({ reads, timeoutMs: leftMs, refused, user }, (remainingMs) =>
+        writeBudget.run({ size, timeoutMs: remainingMs, refused, user }, run),
       ),
     );
   }

@@ -11,8 +11,7 @@ import type { Forwarding, ProtocolModules, WriteOperation } from "../protocol.ts
 import { PROTOCOLS } from "../protocols.ts";
 import { attemptOf, sequencerRequestOf, type ForwardPlan } from "../rounds/forward.ts";
 import { GroupRound, type Ended, type SubgroupQuorum } from "../rounds/group-round.ts";
-import type { GroupRun } from "./group-run.ts";
-import type { Group, GroupedKey, WriteItem } from "./plan.ts";
+import type { GroupRun, Group, GroupedKey, WriteItem } from "./plan.ts";
 
 interface Forward {
   readonly key: GroupedKey<WriteItem>;
@@ -42,7 +41,7 @@ export async function forwardGroup(
     const plan = mayReturnValue(item) ? undefined : planOf(operation, forwarding, modules);
     const sequencer = plan && forwarding.orderOf(plan, modules)[0];
     if (plan === undefined || sequencer === undefined) {
-      run.drop(key);
+      run.runAsSingle(key);
       continue;
     }
     const request = sequencerRequestOf(plan, sequencer, replicas);
@@ -94,8 +93,8 @@ function settle(
     try {
       const attempt = attemptOf(plan, quorum, end, selector);
       if (attempt.kind === "refused")
-        run.drop({ at: key.at, item: { ...key.item, refusedBy: replicas[0] } });
-      else if (attempt.kind === "locked") run.drop(key);
+        run.runAsSingle({ at: key.at, item: { ...key.item, refusedBy: replicas[0] } });
+      else if (attempt.kind === "locked") run.runAsSingle(key);
       else
         run.settle(key, {
           kind: "write",

@@ -3,10 +3,11 @@ import { KvError } from "../../core/errors.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { dependsOnConfig, type ReplicaSet } from "../../core/layout/replica-set.ts";
 import { GROUP_BYTES_MAX, GROUPED_VALUE_BYTES_MAX } from "../../core/limits/batch-limits.ts";
-import type { BatchItem } from "../../ports/operations.ts";
+import type { BatchItem, BatchResult } from "../../ports/operations.ts";
 import { quorumOf, targetOf, type Target } from "../target.ts";
 import { isWritable } from "../../core/mirror/mirror.ts";
 import { labelOfWrite, type OperationLabel } from "../../core/key-operations.ts";
+import type { Deadline } from "../rounds/deadline.ts";
 
 export type ReadItem = Extract<BatchItem, { kind: "read" }>;
 export type WriteItem = Extract<BatchItem, { kind: "write" }>;
@@ -39,6 +40,18 @@ export interface Group<I extends BatchItem = BatchItem> {
   readonly quorumSize: number;
   readonly durability: Durability | undefined;
   valueBytes: number;
+}
+
+/** An admitted group, as its rounds see it. They call either `settle` or `runAsSingle` for each key, unless they throw. */
+export interface GroupRun {
+  readonly deadline: Deadline;
+  settle(key: Indexed, result: BatchResult): void;
+  /**
+   * Starts the item as a single operation. A write must not have been sent with a timestamp.
+   *
+   * @param size for a read, whether a replica has shown that its value is small
+   */
+  runAsSingle(key: Indexed<BatchItem>, size?: "small" | "unknown"): void;
 }
 
 interface BatchPlan {

@@ -8,8 +8,7 @@ import { PROTOCOLS } from "../protocols.ts";
 import { readFailure } from "../rounds/quorum-read.ts";
 import { cachedCosts, queryOrder } from "../rounds/round.ts";
 import { GroupRound, type Ended, type SubgroupQuorum } from "../rounds/group-round.ts";
-import type { GroupRun } from "./group-run.ts";
-import type { Group, ReadItem, Subgroup } from "./plan.ts";
+import type { GroupRun, Group, ReadItem, Subgroup } from "./plan.ts";
 
 type Found = ReadResponse | DigestResponse;
 
@@ -73,7 +72,7 @@ export function readGroup(
       const isSmall = responses.some(
         ({ response }) => response.kind === "ok" && "record" in response.value,
       );
-      run.drop(key, isSmall ? "small" : "unknown");
+      run.runAsSingle(key, isSmall ? "small" : "unknown");
     });
   }
 

@@ -86,8 +86,8 @@ export async function replicateGroup<W extends PlannedRecord>(
       const { plan, record } = write;
       if (end === "met") return onEnd(write, quorum.acked - plan.extra);
       const failed = messages.flatMap(({ node, response }) => {
-        const own = responseAt(response, at);
-        return own.kind === "ok" ? [] : [{ node, failure: own.reason }];
+        const keyResponse = responseAt(response, at);
+        return keyResponse.kind === "ok" ? [] : [{ node, failure: keyResponse.reason }];
       });
       const { timestamp } = record;
       onEnd(write, replicationFailure(plan, { end, quorum, timestamp, failed }));

@@ -24,8 +24,7 @@ import {
 import { connectionFailure, writeFailure, type WritePlan } from "../rounds/replicate.ts";
 import { cachedCosts, queryOrder } from "../rounds/round.ts";
 import { GroupRound, type Ended, type SubgroupQuorum } from "../rounds/group-round.ts";
-import type { GroupRun } from "./group-run.ts";
-import type { Group, GroupedKey, WriteItem } from "./plan.ts";
+import type { GroupRun, Group, GroupedKey, WriteItem } from "./plan.ts";
 import { replicateGroup, SubgroupWrite, type PlannedRecord } from "./replicate-group.ts";
 import type { Dot } from "../../core/version/dot.ts";
 import { checkRetries, type StoredRetry } from "./fence-group.ts";
@@ -152,7 +151,7 @@ async function writeQueried(
 ): Promise<void> {
   const quorums: SubgroupWrite<KeyRecord>[] = [];
   for (const each of ended) {
-    const queried = connected(newWrites(each, run), run, modules);
+    const queried = ifConnected(newWrites(each, run), run, modules);
     const writes = queried.map(({ assigned, attempt, grouped, key, plan, query }) => ({
       attempt,
       grouped,
@@ -172,7 +171,7 @@ async function writeQueried(
     const written = { kind: "write", result: { version, context: undefined, quorum } } as const;
     if (attempt === undefined || plan.isRetry !== true) return run.settle(grouped, written);
     const onChecked = (isSafe: boolean): void =>
-      isSafe ? run.settle(grouped, written) : run.drop(grouped);
+      isSafe ? run.settle(grouped, written) : run.runAsSingle(grouped);
     retries.push({ plan, tag: attempt.tag, timestamp, onChecked });
   });
   if (retries.length > 0) await checkRetries(retries, run.deadline, modules);
@@ -195,19 +194,22 @@ function newWrites(
       const { contentHash } = plan.identity;
       // After an earlier attempt, no failure may report that the write was not applied.
       const isRetry = query.witnesses.some(({ write }) => write.contentHash === contentHash);
-      run.drop({ at, item: isRetry ? { ...item, attempt: Math.max(2, item.attempt) } : item });
+      run.runAsSingle({
+        at,
+        item: isRetry ? { ...item, attempt: Math.max(2, item.attempt) } : item,
+      });
     } else {
       const isUnmarkedRetry = query.hasRival && plan.isRetry !== true;
       if (query.verdict() === "met" && !isUnmarkedRetry && !needsSecondQuery(plan, query, assigned))
         return true;
-      run.drop(grouped);
+      run.runAsSingle(grouped);
     }
     return false;
   });
 }
 
 /** Fails the writes of one subgroup unless W of its replicas are connected. */
-function connected(
+function ifConnected(
   writes: readonly KeyWrite[],
   run: GroupRun,
   modules: ProtocolModules,

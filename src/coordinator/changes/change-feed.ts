@@ -48,12 +48,11 @@ const RESTART_MS_MAX = 60_000;
 /** Safety margin for nodes that disagree on which tombstones have been garbage-collected. */
 const GC_MARGIN_MS = 60_000;
 
-interface ChangeFeedModules extends Omit<ChangesModules, "settle">, ReadValuesModules {
+interface ChangeFeedModules extends ChangesModules, ReadValuesModules {
   readonly admission: Admission;
   readonly clusterConfig: () => ClusterConfig;
   readonly subscribers: WaitingSubscribers;
   readonly awaitLease: AdmissionModules["awaitLease"];
-  readonly settle: ChangesModules["settle"];
   readonly telemetry: Telemetry;
   /** The node is stopping. */
   readonly isEnding: () => boolean;
@@ -68,7 +67,7 @@ export class ChangeFeed {
   readonly #tailers: LogTailers;
   readonly #values: ChangeValues;
   /** When each unresponsive member first failed to respond. */
-  readonly #silentSince = new Map<NodeId, Instant>();
+  readonly #unresponsiveSince = new Map<NodeId, Instant>();
 
   constructor(modules: ChangeFeedModules) {
     this.#modules = modules;
@@ -132,13 +131,13 @@ export class ChangeFeed {
     const facts = { op: "changes", mode, key: undefined } as const;
     const requested = { ...facts, request, timeoutMs, begun, refused: "not-applied" } as const;
     return admission.run(requested, async (deadline) => {
-      const followed = { bucket, prefix: request.prefix };
+      const feed = { bucket, prefix: request.prefix };
       const { version } = clusterConfig();
-      const fill: ChangesPlan["fill"] = async (changes) =>
+      const addValues: ChangesPlan["addValues"] = async (changes) =>
         request.withValues
           ? this.#values.add(changes, request, admission.timeoutMs(timeoutMs))
           : changes;
-      const plan = planOf(clusterConfig(), { followed, limit: request.limit, deadline, fill });
+      const plan = planOf(clusterConfig(), { feed, limit: request.limit, deadline, addValues });
       const { changes, cursor, start, isCurrent } = await this.#next(request.since, plan);
       const outcome = "not-applied";
       await checkLease({ version, outcome, until: deadline.endsAt }, this.#modules);
@@ -169,11 +168,11 @@ export class ChangeFeed {
     // Partitions have moved away from the members in the cursor, so the snapshot must restart.
     if (snapshot !== undefined && !canSnapshot(cursor, plan))
       return this.#restartSnapshot(cursor, plan);
-    const { page, silent } = await this.#attempt(cursor, plan);
+    const { page, unresponsive } = await this.#attempt(cursor, plan);
     if (page !== undefined) return page;
     // A snapshot that already uses every member would gain nothing from a restart.
     const canRestart = snapshot === undefined || plan.members.some((node) => !members.has(node));
-    if (!canRestart || this.#mayBeRestarting(silent)) throw unavailable(silent);
+    if (!canRestart || this.#mayBeRestarting(unresponsive)) throw unavailable(unresponsive);
     return this.#restartSnapshot(cursor, plan);
   }
 
@@ -183,14 +182,14 @@ export class ChangeFeed {
   async #restartSnapshot(cursor: ChangeCursor, plan: ChangesPlan): Promise<ChangesPage> {
     const { fence } = cursor.snapshot?.hasCopy === false ? cursor.snapshot : cursor;
     this.#checkAge({ fence }, plan);
-    const again = await snapshotStart({ plan, hasCopy: true, isNow: false }, this.#modules);
+    const restarted = await snapshotStart({ plan, hasCopy: true, isNow: false }, this.#modules);
     this.#checkAge({ fence }, plan);
-    return this.#firstPage({ ...again, fence }, plan);
+    return this.#firstPage({ ...restarted, fence }, plan);
   }
 
   async #firstPage(cursor: ChangeCursor, plan: ChangesPlan): Promise<ChangesPage> {
-    const { page, silent } = await this.#attempt(cursor, plan);
-    if (page === undefined) throw unavailable(silent);
+    const { page, unresponsive } = await this.#attempt(cursor, plan);
+    if (page === undefined) throw unavailable(unresponsive);
     return page;
   }
 
@@ -202,18 +201,20 @@ export class ChangeFeed {
         : snapshotPage({ ...cursor, snapshot }, plan, this.#modules)));
     // A page that succeeds without a member must not restart the wait of the subscribers that need it.
     for (const node of attempt.queried) {
-      if (!attempt.silent.includes(node)) this.#silentSince.delete(node);
+      if (!attempt.unresponsive.includes(node)) this.#unresponsiveSince.delete(node);
     }
     return attempt;
   }
 
   /** Whether any unresponsive member has been down so briefly that it may just be restarting. */
-  #mayBeRestarting(silent: readonly NodeId[]): boolean {
+  #mayBeRestarting(unresponsive: readonly NodeId[]): boolean {
     const now = this.#modules.clock.now();
-    for (const node of silent) {
-      if (!this.#silentSince.has(node)) this.#silentSince.set(node, now);
+    for (const node of unresponsive) {
+      if (!this.#unresponsiveSince.has(node)) this.#unresponsiveSince.set(node, now);
     }
-    return silent.some((node) => now - (this.#silentSince.get(node) ?? now) < RESTART_MS_MAX);
+    return unresponsive.some(
+      (node) => now - (this.#unresponsiveSince.get(node) ?? now) < RESTART_MS_MAX,
+    );
   }
 
   /**
@@ -230,7 +231,7 @@ export class ChangeFeed {
   }
 }
 
-function unavailable(silent: readonly NodeId[]): KvError {
-  const detail = `too few members can serve the change feed (${silent.join(", ")} cannot be reached)`;
+function unavailable(unresponsive: readonly NodeId[]): KvError {
+  const detail = `too few members can serve the change feed (${unresponsive.join(", ")} cannot be reached)`;
   return new KvError("read-unavailable", detail);
 }

@@ -12,12 +12,12 @@ import type { Replicas } from "../../ports/replicas.ts";
 import type { Timestamps } from "../../ports/timestamps.ts";
 import type { Deadline } from "../rounds/deadline.ts";
 import { propertiesOf } from "../target.ts";
-import type { ResolveModules } from "./resolve-changes.ts";
+import type { ReadAndRepair } from "./resolve-changes.ts";
 import type { Mirror } from "../../core/mirror/mirror.ts";
 
 /** The parameters for building one change feed page. */
 export interface ChangesPlan extends CursorScope {
-  readonly followed: CursorScope["followed"] & PlacedBucket;
+  readonly feed: CursorScope["feed"] & PlacedBucket;
   /** The version of the cluster configuration that enabled the bucket's change feed. */
   readonly since: number;
   readonly replicasOf: (partition: number) => ReplicaSet;
@@ -29,13 +29,14 @@ export interface ChangesPlan extends CursorScope {
   readonly deletesKeptMs: number;
   readonly deadline: Deadline;
   /** Adds values if they were requested. Returns the first changes, as many as fit into the page: at least one. */
-  readonly fill: (changes: readonly Change[]) => Promise<readonly Change[]>;
+  readonly addValues: (changes: readonly Change[]) => Promise<readonly Change[]>;
 }
 
-export interface ChangesModules extends ResolveModules {
+export interface ChangesModules {
   readonly clock: Clock;
   /** The cluster GC watermark: all replicas agree up to this timestamp. */
   readonly clusterWatermark: () => HlcTimestamp;
+  readonly readAndRepair: ReadAndRepair;
   readonly replicas: Replicas;
   readonly timestamps: Pick<Timestamps, "latest">;
 }
@@ -57,20 +58,20 @@ export interface PageAttempt {
   readonly page: ChangesPage | undefined;
   /** The members that were queried, and those of them that did not respond. */
   readonly queried: readonly NodeId[];
-  readonly silent: readonly NodeId[];
+  readonly unresponsive: readonly NodeId[];
 }
 
-type Places = Pick<ChangesPlan, "replicasOf" | "members">;
+type Placement = Pick<ChangesPlan, "replicasOf" | "members">;
 
 /** Caches replica sets, since many subscribers use the same cluster configuration. */
-const PLACES = new WeakMap<ClusterConfig, Map<BucketName, Places>>();
+const PLACEMENTS = new WeakMap<ClusterConfig, Map<BucketName, Placement>>();
 
 /** @throws KvError `bucket-not-found`, `changes-off` */
 export function planOf(
   clusterConfig: ClusterConfig,
-  { followed, ...bounds }: Pick<ChangesPlan, "followed" | "limit" | "deadline" | "fill">,
+  { feed, ...bounds }: Pick<ChangesPlan, "feed" | "limit" | "deadline" | "addValues">,
 ): ChangesPlan {
-  const { bucket } = followed;
+  const { bucket } = feed;
   const {
     changesSince: since,
     deletesKeptSeconds,
@@ -80,21 +81,21 @@ export function planOf(
     const detail = `bucket '${bucket}' has no change feed: its property 'changes' is off`;
     throw new KvError("changes-off", detail);
   }
-  const ofConfig = PLACES.get(clusterConfig) ?? new Map<BucketName, Places>();
-  const places = ofConfig.get(bucket) ?? placesOf(clusterConfig, bucket);
-  PLACES.set(clusterConfig, ofConfig.set(bucket, places));
+  const ofConfig = PLACEMENTS.get(clusterConfig) ?? new Map<BucketName, Placement>();
+  const placement = ofConfig.get(bucket) ?? placementOf(clusterConfig, bucket);
+  PLACEMENTS.set(clusterConfig, ofConfig.set(bucket, placement));
   return {
-    followed: { ...followed, partitionSegments },
+    feed: { ...feed, partitionSegments },
     clusterConfig,
     since,
     mirror: clusterConfig.mirrors?.get(bucket),
-    ...places,
+    ...placement,
     ...bounds,
     deletesKeptMs: 1_000 * deletesKeptSeconds,
   };
 }
 
-function placesOf(clusterConfig: ClusterConfig, bucket: BucketName): Places {
+function placementOf(clusterConfig: ClusterConfig, bucket: BucketName): Placement {
   const properties = propertiesOf(clusterConfig, bucket);
   const sets = Array.from({ length: PARTITION_COUNT }, (_, partition) =>
     clusterConfig.layout.replicaSet(partition, properties),

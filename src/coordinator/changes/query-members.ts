@@ -70,14 +70,14 @@ export function queryMembers<T>(
   { clock, replicas }: { readonly clock: Clock; readonly replicas: Replicas },
 ): Promise<ReadonlyMap<NodeId, T>> {
   const responses = new Map<NodeId, T>();
-  const open = new Set(nodes);
+  const pending = new Set(nodes);
   const retries = new Map<NodeId, Timer>();
-  let isLate = false;
+  let maySkipStragglers = false;
   let isEnded = false;
   return new Promise((resolve) => {
     const timer = clock.after(stragglerMs, () => {
-      isLate = true;
-      look();
+      maySkipStragglers = true;
+      endIfEnough();
     });
     const end = (): void => {
       isEnded = true;
@@ -86,8 +86,8 @@ export function queryMembers<T>(
       deadline.onPass(undefined);
       resolve(responses);
     };
-    const look = (): void => {
-      if (open.size === 0 || (isLate && isEnough(responses))) end();
+    const endIfEnough = (): void => {
+      if (pending.size === 0 || (maySkipStragglers && isEnough(responses))) end();
     };
     deadline.onPass(end);
     if (deadline.passed || nodes.length === 0) return end();
@@ -101,9 +101,9 @@ export function queryMembers<T>(
           );
           return;
         }
-        open.delete(node);
+        pending.delete(node);
         if (response.kind === "ok") responses.set(node, response.value);
-        look();
+        endIfEnough();
       });
     };
     for (const node of nodes) send(node);

@@ -1,9 +1,7 @@
 import type { ChangeCursor } from "../../core/changes/change-cursor.ts";
-import { partitionsMissed, type Counts } from "../../core/changes/coverage.ts";
-import { sharesOf, without, type LogShare } from "../../core/changes/share.ts";
-import type { ReplicaVersions } from "../../core/changes/replica-versions.ts";
+import { uncoveredPartitions, type Coverage } from "../../core/changes/coverage.ts";
+import { sliceLogs, sliceBefore, type LogSlice } from "../../core/changes/log-slice.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
-import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
 import {
   LOG_ENTRIES_MAX,
@@ -11,15 +9,9 @@ import {
   type LogPosition,
   type LogRequest,
 } from "../../core/messages/changes.ts";
-import {
-  keyOfRecordKey,
-  partitionOfRecordKey,
-  recordKey,
-  type RecordKey,
-} from "../../core/record-key.ts";
-import type { KvRecord } from "../../core/version/record.ts";
+import { keyOfRecordKey } from "../../core/record-key.ts";
 import { queryLogs, isLogStarting } from "./query-members.ts";
-import { lookUp } from "./look-up.ts";
+import { collectVersions } from "./collect-versions.ts";
 import type { ChangesModules, ChangesPlan, PageAttempt } from "./plan.ts";
 import { readsUntil, resolveChanges } from "./resolve-changes.ts";
 import { bucketWatermark } from "../../core/mirror/mirror.ts";
@@ -41,11 +33,11 @@ export async function readLogs(
     withMetadata: true,
   });
   const queried = plan.members;
-  const silent = queried.filter((node) => !responses.has(node));
-  if (partitionsMissed(plan.replicasOf, countsIn(responses)).length > 0)
-    return { page: undefined, queried, silent };
-  const shares = sharesOf(responses, plan.limit);
-  const { replicaVersions, clock } = await collectVersions(shares, {
+  const unresponsive = queried.filter((node) => !responses.has(node));
+  if (uncoveredPartitions(plan.replicasOf, coverageOf(responses)).length > 0)
+    return { page: undefined, queried, unresponsive };
+  const slices = sliceLogs(responses, plan.limit);
+  const { replicaVersions, clock } = await collectVersions(slices, {
     responses,
     plan,
     modules,
@@ -59,30 +51,30 @@ export async function readLogs(
       mirror: plan.mirror,
       until: readsUntil(plan.deadline, modules.clock),
     },
-    modules,
+    modules.readAndRepair,
   );
-  const [failure] = resolved.open.values();
+  const [failure] = resolved.unresolved.values();
   if (resolved.changes.length === 0 && failure !== undefined) throw failure;
-  const changes = await plan.fill(resolved.changes);
+  const changes = await plan.addValues(resolved.changes);
   // The cursor must not pass a key that is left out of the page.
-  const unread = [...resolved.open.keys()].map(keyOfRecordKey);
+  const unread = [...resolved.unresolved.keys()].map(keyOfRecordKey);
   const excess = resolved.changes.slice(changes.length).map(({ key }) => key);
-  const open = new Set([...unread, ...excess].map((key) => latin1Text(key)));
-  const done = new Map([...shares].map(([node, share]) => [node, without(share, open)]));
-  const isCurrent = [...done.values()].every(({ ended }) => ended);
+  const leftOut = new Set([...unread, ...excess].map((key) => latin1Text(key)));
+  const consumed = new Map([...slices].map(([node, slice]) => [node, sliceBefore(slice, leftOut)]));
+  const isCurrent = [...consumed.values()].every(({ ended }) => ended);
   const page = {
     changes,
     cursor: {
       since: plan.since,
       fence: isCurrent && clusterWatermark > cursor.fence ? clusterWatermark : cursor.fence,
-      members: positionsAfter(cursor, responses, done),
+      members: positionsAfter(cursor, responses, consumed),
     },
     isCurrent,
   };
-  return { page, queried, silent };
+  return { page, queried, unresponsive };
 }
 
-export function countsIn(responses: ReadonlyMap<NodeId, LogResponse>): Counts {
+export function coverageOf(responses: ReadonlyMap<NodeId, LogResponse>): Coverage {
   return new Map(
     [...responses].flatMap(([node, { counts, through }]) =>
       through === undefined ? [] : [[node, counts] as const],
@@ -92,18 +84,18 @@ export function countsIn(responses: ReadonlyMap<NodeId, LogResponse>): Counts {
 
 export function requestLogs(
   cursor: ChangeCursor,
-  { followed, since, replicasOf, members, deadline }: ChangesPlan,
+  { feed, since, replicasOf, members, deadline }: ChangesPlan,
   modules: ChangesModules,
   {
     stragglerMs,
-    isEnough = (responses) => partitionsMissed(replicasOf, countsIn(responses)).length === 0,
+    isEnough = (responses) => uncoveredPartitions(replicasOf, coverageOf(responses)).length === 0,
     ...wanted
   }: Pick<LogRequest, "entriesMax" | "withMetadata" | "withoutMirrored"> & {
     readonly stragglerMs?: number;
     readonly isEnough?: ((responses: ReadonlyMap<NodeId, LogResponse>) => boolean) | undefined;
   },
 ): Promise<ReadonlyMap<NodeId, LogResponse>> {
-  const request = { ...followed, since, fence: cursor.fence, ...wanted };
+  const request = { ...feed, since, fence: cursor.fence, ...wanted };
   return queryLogs<LogResponse>(
     {
       isRetried: isLogStarting,
@@ -126,69 +118,13 @@ export function requestLogs(
 export function positionsAfter(
   cursor: ChangeCursor,
   responses: ReadonlyMap<NodeId, LogResponse>,
-  done: ReadonlyMap<NodeId, LogShare>,
+  consumed: ReadonlyMap<NodeId, LogSlice>,
 ): ReadonlyMap<NodeId, LogPosition> {
   const members = new Map(cursor.members);
   for (const [node, { directory }] of responses) {
-    const share = done.get(node);
-    if (share === undefined) members.delete(node);
-    else members.set(node, { directory, number: share.through });
+    const slice = consumed.get(node);
+    if (slice === undefined) members.delete(node);
+    else members.set(node, { directory, number: slice.through });
   }
   return members;
-}
-
-interface Known {
-  readonly key: RecordKey;
-  readonly records: Map<NodeId, KvRecord | undefined>;
-}
-
-/** Collects the replicas' record metadata for every key that appears in any of the logs. */
-async function collectVersions(
-  shares: ReadonlyMap<NodeId, LogShare>,
-  args: {
-    readonly responses: ReadonlyMap<NodeId, LogResponse>;
-    readonly plan: ChangesPlan;
-    readonly modules: ChangesModules;
-  },
-): Promise<{ readonly replicaVersions: readonly ReplicaVersions[]; readonly clock: HlcTimestamp }> {
-  const { responses, plan, modules } = args;
-  const { bucket, partitionSegments } = plan.followed;
-  const known = new Map<string, Known>();
-  // Interleave the logs, so that a truncated page advances in all of them.
-  const interleaved = [...shares]
-    .flatMap(([node, { entries }]) => entries.map((entry, rank) => ({ node, entry, rank })))
-    .toSorted((a, b) => a.rank - b.rank);
-  for (const { node, entry } of interleaved) {
-    const { key, metadata } = entry;
-    const id = latin1Text(key);
-    const one = known.get(id) ?? {
-      key: recordKey(bucket, key, partitionSegments),
-      records: new Map(),
-    };
-    known.set(id, one);
-    // A previous owner of the partition may still have a stale record.
-    const isReplica = plan.replicasOf(partitionOfRecordKey(one.key)).list.includes(node);
-    if (isReplica && metadata !== "unknown") one.records.set(node, metadata);
-  }
-  const wanted = new Map<NodeId, RecordKey[]>();
-  for (const { key, records } of known.values()) {
-    const partition = partitionOfRecordKey(key);
-    for (const node of plan.replicasOf(partition).list) {
-      if (records.has(node) || responses.get(node)?.counts.has(partition) !== true) continue;
-      wanted.set(node, [...(wanted.get(node) ?? []), key]);
-    }
-  }
-  const { deadline } = plan;
-  const looked = await lookUp(plan.followed, wanted, { ...modules, deadline });
-  for (const [node, records] of looked.records) {
-    for (const [id, metadata] of records) known.get(id)?.records.set(node, metadata);
-  }
-  const clocks = [...responses.values()].map(({ clock }) => clock);
-  return {
-    replicaVersions: [...known.values()].map(({ key, records }) => ({
-      key,
-      records: [...records.values()],
-    })),
-    clock: Math.max(NO_TIMESTAMP, looked.clock, ...clocks) as HlcTimestamp,
-  };
 }

@@ -1,14 +1,14 @@
 import { holdersNeeded } from "../../core/changes/coverage.ts";
 import {
   covers,
-  isSettled,
+  isStable,
   mergedOf,
   type ReplicaVersions,
 } from "../../core/changes/replica-versions.ts";
 import { KvError } from "../../core/errors.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { ReplicaSet } from "../../core/layout/replica-set.ts";
-import { hasLapsed, type Mirror } from "../../core/mirror/mirror.ts";
+import { hidesExpiredLease, type Mirror } from "../../core/mirror/mirror.ts";
 import { keyOfRecordKey, partitionOfRecordKey, type RecordKey } from "../../core/record-key.ts";
 import { withoutValue } from "../../core/version/metadata-record.ts";
 import type { KvRecord } from "../../core/version/record.ts";
@@ -27,14 +27,12 @@ export function readsUntil({ endsAt }: { readonly endsAt: Instant }, clock: Cloc
   return Math.max(endsAt, clock.now() + READS_MS_MIN);
 }
 
-export interface ResolveModules {
-  /** Reads the key from this many replicas, with read repair. @throws KvError as a read does */
-  readonly settle: (
-    key: RecordKey,
-    replicas: number,
-    until?: Instant,
-  ) => Promise<KvRecord | undefined>;
-}
+/** Reads the key from this many replicas, with read repair. @throws KvError as a read does */
+export type ReadAndRepair = (
+  key: RecordKey,
+  replicas: number,
+  until?: Instant,
+) => Promise<KvRecord | undefined>;
 
 interface ResolvePlan {
   readonly replicasOf: (partition: number) => ReplicaSet;
@@ -48,7 +46,7 @@ interface ResolvePlan {
 export interface ResolvedChanges {
   readonly changes: readonly Change[];
   /** Keys whose state cannot be determined at the moment, with the cause. */
-  readonly open: ReadonlyMap<RecordKey, KvError>;
+  readonly unresolved: ReadonlyMap<RecordKey, KvError>;
 }
 
 /**
@@ -58,32 +56,32 @@ export interface ResolvedChanges {
 export async function resolveChanges(
   replicaVersions: readonly ReplicaVersions[],
   { replicasOf, now, mirror, until }: ResolvePlan,
-  { settle }: ResolveModules,
+  readAndRepair: ReadAndRepair,
 ): Promise<ResolvedChanges> {
   const changes = new Map<RecordKey, Change>();
-  const open = new Map<RecordKey, KvError>();
-  const due: (ReplicaVersions & { readonly holders: number })[] = [];
+  const unresolved = new Map<RecordKey, KvError>();
+  const toRead: (ReplicaVersions & { readonly holders: number })[] = [];
   const changeOf = ({ key }: ReplicaVersions, record: KvRecord | undefined): Change => {
     const { version, expired, siblings } = viewOf(record, now);
     return {
       key: keyOfRecordKey(key),
       version: version && withoutValue(version),
-      expired: expired || hasLapsed(mirror, record, now),
+      expired: expired || hidesExpiredLease(mirror, record, now),
       siblings: siblings.map(withoutValue),
     };
   };
   for (const versions of replicaVersions) {
     const holders = holdersNeeded(replicasOf(partitionOfRecordKey(versions.key)));
     const merged = mergedOf(versions);
-    const isKnown = isSettled(versions, holders, now) && !needsValues(merged, now);
+    const isKnown = isStable(versions, holders, now) && !needsValues(merged, now);
     if (isKnown) changes.set(versions.key, changeOf(versions, merged));
-    else due.push({ ...versions, holders });
+    else toRead.push({ ...versions, holders });
   }
-  const read = async (versions: (typeof due)[number]): Promise<void> => {
+  const read = async (versions: (typeof toRead)[number]): Promise<void> => {
     const { key, holders, records } = versions;
     try {
       // A normal read could use fewer replicas, but the version that they agree on might exist only on their disks.
-      const found = await settle(key, Math.max(records.length, holders), until);
+      const found = await readAndRepair(key, Math.max(records.length, holders), until);
       if (!covers(found, versions)) {
         throw new KvError(
           "read-unconfirmed",
@@ -93,13 +91,13 @@ export async function resolveChanges(
       changes.set(key, changeOf(versions, found));
     } catch (error) {
       if (!(error instanceof KvError)) throw error;
-      open.set(key, error);
+      unresolved.set(key, error);
     }
   };
-  const rest = due.values();
+  const rest = toRead.values();
   const work = async (): Promise<void> => {
     for (const versions of rest) await read(versions);
   };
-  await Promise.all(Array.from({ length: Math.min(READS_MAX, due.length) }, work));
-  return { changes: replicaVersions.flatMap(({ key }) => changes.get(key) ?? []), open };
+  await Promise.all(Array.from({ length: Math.min(READS_MAX, toRead.length) }, work));
+  return { changes: replicaVersions.flatMap(({ key }) => changes.get(key) ?? []), unresolved };
 }

@@ -10,7 +10,7 @@ import type { ChangesRequest, ChangesResult } from "../../ports/operations.ts";
 export class SharedResponses {
   readonly #clock: Clock;
   readonly #budget: ByteBudget;
-  readonly #due = new Map<string, Promise<ChangesResult>>();
+  readonly #waiting = new Map<string, Promise<ChangesResult>>();
 
   constructor(concurrencyMax: number, { clock }: { readonly clock: Clock }) {
     this.#clock = clock;
@@ -21,16 +21,16 @@ export class SharedResponses {
   respond(
     request: ChangesRequest,
     gatherMs: number,
-    make: () => Promise<ChangesResult>,
+    buildPage: () => Promise<ChangesResult>,
   ): Promise<ChangesResult> {
     const query = requestKeyOf(request);
-    const due = this.#due.get(query);
-    if (due !== undefined) return due;
+    const waiting = this.#waiting.get(query);
+    if (waiting !== undefined) return waiting;
     const response = this.#waitForCapacity(request, gatherMs).then(async () => {
-      this.#due.delete(query);
-      return this.#runAndRelease(request, make);
+      this.#waiting.delete(query);
+      return this.#runAndRelease(request, buildPage);
     });
-    this.#due.set(query, response);
+    this.#waiting.set(query, response);
     return response;
   }
 
@@ -40,9 +40,9 @@ export class SharedResponses {
       await new Promise<void>((resolve) => this.#budget.wait(1, resolve, user));
   }
 
-  async #runAndRelease<T>({ user }: ChangesRequest, make: () => Promise<T>): Promise<T> {
+  async #runAndRelease<T>({ user }: ChangesRequest, buildPage: () => Promise<T>): Promise<T> {
     try {
-      return await make();
+      return await buildPage();
     } finally {
       this.#budget.leave(1, user);
     }

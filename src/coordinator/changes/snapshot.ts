@@ -1,5 +1,5 @@
 import type { SnapshotProgress, ChangeCursor } from "../../core/changes/change-cursor.ts";
-import { membersNeeded, partitionsMissed } from "../../core/changes/coverage.ts";
+import { membersNeeded, uncoveredPartitions } from "../../core/changes/coverage.ts";
 import { mergedOf, type ReplicaVersions } from "../../core/changes/replica-versions.ts";
 import { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
@@ -14,9 +14,9 @@ import type { KvRecord } from "../../core/version/record.ts";
 import { isLive } from "../../core/version/view.ts";
 import { queryLogs, queryMembers, isLogStarting } from "./query-members.ts";
 import type { ChangesModules, ChangesPlan, PageAttempt } from "./plan.ts";
-import { countsIn } from "./read-logs.ts";
+import { coverageOf } from "./read-logs.ts";
 import { readsUntil, resolveChanges } from "./resolve-changes.ts";
-import { bucketWatermark, hasLapsed } from "../../core/mirror/mirror.ts";
+import { bucketWatermark, hidesExpiredLease } from "../../core/mirror/mirror.ts";
 
 /** Minimum entries requested per replica group. Keys are spread by hash, so a group may have more than its share. */
 const ENTRIES_MIN = 16;
@@ -34,9 +34,9 @@ export async function snapshotStart(
   { plan, hasCopy, isNow }: { readonly plan: ChangesPlan; hasCopy: boolean; isNow: boolean },
   modules: ChangesModules,
 ): Promise<ChangeCursor> {
-  const { followed, since, members: nodes, replicasOf, deadline } = plan;
-  const known = bucketWatermark(plan.mirror, modules.clusterWatermark());
-  const request = { ...followed, since, fence: NO_TIMESTAMP, entriesMax: 0, withMetadata: false };
+  const { feed, since, members: nodes, replicasOf, deadline } = plan;
+  const localWatermark = bucketWatermark(plan.mirror, modules.clusterWatermark());
+  const request = { ...feed, since, fence: NO_TIMESTAMP, entriesMax: 0, withMetadata: false };
   const responses = await queryLogs<LogResponse>(
     {
       isRetried: isLogStarting,
@@ -44,14 +44,14 @@ export async function snapshotStart(
       deadline,
       send: (replica, _, onResponse) =>
         replica.log({ ...request, position: "end" }, deadline.at, onResponse),
-      isEnough: (responses) => partitionsMissed(replicasOf, countsIn(responses)).length === 0,
+      isEnough: (responses) => uncoveredPartitions(replicasOf, coverageOf(responses)).length === 0,
     },
     modules,
   );
-  const missed = partitionsMissed(replicasOf, countsIn(responses));
-  if (missed.length > 0) throw tooFew(missed.length);
+  const uncovered = uncoveredPartitions(replicasOf, coverageOf(responses));
+  if (uncovered.length > 0) throw tooFew(uncovered.length);
   const watermarks = [...responses.values()].map(({ clusterWatermark }) => clusterWatermark);
-  const fence = Math.max(known, ...watermarks) as HlcTimestamp;
+  const fence = Math.max(localWatermark, ...watermarks) as HlcTimestamp;
   const members = new Map(
     [...responses].flatMap(([node, { directory, through }]) =>
       through === undefined ? [] : [[node, { directory, number: through }] as const],
@@ -65,7 +65,7 @@ export async function snapshotStart(
 export function canSnapshot({ members }: ChangeCursor, { replicasOf }: ChangesPlan): boolean {
   const everywhere = new Set(Array.from({ length: PARTITION_COUNT }, (_, at) => at));
   const queried = new Map([...members.keys()].map((node) => [node, everywhere] as const));
-  return partitionsMissed(replicasOf, queried).length === 0;
+  return uncoveredPartitions(replicasOf, queried).length === 0;
 }
 
 /**
@@ -80,47 +80,47 @@ export async function snapshotPage(
   modules: ChangesModules,
 ): Promise<PageAttempt> {
   const { snapshot, since } = cursor;
-  const { bucket, partitionSegments } = plan.followed;
+  const { bucket, partitionSegments } = plan.feed;
   const { replicasOf, limit, mirror } = plan;
   const queried = (partition: number): readonly NodeId[] =>
     replicasOf(partition).list.filter((node) => cursor.members.has(node));
   const groups = replicaGroups(queried, (partition) => replicasOf(partition).n);
   const pages = await queryGroups(groups, { snapshot, plan }, modules);
   const failed = new Set(pages.flatMap((page) => page.failed));
-  const attempt = { queried: [...cursor.members.keys()], silent: [...failed] };
+  const attempt = { queried: [...cursor.members.keys()], unresponsive: [...failed] };
   if (!pages.every(({ hasQuorum }) => hasQuorum)) return { ...attempt, page: undefined };
   const members = new Map([...cursor.members].filter(([node]) => !failed.has(node)));
   const { entries, through } = mergePages(pages);
-  const some = entries.slice(0, limit);
+  const listed = entries.slice(0, limit);
   const now = modules.timestamps.latest(
     Math.max(...pages.map(({ clock }) => clock)) as HlcTimestamp,
   );
-  const replicaVersions = some.flatMap(({ key, values }) =>
+  const replicaVersions = listed.flatMap(({ key, values }) =>
     values.map((records): ReplicaVersions => ({
       key: recordKey(bucket, key, partitionSegments),
       records,
     })),
   );
   // A subscriber without a copy does not need deleted or expired keys.
-  const isChanged = (versions: ReplicaVersions): boolean => {
+  const isWanted = (versions: ReplicaVersions): boolean => {
     const merged = mergedOf(versions);
     if (snapshot.hasCopy) return true;
-    return merged !== undefined && isLive(merged, now) && !hasLapsed(mirror, merged, now);
+    return merged !== undefined && isLive(merged, now) && !hidesExpiredLease(mirror, merged, now);
   };
-  const { changes: all, open } = await resolveChanges(
-    replicaVersions.filter(isChanged),
+  const { changes: all, unresolved } = await resolveChanges(
+    replicaVersions.filter(isWanted),
     { replicasOf, now, mirror, until: readsUntil(plan.deadline, modules.clock) },
-    modules,
+    modules.readAndRepair,
   );
-  const [failure] = open.values();
+  const [failure] = unresolved.values();
   if (failure !== undefined) throw failure;
-  const changes = await plan.fill(all);
-  const lastListed = some.length < entries.length ? some.at(-1)?.key : through;
+  const changes = await plan.addValues(all);
+  const lastListed = listed.length < entries.length ? listed.at(-1)?.key : through;
   const after = changes.length < all.length ? changes.at(-1)?.key : lastListed;
-  const isOver = after === undefined;
+  const isLastPage = after === undefined;
   const page = {
     changes,
-    cursor: isOver
+    cursor: isLastPage
       ? { since, fence: snapshot.fence, members }
       : { ...cursor, members, snapshot: { ...snapshot, after } },
     isCurrent: false,
@@ -144,14 +144,14 @@ async function queryGroups(
   query: SnapshotQuery,
   modules: ChangesModules,
 ): Promise<readonly GroupPage[]> {
-  const { followed, limit } = query.plan;
+  const { feed, limit } = query.plan;
   const pages = await Promise.all(
     groups.map((group) => {
       const wanted = Math.ceil((1.5 * limit * group.partitions.length) / PARTITION_COUNT);
       return queryGroup(group, { ...query, wanted }, modules);
     }),
   );
-  if (followed.partitionSegments === undefined || groups.length === 1) return pages;
+  if (feed.partitionSegments === undefined || groups.length === 1) return pages;
   // The keys of a large partition key are all in one group, whose share would end the page early.
   for (let count = 0; count < REQUERIES_MAX; count++) {
     const { entries, through } = mergePages(pages);
@@ -172,9 +172,9 @@ async function queryGroup(
   { snapshot, plan, wanted }: SnapshotQuery & { readonly wanted: number },
   modules: ChangesModules,
 ): Promise<GroupPage> {
-  const { deadline, followed, replicasOf } = plan;
+  const { deadline, feed, replicasOf } = plan;
   const entriesMax = Math.min(LIST_ENTRIES_MAX, Math.max(ENTRIES_MIN, wanted));
-  const range = { ...followed, after: snapshot.after };
+  const range = { ...feed, after: snapshot.after };
   const needed = membersNeeded(replicasOf(partitions[0] ?? 0));
   const responses = await queryMembers<ListResponse>(
     {

@@ -3,7 +3,7 @@ import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import type { Key, NodeId } from "../../core/ids.ts";
 import { isWithin, orderOf, type KeyRange } from "../../core/listing/key-range.ts";
 import type { ListedSizes } from "../../core/listing/listed-metadata.ts";
-import { mergeLive, resolveDoubtful } from "../../core/listing/merge-live.ts";
+import { mergeLive, resolveDisputed } from "../../core/listing/merge-live.ts";
 import {
   mergePages,
   type MergedPages,
@@ -118,14 +118,14 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
     const order = orderOf(this.#plan.range);
     const merged = mergeLive(live.quorum.pages, order);
     const first = listingOf(live.quorum, merged);
-    const { doubtful: keys } = merged;
+    const { disputed: keys } = merged;
     if (keys.length === 0) return first;
-    const looked = await this.#query(connected, { entriesMax: keys.length, keys }, modules);
-    if (looked.end === "deadline") throw this.#failure(looked);
-    if (looked.end !== "met") return undefined;
+    const lookedUp = await this.#query(connected, { entriesMax: keys.length, keys }, modules);
+    if (lookedUp.end === "deadline") throw this.#failure(lookedUp);
+    if (lookedUp.end !== "met") return undefined;
     const listing = listingOf(
-      looked.quorum,
-      resolveDoubtful(merged, mergePages(looked.quorum.pages, order), order),
+      lookedUp.quorum,
+      resolveDisputed(merged, mergePages(lookedUp.quorum.pages, order), order),
     );
     return { ...listing, acked: Math.min(listing.acked, first.acked) };
   }

@@ -31,12 +31,15 @@ export async function listValues(
   const begun = clock.now();
   const timeoutMs = admission.timeoutMs(request.timeoutMs);
   const listed = await listings.list(request);
-  const { known = [] } = listed;
-  const unknown = listed.keys.filter((_, at) => known[at] === undefined);
-  const knownBytes = known.reduce((sum, it) => sum + (it?.version?.content?.value.length ?? 0), 0);
-  const bytesMax = VALUES_BYTES_MAX - knownBytes;
+  const { listedValues = [] } = listed;
+  const keysToRead = listed.keys.filter((_, at) => listedValues[at] === undefined);
+  const listedBytes = listedValues.reduce(
+    (sum, it) => sum + (it?.version?.content?.value.length ?? 0),
+    0,
+  );
+  const bytesMax = VALUES_BYTES_MAX - listedBytes;
   const read = await readValues(
-    unknown.map((key) => ({
+    keysToRead.map((key) => ({
       kind: "read",
       bucket,
       key,
@@ -50,11 +53,11 @@ export async function listValues(
     { bytesMax, lastBatchAt: begun + timeoutMs / 2, endsAt: begun + timeoutMs },
     modules,
   ).catch((error: unknown) => {
-    if (known[0] === undefined || !(error instanceof KvError)) throw error;
+    if (listedValues[0] === undefined || !(error instanceof KvError)) throw error;
     return [];
   });
   const rest = read.values();
-  const all = listed.keys.map((_, at) => known[at] ?? rest.next().value);
+  const all = listed.keys.map((_, at) => listedValues[at] ?? rest.next().value);
   const results = all.includes(undefined) ? all.slice(0, all.indexOf(undefined)) : all;
   const keys = listed.keys.filter((_, at) => hasValue(results[at]));
   const values = results.filter(hasValue);

@@ -7,7 +7,7 @@ import type { ListedMetadata } from "../../core/listing/listed-metadata.ts";
 import { agreedRecord } from "../../core/listing/listed-values.ts";
 import { LIST_ENTRIES_MAX, mergePages } from "../../core/listing/merge-pages.ts";
 import { replicaGroups, type ReplicaGroup } from "../../core/listing/replica-groups.ts";
-import { hasLapsed, type Mirror } from "../../core/mirror/mirror.ts";
+import { hidesExpiredLease, type Mirror } from "../../core/mirror/mirror.ts";
 import { isInSegment, type ListSegment } from "../../core/partition.ts";
 import { recordKey } from "../../core/record-key.ts";
 import { merge } from "../../core/version/merge.ts";
@@ -97,8 +97,8 @@ export async function list(plan: ListPlan, modules: ListModules): Promise<Listed
     await queryFurther(groups, { wanted: page.entriesWanted, isSkewed }, modules);
     page.add(groups);
     // A short page with a cursor is a success; a full page that comes too late is a failure.
-    const isSpent = rounds >= ROUNDS_MAX && page.keys.length > 0;
-    if (page.isOver || isSpent || clock.now() > halfway) return page;
+    const isOutOfRounds = rounds >= ROUNDS_MAX && page.keys.length > 0;
+    if (page.isOver || isOutOfRounds || clock.now() > halfway) return page;
   }
 }
 
@@ -151,7 +151,7 @@ class Page implements ListedPage {
   isOver = false;
   #bytes = 0;
   /** Keys examined, including deleted and expired ones. */
-  #seen = 0;
+  #examined = 0;
   readonly #plan: ListPlan;
   readonly #timestamps: Timestamps;
 
@@ -163,7 +163,7 @@ class Page implements ListedPage {
   /** The number of keys still missing, scaled by the proportion of deleted and expired keys seen so far. */
   get entriesWanted(): number {
     const missing = this.#plan.limit - this.keys.length;
-    const perKey = Math.max(1, this.#seen / Math.max(1, this.keys.length));
+    const perKey = Math.max(1, this.#examined / Math.max(1, this.keys.length));
     return Math.min(LIST_ENTRIES_MAX, Math.max(ENTRIES_MIN, Math.ceil(missing * perKey)));
   }
 
@@ -178,13 +178,13 @@ class Page implements ListedPage {
     const { entries, through } = mergePages(groups, orderOf(this.#plan.range));
     for (const [at, { key, values }] of entries.entries()) {
       this.last = key;
-      this.#seen += 1;
+      this.#examined += 1;
       // A key belongs to one partition, and so to one group.
       const [records = []] = values;
       const agreed = agreedRecord(records);
       const merged = agreed ?? this.#merged(key, records);
       if (merged === undefined || !isLive(merged, now)) continue;
-      if (hasLapsed(this.#plan.mirror, merged, now)) continue;
+      if (hidesExpiredLease(this.#plan.mirror, merged, now)) continue;
       this.keys.push(key);
       if (sizes !== undefined) this.metadata.push(sizes.metadataOf(key, merged, now));
       if (withValues === true) this.views.push(agreed && viewOf(agreed, now));

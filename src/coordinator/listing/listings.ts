@@ -42,7 +42,7 @@ interface ListingClass {
 
 export interface Listed extends ListResult {
   /** With `withValues`, for each key: its value if the replicas listed it, or undefined if it must still be read. */
-  readonly known?: readonly (ReadResult | undefined)[] | undefined;
+  readonly listedValues?: readonly (ReadResult | undefined)[] | undefined;
 }
 
 /** Lists buckets page by page. It keeps no state between pages: the client carries the cursor. */
@@ -146,7 +146,7 @@ export class Listings {
         session: session === undefined ? undefined : sessions.tokenOf(session),
         quorum,
         work,
-        known: withValues ? views.map((view) => view && resultOf(view, quorum)) : undefined,
+        listedValues: withValues ? views.map((view) => view && resultOf(view, quorum)) : undefined,
       };
     };
     return concurrency.run(request.user, () => admission.run(facts, page));

@@ -38,13 +38,13 @@ interface LogPage {
  * - One witness is too few, because an old disk can hold an undelivered write before the cursor's position.
  */
 export async function deliveredRecords(
-  { logs: first, records, stored, readLogs }: LogPage,
+  { logs: firstLogs, records, stored, readLogs }: LogPage,
   { replicasOf }: Pick<ChangesPlan, "replicasOf">,
   clock: Clock,
 ): Promise<ReadonlySet<KeyedRecord>> {
   const until = clock.now() + LOOKAHEAD_MS_MAX;
   const delivered = new Set<KeyedRecord>();
-  let open = records.map((each) => {
+  let candidates = records.map((each) => {
     const partition = partitionOfRecordKey(each.key);
     const replicas = replicasOf(partition);
     // The replicas that are copying a partition come last.
@@ -55,25 +55,30 @@ export async function deliveredRecords(
     const needed = membersNeeded(replicas) - replicas.extra;
     return { each, name: latin1Text(keyOfRecordKey(each.key)), partition, witnesses, needed };
   });
-  for (let pages = 0, logs = first; ; pages++) {
+  for (let pages = 0, logs = firstLogs; ; pages++) {
     const positions = new Map<NodeId, LogPosition>();
     const names = new Map<NodeId, ReadonlySet<string>>();
     for (const [node, { directory, entries, through }] of logs) {
-      if (through === undefined || directory !== first.get(node)?.directory) continue;
+      if (through === undefined || directory !== firstLogs.get(node)?.directory) continue;
       positions.set(node, { directory, number: through });
       names.set(node, new Set(entries.map(({ key }) => latin1Text(key))));
     }
-    for (const one of open) {
-      one.witnesses = one.witnesses.filter(
+    for (const candidate of candidates) {
+      candidate.witnesses = candidate.witnesses.filter(
         (node) =>
-          names.get(node)?.has(one.name) === false && logs.get(node)?.counts.has(one.partition),
+          names.get(node)?.has(candidate.name) === false &&
+          logs.get(node)?.counts.has(candidate.partition),
       );
-      const ended = one.witnesses.filter((node) => logs.get(node)?.ended);
-      if (pages > 0 && ended.length >= one.needed) delivered.add(one.each);
+      const ended = candidate.witnesses.filter((node) => logs.get(node)?.ended);
+      if (pages > 0 && ended.length >= candidate.needed) delivered.add(candidate.each);
     }
-    open = open.filter((one) => one.witnesses.length >= one.needed && !delivered.has(one.each));
+    candidates = candidates.filter(
+      (candidate) =>
+        candidate.witnesses.length >= candidate.needed && !delivered.has(candidate.each),
+    );
     const isWorthwhile =
-      open.length > 0 && (pages === 0 || open.length + delivered.size > records.length / 2);
+      candidates.length > 0 &&
+      (pages === 0 || candidates.length + delivered.size > records.length / 2);
     if (!isWorthwhile || pages === LOOKAHEAD_PAGES_MAX || clock.now() > until) return delivered;
     logs = await readLogs(positions);
   }

@@ -1,6 +1,6 @@
 import type { ChangeCursor } from "../../core/changes/change-cursor.ts";
-import { membersNeeded, partitionsMissed } from "../../core/changes/coverage.ts";
-import { without, type LogShare } from "../../core/changes/share.ts";
+import { membersNeeded, uncoveredPartitions } from "../../core/changes/coverage.ts";
+import { sliceBefore, type LogSlice } from "../../core/changes/log-slice.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
 import { hasCode } from "../../core/errors.ts";
 import type { NodeId } from "../../core/ids.ts";
@@ -9,7 +9,7 @@ import { bucketWatermark } from "../../core/mirror/mirror.ts";
 import type { KeyedRecord } from "../../core/mirror/site-messages.ts";
 import { keyOfRecordKey, recordKey, type RecordKey } from "../../core/record-key.ts";
 import type { ChangesModules, ChangesPlan, PageAttempt } from "../changes/plan.ts";
-import { countsIn, positionsAfter, requestLogs } from "../changes/read-logs.ts";
+import { coverageOf, positionsAfter, requestLogs } from "../changes/read-logs.ts";
 import { snapshotStart } from "../changes/snapshot.ts";
 import { deliveredRecords, type Logs } from "./delivered-records.ts";
 import { readRecords, type ReplicaRecords } from "./read-records.ts";
@@ -34,29 +34,30 @@ export async function readLogRecords(
   const { members: queried, mirror, replicasOf } = plan;
   const watermark = bucketWatermark(mirror, modules.clusterWatermark());
   const responses = await requestNames(cursor, plan, modules);
-  const silent = queried.filter((node) => !responses.has(node));
-  const counts = countsIn(responses);
-  if (partitionsMissed(replicasOf, counts).length > 0) return { page: undefined, queried, silent };
-  const missed = partitionsMissed(completeQuorums, counts);
-  const haveResponded = missed
+  const unresponsive = queried.filter((node) => !responses.has(node));
+  const coverage = coverageOf(responses);
+  if (uncoveredPartitions(replicasOf, coverage).length > 0)
+    return { page: undefined, queried, unresponsive };
+  const uncovered = uncoveredPartitions(completeQuorums, coverage);
+  const haveResponded = uncovered
     .map(completeQuorums)
     .every((set) => set.list.filter((node) => responses.has(node)).length >= membersNeeded(set));
   // A member that is in sync but cannot resume from the cursor rejoins it through a snapshot.
-  if (missed.length > 0 && haveResponded && (await areInSync(plan, completeQuorums, modules)))
-    return { page: undefined, queried, silent };
+  if (uncovered.length > 0 && haveResponded && (await areInSync(plan, completeQuorums, modules)))
+    return { page: undefined, queried, unresponsive };
 
-  const { done, unreadable } = await readEntries(cursor, responses, plan, records, modules);
-  const ended = new Map([...counts].filter(([node]) => done.get(node)?.ended === true));
-  const isAtEnd = partitionsMissed(replicasOf, ended).length === 0;
-  const isCurrent = isAtEnd && partitionsMissed(completeQuorums, ended).length === 0;
-  const missing = missed.flatMap((partition) =>
-    completeQuorums(partition).list.filter((node) => counts.get(node)?.has(partition) !== true),
+  const { consumed, unreadable } = await readEntries(cursor, responses, plan, records, modules);
+  const ended = new Map([...coverage].filter(([node]) => consumed.get(node)?.ended === true));
+  const isAtEnd = uncoveredPartitions(replicasOf, ended).length === 0;
+  const isCurrent = isAtEnd && uncoveredPartitions(completeQuorums, ended).length === 0;
+  const missing = uncovered.flatMap((partition) =>
+    completeQuorums(partition).list.filter((node) => coverage.get(node)?.has(partition) !== true),
   );
   if (!isCurrent) missing.push(...unreadable);
   const missingMembers = isAtEnd && missing.length > 0 ? [...new Set(missing)] : undefined;
   const fence = isCurrent && watermark > cursor.fence ? watermark : cursor.fence;
-  const next = { since: plan.since, fence, members: positionsAfter(cursor, responses, done) };
-  return { page: { changes: [], cursor: next, isCurrent, missingMembers }, queried, silent };
+  const next = { since: plan.since, fence, members: positionsAfter(cursor, responses, consumed) };
+  return { page: { changes: [], cursor: next, isCurrent, missingMembers }, queried, unresponsive };
 }
 
 /**
@@ -72,15 +73,15 @@ export async function readAvailableLogs(
   records: KeyedRecord[],
   modules: ChangesModules,
 ): Promise<ChangeCursor> {
-  const logs = new Map(await requestNames(cursor, plan, modules, isAny));
+  const logs = new Map(await requestNames(cursor, plan, modules, hasAnyLog));
   for (const [node, log] of logs) {
     if (log.directory !== cursor.members.get(node)?.directory)
       logs.set(node, { ...log, through: undefined, entries: [] });
   }
-  const { done } = await readEntries(cursor, logs, plan, records, modules);
+  const { consumed } = await readEntries(cursor, logs, plan, records, modules);
   return {
     ...cursor,
-    members: new Map([...cursor.members, ...positionsAfter(cursor, logs, done)]),
+    members: new Map([...cursor.members, ...positionsAfter(cursor, logs, consumed)]),
   };
 }
 
@@ -100,7 +101,7 @@ function requestNames(
   });
 }
 
-function isAny({ size }: Logs): boolean {
+function hasAnyLog({ size }: Logs): boolean {
   return size > 0;
 }
 
@@ -125,8 +126,8 @@ async function readEntries(
   plan: ChangesPlan,
   records: KeyedRecord[],
   modules: ChangesModules,
-): Promise<{ done: ReadonlyMap<NodeId, LogShare>; unreadable: Iterable<NodeId> }> {
-  const { bucket, partitionSegments } = plan.followed;
+): Promise<{ consumed: ReadonlyMap<NodeId, LogSlice>; unreadable: Iterable<NodeId> }> {
+  const { bucket, partitionSegments } = plan.feed;
   const requested = new Set<string>();
   const unreadable = new Map<NodeId, Set<string>>();
   const onUnreadable = (node: NodeId, key: RecordKey): void =>
@@ -154,29 +155,35 @@ async function readEntries(
     modules,
   );
   const read = new Set([...requested].slice(0, count));
-  const done = new Map<NodeId, LogShare>();
+  const consumed = new Map<NodeId, LogSlice>();
   for (const [node, { entries, through, ended }] of responses) {
-    const isOpen = (id: string): boolean => !read.has(id) || unreadable.get(node)?.has(id) === true;
+    const isUnsent = (id: string): boolean =>
+      !read.has(id) || unreadable.get(node)?.has(id) === true;
     if (through !== undefined)
-      done.set(node, without({ entries, through, ended }, { has: isOpen }));
+      consumed.set(node, sliceBefore({ entries, through, ended }, { has: isUnsent }));
   }
   if (unreadable.size > 0) {
     // The keys after an unreadable one would otherwise be sent with every page until it is repaired.
-    const passed = new Set(
-      [...done.values()].flatMap(({ entries }) => entries.map(({ key }) => latin1Text(key))),
+    const consumedKeys = new Set(
+      [...consumed.values()].flatMap(({ entries }) => entries.map(({ key }) => latin1Text(key))),
     );
-    records.push(...records.splice(first).filter(({ key }) => passed.has(idOf(key))));
+    records.push(...records.splice(first).filter(({ key }) => consumedKeys.has(idOf(key))));
   }
   const page = records.splice(first);
   const readLogs = (members: ChangeCursor["members"]): Promise<Logs> =>
-    requestNames({ ...cursor, members }, { ...plan, members: [...members.keys()] }, modules, isAny);
+    requestNames(
+      { ...cursor, members },
+      { ...plan, members: [...members.keys()] },
+      modules,
+      hasAnyLog,
+    );
   const delivered = await deliveredRecords(
     { logs: responses, records: page, stored, readLogs },
     plan,
     modules.clock,
   );
   for (const each of page) if (!delivered.has(each)) records.push(each);
-  return { done, unreadable: unreadable.keys() };
+  return { consumed, unreadable: unreadable.keys() };
 }
 
 function idOf(key: RecordKey): string {

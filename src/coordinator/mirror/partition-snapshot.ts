@@ -16,13 +16,12 @@ import { canSnapshot } from "../changes/snapshot.ts";
 /** A member that is skipped leaves the cursor, and may cause another snapshot later. */
 const STRAGGLER_MS = 2_000;
 
-export interface PartitionSnapshotModules extends ChangesModules {
-  readonly scan: (
-    node: NodeId,
-    request: ScanRequest,
-    deadline: Instant,
-  ) => Promise<ReplicaResponse<ScanPage>>;
-}
+/** Requests the next records of one partition from a member, in storage order. */
+export type ScanMember = (
+  node: NodeId,
+  request: ScanRequest,
+  deadline: Instant,
+) => Promise<ReplicaResponse<ScanPage>>;
 
 /**
  * Like `snapshotPage`, but in storage order and with full records, which it appends to `records`. Both sites then read
@@ -34,14 +33,14 @@ export async function partitionSnapshotPage(
   cursor: ChangeCursor & { readonly snapshot: SnapshotProgress },
   plan: ChangesPlan,
   records: KeyedRecord[],
-  modules: PartitionSnapshotModules,
+  modules: ChangesModules & { readonly scan: ScanMember },
 ): Promise<PageAttempt> {
-  const { deadline, followed } = plan;
+  const { deadline, feed } = plan;
   const { partition = 0, after, fence } = cursor.snapshot;
   const replicas = plan.replicasOf(partition);
   const queried = replicas.list.filter((node) => cursor.members.has(node));
-  const start = after && (recordKeyIn(partition, followed, after) as RecordKey);
-  const request = { partition, bucket: followed.bucket, after: start };
+  const start = after && (recordKeyIn(partition, feed, after) as RecordKey);
+  const request = { partition, bucket: feed.bucket, after: start };
   const responses = await queryMembers<ScanPage>(
     {
       nodes: queried,
@@ -53,14 +52,14 @@ export async function partitionSnapshotPage(
     },
     modules,
   );
-  const silent = queried.filter((node) => !responses.has(node));
-  const members = new Map([...cursor.members].filter(([node]) => !silent.includes(node)));
+  const unresponsive = queried.filter((node) => !responses.has(node));
+  const members = new Map([...cursor.members].filter(([node]) => !unresponsive.includes(node)));
   // Waiting for a member that other partitions need is cheaper than starting again without it.
   if (
     responses.size < membersNeeded(replicas) ||
-    (silent.length > 0 && !canSnapshot({ ...cursor, members }, plan))
+    (unresponsive.length > 0 && !canSnapshot({ ...cursor, members }, plan))
   )
-    return { queried, silent, page: undefined };
+    return { queried, unresponsive, page: undefined };
   const { entries, through } = mergePages(
     [...responses.values()].map((page) => ({
       ended: page.ended,
@@ -69,7 +68,7 @@ export async function partitionSnapshotPage(
   );
   const versions = entries.flatMap(({ values }) => {
     const key = values[0]?.key;
-    if (key === undefined || !isPlacedBy(key, followed)) return [];
+    if (key === undefined || !isPlacedBy(key, feed)) return [];
     return { key, records: Array.from(responses, (_, at) => values[at]?.record) };
   });
   records.push(...(await resolveRecords(versions, plan, modules)));
@@ -78,5 +77,5 @@ export async function partitionSnapshotPage(
     next === PARTITION_COUNT
       ? { since: cursor.since, fence, members }
       : { ...cursor, members, snapshot: { ...cursor.snapshot, partition: next, after: through } };
-  return { queried, silent, page: { changes: [], cursor: rest, isCurrent: false } };
+  return { queried, unresponsive, page: { changes: [], cursor: rest, isCurrent: false } };
 }

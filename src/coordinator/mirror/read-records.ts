@@ -65,7 +65,7 @@ export async function readRecords(
         .map(async ([node]) => {
           responses.set(
             node,
-            await within<ReadResponse>(clock, (at, respond) =>
+            await withTimeout<ReadResponse>(clock, (at, respond) =>
               replicas.of(node).read(key, at, respond),
             ),
           );
@@ -102,15 +102,15 @@ async function readGroup(
     reads.push({ key: next.value, responses: new Map() });
   }
   const query = async (node: NodeId): Promise<void> => {
-    const own = reads.filter(({ key }) =>
+    const nodeReads = reads.filter(({ key }) =>
       replicasOf(partitionOfRecordKey(key)).list.includes(node),
     );
-    if (own.length === 0) return;
-    const ownKeys = own.map(({ key }) => key);
-    const response = await within<readonly Found[]>(clock, (at, respond) =>
-      replicas.of(node).readMany(ownKeys, at, respond),
+    if (nodeReads.length === 0) return;
+    const nodeKeys = nodeReads.map(({ key }) => key);
+    const response = await withTimeout<readonly Found[]>(clock, (at, respond) =>
+      replicas.of(node).readMany(nodeKeys, at, respond),
     );
-    own.forEach(({ responses }, at) => responses.set(node, responseAt(response, at)));
+    nodeReads.forEach(({ responses }, at) => responses.set(node, responseAt(response, at)));
   };
   await Promise.all(queried.map(query));
   return reads;
@@ -138,13 +138,17 @@ export async function resolveRecords(
       differing.push({ key, records: records.map((each) => each && metadataOf(key, each)) });
     }
   }
-  const settle = async (key: RecordKey, replicas: number): Promise<KvRecord | undefined> =>
-    merged.set(key, await modules.settle(key, replicas)).get(key);
-  const { open } = await resolveChanges(differing, { replicasOf, now: NO_TIMESTAMP }, { settle });
-  const [failure] = open.values();
+  const readAndRepair = async (key: RecordKey, replicas: number): Promise<KvRecord | undefined> =>
+    merged.set(key, await modules.readAndRepair(key, replicas)).get(key);
+  const { unresolved } = await resolveChanges(
+    differing,
+    { replicasOf, now: NO_TIMESTAMP },
+    readAndRepair,
+  );
+  const [failure] = unresolved.values();
   if (failure !== undefined) throw failure;
-  const settled = [...merged].flatMap(([key, record]) => (record ? [{ key, record }] : []));
-  return [...agreed, ...settled].map(withoutIntent);
+  const resolved = [...merged].flatMap(([key, record]) => (record ? [{ key, record }] : []));
+  return [...agreed, ...resolved].map(withoutIntent);
 }
 
 /** A transaction is decided at its own site. The peer gets each version once its key has it. */
@@ -166,7 +170,7 @@ function isDigest(found: Found): boolean {
 }
 
 /** The local replica ignores its deadline while its disk hangs. */
-function within<T>(
+function withTimeout<T>(
   clock: Clock,
   send: (deadline: Instant, onResponse: OnResponse<T>) => void,
 ): Promise<ReplicaResponse<T>> {

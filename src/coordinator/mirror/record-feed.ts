@@ -15,10 +15,15 @@ import { bucketWatermark, type Mirror } from "../../core/mirror/mirror.ts";
 import type { KeyedRecord, RecordPage } from "../../core/mirror/site-messages.ts";
 import { type AdmissionModules, checkLease } from "../admission/admission.ts";
 import type { ChangeFeed } from "../changes/change-feed.ts";
-import { planOf, type ChangesPage, type ChangesPlan } from "../changes/plan.ts";
+import {
+  planOf,
+  type ChangesPage,
+  type ChangesPlan,
+  type ChangesModules,
+} from "../changes/plan.ts";
 import { snapshotPage, snapshotStart } from "../changes/snapshot.ts";
 import { Deadline } from "../rounds/deadline.ts";
-import { partitionSnapshotPage, type PartitionSnapshotModules } from "./partition-snapshot.ts";
+import { partitionSnapshotPage, type ScanMember } from "./partition-snapshot.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import { PAGE_BYTES_MAX, readRecords, sizeOf } from "./read-records.ts";
 import { readAvailableLogs, readLogRecords } from "./log-records.ts";
@@ -30,9 +35,10 @@ const RESPONSE_MS_MAX = 500;
 const PAGE_TIMEOUT_MS = 4_000;
 
 export interface RecordFeedModules
-  extends PartitionSnapshotModules, Pick<AdmissionModules, "awaitLease" | "caughtUp" | "running"> {
+  extends ChangesModules, Pick<AdmissionModules, "awaitLease" | "caughtUp" | "running"> {
   readonly changeFeed: Pick<ChangeFeed, "resume">;
   readonly clusterConfig: () => ClusterConfig;
+  readonly scan: ScanMember;
 }
 
 type FeedPage = Pick<ChangesPage, "isCurrent" | "missingMembers"> & { readonly next: string };
@@ -96,10 +102,8 @@ export class RecordFeed {
     return this.#run(bucket, async (plan) => {
       const start = await snapshotStart({ plan, hasCopy: true, isNow: true }, this.#modules);
       const snapshot = { fence: start.fence, hasCopy: true, after };
-      const fill: ChangesPlan["fill"] = async (changes) => {
-        const keys = changes.map(({ key }) =>
-          recordKey(bucket, key, plan.followed.partitionSegments),
-        );
+      const addValues: ChangesPlan["addValues"] = async (changes) => {
+        const keys = changes.map(({ key }) => recordKey(bucket, key, plan.feed.partitionSegments));
         const queried = [...start.members.keys()];
         const count = await readRecords(
           keys.values(),
@@ -109,13 +113,13 @@ export class RecordFeed {
         );
         return changes.slice(0, count);
       };
-      const { page, silent } = await snapshotPage(
+      const { page, unresponsive } = await snapshotPage(
         { ...start, snapshot },
-        { ...plan, fill },
+        { ...plan, addValues },
         this.#modules,
       );
       if (page === undefined)
-        throw new KvError("read-unavailable", `${silent.join(", ")} did not respond`);
+        throw new KvError("read-unavailable", `${unresponsive.join(", ")} did not respond`);
       const last = page.cursor.snapshot?.after;
       return { records, next: last && base64url(last) };
     });
@@ -129,17 +133,17 @@ export class RecordFeed {
     records: KeyedRecord[],
   ): Promise<FeedPage> {
     const earlier = records.length;
-    let silent: readonly NodeId[] = [];
+    let unresponsive: readonly NodeId[] = [];
     try {
-      return await this.#run(bucket, async (usual) => {
-        const logPlan = withQuorums(usual, isDrain ? "all" : "majority");
+      return await this.#run(bucket, async (basePlan) => {
+        const logPlan = withQuorums(basePlan, isDrain ? "all" : "majority");
         const plan: ChangesPlan = {
-          ...withQuorums(usual, isDrain ? "all" : "complete"),
+          ...withQuorums(basePlan, isDrain ? "all" : "complete"),
           readPage: async ({ snapshot, ...cursor }) => {
             const attempt = await (snapshot === undefined
               ? readLogRecords(cursor, logPlan, plan.replicasOf, records, this.#modules)
               : partitionSnapshotPage({ ...cursor, snapshot }, plan, records, this.#modules));
-            if (attempt.page === undefined) silent = attempt.silent;
+            if (attempt.page === undefined) unresponsive = attempt.unresponsive;
             return attempt;
           },
         };
@@ -150,12 +154,12 @@ export class RecordFeed {
         return { ...page, next: textOf(plan, page.cursor) };
       });
     } catch (error) {
-      if (!hasCode(error, "read-unavailable") || silent.length === 0 || since === undefined)
+      if (!hasCode(error, "read-unavailable") || unresponsive.length === 0 || since === undefined)
         throw error;
       records.length = earlier;
       const next = isInSnapshot(since) ? since : await this.#newChanges(bucket, since, records);
       if (records.length === 0) throw error;
-      return { next, isCurrent: false, missingMembers: silent };
+      return { next, isCurrent: false, missingMembers: unresponsive };
     }
   }
 
@@ -163,8 +167,8 @@ export class RecordFeed {
   async #newChanges(bucket: BucketName, since: string, records: KeyedRecord[]): Promise<string> {
     const earlier = records.length;
     try {
-      return await this.#run(bucket, async (usual) => {
-        const plan = withQuorums(usual, "majority");
+      return await this.#run(bucket, async (basePlan) => {
+        const plan = withQuorums(basePlan, "majority");
         const cursor = usableCursor(plan, since);
         if (cursor === undefined) return since;
         return textOf(plan, await readAvailableLogs(cursor, plan, records, this.#modules));
@@ -185,10 +189,10 @@ export class RecordFeed {
     const deadline = new Deadline(clock, PAGE_TIMEOUT_MS);
     const cohort = running.begin();
     try {
-      const followed = { bucket, prefix: EMPTY_BYTES };
-      const fill: ChangesPlan["fill"] = async (changes) => changes;
-      const usual = planOf(config, { followed, limit: LOG_ENTRIES_MAX, deadline, fill });
-      const plan = { ...usual, deletesKeptMs: Infinity };
+      const feed = { bucket, prefix: EMPTY_BYTES };
+      const addValues: ChangesPlan["addValues"] = async (changes) => changes;
+      const basePlan = planOf(config, { feed, limit: LOG_ENTRIES_MAX, deadline, addValues });
+      const plan = { ...basePlan, deletesKeptMs: Infinity };
       const result = await read(plan);
       await checkLease({ version: config.version, outcome, until: deadline.endsAt }, this.#modules);
       running.checkNotOvertaken(cohort, outcome);
@@ -206,15 +210,15 @@ export class RecordFeed {
  * @param quorum `complete` includes every acknowledged write. A drain needs `all`, because an unacknowledged write on
  * one replica would later appear at this site alone.
  */
-function withQuorums(usual: ChangesPlan, quorum: "majority" | "complete" | "all"): ChangesPlan {
+function withQuorums(basePlan: ChangesPlan, quorum: "majority" | "complete" | "all"): ChangesPlan {
   const replicasOf = (partition: number): ReplicaSet => {
-    const replicas = usual.replicasOf(partition);
+    const replicas = basePlan.replicasOf(partition);
     if (quorum === "all") return { ...replicas, r: replicas.n };
     const majority = Math.floor(replicas.n / 2) + 1;
     const needed = quorum === "complete" ? membersNeeded(replicas) - replicas.extra : 0;
     return { ...replicas, r: Math.max(majority, needed), w: majority };
   };
-  return { ...usual, replicasOf };
+  return { ...basePlan, replicasOf };
 }
 
 function textOf(plan: ChangesPlan, cursor: ChangeCursor): string {

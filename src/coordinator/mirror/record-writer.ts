@@ -13,7 +13,7 @@ import {
 } from "../../core/mirror/mirror.ts";
 import type { KeyedRecord } from "../../core/mirror/site-messages.ts";
 import { partitionOfRecordKey } from "../../core/record-key.ts";
-import { admitted, needsLocalRecord } from "../../core/mirror/inbound-record.ts";
+import { filterInbound, needsLocalRecord } from "../../core/mirror/inbound-record.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { writeIdentity } from "../../core/version/write-identity.ts";
@@ -138,7 +138,7 @@ export class RecordWriter {
   /** The fence is read in the same step as the records are sent, because the page may have waited for a long time. */
   async #merge(received: readonly KeyedRecord[], write: RecordWrite): Promise<void> {
     const inbound = this.#inbound(write);
-    const group = await this.#admit(received, write, inbound);
+    const group = await this.#filter(received, write, inbound);
     // Rare, because the fence rises once in minutes.
     if (inbound.fence !== this.#inbound(write).fence) return this.#merge(received, write);
     const deadline = new Deadline(this.#modules.clock, this.#timeoutMs);
@@ -163,7 +163,7 @@ export class RecordWriter {
   }
 
   /** The records without the versions that this site has superseded, and of which it may have no trace left. */
-  async #admit(
+  async #filter(
     records: readonly KeyedRecord[],
     write: RecordWrite,
     { start, fence }: Fences,
@@ -173,16 +173,17 @@ export class RecordWriter {
     const inbound = { start, fence, pruneUpTo };
     const deadline = new Deadline(clock, this.#timeoutMs);
     const group: KeyedRecord[] = [];
-    const admit = async ({ key, record }: KeyedRecord): Promise<void> => {
+    const filter = async ({ key, record }: KeyedRecord): Promise<void> => {
       if (record.mode === "strong") return;
       const local = needsLocalRecord(record, inbound)
         ? await this.#readMajority(this.#plan(key, write, deadline))
         : undefined;
-      const { record: left, unknown } = admitted(key, record, local, inbound);
+      const { record: remaining, unknown } = filterInbound(key, record, local, inbound);
       const ids = unknown.map((dot) => `${fence} ${dot.actor} ${dot.timestamp} ${latin1Text(key)}`);
-      if (left !== undefined && this.#areLate(ids, write)) group.push({ key, record: left });
+      if (remaining !== undefined && this.#areLate(ids, write))
+        group.push({ key, record: remaining });
     };
-    await allFinished(records.map(admit)).finally(() => deadline.cancel());
+    await allFinished(records.map(filter)).finally(() => deadline.cancel());
     return group;
   }
 

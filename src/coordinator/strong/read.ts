@@ -11,7 +11,7 @@ import { KeySession } from "../sessions/key-session.ts";
 import type { Target } from "../target.ts";
 import { confirmRegister, type RegisterRead, type RegisterReadModules } from "./confirm.ts";
 import { queryRegister, type RegisterPlan } from "./query-register.ts";
-import { hasLapsed, isWritable } from "../../core/mirror/mirror.ts";
+import { hidesExpiredLease, isWritable } from "../../core/mirror/mirror.ts";
 import { mayHideWrite } from "../../core/version/strong/intent.ts";
 import { isUndecided } from "../intents/resolve.ts";
 
@@ -71,7 +71,7 @@ function resultOf(
 ): ReadResult {
   // A proposal has already replaced an expired value with a tombstone, except in a read-only mirror.
   const { version, siblings } = viewOf(record, NO_TIMESTAMP);
-  const expired = !isWritable(mirror) && hasLapsed(mirror, record, timestamps.reading());
+  const expired = !isWritable(mirror) && hidesExpiredLease(mirror, record, timestamps.reading());
   const quorum = { needed, acked, epoch };
   return { version, expired, siblings, context: undefined, session: session?.token, quorum };
 }

@@ -53,13 +53,52 @@ export class Watcher {
     const properties = clusterConfig().buckets.get(request.bucket);
     const key = recordKey(request.bucket, request.key, properties?.partitionSegments);
     const { r = "", session = "" } = request;
-    const shared = `${r} ${session} ${latin1Text(key)}`;
+    const readId = `${r} ${session} ${latin1Text(key)}`;
     // Use the default timeout, because the clients that share the read may have different timeouts.
     const read = (): Promise<ReadResult> =>
-      this.#reads.read(shared, () => operations.read({ ...request, timeoutMs: undefined }));
+      this.#reads.read(readId, () => operations.read({ ...request, timeoutMs: undefined }));
     return this.#limit.run(request.user, () =>
-      watch({ key, timeoutMs, read, isNews: isChanged }, this.#modules),
+      this.#readUntilChanged(key, timeoutMs, read, isChanged),
     );
+  }
+
+  /**
+   * Re-reads the key whenever it may have changed, until `isChanged` accepts the result or no time is left for another read.
+   *
+   * @returns the last result
+   * @throws as a read does
+   */
+  async #readUntilChanged(
+    key: RecordKey,
+    timeoutMs: number,
+    read: () => Promise<ReadResult>,
+    isChanged: (found: ReadResult) => boolean,
+  ): Promise<ReadResult> {
+    const { clock, watches } = this.#modules;
+    const notifications = watches.begin(key);
+    const deadline = new Deadline(clock, timeoutMs);
+    let pauseMs = READ_EVERY_MS;
+    let before: { readonly found: ReadResult } | undefined;
+    try {
+      for (;;) {
+        // Reset before the read, because it may miss changes made while it runs.
+        notifications.reset();
+        const found = await deadline.race(read(), "read");
+        if (found === "deadline") {
+          // An earlier read found no change, which is a valid result.
+          if (before !== undefined) return before.found;
+          throw new KvError("read-timeout", "the read did not finish before the deadline");
+        }
+        before = { found };
+        const leftMs = deadline.at - clock.now() - LAST_READ_MS;
+        if (isChanged(found) || leftMs <= 0 || watches.isEnded) return found;
+        const isNotified = await notifications.wait(clock, Math.min(leftMs, pauseMs));
+        pauseMs = isNotified ? READ_AGAIN_MS : Math.min(2 * pauseMs, READ_EVERY_MS);
+      }
+    } finally {
+      deadline.cancel();
+      notifications.end();
+    }
   }
 }
 
@@ -90,53 +129,5 @@ class SharedReads<T> {
     } finally {
       if (this.#inFlight.get(id) === ended) this.#inFlight.delete(id);
     }
-  }
-}
-
-interface WatchPlan<T> {
-  readonly key: RecordKey;
-  readonly timeoutMs: number;
-  readonly read: () => Promise<T>;
-  readonly isNews: (found: T) => boolean;
-}
-
-interface WatchModules {
-  readonly clock: Clock;
-  readonly watches: Watches;
-}
-
-/**
- * Re-reads the key whenever it may have changed, until `hasChanged` accepts the result or no time is left for another read.
- *
- * @returns the last result
- * @throws as a read does
- */
-async function watch<T>(
-  { key, timeoutMs, read, isNews: hasChanged }: WatchPlan<T>,
-  { clock, watches }: WatchModules,
-): Promise<T> {
-  const notifications = watches.begin(key);
-  const deadline = new Deadline(clock, timeoutMs);
-  let pauseMs = READ_EVERY_MS;
-  let before: { readonly found: T } | undefined;
-  try {
-    for (;;) {
-      // Reset before the read, because it may miss changes made while it runs.
-      notifications.reset();
-      const found = await deadline.race(read(), "read");
-      if (found === "deadline") {
-        // An earlier read found no change, which is a valid result.
-        if (before !== undefined) return before.found;
-        throw new KvError("read-timeout", "the read did not finish before the deadline");
-      }
-      before = { found };
-      const leftMs = deadline.at - clock.now() - LAST_READ_MS;
-      if (hasChanged(found) || leftMs <= 0 || watches.isEnded) return found;
-      const isChanged = await notifications.wait(clock, Math.min(leftMs, pauseMs));
-      pauseMs = isChanged ? READ_AGAIN_MS : Math.min(2 * pauseMs, READ_EVERY_MS);
-    }
-  } finally {
-    deadline.cancel();
-    notifications.end();
   }
 }

@@ -41,7 +41,7 @@ export class Watches {
 export class Watch {
   /** To be called when the client no longer waits. */
   readonly end: () => void;
-  #isDue = false;
+  #isNotified = false;
   #wake = (): void => {};
 
   constructor(end: () => void) {
@@ -49,18 +49,18 @@ export class Watch {
   }
 
   notify(): void {
-    this.#isDue = true;
+    this.#isNotified = true;
     this.#wake();
   }
 
   /** Clears any pending notification. */
   reset(): void {
-    this.#isDue = false;
+    this.#isNotified = false;
   }
 
   /** Resolves once something has changed since {@link reset}, or after `ms`. @returns whether something has */
   async wait(clock: Clock, ms: number): Promise<boolean> {
-    if (this.#isDue) return true;
+    if (this.#isNotified) return true;
     await new Promise<void>((resolve) => {
       const timer = clock.after(ms, resolve);
       this.#wake = () => {
@@ -68,6 +68,6 @@ export class Watch {
         resolve();
       };
     });
-    return this.#isDue;
+    return this.#isNotified;
   }
 }

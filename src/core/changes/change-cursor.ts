@@ -39,15 +39,15 @@ export interface FeedScope {
 
 /** What a cursor is valid for. */
 export interface CursorScope {
-  readonly followed: FeedScope;
+  readonly feed: FeedScope;
   readonly clusterConfig: Pick<ClusterConfig, "finalisation" | "removedDirectories" | "voters">;
   /** The members that store a part of the bucket. Positions of other nodes are dropped, so cursors do not grow. */
   readonly members: readonly NodeId[];
 }
 
 /** Has no cluster identity, and spells out member ids and the prefix. Releases before 0.6.0 read no other format. */
-const UNBOUND = 1;
-const BOUND = 2;
+const FORMAT_WITHOUT_IDENTITY = 1;
+const FORMAT_WITH_IDENTITY = 2;
 const DIRECTORY_BYTES = 8;
 /** Two of 128 members share a hash in one of 3 × 10^10 clusters. */
 const MEMBER_HASH_BYTES = 6;
@@ -63,31 +63,31 @@ const HAS_COPY = 2;
  *     of each member: hash of its id, 6 | directory, 8 | log position, 8
  *     CRC-32, 4
  */
-export function cursorText({ followed, clusterConfig }: CursorScope, cursor: ChangeCursor): string {
+export function cursorText({ feed, clusterConfig }: CursorScope, cursor: ChangeCursor): string {
   const { since, fence, members, snapshot } = cursor;
   const identity = tokenIdentityOf(clusterConfig).issued;
-  const isBound = identity !== undefined;
+  const hasIdentity = identity !== undefined;
   const writer = new ByteWriter(256);
-  writer.u8(isBound ? BOUND : UNBOUND);
+  writer.u8(hasIdentity ? FORMAT_WITH_IDENTITY : FORMAT_WITHOUT_IDENTITY);
   writer.u8(snapshot === undefined ? 0 : IN_SNAPSHOT | (snapshot.hasCopy ? HAS_COPY : 0));
-  if (isBound) writer.hex(identity);
+  if (hasIdentity) writer.hex(identity);
   writer.u64(since);
   writer.u64(fence);
   if (snapshot !== undefined) {
     const after = snapshot.after ?? new Uint8Array();
-    const shared = isBound ? sharedLength(followed.prefix, after) : 0;
+    const shared = hasIdentity ? sharedLength(feed.prefix, after) : 0;
     writer.u64(snapshot.fence);
-    if (isBound) writer.u16(shared);
+    if (hasIdentity) writer.u16(shared);
     writer.u16(after.length - shared);
     writer.bytes(after.subarray(shared));
   }
   for (const [id, { directory, number }] of members) {
-    if (isBound) writer.hex(hashOf(id));
+    if (hasIdentity) writer.hex(hashOf(id));
     else writer.shortText(id);
     writer.hex(directory);
     writer.u64(number);
   }
-  writer.u32(writer.crc32(seedOf(followed)));
+  writer.u32(writer.crc32(seedOf(feed)));
   return base64url(writer.written());
 }
 
@@ -114,14 +114,16 @@ export function cursorTooOld(why: string): KvError {
 export function identityOfCursor(text: string): string | undefined {
   const bytes = fromBase64url(text);
   const end = 2 + IDENTITY_BYTES;
-  return bytes?.[0] === BOUND && bytes.length > end ? hex(bytes.subarray(2, end)) : undefined;
+  return bytes?.[0] === FORMAT_WITH_IDENTITY && bytes.length > end
+    ? hex(bytes.subarray(2, end))
+    : undefined;
 }
 
 /** The field `since` of a cursor; undefined if the cursor carries no cluster identity. */
 export function sinceOfCursor(text: string): number | undefined {
   const bytes = fromBase64url(text);
   const at = 2 + IDENTITY_BYTES;
-  return bytes?.[0] === BOUND && bytes.length > at + 8
+  return bytes?.[0] === FORMAT_WITH_IDENTITY && bytes.length > at + 8
     ? new ByteReader(bytes, at).u64()
     : undefined;
 }
@@ -129,13 +131,18 @@ export function sinceOfCursor(text: string): number | undefined {
 /** The ids of the data directories that a cursor names; none if it is malformed or in the middle of a snapshot. */
 export function directoriesOfCursor(text: string): readonly string[] {
   const bytes = fromBase64url(text);
-  const isBound = bytes?.[0] === BOUND;
-  if (bytes === undefined || (!isBound && bytes[0] !== UNBOUND) || bytes[1] !== 0) return [];
+  const hasIdentity = bytes?.[0] === FORMAT_WITH_IDENTITY;
+  if (
+    bytes === undefined ||
+    (!hasIdentity && bytes[0] !== FORMAT_WITHOUT_IDENTITY) ||
+    bytes[1] !== 0
+  )
+    return [];
   try {
     const reader = new ByteReader(bytes, 0, bytes.length - 4);
     // The format, the flags, the identity, `since` and the fence.
-    reader.bytes(2 + (isBound ? IDENTITY_BYTES : 0) + 8 + 8);
-    return [...positionsIn(reader, { isBound }).values()].map(({ directory }) => directory);
+    reader.bytes(2 + (hasIdentity ? IDENTITY_BYTES : 0) + 8 + 8);
+    return [...positionsIn(reader, { hasIdentity }).values()].map(({ directory }) => directory);
   } catch (error) {
     if (error instanceof DecodeError) return [];
     throw error;
@@ -143,20 +150,18 @@ export function directoriesOfCursor(text: string): readonly string[] {
 }
 
 /** @throws DecodeError, KvError `cursor-too-old` */
-function decode(
-  { followed, clusterConfig, members }: CursorScope,
-  bytes: Uint8Array,
-): ChangeCursor {
+function decode({ feed, clusterConfig, members }: CursorScope, bytes: Uint8Array): ChangeCursor {
   const end = bytes.length - 4;
-  if (end < 0 || new ByteReader(bytes, end).u32() !== crc32(bytes, seedOf(followed), 0, end)) {
+  if (end < 0 || new ByteReader(bytes, end).u32() !== crc32(bytes, seedOf(feed), 0, end)) {
     throw new DecodeError("the checksum is wrong");
   }
   const reader = new ByteReader(bytes, 0, end);
   const format = reader.u8();
-  if (format !== BOUND && format !== UNBOUND) throw new DecodeError("unknown format");
-  const isBound = format === BOUND;
+  if (format !== FORMAT_WITH_IDENTITY && format !== FORMAT_WITHOUT_IDENTITY)
+    throw new DecodeError("unknown format");
+  const hasIdentity = format === FORMAT_WITH_IDENTITY;
   const flags = reader.u8();
-  if (isBound) checkIdentity(clusterConfig, reader.hex(IDENTITY_BYTES));
+  if (hasIdentity) checkIdentity(clusterConfig, reader.hex(IDENTITY_BYTES));
   const since = reader.u64();
   const fence = timestampIn(reader);
   const snapshot =
@@ -164,13 +169,13 @@ function decode(
       ? undefined
       : {
           fence: timestampIn(reader),
-          after: keyIn(reader, followed.prefix.subarray(0, isBound ? reader.u16() : 0)),
+          after: keyIn(reader, feed.prefix.subarray(0, hasIdentity ? reader.u16() : 0)),
           hasCopy: (flags & HAS_COPY) !== 0,
         };
-  const positions = positionsIn(reader, { isBound });
-  if (!isBound) checkDirectories(clusterConfig, [...positions.values()]);
+  const positions = positionsIn(reader, { hasIdentity });
+  if (!hasIdentity) checkDirectories(clusterConfig, [...positions.values()]);
   const known = members.flatMap((id) => {
-    const position = positions.get(isBound ? hashOf(id) : id);
+    const position = positions.get(hasIdentity ? hashOf(id) : id);
     return position === undefined ? [] : [[id, position] as const];
   });
   return { since, fence, members: new Map(known), snapshot };
@@ -179,12 +184,12 @@ function decode(
 /** By member id, or by its hash in a bound cursor. */
 function positionsIn(
   reader: ByteReader,
-  { isBound }: { readonly isBound: boolean },
+  { hasIdentity }: { readonly hasIdentity: boolean },
 ): ReadonlyMap<string, LogPosition> {
   const positions = new Map<string, LogPosition>();
   while (!reader.ended) {
-    const name = isBound ? reader.hex(MEMBER_HASH_BYTES) : reader.shortText();
-    if (!isBound && !isNodeId(name)) throw new DecodeError("invalid member");
+    const name = hasIdentity ? reader.hex(MEMBER_HASH_BYTES) : reader.shortText();
+    if (!hasIdentity && !isNodeId(name)) throw new DecodeError("invalid member");
     positions.set(name, { directory: reader.hex(DIRECTORY_BYTES), number: reader.u64() });
   }
   return positions;

@@ -3,20 +3,20 @@ import type { ReplicaSet } from "../layout/replica-set.ts";
 import { PARTITION_COUNT } from "../partition.ts";
 
 /** For each member, the partitions for which its log counts towards a quorum. */
-export type Counts = ReadonlyMap<NodeId, ReadonlySet<number>>;
+export type Coverage = ReadonlyMap<NodeId, ReadonlySet<number>>;
 
 /** The partitions in which an acknowledged write may be missing from all the members that count. */
-export function partitionsMissed(
+export function uncoveredPartitions(
   replicasOf: (partition: number) => ReplicaSet,
-  counts: Counts,
+  coverage: Coverage,
 ): readonly number[] {
-  const missed: number[] = [];
+  const uncovered: number[] = [];
   for (let partition = 0; partition < PARTITION_COUNT; partition++) {
     const replicas = replicasOf(partition);
-    const counting = replicas.list.filter((node) => counts.get(node)?.has(partition) === true);
-    if (counting.length < membersNeeded(replicas)) missed.push(partition);
+    const counting = replicas.list.filter((node) => coverage.get(node)?.has(partition) === true);
+    if (counting.length < membersNeeded(replicas)) uncovered.push(partition);
   }
-  return missed;
+  return uncovered;
 }
 
 /**

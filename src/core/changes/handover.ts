@@ -13,8 +13,8 @@ import type { SiteState } from "../mirror/site-messages.ts";
 // What a mirror's site learns from the cursors of its peer's change feed, and which of them it accepts. See docs/design/015-mirrors.md.
 
 /** The peer's cluster identity, from a cursor of its change feed if that has one. */
-export function peerIdentityOf(own: Mirror, cursor: string | undefined): string | undefined {
-  return identityOfCursor(withoutPartition(cursor)) ?? own.peerIdentity;
+export function peerIdentityOf(local: Mirror, cursor: string | undefined): string | undefined {
+  return identityOfCursor(withoutPartition(cursor)) ?? local.peerIdentity;
 }
 
 /** @param checkpoint at the end of the logs of a demoting source */

@@ -1,5 +1,5 @@
 import { allocateBytes, latin1Text, concatBytes } from "../encoding/bytes.ts";
-import { CHECKSUM_BYTES, isSound, writeChecksum } from "../encoding/checksum.ts";
+import { CHECKSUM_BYTES, hasValidChecksum, writeChecksum } from "../encoding/checksum.ts";
 import { ByteWriter } from "../encoding/codec.ts";
 import { isBucketName, type BucketName, type Key } from "../ids.ts";
 import { parseRecordKey, type RecordKey } from "../record-key.ts";
@@ -58,7 +58,7 @@ export function changeValue(name: Uint8Array, key: Key): Uint8Array {
 
 /** @returns undefined if the entry is corrupt */
 export function parseChangeValue(name: Uint8Array, value: Uint8Array): Key | undefined {
-  if (value.length <= CHECKSUM_BYTES || !isSound(name, value)) return undefined;
+  if (value.length <= CHECKSUM_BYTES || !hasValidChecksum(name, value)) return undefined;
   return value.subarray(0, value.length - CHECKSUM_BYTES) as Key;
 }
 

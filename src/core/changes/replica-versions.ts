@@ -20,7 +20,7 @@ export function mergedOf({ key, records }: ReplicaVersions): KvRecord | undefine
 }
 
 /** Whether enough replicas have the merged record for later reads to see it. If not, it needs a read with repair. */
-export function isSettled(versions: ReplicaVersions, holders: number, now: HlcTimestamp): boolean {
+export function isStable(versions: ReplicaVersions, holders: number, now: HlcTimestamp): boolean {
   const merged = mergedOf(versions);
   if (merged?.mode === "strong" && !isDecided(merged, now)) return false;
   const digest = digestOf(merged);
@@ -38,6 +38,6 @@ export function covers(found: KvRecord | undefined, versions: ReplicaVersions): 
 }
 
 function isDecided(record: Extract<KvRecord, { mode: "strong" }>, now: HlcTimestamp): boolean {
-  const isOpen = record.held !== undefined && !record.isUncontested;
-  return !isOpen && !record.versions.some((version) => isExpired(version, now));
+  const mayBeUndecided = record.held !== undefined && !record.isUncontested;
+  return !mayBeUndecided && !record.versions.some((version) => isExpired(version, now));
 }

@@ -13,7 +13,7 @@ export function writeChecksum(writer: ByteWriter, key: Uint8Array, start = 0): v
 }
 
 /** Whether the bytes end in the right checksum. */
-export function isSound(key: Uint8Array, bytes: Uint8Array): boolean {
+export function hasValidChecksum(key: Uint8Array, bytes: Uint8Array): boolean {
   const end = bytes.length - CHECKSUM_BYTES;
   return end >= 0 && crc32(bytes, crc32(key), 0, end) === u32At(bytes, end);
 }

@@ -31,12 +31,12 @@ export function crc32(bytes: Uint8Array, seed = 0, start = 0, end: number = byte
   for (; at + 4 <= end; at += 4) {
     crc ^= u32LittleEndian(bytes, at);
     crc =
-      tabled(768 + (crc & 0xff)) ^
-      tabled(512 + ((crc >>> 8) & 0xff)) ^
-      tabled(256 + ((crc >>> 16) & 0xff)) ^
-      tabled(crc >>> 24);
+      crcEntry(768 + (crc & 0xff)) ^
+      crcEntry(512 + ((crc >>> 8) & 0xff)) ^
+      crcEntry(256 + ((crc >>> 16) & 0xff)) ^
+      crcEntry(crc >>> 24);
   }
-  for (; at < end; at++) crc = tabled((crc ^ (bytes[at] ?? 0)) & 0xff) ^ (crc >>> 8);
+  for (; at < end; at++) crc = crcEntry((crc ^ (bytes[at] ?? 0)) & 0xff) ^ (crc >>> 8);
   return ~crc >>> 0;
 }
 
@@ -47,9 +47,9 @@ export function crc32OfText(text: string): number {
   for (let at = 0; at < text.length; at++) {
     const code = text.charCodeAt(at);
     if (code > LATIN1_MAX) return crc32OfAnyText(text);
-    if (code > ASCII_MAX) crc = tabled((crc ^ (0xc0 | (code >> 6))) & 0xff) ^ (crc >>> 8);
+    if (code > ASCII_MAX) crc = crcEntry((crc ^ (0xc0 | (code >> 6))) & 0xff) ^ (crc >>> 8);
     const last = code > ASCII_MAX ? 0x80 | (code & 0x3f) : code;
-    crc = tabled((crc ^ last) & 0xff) ^ (crc >>> 8);
+    crc = crcEntry((crc ^ last) & 0xff) ^ (crc >>> 8);
   }
   return ~crc >>> 0;
 }
@@ -58,7 +58,7 @@ function crc32OfAnyText(text: string): number {
   return zlibCrc32 === undefined ? crc32(utf8(text)) : zlibCrc32(text);
 }
 
-function tabled(index: number): number {
+function crcEntry(index: number): number {
   return CRC_TABLE[index] ?? 0;
 }
 

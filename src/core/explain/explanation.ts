@@ -49,12 +49,12 @@ const TAKES_REPAIRS: ReadonlySet<Refusal> = new Set<Refusal>(["damaged-record", 
 export function explain({ key, properties, clock, responses }: Responses): Explanation {
   const { mode, n, r, w, readRepair } = properties;
   const sizes = hasProperty(mode, "r") ? Array.from({ length: n }, (_, i) => i + 1) : [r];
-  const known = new Map(
+  const successful = new Map(
     [...responses].flatMap(([node, response]) =>
       response.kind === "ok" ? [[node, response.value] as const] : [],
     ),
   );
-  const records = new Map([...known].map(([node, { record }]) => [node, record]));
+  const records = new Map([...successful].map(([node, { record }]) => [node, record]));
   const merged = [...records.values()].reduce(
     (all, record) => (record === undefined ? all : merge(key, all, record)),
     undefined,
@@ -62,7 +62,9 @@ export function explain({ key, properties, clock, responses }: Responses): Expla
   const factsOf = (node: NodeId, response: ReplicaResponse<ReadResponse>): ReplicaFacts => {
     if (response.kind !== "ok") return { node, failure: response };
     const { record, clock: replica } = response.value;
-    const others = [...records].filter(([other]) => other !== node).map(([, held]) => held);
+    const others = [...records]
+      .filter(([other]) => other !== node)
+      .map(([, otherRecord]) => otherRecord);
     return {
       node,
       failure: undefined,
@@ -83,7 +85,7 @@ export function explain({ key, properties, clock, responses }: Responses): Expla
       w,
       readRepair,
       clock,
-      responses: known,
+      responses: successful,
       repairable,
     }),
   };

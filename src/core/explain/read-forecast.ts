@@ -95,7 +95,7 @@ function resultOf(input: ForecastInput, from: readonly NodeId[]): ReadResult {
   const { record } = action;
   const clock = quorum.clock > input.clock ? quorum.clock : input.clock;
   const repairs = action.kind === "write-back";
-  const result = { ...shown(record, clock), repairs, from: [from] };
+  const result = { ...outcomeOf(record, clock), repairs, from: [from] };
   const unconfirmed = repairs && !canConfirm(input, from.length);
   return unconfirmed ? { ...result, outcome: "read-unconfirmed" } : result;
 }
@@ -106,7 +106,7 @@ function canConfirm({ n, w, readRepair, repairable }: ForecastInput, r: number):
 }
 
 /** What the read would return. Two attempts of the same write count as one version. */
-function shown(
+function outcomeOf(
   record: KvRecord | undefined,
   clock: HlcTimestamp,
 ): Pick<ReadResult, "outcome" | "versions"> {

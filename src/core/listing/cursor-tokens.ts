@@ -37,20 +37,20 @@ export class CursorTokens {
 
   /** @param key begins with the prefix */
   tokenOf(listing: Listing, key: Key): string {
-    return this.#seal.seal(key.subarray(listing.prefix.length), about(listing, key));
+    return this.#seal.seal(key.subarray(listing.prefix.length), signedParts(listing, key));
   }
 
   /** @throws KvError `cursor-invalid` */
   parse(listing: Listing, token: string): Key {
     const keyOf = (rest: Uint8Array): Uint8Array => concatBytes([listing.prefix, rest]);
-    const key = keyOf(this.#seal.open(token, (rest) => about(listing, keyOf(rest))));
+    const key = keyOf(this.#seal.open(token, (rest) => signedParts(listing, keyOf(rest))));
     if (key.length >= 1 && key.length <= KEY_BYTES_MAX) return key as Key;
     throw this.#seal.refusal("it contains no key");
   }
 }
 
 /** The signed bytes, unambiguously encoded: the bucket, the direction, the length of the prefix, and the key. */
-function about({ bucket, prefix, reverse }: Listing, key: Uint8Array): readonly Uint8Array[] {
+function signedParts({ bucket, prefix, reverse }: Listing, key: Uint8Array): readonly Uint8Array[] {
   return [
     utf8(bucket),
     Uint8Array.of(reverse === true ? 1 : 0, prefix.length >> 8, prefix.length),

@@ -56,10 +56,10 @@ export class LiveKeys<T> {
    * @param share the fraction of partitions added so far
    */
   fit(share: number): void {
-    const due = share * this.#keysMax;
-    const most = Math.ceil(due + SPREAD * Math.sqrt(due) + 2);
-    if (this.#live.length <= SLACK * most) return;
-    this.#cut(most);
+    const expected = share * this.#keysMax;
+    const expectedMax = Math.ceil(expected + SPREAD * Math.sqrt(expected) + 2);
+    if (this.#live.length <= SLACK * expectedMax) return;
+    this.#truncate(expectedMax);
   }
 
   /** @param bytesMax limit on the size of the entries; the first is always included */
@@ -70,7 +70,7 @@ export class LiveKeys<T> {
       bytes += sizeOf(entry);
       return at > 0 && bytes > bytesMax;
     });
-    this.#cut(Math.min(this.#keysMax, fitting < 0 ? Infinity : fitting));
+    this.#truncate(Math.min(this.#keysMax, fitting < 0 ? Infinity : fitting));
     return { entries: this.#live, ended: this.#through === undefined, through: this.#through };
   }
 
@@ -78,7 +78,7 @@ export class LiveKeys<T> {
     this.#live.sort((a, b) => this.#order(a.key, b.key));
   }
 
-  #cut(count: number): void {
+  #truncate(count: number): void {
     if (this.#live.length <= count) return;
     this.#sort();
     const last = this.#live[count - 1];

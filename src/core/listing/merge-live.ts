@@ -5,7 +5,7 @@ import { LIST_ENTRIES_MAX, mergePages, type MergedPages, type OrderedPage } from
 
 export interface MergedLive<T> extends MergedPages<T> {
   /** Keys that only some replicas list as live. The others may be missing the key, or may have a tombstone for it. */
-  readonly doubtful: readonly Key[];
+  readonly disputed: readonly Key[];
 }
 
 /**
@@ -23,36 +23,36 @@ export function mergeLive<T>(
   order: KeyOrder = compareBytes,
 ): MergedLive<T> {
   const { entries, through } = mergePages(pages, order);
-  const doubtful = entries
+  const disputed = entries
     .filter(({ values }) => values.length < pages.length)
     .map(({ key }) => key);
-  if (doubtful.length <= LIST_ENTRIES_MAX) return { entries, through, doubtful };
+  if (disputed.length <= LIST_ENTRIES_MAX) return { entries, through, disputed };
   // One request cannot look up more keys than this, so the page ends with the last of them.
-  const requested = doubtful.slice(0, LIST_ENTRIES_MAX);
+  const requested = disputed.slice(0, LIST_ENTRIES_MAX);
   const end = requested.at(-1);
-  return { entries: upTo(entries, end, order), through: end, doubtful: requested };
+  return { entries: upTo(entries, end, order), through: end, disputed: requested };
 }
 
 /** Resolves the doubtful keys with a quorum's records for them, which replace the older ones from the listing. */
-export function resolveDoubtful<T>(
-  { entries, through, doubtful }: MergedLive<T>,
+export function resolveDisputed<T>(
+  { entries, through, disputed }: MergedLive<T>,
   lookedUp: MergedPages<T>,
   order: KeyOrder = compareBytes,
 ): MergedPages<T> {
   const stored = new Map(lookedUp.entries.map(({ key, values }) => [latin1Text(key), values]));
-  const requested = new Set(doubtful.map(latin1Text));
+  const requested = new Set(disputed.map(latin1Text));
   const cleared = entries.flatMap(({ key, values }) => {
     const id = latin1Text(key);
     if (!requested.has(id)) return [{ key, values }];
-    const now = stored.get(id);
-    return now === undefined ? [] : [{ key, values: now }];
+    const records = stored.get(id);
+    return records === undefined ? [] : [{ key, values: records }];
   });
-  const end = lesser(through, lookedUp.through, order);
+  const end = earlierEnd(through, lookedUp.through, order);
   return { entries: upTo(cleared, end, order), through: end };
 }
 
 /** The earlier of two page ends, where undefined is after all keys. */
-function lesser(a: Key | undefined, b: Key | undefined, order: KeyOrder): Key | undefined {
+function earlierEnd(a: Key | undefined, b: Key | undefined, order: KeyOrder): Key | undefined {
   if (a === undefined || b === undefined) return a ?? b;
   return order(a, b) < 0 ? a : b;
 }

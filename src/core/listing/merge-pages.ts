@@ -37,12 +37,12 @@ export function mergePages<T>(
   pages: readonly OrderedPage<T>[],
   order: KeyOrder = compareBytes,
 ): MergedPages<T> {
-  const through = reachOf(pages, order);
-  const known: PageEntry<T>[] = [];
-  for (const page of pages) for (const entry of upTo(page, through, order)) known.push(entry);
-  if (pages.length > 1) known.sort((a, b) => order(a.key, b.key));
+  const through = earliestEndOf(pages, order);
+  const covered: PageEntry<T>[] = [];
+  for (const page of pages) for (const entry of upTo(page, through, order)) covered.push(entry);
+  if (pages.length > 1) covered.sort((a, b) => order(a.key, b.key));
   const entries: { readonly key: Key; readonly values: T[] }[] = [];
-  for (const { key, value } of known) {
+  for (const { key, value } of covered) {
     const last = entries.at(-1);
     if (last !== undefined && order(last.key, key) === 0) last.values.push(value);
     else entries.push({ key, values: [value] });
@@ -50,7 +50,7 @@ export function mergePages<T>(
   return { entries, through };
 }
 
-function reachOf<T>(pages: readonly OrderedPage<T>[], order: KeyOrder): Key | undefined {
+function earliestEndOf<T>(pages: readonly OrderedPage<T>[], order: KeyOrder): Key | undefined {
   let least: Key | undefined;
   for (const { entries, ended, through } of pages) {
     const last = through ?? entries.at(-1)?.key;

@@ -7,7 +7,7 @@ import {
   encodeContext,
   type CausalContext,
 } from "../causal/causal-context.ts";
-import { CHECKSUM_BYTES, isSound, writeChecksum } from "../encoding/checksum.ts";
+import { CHECKSUM_BYTES, hasValidChecksum, writeChecksum } from "../encoding/checksum.ts";
 import { ByteReader, DecodeError, type ByteWriter } from "../encoding/codec.ts";
 import type { KvError } from "../errors.ts";
 import type { HlcTimestamp } from "../hlc.ts";
@@ -151,7 +151,7 @@ export function encodeSequencerRequest(writer: ByteWriter, request: SequencerReq
 
 /** @throws DecodeError */
 export function decodeSequencerRequest(bytes: Uint8Array, key: RecordKey): SequencerRequest {
-  if (!isSound(key, bytes)) throw new DecodeError("corrupt sequencer request");
+  if (!hasValidChecksum(key, bytes)) throw new DecodeError("corrupt sequencer request");
   const reader = new ByteReader(bytes, 0, bytes.length - CHECKSUM_BYTES);
   const flags = reader.u8();
   const flaggedW = reader.u8();

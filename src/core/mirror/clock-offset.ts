@@ -12,7 +12,7 @@ export const SITE_OFFSET_MS_MAX = 500;
 const UNKNOWN_ERROR_MS = 1_500;
 
 /** Whether the true offset is above the limit, however the round trip was divided between request and response. */
-export function exceeds({ offsetMs, errorMs }: SiteOffset, limitMs: number): boolean {
+export function certainlyExceeds({ offsetMs, errorMs }: SiteOffset, limitMs: number): boolean {
   return Math.abs(offsetMs) - errorMs > limitMs;
 }
 
@@ -21,7 +21,8 @@ export function excessiveOffsetMs(status: MirrorStatus): number | undefined {
   const { clockOffsetMs: offsetMs, clockOffsetErrorMs, role } = status;
   // In a two-way mirror, even a small offset decides which write wins.
   const errorMs = clockOffsetErrorMs ?? (role === "two-way" ? 0 : UNKNOWN_ERROR_MS);
-  if (offsetMs === null || !exceeds({ offsetMs, errorMs }, SITE_OFFSET_MS_MAX)) return undefined;
+  if (offsetMs === null || !certainlyExceeds({ offsetMs, errorMs }, SITE_OFFSET_MS_MAX))
+    return undefined;
   return offsetMs;
 }
 

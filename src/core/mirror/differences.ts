@@ -71,7 +71,7 @@ export interface ReconcileLimits {
  * What the kept site of a two-way mirror writes to take over the other site's change of a key. It gets the lowest
  * timestamp that the write fence allows, so that a concurrent client write still wins.
  */
-export function reconciled(
+export function reconcile(
   { key, local, peer }: RecordPair,
   limits: ReconcileLimits,
 ): KvRecord | undefined {

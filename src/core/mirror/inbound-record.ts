@@ -20,24 +20,24 @@ import type { InboundFence } from "./mirror.ts";
 // of the peer's replicas have it. So a version is late if the peer sends it in response to a request that was made
 // after this site had found no trace of it.
 
-interface Inbound extends Pick<InboundFence, "start" | "fence"> {
+interface InboundLimits extends Pick<InboundFence, "start" | "fence"> {
   /** Up to which this site prunes the bucket's version vectors. */
   readonly pruneUpTo: HlcTimestamp | undefined;
 }
 
-export interface Admitted {
+export interface FilteredRecord {
   /** undefined if there is nothing to store. */
   readonly record: KvRecord | undefined;
   /** Its versions up to the fence of which this site has no trace. It may be stored only if these are late writes. */
   readonly unknown: readonly Dot[];
 }
 
-const NOTHING: Admitted = { record: undefined, unknown: [] };
+const NOTHING: FilteredRecord = { record: undefined, unknown: [] };
 
-/** Whether {@link admitted} depends on the local record. It does not for a record that is entirely above the fence. */
+/** Whether {@link filterInbound} depends on the local record. It does not for a record that is entirely above the fence. */
 export function needsLocalRecord(
   record: LwwRecord | SiblingsRecord,
-  { start, fence, pruneUpTo }: Inbound,
+  { start, fence, pruneUpTo }: InboundLimits,
 ): boolean {
   if (record.mode === "lww") return record.timestamp > start && record.timestamp <= fence;
   return (
@@ -53,30 +53,30 @@ export function needsLocalRecord(
  *
  * @param local what a majority of this site's replicas store, if {@link needsLocalRecord}
  */
-export function admitted(
+export function filterInbound(
   key: RecordKey,
   record: LwwRecord | SiblingsRecord,
   local: KvRecord | undefined,
-  inbound: Inbound,
-): Admitted {
+  inbound: InboundLimits,
+): FilteredRecord {
   if (record.mode === "siblings")
-    return admittedSiblings(key, record, local?.mode === "siblings" ? local : undefined, inbound);
+    return filterSiblings(key, record, local?.mode === "siblings" ? local : undefined, inbound);
   if (record.timestamp > inbound.fence) return { record, unknown: [] };
-  const isNews =
+  const isNewer =
     local === undefined ? !hasNoValue(record, inbound.fence) : record.timestamp > local.timestamp;
-  return isNews && record.timestamp > inbound.start
+  return isNewer && record.timestamp > inbound.start
     ? { record, unknown: record.versions }
     : NOTHING;
 }
 
-function admittedSiblings(
+function filterSiblings(
   key: RecordKey,
   record: SiblingsRecord,
   local: SiblingsRecord | undefined,
-  { start, fence, pruneUpTo }: Inbound,
-): Admitted {
-  const lacked = staleSiblings(record, local, fence);
-  const unknown = lacked.filter(
+  { start, fence, pruneUpTo }: InboundLimits,
+): FilteredRecord {
+  const missing = staleSiblings(record, local, fence);
+  const unknown = missing.filter(
     (value) =>
       value.timestamp > start &&
       !value.isDeadAt(fence) &&
@@ -86,13 +86,16 @@ function admittedSiblings(
     local?.siblings.some((value) => isDiscarded(value, entries)) === true;
   if (record.lastWriteAt <= fence && unknown.length === 0 && !discardsLocal(record.entries))
     return NOTHING;
-  const omitted = lacked.filter((value) => !unknown.includes(value));
-  const left = withOmitted(key, record, omitted);
+  const omitted = missing.filter((value) => !unknown.includes(value));
+  const remaining = withOmitted(key, record, omitted);
   // The entry of a late write may be due for pruning, but must first discard the local value.
-  if (left.prunedUpTo === undefined || discardsLocal(prunedEntries(left, pruneUpTo)))
-    return { record: left, unknown };
+  if (remaining.prunedUpTo === undefined || discardsLocal(prunedEntries(remaining, pruneUpTo)))
+    return { record: remaining, unknown };
   // A target sequences no writes, so nothing else would prune its records.
-  return { record: amended(key, left, { prunedUpTo: pruneUpTo ?? left.prunedUpTo }), unknown };
+  return {
+    record: amended(key, remaining, { prunedUpTo: pruneUpTo ?? remaining.prunedUpTo }),
+    unknown,
+  };
 }
 
 function prunedEntries(

@@ -129,10 +129,10 @@ export function promotedWith(
   { mirrors = new Map() }: MirrorConfig,
   bucket: BucketName,
 ): ReadonlyMap<BucketName, Mirror> {
-  const own = mirrors.get(bucket);
-  if (own?.phase !== "promoting") return new Map();
-  if (own.promotion === undefined) return new Map([[bucket, own]]);
-  return new Map([...mirrors].filter(([, { promotion }]) => promotion?.id === own.promotion?.id));
+  const local = mirrors.get(bucket);
+  if (local?.phase !== "promoting") return new Map();
+  if (local.promotion === undefined) return new Map([[bucket, local]]);
+  return new Map([...mirrors].filter(([, { promotion }]) => promotion?.id === local.promotion?.id));
 }
 
 export function isWritable(mirror: Mirror | undefined): boolean {
@@ -145,7 +145,7 @@ export function isWritable(mirror: Mirror | undefined): boolean {
  * its tombstone is written, but only a source writes that, and it may be gone. Hiding stores nothing, so after a
  * promotion the lease still lasts until its timers end.
  */
-export function hasLapsed(
+export function hidesExpiredLease(
   mirror: Mirror | undefined,
   record: KvRecord | undefined,
   clock: HlcTimestamp,
@@ -223,6 +223,6 @@ export function checkWritable(config: MirrorConfig, bucket: BucketName, outcome:
   throw new KvError("bucket-read-only", detail, { outcome });
 }
 
-export function refused(detail: string): KvError {
+export function mirrorRefused(detail: string): KvError {
   return new KvError("mirror-refused", detail);
 }

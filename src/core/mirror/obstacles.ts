@@ -9,63 +9,67 @@ export const LOST_SITE_DOC = "'Replace a lost site' in docs/operate/failover.md"
 export const SOURCE_IS_TAKEN = "the peer's mirror already follows another site";
 
 /** Whether the peer is the half to which this one was pinned, or a later half of the same bucket in the same cluster. */
-export function isOrigin(own: Mirror, peer: Mirror): boolean {
-  return own.peerId === peer.id || (own.peerSite !== undefined && own.peerSite === peer.site);
+export function isOrigin(local: Mirror, peer: Mirror): boolean {
+  return local.peerId === peer.id || (local.peerSite !== undefined && local.peerSite === peer.site);
 }
 
 /** Why the two states keep records from flowing until an operator acts. */
 export function obstacleOf(
   bucket: string,
-  own: Mirror,
+  local: Mirror,
   peer: Mirror | undefined,
 ): string | undefined {
-  const restore = restoreProblem(bucket, own, peer);
+  const restore = restoreProblem(bucket, local, peer);
   if (restore !== undefined) return restore;
-  if (peer?.id === own.id) return "the peer's address is this cluster's own";
-  if (peer !== undefined && peer.peerId !== own.id && !isOrigin(own, peer))
-    return isOrigin(peer, own) ? readdedText(bucket, peer, "there") : strangerText(bucket, own);
+  if (peer?.id === local.id) return "the peer's address is this cluster's own";
+  if (peer !== undefined && peer.peerId !== local.id && !isOrigin(local, peer))
+    return isOrigin(peer, local)
+      ? readdedText(bucket, peer, "there")
+      : unrelatedPeerText(bucket, local);
   const reseed = reseedAdvice(bucket);
-  if (own.phase === "diverged")
+  if (local.phase === "diverged")
     return `this site may have writes that the peer lacks; ${reseed} here to save them and follow the peer, or 'kv mirror rm ${bucket} --yes' to continue without it`;
-  if (own.phase === "joining" && peer?.id === own.peerId)
-    return peer !== undefined && isTaken(peer, own) ? takenText(bucket, peer) : undefined;
+  if (local.phase === "joining" && peer?.id === local.peerId)
+    return peer !== undefined && isPairedElsewhere(peer, local)
+      ? pairedElsewhereText(bucket, peer)
+      : undefined;
   if (peer?.phase === "joining") return undefined;
   if (peer?.phase === "diverged") return `the peer has diverged; ${reseed} there`;
-  if (own.isDetached || peer?.isDetached === true) {
-    const site = own.isDetached ? "this site" : "the peer";
-    const where = own.role === "two-way" ? "at one of the sites" : "at the target";
+  if (local.isDetached || peer?.isDetached === true) {
+    const site = local.isDetached ? "this site" : "the peer";
+    const where = local.role === "two-way" ? "at one of the sites" : "at the target";
     return `${site} has discarded tombstones that the other one lacks; ${reseed} ${where}`;
   }
   if (peer === undefined) return undefined;
-  if (own.peerId !== peer.id) return readdedText(bucket, own, "here");
-  if (peer.peerId !== own.id)
+  if (local.peerId !== peer.id) return readdedText(bucket, local, "here");
+  if (peer.peerId !== local.id)
     return `the peer's mirror no longer follows this site; its peer is ${peer.peerUrls.join(", ")}. To continue without it, run 'kv mirror rm ${bucket} --yes' here, which keeps the keys`;
-  if (own.role === "source" && peer.role === "source" && own.epoch === peer.epoch)
+  if (local.role === "source" && peer.role === "source" && local.epoch === peer.epoch)
     return `both sites were promoted; ${reseed} at the one that should follow`;
   return undefined;
 }
 
 /** Whether the source was last paired with a site other than the joining one. */
-export function isTaken(source: Mirror, joining: Mirror): boolean {
+export function isPairedElsewhere(source: Mirror, joining: Mirror): boolean {
   return source.peerId !== undefined && !isOrigin(source, joining);
 }
 
-export function takenText(bucket: string, source: Mirror): string {
+export function pairedElsewhereText(bucket: string, source: Mirror): string {
   return `${SOURCE_IS_TAKEN} (${source.peerUrls.join(", ")}), and a bucket has only one mirror. If this cluster replaces that site, run 'kv mirror set ${bucket} --peer URLS' at the peer, with this site's URLs`;
 }
 
 /** For a peer that is not the origin of this copy. None of these commands deletes a key. */
-export function strangerText(bucket: string, own: Mirror): string {
-  const twoWay = own.role === "two-way" ? " --two-way" : "";
+export function unrelatedPeerText(bucket: string, local: Mirror): string {
+  const twoWay = local.role === "two-way" ? " --two-way" : "";
   const [rm, add] = [`'kv mirror rm ${bucket} --yes'`, `kv mirror add ${bucket}`];
-  if (own.peerId === undefined)
+  if (local.peerId === undefined)
     return `the peer's mirror was not added from this site, so the peer may have the only copy of its keys. Check the address; then run ${rm} and '${add} --from URLS${twoWay}' at the site that lacks the data (${LOST_SITE_DOC})`;
-  const hasCopy = own.role === "source" || own.completeUpToMs !== undefined;
+  const hasCopy = local.role === "source" || local.completeUpToMs !== undefined;
   const here =
-    own.role !== "two-way" && own.phase !== "joining" && hasCopy
+    local.role !== "two-way" && local.phase !== "joining" && hasCopy
       ? `'kv mirror promote ${bucket} --force --yes'`
-      : `${rm} and '${add} --to ${own.peerUrls.join(",")}${twoWay}'`;
-  const first = isWritable(own) ? "" : `${here} here, and then `;
+      : `${rm} and '${add} --to ${local.peerUrls.join(",")}${twoWay}'`;
+  const first = isWritable(local) ? "" : `${here} here, and then `;
   return `the peer is not the site that this copy came from, so this may be the only copy. Check the address. If the peer was rebuilt, run ${first}${rm} and '${add} --from URLS${twoWay}' there (${LOST_SITE_DOC})`;
 }
 

@@ -2,23 +2,24 @@ import type { BucketProperties } from "../buckets/bucket.ts";
 import type { Checkpoint } from "./checkpoint.ts";
 import { isReceiving, type Mirror } from "./mirror.ts";
 import type { SiteState } from "./site-messages.ts";
-import { arePaired, enter } from "./transitions.ts";
+import { arePaired, enterPhase } from "./transitions.ts";
 
 // What follows when a site finds that it was restored from older data directories.
 
 /** Whether this is a target whose source still has every tombstone that the restored copy lacks. */
 export function canCatchUp(
-  own: Mirror,
+  local: Mirror,
   { complete, watermark }: Checkpoint,
   properties: BucketProperties | undefined,
   peer: SiteState,
 ): boolean {
-  if (own.role !== "target" || !isReceiving(own) || !arePaired(own, peer.mirror)) return false;
+  if (local.role !== "target" || !isReceiving(local) || !arePaired(local, peer.mirror))
+    return false;
   // A target that has lost a phase would have its next steps ignored as stale.
-  if (own.revision < peer.mirror.peerRevision || peer.mirror.role !== "source") return false;
+  if (local.revision < peer.mirror.peerRevision || peer.mirror.role !== "source") return false;
   if (watermark >= peer.mirror.peerFence) return true;
   // A pause can outlast any time limit.
-  if (own.isPaused || peer.mirror.isPaused) return false;
+  if (local.isPaused || peer.mirror.isPaused) return false;
   // The change feed keeps tombstones too, but not the entries of version vectors. Half of its time is left to catch up.
   const keptSeconds = [properties, peer.properties].map((each) => each?.deletesKeptSeconds ?? 0);
   const keptSinceMs = peer.wallMs - 500 * Math.min(...keptSeconds);
@@ -26,13 +27,13 @@ export function canCatchUp(
 }
 
 /** Read-only, so that nothing overwrites the peer's only copy of the later writes, and no lock is granted twice. */
-export function restored(own: Mirror, peer: SiteState): Mirror {
+export function markRestored(local: Mirror, peer: SiteState): Mirror {
   // The peer ignores revisions that it has seen before.
-  const revision = Math.max(own.revision, peer.mirror.peerRevision);
-  return enter({ ...own, revision }, "diverged", {
+  const revision = Math.max(local.revision, peer.mirror.peerRevision);
+  return enterPhase({ ...local, revision }, "diverged", {
     isRestored: true,
     peerRevision: 0,
-    ...(own.role === "source" && {
+    ...(local.role === "source" && {
       completeUpToMs:
         peer.checkpoint.complete?.senderMs ?? peer.mirror.handoverMs ?? peer.mirror.completeUpToMs,
     }),
@@ -47,19 +48,19 @@ export function needsOperator({ isRestored, phase }: Mirror): boolean {
 /** The problem that both sites report until the restored one is reseeded or promoted. */
 export function restoreProblem(
   bucket: string,
-  own: Mirror,
+  local: Mirror,
   peer: Mirror | undefined,
 ): string | undefined {
-  const isHere = needsOperator(own);
-  if (!isHere && own.isPeerRestored !== true) return undefined;
-  if (peer !== undefined && peer.id !== own.peerId) return undefined;
+  const isHere = needsOperator(local);
+  if (!isHere && local.isPeerRestored !== true) return undefined;
+  if (peer !== undefined && peer.id !== local.peerId) return undefined;
   const [site, atRestored, atOther, other] = isHere
     ? ["this site", "here", "at the peer", peer]
-    : ["the peer", "at the peer", "here", own];
+    : ["the peer", "at the peer", "here", local];
   const promote = `'kv mirror promote ${bucket} --force --yes' ${atOther} if that site is read-only, then `;
   // Until its purge, a site that is being reseeded still has the later writes.
   const advice = ["joining", "clearing", "copying"].includes(other?.phase ?? "")
     ? `the copy ${atOther} was being made or replaced, so either site may lack keys. Run 'kv mirror rm ${bucket} --yes' at both sites, which keeps their keys, compare them, and add the mirror again with --replace at the one that should follow`
-    : `run ${own.role === "two-way" ? "" : promote}'kv mirror reseed ${bucket} --save FILE --yes' ${atRestored}, and re-apply the unreplicated writes from its file`;
+    : `run ${local.role === "two-way" ? "" : promote}'kv mirror reseed ${bucket} --save FILE --yes' ${atRestored}, and re-apply the unreplicated writes from its file`;
   return `${site} was restored from older data directories, and lacks later writes; ${advice}. See 'Restored sites' in docs/operate/failover.md`;
 }

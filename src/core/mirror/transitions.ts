@@ -15,29 +15,29 @@ import type { SiteState } from "./site-messages.ts";
 /** What a site must do about its peer's state. */
 export type Reaction = "accept" | "clear" | "demote" | "cancel-demotion" | "follow" | "diverge";
 
-export function reactionTo(own: Mirror, peer: Mirror): Reaction | undefined {
+export function reactionTo(local: Mirror, peer: Mirror): Reaction | undefined {
   // A node of the peer may respond from an older configuration.
-  const isStale = peer.id === own.peerId && peer.revision <= own.peerRevision;
-  if (peer.peerId !== own.id || isStale) return undefined;
+  const isStale = peer.id === local.peerId && peer.revision <= local.peerRevision;
+  if (peer.peerId !== local.id || isStale) return undefined;
   if (peer.phase === "joining") {
-    if (own.phase === "demoting") return "cancel-demotion";
-    return isWritable(own) ? "accept" : undefined;
+    if (local.phase === "demoting") return "cancel-demotion";
+    return isWritable(local) ? "accept" : undefined;
   }
-  if (peer.id !== own.peerId) return undefined;
-  const isResponse = peer.peerRevision === own.revision && peer.phase === "active";
-  if (own.phase === "joining") return isResponse ? "clear" : undefined;
-  if (own.phase === "clearing" || own.phase === "diverged") return undefined;
-  if (peer.epoch > own.epoch) {
-    const isHandover = own.phase === "demoting" && isResponse && peer.epoch === own.epoch + 1;
+  if (peer.id !== local.peerId) return undefined;
+  const isResponse = peer.peerRevision === local.revision && peer.phase === "active";
+  if (local.phase === "joining") return isResponse ? "clear" : undefined;
+  if (local.phase === "clearing" || local.phase === "diverged") return undefined;
+  if (peer.epoch > local.epoch) {
+    const isHandover = local.phase === "demoting" && isResponse && peer.epoch === local.epoch + 1;
     return isHandover ? "follow" : "diverge";
   }
-  if (peer.epoch < own.epoch || own.role !== "source") return undefined;
-  if (own.phase === "demoting") return "cancel-demotion";
-  return peer.phase === "promoting" && canReplicate(own, peer) ? "demote" : undefined;
+  if (peer.epoch < local.epoch || local.role !== "source") return undefined;
+  if (local.phase === "demoting") return "cancel-demotion";
+  return peer.phase === "promoting" && canReplicate(local, peer) ? "demote" : undefined;
 }
 
-export function arePaired(own: Mirror, peer: Mirror): boolean {
-  return own.peerId === peer.id && peer.peerId === own.id && own.epoch === peer.epoch;
+export function arePaired(local: Mirror, peer: Mirror): boolean {
+  return local.peerId === peer.id && peer.peerId === local.id && local.epoch === peer.epoch;
 }
 
 export function canReplicate(sender: Mirror, receiver: Mirror): boolean {
@@ -46,7 +46,11 @@ export function canReplicate(sender: Mirror, receiver: Mirror): boolean {
 }
 
 /** Enters a phase. A pass that began in the earlier phase settles nothing. */
-export function enter(mirror: Mirror, phase: MirrorPhase, changes: Partial<Mirror> = {}): Mirror {
+export function enterPhase(
+  mirror: Mirror,
+  phase: MirrorPhase,
+  changes: Partial<Mirror> = {},
+): Mirror {
   const inbound = mirror.inbound && { ...mirror.inbound, settlesAt: undefined };
   return {
     ...mirror,
@@ -92,57 +96,57 @@ export function highest(...timestamps: readonly (number | undefined)[]): HlcTime
 
 /** Above the peer's inbound fence, and above its fencing tokens. */
 function floorAbove(
-  own: Mirror,
+  local: Mirror,
   { mirror, properties, timestamp }: SiteState,
   ceiling?: HlcTimestamp,
 ): HlcTimestamp {
   const receives = mirror.role === "two-way" || mirror.phase === "demoting";
   const tokens = properties.mode === "strong" ? highest(timestamp, ceiling) : NO_TIMESTAMP;
   return highest(
-    own.timestampFloor,
+    local.timestampFloor,
     tokens,
     ...(receives ? [timestamp, mirror.inbound?.start] : []),
   );
 }
 
 /** Starts keeping tombstones for a joining peer. */
-export function accepted(own: Mirror, peer: SiteState, timestamp: HlcTimestamp): Mirror {
+export function acceptPeer(local: Mirror, peer: SiteState, timestamp: HlcTimestamp): Mirror {
   const mayHaveIssuedTokens =
     peer.properties.mode === "strong" && peer.mirror.collected !== undefined;
-  return enter(own, "active", {
-    ...newEpoch(Math.max(own.epoch, peer.mirror.epoch) + 1, peer.mirror),
-    ...(own.role === "two-way" && {
-      inbound: inboundFrom(own, timestamp),
+  return enterPhase(local, "active", {
+    ...newEpoch(Math.max(local.epoch, peer.mirror.epoch) + 1, peer.mirror),
+    ...(local.role === "two-way" && {
+      inbound: inboundFrom(local, timestamp),
       seededUpTo: highest(timestamp, peer.timestamp),
     }),
-    ...(mayHaveIssuedTokens && { timestampFloor: floorAbove(own, peer) }),
+    ...(mayHaveIssuedTokens && { timestampFloor: floorAbove(local, peer) }),
   });
 }
 
-export function clearing(own: Mirror, peer: SiteState, keepsOldCopy: boolean): Mirror {
-  return enter(own, "clearing", {
+export function startClearing(local: Mirror, peer: SiteState, keepsOldCopy: boolean): Mirror {
+  return enterPhase(local, "clearing", {
     ...newEpoch(peer.mirror.epoch, peer.mirror),
     keepsOldCopy,
     inbound: { start: NO_TIMESTAMP, fence: NO_TIMESTAMP, settled: NO_TIMESTAMP },
-    timestampFloor: floorAbove(own, peer),
+    timestampFloor: floorAbove(local, peer),
   });
 }
 
-export function demoting(own: Mirror, peer: Mirror, timestamp: HlcTimestamp): Mirror {
-  const inbound = inboundFrom(own, timestamp);
-  return enter(own, "demoting", { peerRevision: peer.revision, inbound });
+export function startDemoting(local: Mirror, peer: Mirror, timestamp: HlcTimestamp): Mirror {
+  const inbound = inboundFrom(local, timestamp);
+  return enterPhase(local, "demoting", { peerRevision: peer.revision, inbound });
 }
 
 /** What a target that has reached the end of a demoting source's logs needs for its promotion. */
-export function drainedFrom(
-  own: Mirror,
+export function drainResultOf(
+  local: Mirror,
   peer: SiteState,
   ceiling: HlcTimestamp,
   startCursor: string,
 ): Drained {
-  const timestampFloor = floorAbove(own, peer, ceiling);
+  const timestampFloor = floorAbove(local, peer, ceiling);
   return {
-    revision: own.revision,
+    revision: local.revision,
     peerRevision: peer.mirror.revision,
     startCursor,
     timestampFloor,
@@ -150,55 +154,62 @@ export function drainedFrom(
 }
 
 /** The target as the new source; undefined until it has drained the old one. */
-export function promoted(own: Mirror, { drained, complete }: Checkpoint): Mirror | undefined {
-  if (own.phase !== "promoting" || drained?.revision !== own.revision) return undefined;
-  return enter(own, "active", {
-    ...newEpoch(own.epoch + 1, {
-      id: own.peerId,
-      site: own.peerSite,
+export function completePromotion(
+  local: Mirror,
+  { drained, complete }: Checkpoint,
+): Mirror | undefined {
+  if (local.phase !== "promoting" || drained?.revision !== local.revision) return undefined;
+  return enterPhase(local, "active", {
+    ...newEpoch(local.epoch + 1, {
+      id: local.peerId,
+      site: local.peerSite,
       revision: drained.peerRevision,
     }),
     role: "source",
     startCursor: drained.startCursor,
-    peerIdentity: drained.peerIdentity ?? own.peerIdentity,
+    peerIdentity: drained.peerIdentity ?? local.peerIdentity,
     handover: drained.handover,
     completeUpToMs: complete?.localMs,
     handoverMs: complete?.senderMs,
-    timestampFloor: highest(own.timestampFloor, drained.timestampFloor),
+    timestampFloor: highest(local.timestampFloor, drained.timestampFloor),
   });
 }
 
 /** The old source, after a planned promotion. */
-export function following(own: Mirror, peer: SiteState): Mirror {
-  return enter(own, "active", {
+export function becomeTarget(local: Mirror, peer: SiteState): Mirror {
+  return enterPhase(local, "active", {
     ...newEpoch(peer.mirror.epoch, peer.mirror),
     role: "target",
     completeUpToMs: peer.mirror.completeUpToMs,
-    timestampFloor: floorAbove(own, peer),
+    timestampFloor: floorAbove(local, peer),
   });
 }
 
 /** Also pins the peer, so that a reseed copies from the site with which the differences were saved. */
-export function diverged(own: Mirror, peer: Mirror): Mirror {
+export function markDiverged(local: Mirror, peer: Mirror): Mirror {
   const pinned = { peerId: peer.id, peerSite: peer.site, peerRevision: 0 };
-  if (own.role !== "source") return enter(own, "diverged", pinned);
-  const wasReplaced = peer.id === own.peerId && peer.epoch > own.epoch;
-  return enter(own, "diverged", {
+  if (local.role !== "source") return enterPhase(local, "diverged", pinned);
+  const wasReplaced = peer.id === local.peerId && peer.epoch > local.epoch;
+  return enterPhase(local, "diverged", {
     ...pinned,
     completeUpToMs: wasReplaced ? (peer.handoverMs ?? peer.completeUpToMs) : undefined,
     peerPromotedAtMs: wasReplaced ? peer.promotedAtMs : undefined,
   });
 }
 
-export function forced(own: Mirror, checkpoint: Checkpoint, timestampFloor: HlcTimestamp): Mirror {
-  return enter(own, "waiting", {
+export function promoteByForce(
+  local: Mirror,
+  checkpoint: Checkpoint,
+  timestampFloor: HlcTimestamp,
+): Mirror {
+  return enterPhase(local, "waiting", {
     role: "source",
     // Above the epoch of a planned promotion that the peer may have completed.
-    epoch: own.epoch + (own.phase === "active" || own.phase === "promoting" ? 1 : 2),
+    epoch: local.epoch + (local.phase === "active" || local.phase === "promoting" ? 1 : 2),
     isPaused: false,
     isRestored: undefined,
     completeUpToMs:
-      own.role === "target" ? (checkpoint.complete?.senderMs ?? own.completeUpToMs) : undefined,
+      local.role === "target" ? (checkpoint.complete?.senderMs ?? local.completeUpToMs) : undefined,
     handoverMs: undefined,
     timestampFloor,
   });

@@ -1,5 +1,10 @@
 import { equalBytes, latin1Text, EMPTY_BYTES } from "../encoding/bytes.ts";
-import { CHECKSUM_BYTES, checksumOf, isSound, writeChecksum } from "../encoding/checksum.ts";
+import {
+  CHECKSUM_BYTES,
+  checksumOf,
+  hasValidChecksum,
+  writeChecksum,
+} from "../encoding/checksum.ts";
 import { ByteReader, ByteWriter } from "../encoding/codec.ts";
 import type { RecordKey } from "../record-key.ts";
 import {
@@ -103,7 +108,7 @@ export function decodeMetadataRecord(
     return stored.kind === "record" ? new MetadataRecord(stored) : stored;
   }
   const end = bytes.length - CHECKSUM_BYTES;
-  if (end < HEAD_BYTES || !isSound(key, bytes)) {
+  if (end < HEAD_BYTES || !hasValidChecksum(key, bytes)) {
     return { kind: "damaged", reason: "checksum" };
   }
   const reader = new ByteReader(bytes, 1, end);

@@ -1,5 +1,5 @@
 import { assert } from "../assert.ts";
-import { CHECKSUM_BYTES, isSound } from "../encoding/checksum.ts";
+import { CHECKSUM_BYTES, hasValidChecksum } from "../encoding/checksum.ts";
 import { ByteReader, DecodeError, NewerFormatError } from "../encoding/codec.ts";
 import type { RecordKey } from "../record-key.ts";
 import {
@@ -85,11 +85,13 @@ export function digestOf(record: KvRecord | undefined): Digest {
  * @param key the unvalidated storage key; the checksum covers it too
  */
 export function isSoundTombstone(key: Uint8Array, bytes: Uint8Array): boolean {
-  return isTombstone(bytes) && isSound(key, bytes);
+  return isTombstone(bytes) && hasValidChecksum(key, bytes);
 }
 
 function decodeChecked(key: RecordKey, bytes: Uint8Array): KvRecord | DamagedRecord {
-  return isSound(key, bytes) ? decodeSound(bytes) : { kind: "damaged", reason: "checksum" };
+  return hasValidChecksum(key, bytes)
+    ? decodeSound(bytes)
+    : { kind: "damaged", reason: "checksum" };
 }
 
 /** Decodes bytes whose checksum has been verified. @throws DecodeError */

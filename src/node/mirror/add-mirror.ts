@@ -5,21 +5,21 @@ import { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP, timestampOfMs } from "../../core/hlc.ts";
 import type { BucketName, Key } from "../../core/ids.ts";
 import { liveVersions } from "../../core/mirror/differences.ts";
-import { isWritable, mirrorOf, refused, type Mirror } from "../../core/mirror/mirror.ts";
+import { isWritable, mirrorOf, mirrorRefused, type Mirror } from "../../core/mirror/mirror.ts";
 import {
   isOrigin,
-  isTaken,
+  isPairedElsewhere,
   readdedText,
   reseedAdvice,
-  strangerText,
-  takenText,
+  unrelatedPeerText,
+  pairedElsewhereText,
 } from "../../core/mirror/obstacles.ts";
 import { copiedProperties } from "../../core/mirror/properties.ts";
 import type { SiteState } from "../../core/mirror/site-messages.ts";
 import type { MirrorAction } from "../../core/mirror/status.ts";
-import { enter } from "../../core/mirror/transitions.ts";
+import { enterPhase } from "../../core/mirror/transitions.ts";
 import { sleep } from "../../ports/clock.ts";
-import type { ActionModules } from "./action-modules.ts";
+import type { MirrorModules } from "./modules.ts";
 
 const RETAINED_BYTES_MAX = 1024 ** 3;
 const PEER_URLS_MAX = 16;
@@ -31,8 +31,12 @@ const PEER_POLL_MS_MAX = 2_000;
 
 type Add = Extract<MirrorAction, { action: "add" }>;
 
-export async function add(bucket: BucketName, action: Add, modules: ActionModules): Promise<void> {
-  const { clusterConfig, local, rng } = modules;
+export async function addMirror(
+  bucket: BucketName,
+  action: Add,
+  modules: MirrorModules,
+): Promise<void> {
+  const { clusterConfig, localSite, rng } = modules;
   const config = clusterConfig();
   const before = config.mirrors?.get(bucket);
   const mirror: Mirror = {
@@ -58,34 +62,34 @@ export async function add(bucket: BucketName, action: Add, modules: ActionModule
       existing.role !== mirror.role ||
       existing.peerUrls.join() !== mirror.peerUrls.join()
     )
-      throw refused(
+      throw mirrorRefused(
         `bucket '${bucket}' already has a mirror (${existing.role}, with ${existing.peerUrls.join(", ")})`,
       );
     if (action.direction === "from") {
-      const { mirror: peer } = await modules.peer.request(bucket, existing);
-      await checkOrigin(bucket, { own: existing, peer }, modules);
-      if (peer.id !== existing.peerId) throw refused(readdedText(bucket, existing, "here"));
+      const { mirror: peer } = await modules.peerSite.request(bucket, existing);
+      await checkOrigin(bucket, { local: existing, peer }, modules);
+      if (peer.id !== existing.peerId) throw mirrorRefused(readdedText(bucket, existing, "here"));
     }
     if (action.retainedBytesMax !== undefined)
-      await local.change(bucket, existing, { ...existing, ...settingsOf(action, existing) });
+      await localSite.change(bucket, existing, { ...existing, ...settingsOf(action, existing) });
     return joinIfEmpty(bucket, modules);
   }
   if (action.direction === "to") {
     if (propertiesOf(config, bucket).mode === "strong" && mirror.role === "two-way")
-      throw refused(
+      throw mirrorRefused(
         "a strong bucket cannot have a two-way mirror: both sites could grant the same lock or meet the same condition. Use a one-way mirror, and promote it to move the writes",
       );
-    return local.change(bucket, before, mirror);
+    return localSite.change(bucket, before, mirror);
   }
   const source = await availableSource(bucket, mirror, modules);
   const paired = { ...mirror, peerId: source.mirror.id, peerSite: source.mirror.site };
   const properties = copiedProperties(source.properties);
   if (!config.buckets.has(bucket))
-    return local.change(bucket, before, enter(paired, "joining"), { create: properties });
+    return localSite.change(bucket, before, enterPhase(paired, "joining"), { create: properties });
   if (action.replace !== true && (await hasKeys(bucket, modules)))
-    throw refused(await hasKeysText(bucket, mirror, modules));
-  await local.barrier(bucket, mirror);
-  await local.change(bucket, before, enter(paired, "diverged"), { adopt: properties });
+    throw mirrorRefused(await hasKeysText(bucket, mirror, modules));
+  await localSite.barrier(bucket, mirror);
+  await localSite.change(bucket, before, enterPhase(paired, "diverged"), { adopt: properties });
   await joinIfEmpty(bucket, modules);
 }
 
@@ -98,41 +102,41 @@ export async function add(bucket: BucketName, action: Add, modules: ActionModule
  */
 export async function checkOrigin(
   bucket: BucketName,
-  { own, peer }: { readonly own: Mirror; readonly peer: Mirror },
-  { local }: Pick<ActionModules, "local">,
+  { local, peer }: { readonly local: Mirror; readonly peer: Mirror },
+  { localSite }: Pick<MirrorModules, "localSite">,
 ): Promise<void> {
-  if (isOrigin(own, peer)) return;
-  if ((await local.barrier(bucket, own, "check")).isEmpty !== true)
-    throw refused(strangerText(bucket, own));
+  if (isOrigin(local, peer)) return;
+  if ((await localSite.barrier(bucket, local, "check")).isEmpty !== true)
+    throw mirrorRefused(unrelatedPeerText(bucket, local));
 }
 
 /** A source that has lost its peer may be joined by a replacement, and one that still has it would never respond. */
 async function availableSource(
   bucket: BucketName,
-  own: Mirror,
-  modules: ActionModules,
+  local: Mirror,
+  modules: MirrorModules,
 ): Promise<SiteState> {
   const isInUse = ({ mirror, reachesPeer }: SiteState): boolean =>
-    reachesPeer === true && isTaken(mirror, own);
-  const first = await writablePeer(bucket, own, modules);
+    reachesPeer === true && isPairedElsewhere(mirror, local);
+  const first = await writablePeer(bucket, local, modules);
   if (!isInUse(first)) return first;
   await sleep(modules.clock, PEER_POLL_MS_MAX);
-  const second = await writablePeer(bucket, own, modules);
+  const second = await writablePeer(bucket, local, modules);
   if (!isInUse(second)) return second;
-  throw refused(`${takenText(bucket, second.mirror)}, and repeat this command`);
+  throw mirrorRefused(`${pairedElsewhereText(bucket, second.mirror)}, and repeat this command`);
 }
 
 async function hasKeysText(
   bucket: BucketName,
-  own: Mirror,
-  { peer }: ActionModules,
+  local: Mirror,
+  { peerSite }: MirrorModules,
 ): Promise<string> {
-  const twoWay = own.role === "two-way" ? " --two-way" : "";
-  const [command, urls] = [`kv mirror add ${bucket}`, `${own.peerUrls.join(",")}${twoWay}`];
+  const twoWay = local.role === "two-way" ? " --two-way" : "";
+  const [command, urls] = [`kv mirror add ${bucket}`, `${local.peerUrls.join(",")}${twoWay}`];
   const keep = `To keep them, run '${command} --to ${urls}' here, and then 'kv mirror rm ${bucket} --yes' and '${command} --from URLS${twoWay}' there`;
   let after: Key | undefined;
   do {
-    const { records, next, wallMs } = await peer.scan(bucket, own, after);
+    const { records, next, wallMs } = await peerSite.scan(bucket, local, after);
     if (records.some(({ record }) => liveVersions(record, timestampOfMs(wallMs)).length > 0))
       return `the bucket already has keys at this site. ${keep}. To discard them for the peer's, run '${command} --from ${urls} --replace', and then ${reseedAdvice(bucket)}`;
     after = next === undefined ? undefined : (fromBase64url(next) as Key);
@@ -141,15 +145,16 @@ async function hasKeysText(
 }
 
 /** An existing bucket is made read-only first, so that no write arrives between the check and the deletion. */
-async function joinIfEmpty(bucket: BucketName, modules: ActionModules): Promise<void> {
-  const { local } = modules;
-  const own = local.mirror(bucket);
-  if (own.phase !== "diverged" || own.epoch > 0) return;
-  await local.barrier(bucket, own);
-  if (!(await hasKeys(bucket, modules))) await local.change(bucket, own, enter(own, "joining"));
+async function joinIfEmpty(bucket: BucketName, modules: MirrorModules): Promise<void> {
+  const { localSite } = modules;
+  const local = localSite.mirror(bucket);
+  if (local.phase !== "diverged" || local.epoch > 0) return;
+  await localSite.barrier(bucket, local);
+  if (!(await hasKeys(bucket, modules)))
+    await localSite.change(bucket, local, enterPhase(local, "joining"));
 }
 
-async function hasKeys(bucket: BucketName, { operations }: ActionModules): Promise<boolean> {
+async function hasKeys(bucket: BucketName, { operations }: MirrorModules): Promise<boolean> {
   let cursor: string | undefined;
   do {
     const request = {
@@ -170,27 +175,32 @@ async function hasKeys(bucket: BucketName, { operations }: ActionModules): Promi
 /** The peer's state, provided that this site can be seeded from it. */
 export async function writablePeer(
   bucket: BucketName,
-  own: Mirror,
-  { clusterConfig, peer }: ActionModules,
+  local: Mirror,
+  { clusterConfig, peerSite }: MirrorModules,
 ): Promise<SiteState> {
-  const state = await peer.request(bucket, own);
+  const state = await peerSite.request(bucket, local);
   const { mirror, properties } = state;
-  if (mirror.id === own.id) throw refused("the peer's address is this cluster's own");
+  if (mirror.id === local.id) throw mirrorRefused("the peer's address is this cluster's own");
   if (!isWritable(mirror)) {
     const promote = `. If its source is lost, run 'kv mirror promote ${bucket} --force --yes' there first`;
-    const isCopy = mirror.role === "target" && mirror.phase === "active" && !isOrigin(own, mirror);
-    throw refused(
+    const isCopy =
+      mirror.role === "target" && mirror.phase === "active" && !isOrigin(local, mirror);
+    throw mirrorRefused(
       `the peer is not a writable source (it is ${mirror.role}, ${mirror.phase}), so this site cannot be copied from it${isCopy ? promote : ""}`,
     );
   }
-  if ((mirror.role === "two-way") !== (own.role === "two-way"))
-    throw refused(
+  if ((mirror.role === "two-way") !== (local.role === "two-way"))
+    throw mirrorRefused(
       "one site's mirror is two-way and the other's is not; use --two-way at both or at neither",
     );
   const { buckets, layout } = clusterConfig();
   const replicas = properties.n + (buckets.get(bucket)?.n ?? Math.min(3, layout.members.length));
-  if (own.role === "two-way" && properties.mode === "siblings" && replicas > SIBLINGS_REPLICAS_MAX)
-    throw refused(
+  if (
+    local.role === "two-way" &&
+    properties.mode === "siblings" &&
+    replicas > SIBLINGS_REPLICAS_MAX
+  )
+    throw mirrorRefused(
       `a two-way siblings bucket has at most ${SIBLINGS_REPLICAS_MAX} replicas at both sites together, not ${replicas}`,
     );
   return state;

@@ -1,10 +1,10 @@
 import { peerIdentityOf } from "../../core/changes/handover.ts";
 import type { PeerPage } from "../../coordinator/mirror/record-writer.ts";
-import { timestampOfMs, type HlcTimestamp } from "../../core/hlc.ts";
+import { timestampOfMs } from "../../core/hlc.ts";
 import { hasCode } from "../../core/errors.ts";
 import type { BucketName, Key } from "../../core/ids.ts";
 import { newestCheckpoint } from "../../core/mirror/checkpoint.ts";
-import { reconciled } from "../../core/mirror/differences.ts";
+import { reconcile } from "../../core/mirror/differences.ts";
 import {
   isReceiving,
   isSending,
@@ -14,20 +14,20 @@ import {
 } from "../../core/mirror/mirror.ts";
 import type { SiteState } from "../../core/mirror/site-messages.ts";
 import {
-  accepted,
+  acceptPeer,
   arePaired,
-  clearing,
-  demoting,
-  enter,
-  following,
+  startClearing,
+  startDemoting,
+  enterPhase,
+  becomeTarget,
   highest,
   reactionTo,
-  diverged,
+  markDiverged,
 } from "../../core/mirror/transitions.ts";
 import { awakeNow } from "../../ports/clock.ts";
 import type { TombstoneGcOptions } from "../tombstone-gc/tombstone-gc.ts";
 import { siteOf } from "../../core/mirror/site-report.ts";
-import type { PullerModules } from "./puller.ts";
+import type { MirrorWorkerModules } from "./modules.ts";
 
 /** Each step of a fence is a configuration change, which clears the proposers' caches. */
 const FENCE_STEPS = 4;
@@ -36,94 +36,93 @@ const MERGE_MS_MAX = 1_000;
 /** How long a bucket stays read-only at both sites while it waits for the others of its promotion. */
 const DRAINED_MS_MAX = 30_000;
 
-export interface ControllerModules extends PullerModules {
-  readonly clusterWatermark: () => HlcTimestamp;
-}
-
 /** Determines a mirror's next state, and does the work that must precede it. Any member can repeat that work. */
 export class Controller {
   readonly #bucket: BucketName;
   readonly #options: TombstoneGcOptions;
-  readonly #modules: ControllerModules;
+  readonly #modules: MirrorWorkerModules;
   readonly #fenceStep: number;
-  #drained: { readonly revision: number; readonly since: number } | undefined;
-  #clearing: { readonly id: string; readonly since: number } | undefined;
+  #drainedSince: { readonly revision: number; readonly since: number } | undefined;
+  #clearingSince: { readonly id: string; readonly since: number } | undefined;
   #merge:
     | ({ readonly id: string; after: Key | undefined } & Pick<PeerPage, "unknownSince">)
     | undefined;
 
-  constructor(bucket: BucketName, options: TombstoneGcOptions, modules: ControllerModules) {
+  constructor(bucket: BucketName, options: TombstoneGcOptions, modules: MirrorWorkerModules) {
     this.#bucket = bucket;
     this.#options = options;
     this.#modules = modules;
     this.#fenceStep = timestampOfMs(options.forgetAfterMs / FENCE_STEPS);
   }
 
-  /** Clears the bucket or advances its fence. @returns `own` if none is due, and undefined to delete a removed mirror */
-  async advance(own: Mirror): Promise<Mirror | undefined> {
-    if (own.phase === "clearing") return this.#clear(own);
-    if (this.#isPromotionStuck(own)) return enter(own, "active");
-    const { clusterConfig, clusterWatermark, local, member } = this.#modules;
+  /** Clears the bucket or advances its fence. @returns `local` if none is due, and undefined to delete a removed mirror */
+  async advance(local: Mirror): Promise<Mirror | undefined> {
+    if (local.phase === "clearing") return this.#clear(local);
+    if (this.#isPromotionStuck(local)) return enterPhase(local, "active");
+    const { clusterConfig, clusterWatermark, localSite, member } = this.#modules;
     // Release 0.7.0 adds a half without its site.
     const site = siteOf(clusterConfig(), this.#bucket);
-    if (own.site !== site && own.phase !== "removed") return { ...own, site };
-    const { inbound } = own;
+    if (local.site !== site && local.phase !== "removed") return { ...local, site };
+    const { inbound } = local;
     if (inbound === undefined)
-      return own.phase === "removed" && clusterWatermark() >= own.timestampFloor ? undefined : own;
-    const expectsRecords = isReceiving(own) || own.phase === "demoting";
+      return local.phase === "removed" && clusterWatermark() >= local.timestampFloor
+        ? undefined
+        : local;
+    const expectsRecords = isReceiving(local) || local.phase === "demoting";
     if (expectsRecords && inbound.settled === inbound.fence) {
-      const { watermark } = newestCheckpoint(own, [member.state(this.#bucket).checkpoint]);
+      const { watermark } = newestCheckpoint(local, [member.state(this.#bucket).checkpoint]);
       const isDue = watermark > inbound.fence + this.#fenceStep;
-      return isDue ? { ...own, inbound: { ...inbound, fence: watermark } } : own;
+      return isDue ? { ...local, inbound: { ...inbound, fence: watermark } } : local;
     }
     if (inbound.settlesAt !== undefined) {
-      if (clusterWatermark() < inbound.settlesAt) return own;
+      if (clusterWatermark() < inbound.settlesAt) return local;
       const settled = { ...inbound, settled: inbound.fence, settlesAt: undefined };
-      return { ...own, inbound: expectsRecords ? settled : undefined };
+      return { ...local, inbound: expectsRecords ? settled : undefined };
     }
     try {
       // The watermark can pass every current write fence only by a pass that begins after this barrier.
-      const { fence } = await local.barrier(this.#bucket, own);
-      return { ...own, inbound: { ...inbound, settlesAt: highest(fence + 1) } };
+      const { fence } = await localSite.barrier(this.#bucket, local);
+      return { ...local, inbound: { ...inbound, settlesAt: highest(fence + 1) } };
     } catch (error) {
       // Collection waits for a missing member anyway, and replication does not.
-      if (hasCode(error, "members-missing")) return own;
+      if (hasCode(error, "members-missing")) return local;
       throw error;
     }
   }
 
-  /** The steps in response to the peer. @returns `own` if none is due */
-  async react(own: Mirror, peer: SiteState): Promise<Mirror> {
-    const { local } = this.#modules;
+  /** The steps in response to the peer. @returns `local` if none is due */
+  async react(local: Mirror, peer: SiteState): Promise<Mirror> {
+    const { localSite } = this.#modules;
     const bucket = this.#bucket;
-    switch (reactionTo(own, peer.mirror)) {
+    switch (reactionTo(local, peer.mirror)) {
       case "accept":
-        if (!(await this.#mergeFrom(own, peer.mirror))) return own;
-        return accepted(own, peer, (await local.quorum(own, { bucket })).timestamp);
+        if (!(await this.#mergeFrom(local, peer.mirror))) return local;
+        return acceptPeer(local, peer, (await localSite.quorum(local, { bucket })).timestamp);
       case "clear":
-        return clearing(own, peer, !(await local.isEmpty(bucket, own, "check")));
+        return startClearing(local, peer, !(await localSite.isEmpty(bucket, local, "check")));
       case "demote": {
         // Writes continue until the target has shown that it can read every replica's log, so that the drain is short.
-        const { timestamp } = await local.barrier(bucket, own, "settled");
+        const { timestamp } = await localSite.barrier(bucket, local, "settled");
         const isReady = peer.checkpoint.drainedRevision === peer.mirror.revision;
-        return isReady ? demoting(own, peer.mirror, timestamp) : own;
+        return isReady ? startDemoting(local, peer.mirror, timestamp) : local;
       }
       case "cancel-demotion":
-        return enter(own, "active");
+        return enterPhase(local, "active");
       case "follow":
         return {
-          ...following(own, peer),
-          peerIdentity: peerIdentityOf(own, peer.mirror.startCursor),
+          ...becomeTarget(local, peer),
+          peerIdentity: peerIdentityOf(local, peer.mirror.startCursor),
         };
       case "diverge":
-        return diverged(own, peer.mirror);
+        return markDiverged(local, peer.mirror);
       case undefined: {
         // The peer may have recorded its site later, or a member of release 0.7.0 may have moved only `peerId`.
-        const { id, site = own.peerSite } = peer.mirror;
-        if (id === own.peerId && site !== own.peerSite) return { ...own, peerSite: site };
+        const { id, site = local.peerSite } = peer.mirror;
+        if (id === local.peerId && site !== local.peerSite) return { ...local, peerSite: site };
         const { watermark } = peer.checkpoint;
-        const isDue = arePaired(own, peer.mirror) && watermark > own.peerFence + this.#fenceStep;
-        return isDue && isSending(own) ? { ...own, peerFence: watermark } : own;
+        const isDue =
+          arePaired(local, peer.mirror) && watermark > local.peerFence + this.#fenceStep;
+        return isDue && isSending(local) ? { ...local, peerFence: watermark } : local;
       }
     }
   }
@@ -135,70 +134,74 @@ export class Controller {
     // One has left the promotion, for example by force.
     if (promotedWith(clusterConfig(), this.#bucket).size < promotion.size) return true;
     if (member.state(this.#bucket).checkpoint?.drained?.revision !== revision) return false;
-    if (this.#drained?.revision !== revision) this.#drained = { revision, since: clock.now() };
-    return clock.now() - this.#drained.since > DRAINED_MS_MAX;
+    if (this.#drainedSince?.revision !== revision)
+      this.#drainedSince = { revision, since: clock.now() };
+    return clock.now() - this.#drainedSince.since > DRAINED_MS_MAX;
   }
 
   /** Replicas reject every write while they clear, and keep doing so until all operations on the old copy have ended. */
-  async #clear(own: Mirror): Promise<Mirror> {
-    const { clock, local, peer } = this.#modules;
-    if (isPurging(own)) {
-      return (await local.isEmpty(this.#bucket, own, "purge")) ? enter(own, "copying") : own;
+  async #clear(local: Mirror): Promise<Mirror> {
+    const { clock, localSite, peerSite } = this.#modules;
+    if (isPurging(local)) {
+      return (await localSite.isEmpty(this.#bucket, local, "purge"))
+        ? enterPhase(local, "copying")
+        : local;
     }
     const { forgetAfterMs, requestTimeoutMaxMs } = this.#options;
-    const id = `${own.id} ${own.revision}`;
-    if (this.#clearing?.id !== id) {
-      await local.barrier(this.#bucket, own);
-      this.#clearing = { id, since: awakeNow(clock) };
+    const id = `${local.id} ${local.revision}`;
+    if (this.#clearingSince?.id !== id) {
+      await localSite.barrier(this.#bucket, local);
+      this.#clearingSince = { id, since: awakeNow(clock) };
     }
     const waitMs = Math.min(requestTimeoutMaxMs, forgetAfterMs || Infinity);
-    if (awakeNow(clock) < this.#clearing.since + waitMs) return own;
-    const source = await peer.request(this.#bucket, own).then(
+    if (awakeNow(clock) < this.#clearingSince.since + waitMs) return local;
+    const source = await peerSite.request(this.#bucket, local).then(
       ({ mirror }) => mirror,
       () => undefined,
     );
-    if (source !== undefined && arePaired(own, source) && isSending(source))
-      return { ...own, keepsOldCopy: false };
+    if (source !== undefined && arePaired(local, source) && isSending(source))
+      return { ...local, keepsOldCopy: false };
     // This may be the only copy now. Waiting in this phase would block repairs, and with them all tombstone collection.
-    return enter(own, "joining");
+    return enterPhase(local, "joining");
   }
 
   /** Takes over the changes of a two-way peer before it deletes its copy. @returns whether that is complete */
-  async #mergeFrom(own: Mirror, frozen: Mirror): Promise<boolean> {
+  async #mergeFrom(local: Mirror, frozen: Mirror): Promise<boolean> {
     const { collected } = frozen;
     // Without a common epoch the changes are already merged, or there is no way to distinguish them from stale keys.
-    if (own.role !== "two-way" || collected === undefined || !arePaired(own, frozen)) return true;
+    if (local.role !== "two-way" || collected === undefined || !arePaired(local, frozen))
+      return true;
     // A restored site's old values would undo the deletes whose tombstones this site has collected.
     if (frozen.isRestored === true) return true;
     // A site whose last reseed did not finish has had no writes since that merge.
     if (frozen.completeUpToMs === undefined && frozen.seededUpTo === undefined) return true;
-    const { clock, local, peer, writer } = this.#modules;
+    const { clock, localSite, peerSite, writer } = this.#modules;
     const bucket = this.#bucket;
-    const id = [own.id, own.revision, frozen.id, frozen.revision].join();
+    const id = [local.id, local.revision, frozen.id, frozen.revision].join();
     if (this.#merge?.id !== id) this.#merge = { id, after: undefined, unknownSince: new Map() };
     const until = clock.now() + MERGE_MS_MAX;
     do {
       const { unknownSince } = this.#merge;
       const received = { requestedAt: clock.now(), unknownSince, isComplete: true };
-      const scanned = await peer.scan(bucket, own, this.#merge.after);
+      const scanned = await peerSite.scan(bucket, local, this.#merge.after);
       if (scanned.mirror.id !== frozen.id || scanned.mirror.revision !== frozen.revision)
         return false;
       // Read before the local keys, so that every client write that the comparison misses is above this fence.
-      const summary = await local.quorum(own, { bucket });
-      const page = await peer.compare(bucket, own, this.#merge.after, scanned);
-      if (local.mirror(bucket).revision !== own.revision) return false;
+      const summary = await localSite.quorum(local, { bucket });
+      const page = await peerSite.compare(bucket, local, this.#merge.after, scanned);
+      if (localSite.mirror(bucket).revision !== local.revision) return false;
       const limits = {
-        local: local.collectedDeletes(bucket, own, summary),
+        local: localSite.collectedDeletes(bucket, local, summary),
         peer: collected,
         fence: summary.fence,
       };
       const records = page.differences.flatMap((pair) => {
-        const record = reconciled(pair, limits);
+        const record = reconcile(pair, limits);
         return record === undefined ? [] : [{ key: pair.key, record }];
       });
       // Siblings keep their timestamps, so they must pass the mirror's fence instead of the write fence.
       const origin = scanned.properties.mode === "siblings" ? "peer" : "local";
-      await writer.write(records, { bucket, mirror: own, origin, page: received });
+      await writer.write(records, { bucket, mirror: local, origin, page: received });
       if (!received.isComplete) continue;
       unknownSince.clear();
       if (page.next === undefined) return true;

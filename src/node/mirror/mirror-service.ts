@@ -1,6 +1,4 @@
-import type { AdmissionModules } from "../../coordinator/admission/admission.ts";
 import { ConcurrencyLimit } from "../../coordinator/admission/concurrency-limit.ts";
-import type { RecordFeed } from "../../coordinator/mirror/record-feed.ts";
 import { propertiesOf } from "../../coordinator/target.ts";
 import { EMPTY_BYTES, fromBase64url } from "../../core/encoding/bytes.ts";
 import { hasCode, KvError } from "../../core/errors.ts";
@@ -23,8 +21,7 @@ import type { PeerBucket, RecordPage, SiteRequest } from "../../core/mirror/site
 import type { MirrorAction, MirrorStatus, PromotionAction } from "../../core/mirror/status.ts";
 import { keyOfRecordKey } from "../../core/record-key.ts";
 import type { MirrorComparison, Mirrors } from "../../ports/mirrors.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
-import type { ActionModules } from "./action-modules.ts";
+import type { MirrorModules } from "./modules.ts";
 import { checkOrigin, originsOf } from "./add-mirror.ts";
 import type { SiteSummary } from "./local-site.ts";
 import { statusOf } from "./mirror-status.ts";
@@ -36,20 +33,12 @@ const PAGES_MAX = 64;
 const ATTEMPTS_MAX = 4;
 const LEASE_MS_MAX = 2_000;
 
-export interface MirrorServiceModules
-  extends ActionModules, Pick<AdmissionModules, "awaitLease" | "caughtUp"> {
-  readonly configLease: { readonly holds: boolean; readonly hasHeld: boolean };
-  readonly configManager: { readonly isBehind: boolean };
-  readonly feed: RecordFeed;
-  readonly telemetry: Telemetry;
-}
-
 /** Serves operators and the other sites, on any node. */
 export class MirrorService implements Mirrors {
-  readonly #modules: MirrorServiceModules;
+  readonly #modules: MirrorModules;
   readonly #limit: ConcurrencyLimit;
 
-  constructor(modules: MirrorServiceModules) {
+  constructor(modules: MirrorModules) {
     this.#modules = modules;
     this.#limit = new ConcurrencyLimit(
       { bound: "mirrorPagesMax", max: PAGES_MAX, what: "requests of mirrors" },
@@ -58,12 +47,12 @@ export class MirrorService implements Mirrors {
   }
 
   latest(): readonly MirrorStatus[] {
-    const { configLease, configManager, local } = this.#modules;
+    const { configLease, configManager, localSite } = this.#modules;
     // The disk may be from before a promotion, so even the role is unknown.
     if (!configLease.hasHeld) return [];
     const isConfirmed = configLease.holds && !configManager.isBehind;
     return this.#all().flatMap(([bucket, mirror]) => {
-      const summary = local.cached(bucket, mirror);
+      const summary = localSite.cached(bucket, mirror);
       if (summary === undefined) return [];
       const status = statusOf(bucket, mirror, summary, this.#modules);
       return { ...status, writable: status.writable && isConfirmed };
@@ -77,25 +66,25 @@ export class MirrorService implements Mirrors {
 
   async status(bucket: BucketName): Promise<MirrorStatus> {
     await this.#awaitConfig();
-    return this.#status(bucket, this.#modules.local.mirror(bucket));
+    return this.#status(bucket, this.#modules.localSite.mirror(bucket));
   }
 
   async apply(bucket: BucketName, action: MirrorAction): Promise<MirrorStatus> {
     await this.#retrying([bucket], () => applyAction(bucket, action, this.#modules));
-    return this.#status(bucket, this.#modules.local.mirror(bucket));
+    return this.#status(bucket, this.#modules.localSite.mirror(bucket));
   }
 
   async promote(
     buckets: readonly BucketName[],
     action: PromotionAction,
   ): Promise<readonly MirrorStatus[]> {
-    const { local } = this.#modules;
+    const { localSite } = this.#modules;
     await this.#retrying(buckets, () => applyPromotion(buckets, action, this.#modules));
-    return Promise.all(buckets.map((bucket) => this.#status(bucket, local.mirror(bucket))));
+    return Promise.all(buckets.map((bucket) => this.#status(bucket, localSite.mirror(bucket))));
   }
 
   peerBuckets(peerUrls: readonly string[]): Promise<readonly PeerBucket[]> {
-    return this.#modules.peer.buckets(originsOf(peerUrls));
+    return this.#modules.peerSite.buckets(originsOf(peerUrls));
   }
 
   remove(bucket: BucketName): Promise<void> {
@@ -103,15 +92,19 @@ export class MirrorService implements Mirrors {
   }
 
   async compare(bucket: BucketName, after: Key | undefined): Promise<MirrorComparison> {
-    const { clusterConfig, local, peer } = this.#modules;
+    const { clusterConfig, localSite, peerSite } = this.#modules;
     await this.#awaitConfig();
     checkReadable(clusterConfig(), bucket);
     const page = await this.#limit.run(bucket, () =>
-      peer.compare(bucket, local.mirror(bucket), after),
+      peerSite.compare(bucket, localSite.mirror(bucket), after),
     );
     // So that the preview of a reseed fails as the reseed would.
     if (after === undefined && isWritable(page.peer))
-      await checkOrigin(bucket, { own: local.mirror(bucket), peer: page.peer }, this.#modules);
+      await checkOrigin(
+        bucket,
+        { local: localSite.mirror(bucket), peer: page.peer },
+        this.#modules,
+      );
     const differences = page.differences.map((pair) => ({
       ...pair,
       key: keyOfRecordKey(pair.key),
@@ -124,7 +117,7 @@ export class MirrorService implements Mirrors {
     bytes: Uint8Array,
     mayRead: (bucket: BucketName) => boolean = () => true,
   ): Promise<Uint8Array> {
-    const { clock, clusterConfig, local } = this.#modules;
+    const { clock, clusterConfig, localSite } = this.#modules;
     const request = decodeSiteRequest(bytes);
     await this.#awaitConfig();
     if (request.kind === "buckets") {
@@ -134,7 +127,7 @@ export class MirrorService implements Mirrors {
         names.map((name) => ({ bucket: name, role: mirrorOf(config, name)?.role ?? null })),
       );
     }
-    const mirror = local.mirror(bucket);
+    const mirror = localSite.mirror(bucket);
     // The peer takes its timestamp floor and its recovery point from this node's clock.
     this.#modules.checkClock();
     // Without all members the mirror continues as usual, and the worker reports why the promotion waits.
@@ -143,10 +136,10 @@ export class MirrorService implements Mirrors {
         ? await this.#settle(bucket, mirror).catch(() => undefined)
         : undefined;
     const { checkpoint, report, timestamp } =
-      all ?? local.cached(bucket, mirror) ?? (await local.quorum(mirror, { bucket }));
+      all ?? localSite.cached(bucket, mirror) ?? (await localSite.quorum(mirror, { bucket }));
     const wallMs = clock.wallMs();
     let page = await this.#page(bucket, mirror, request, all !== undefined);
-    const { id, revision } = local.mirror(bucket);
+    const { id, revision } = localSite.mirror(bucket);
     if (id !== mirror.id || revision !== mirror.revision) {
       if (request.kind === "scan")
         throw new KvError("mirror-refused", `the mirror of '${bucket}' has just changed; retry`);
@@ -171,19 +164,19 @@ export class MirrorService implements Mirrors {
 
   /** Ending an intent can copy it to a member that has just passed the barrier, so a demoting source needs two. */
   async #settle(bucket: BucketName, mirror: Mirror): Promise<SiteSummary> {
-    const { local } = this.#modules;
-    if (mirror.phase === "demoting") await local.barrier(bucket, mirror, "settled");
-    return local.barrier(bucket, mirror, "settled");
+    const { localSite } = this.#modules;
+    if (mirror.phase === "demoting") await localSite.barrier(bucket, mirror, "settled");
+    return localSite.barrier(bucket, mirror, "settled");
   }
 
   /** The source stops accepting writes when it sees `drainedRevision`, so no bucket of a promotion shows it before all do. */
   async #forPeer(bucket: BucketName, checkpoint: Checkpoint): Promise<Checkpoint> {
-    const { clusterConfig, local } = this.#modules;
+    const { clusterConfig, localSite } = this.#modules;
     const others = [...promotedWith(clusterConfig(), bucket)].filter(([name]) => name !== bucket);
     const areReady = await Promise.all(
       others.map(
         async ([name, other]) =>
-          (await local.checkpoint(name, other)).drainedRevision === other.revision,
+          (await localSite.checkpoint(name, other)).drainedRevision === other.revision,
       ),
     );
     return areReady.includes(false) ? { ...checkpoint, drainedRevision: undefined } : checkpoint;
@@ -230,7 +223,7 @@ export class MirrorService implements Mirrors {
   }
 
   async #status(bucket: BucketName, mirror: Mirror): Promise<MirrorStatus> {
-    const summary = await this.#modules.local.quorum(mirror, { bucket });
+    const summary = await this.#modules.localSite.quorum(mirror, { bucket });
     return statusOf(bucket, mirror, summary, this.#modules);
   }
 

@@ -6,14 +6,14 @@ import { propertyDifferences } from "../../core/mirror/properties.ts";
 import { needsOperator } from "../../core/mirror/restore.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { arePaired } from "../../core/mirror/transitions.ts";
-import type { ActionModules } from "./action-modules.ts";
+import type { MirrorModules } from "./modules.ts";
 import type { SiteSummary } from "./local-site.ts";
 
 export function statusOf(
   bucket: BucketName,
   mirror: Mirror,
   summary: SiteSummary,
-  { clock, clusterConfig }: Pick<ActionModules, "clock" | "clusterConfig">,
+  { clock, clusterConfig }: Pick<MirrorModules, "clock" | "clusterConfig">,
 ): MirrorStatus {
   const wallMs = clock.wallMs();
   const { role, phase, peerUrls, epoch, revision, retainedBytesMax } = mirror;

@@ -1,20 +1,20 @@
 import { crc32OfText } from "../../core/encoding/hash.ts";
 import { hasCode, KvError, messageOf } from "../../core/errors.ts";
-import type { BucketName, NodeId } from "../../core/ids.ts";
+import type { BucketName } from "../../core/ids.ts";
 import { newestCheckpoint } from "../../core/mirror/checkpoint.ts";
 import { isReceiving, type Mirror } from "../../core/mirror/mirror.ts";
 import { copiedProperties } from "../../core/mirror/properties.ts";
 import type { SiteState } from "../../core/mirror/site-messages.ts";
-import { arePaired, canReplicate, enter, reactionTo } from "../../core/mirror/transitions.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import { arePaired, canReplicate, enterPhase, reactionTo } from "../../core/mirror/transitions.ts";
 import { Worker } from "../background/worker.ts";
 import type { TombstoneGcOptions } from "../tombstone-gc/tombstone-gc.ts";
-import { Controller, type ControllerModules } from "./controller.ts";
+import { Controller } from "./controller.ts";
 import { TAKEOVER_MS } from "./mirror-member.ts";
 import type { PeerResponse } from "./peer-site.ts";
 import { Puller } from "./puller.ts";
 import { RestoreCheck } from "./restore-check.ts";
 import { msOfTimestamp } from "../../core/hlc.ts";
+import type { MirrorWorkerModules } from "./modules.ts";
 
 const TICK_MS = 500;
 const RETRY_MS = 1_000;
@@ -22,14 +22,6 @@ const RETRY_MS = 1_000;
 const CANDIDATES = 3;
 /** What a member retains for the peer while its disk is nearly full. Freeing less would not be worth a reseed. */
 const LOW_DISK_BYTES_MAX = 64 * 1024 * 1024;
-
-export interface MirrorWorkerModules extends ControllerModules {
-  readonly self: NodeId;
-  readonly checkClock: () => void;
-  readonly isUp: (member: NodeId) => boolean;
-  readonly isDiskLow: () => boolean;
-  readonly telemetry: Telemetry;
-}
 
 type Task = "poll" | "pull" | "advance" | "report";
 
@@ -60,10 +52,10 @@ export class MirrorWorker {
     this.#controller = new Controller(bucket, options, modules);
     this.#restoreCheck = new RestoreCheck(bucket, modules);
     this.#workers = [
-      this.#workerFor("poll", (own) => this.#poll(own)),
-      this.#workerFor("pull", (own) => this.#pull(own)),
-      this.#workerFor("advance", (own) => this.#advance(own)),
-      this.#workerFor("report", (own) => this.#report(own)),
+      this.#workerFor("poll", (local) => this.#poll(local)),
+      this.#workerFor("pull", (local) => this.#pull(local)),
+      this.#workerFor("advance", (local) => this.#advance(local)),
+      this.#workerFor("report", (local) => this.#report(local)),
     ];
     this.#startedAt = modules.clock.now();
   }
@@ -81,18 +73,18 @@ export class MirrorWorker {
   }
 
   /** @param step returns the pause before its next run */
-  #workerFor(task: Task, step: (own: Mirror) => Promise<number>): Worker {
+  #workerFor(task: Task, step: (local: Mirror) => Promise<number>): Worker {
     const { clock, clusterConfig, telemetry } = this.#modules;
     const current = (): Mirror | undefined => clusterConfig().mirrors?.get(this.#bucket);
     const run = async (): Promise<number> => {
-      const own = current();
-      if (own === undefined) return Infinity;
+      const local = current();
+      if (local === undefined) return Infinity;
       try {
-        const pauseMs = await step(own);
+        const pauseMs = await step(local);
         this.#failures.delete(task);
         return pauseMs;
       } catch (error) {
-        if (hasCode(error, "mirror-refused", "mirror-not-found") && current() !== own) return 1;
+        if (hasCode(error, "mirror-refused", "mirror-not-found") && current() !== local) return 1;
         this.#failures.set(task, error);
         if (!(error instanceof KvError) && !this.#isStopped)
           telemetry.log.error({ err: error }, "bug");
@@ -113,101 +105,103 @@ export class MirrorWorker {
     return !order.slice(0, rank).some((node) => member.isWorking(this.#bucket, node));
   }
 
-  async #poll(own: Mirror): Promise<number> {
-    const { clock, local, member, peer } = this.#modules;
+  async #poll(local: Mirror): Promise<number> {
+    const { clock, localSite, member, peerSite } = this.#modules;
     const bucket = this.#bucket;
-    if (own.phase === "removed" || !this.#isWorker) {
+    if (local.phase === "removed" || !this.#isWorker) {
       [this.#peer, this.#polledRevision, this.#hasCheckpoint] = [undefined, undefined, false];
       return TICK_MS;
     }
     try {
       this.#modules.checkClock();
       if (!this.#hasCheckpoint)
-        member.remember(bucket, (await local.quorum(own, { bucket })).checkpoint);
+        member.remember(bucket, (await localSite.quorum(local, { bucket })).checkpoint);
       this.#hasCheckpoint = true;
       const requestedMs = clock.wallMs();
-      const response = await peer.request(bucket, own);
+      const response = await peerSite.request(bucket, local);
       this.#peer = response;
-      this.#notePeer(own, response, requestedMs);
+      this.#notePeer(local, response, requestedMs);
     } catch (error) {
       this.#peer = undefined;
       throw error;
     } finally {
-      this.#polledRevision = own.revision;
+      this.#polledRevision = local.revision;
     }
     const state = this.#peer;
     // Unlike the restore check, a divergence does not need every member.
-    const isReplaced = reactionTo(own, state.mirror) === "diverge";
-    let next = isReplaced ? own : await this.#restoreCheck.react(own, state);
-    if (next === own) next = await this.#controller.react(own, state);
-    if (next === own) await this.#restoreCheck.advance(own, state);
-    return this.#change(own, next);
+    const isReplaced = reactionTo(local, state.mirror) === "diverge";
+    let next = isReplaced ? local : await this.#restoreCheck.react(local, state);
+    if (next === local) next = await this.#controller.react(local, state);
+    if (next === local) await this.#restoreCheck.advance(local, state);
+    return this.#change(local, next);
   }
 
   #notePeer(
-    own: Mirror,
+    local: Mirror,
     { mirror, checkpoint: { complete, storedMark }, clockOffset, timestamp }: PeerResponse,
     requestedMs: number,
   ): void {
-    if (mirror.id !== own.peerId) return;
-    this.#modules.member.updateCheckpoint(this.#bucket, own, () => ({
+    if (mirror.id !== local.peerId) return;
+    this.#modules.member.updateCheckpoint(this.#bucket, local, () => ({
       clockOffsetMs: clockOffset.offsetMs,
       clockOffsetErrorMs: clockOffset.errorMs,
       timestampOffsetMs: msOfTimestamp(timestamp) - requestedMs,
       ...(storedMark !== undefined && { peerMark: { id: mirror.id, mark: storedMark } }),
       // This site is the sender, so the point is already by its clock.
       ...(complete &&
-        arePaired(own, mirror) && {
+        arePaired(local, mirror) && {
           peerComplete: { senderMs: complete.senderMs, localMs: complete.senderMs },
         }),
     }));
   }
 
-  async #pull(own: Mirror): Promise<number> {
+  async #pull(local: Mirror): Promise<number> {
     const previous = this.#puller;
     [this.#puller, this.#warning] = [undefined, previous?.warning];
-    if (!isReceiving(own) || !this.#isWorker) return TICK_MS;
-    if (this.#peer === undefined || !canReplicate(this.#peer.mirror, own)) return TICK_MS;
+    if (!isReceiving(local) || !this.#isWorker) return TICK_MS;
+    if (this.#peer === undefined || !canReplicate(this.#peer.mirror, local)) return TICK_MS;
     // Replicas accept mirrored registers as repairs, which may use the reserve of a full disk.
     if (this.#modules.isDiskLow())
       throw new KvError("no-space", `${this.#modules.self} has no disk space`);
     const puller =
-      previous?.isFor(own) === true ? previous : new Puller(this.#bucket, own, this.#modules);
+      previous?.isFor(local) === true ? previous : new Puller(this.#bucket, local, this.#modules);
     const pauseMs = await puller.step();
     this.#puller = puller;
     return pauseMs;
   }
 
-  async #advance(own: Mirror): Promise<number> {
+  async #advance(local: Mirror): Promise<number> {
     const { isDiskLow, member, telemetry } = this.#modules;
     const { retainedBytes } = member.state(this.#bucket);
     // Every member watches its own disk. A site that is read-only retains no further tombstones.
     // A reseed could not tell which siblings a detached site has superseded, so such a mirror never detaches.
     if (
-      own.phase === "active" &&
+      local.phase === "active" &&
       this.#modules.clusterConfig().buckets.get(this.#bucket)?.mode !== "siblings" &&
       retainedBytes >
-        (isDiskLow() ? Math.min(own.retainedBytesMax, LOW_DISK_BYTES_MAX) : own.retainedBytesMax)
+        (isDiskLow()
+          ? Math.min(local.retainedBytesMax, LOW_DISK_BYTES_MAX)
+          : local.retainedBytesMax)
     ) {
       telemetry.log.warn(
         { bucket: this.#bucket, retainedBytes },
         "detaching a mirror to free its tombstones",
       );
-      return this.#change(own, enter(own, "active", { isDetached: true }));
+      return this.#change(local, enterPhase(local, "active", { isDetached: true }));
     }
-    return this.#isWorker ? this.#change(own, await this.#controller.advance(own)) : TICK_MS;
+    return this.#isWorker ? this.#change(local, await this.#controller.advance(local)) : TICK_MS;
   }
 
-  async #change(own: Mirror, next: Mirror | undefined): Promise<number> {
-    if (next === own || this.#isStopped) return TICK_MS;
-    await this.#modules.local.change(this.#bucket, own, next);
+  async #change(local: Mirror, next: Mirror | undefined): Promise<number> {
+    if (next === local || this.#isStopped) return TICK_MS;
+    await this.#modules.localSite.change(this.#bucket, local, next);
     return 1;
   }
 
-  async #report(own: Mirror): Promise<number> {
-    const { local, member, self, telemetry } = this.#modules;
+  async #report(local: Mirror): Promise<number> {
+    const { localSite, member, self, telemetry } = this.#modules;
     const [bucket, revision, peer] = [this.#bucket, this.#polledRevision, this.#peer];
-    if (revision === undefined || own.phase === "removed") return TICK_MS;
+    if (revision === undefined || local.phase === "removed") return TICK_MS;
     const [problem] = [...this.#failures.values()].map(messageOf);
     if ((problem === undefined) !== (this.#loggedProblem === undefined)) {
       if (problem === undefined) telemetry.log.info({ bucket }, "a mirror has recovered");
@@ -223,8 +217,11 @@ export class MirrorWorker {
       peerProblem: peer?.problem,
       peerProperties: peer && copiedProperties(peer.properties),
     };
-    const checkpoint = newestCheckpoint(own, [member.state(bucket).checkpoint]);
-    member.remember(bucket, (await local.quorum(own, { bucket, checkpoint, report })).checkpoint);
+    const checkpoint = newestCheckpoint(local, [member.state(bucket).checkpoint]);
+    member.remember(
+      bucket,
+      (await localSite.quorum(local, { bucket, checkpoint, report })).checkpoint,
+    );
     return TICK_MS;
   }
 }

@@ -6,7 +6,11 @@ import { KvError } from "../../core/errors.ts";
 import { timestampOfMs, type HlcTimestamp } from "../../core/hlc.ts";
 import type { BucketName, Key } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { exceeds, SITE_OFFSET_MS_MAX, type SiteOffset } from "../../core/mirror/clock-offset.ts";
+import {
+  certainlyExceeds,
+  SITE_OFFSET_MS_MAX,
+  type SiteOffset,
+} from "../../core/mirror/clock-offset.ts";
 import {
   haveSameValues,
   liveVersions,
@@ -69,10 +73,14 @@ export class PeerSite {
       // By the wall clock, so that a step of it during the request counts as an error.
       const halfMs = (clock.wallMs() - sentMs) / 2;
       const response = decodeSiteResponse(bytes);
-      const own = clusterConfig().buckets.get(bucket) ?? response.properties;
-      checkSameKind(bucket, own, response.properties);
+      const properties = clusterConfig().buckets.get(bucket) ?? response.properties;
+      checkSameKind(bucket, properties, response.properties);
       for (const { key, record } of response.records) {
-        if (!isInBucket(key, bucket) || !isPlacedBy(key, own) || record.mode !== own.mode)
+        if (
+          !isInBucket(key, bucket) ||
+          !isPlacedBy(key, properties) ||
+          record.mode !== properties.mode
+        )
           throw new DecodeError("a record of another bucket");
       }
       const offsetMs = Math.round(response.wallMs - sentMs - halfMs);
@@ -135,7 +143,7 @@ export class PeerSite {
     const live = pairs.filter((pair) => countValues(pair, now) > 0);
     const differences = live.filter((pair) => !haveSameValues(pair, now));
     const slower = timestampOfMs(Math.min(...clocks));
-    const hidden = exceeds(theirs.clockOffset, SITE_OFFSET_MS_MAX)
+    const hidden = certainlyExceeds(theirs.clockOffset, SITE_OFFSET_MS_MAX)
       ? pairs.filter((pair) => countValues(pair, slower) > countValues(pair, now)).length
       : 0;
     return { differences, compared: live.length, hidden, peer: theirs.mirror, next };
@@ -146,10 +154,10 @@ function countValues({ local, peer }: RecordPair, now: HlcTimestamp): number {
   return liveVersions(local, now).length + liveVersions(peer, now).length;
 }
 
-function checkSameKind(bucket: BucketName, own: BucketProperties, peer: BucketProperties): void {
+function checkSameKind(bucket: BucketName, local: BucketProperties, peer: BucketProperties): void {
   for (const name of ["mode", "partitionSegments"] as const) {
-    if (own[name] === peer[name]) continue;
-    const detail = `bucket '${bucket}' has ${name} ${own[name] ?? "none"} here, but ${peer[name] ?? "none"} at the peer`;
+    if (local[name] === peer[name]) continue;
+    const detail = `bucket '${bucket}' has ${name} ${local[name] ?? "none"} here, but ${peer[name] ?? "none"} at the peer`;
     throw new KvError("mirror-refused", detail);
   }
 }

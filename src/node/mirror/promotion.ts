@@ -6,12 +6,17 @@ import { timestampOfMs, type HlcTimestamp } from "../../core/hlc.ts";
 import type { BucketName } from "../../core/ids.ts";
 import { isFinal, notFinal } from "../../core/layout/finalisation.ts";
 import type { Checkpoint } from "../../core/mirror/checkpoint.ts";
-import { exceeds, promotionRiskText } from "../../core/mirror/clock-offset.ts";
-import { isWritable, promotedWith, refused, type Mirror } from "../../core/mirror/mirror.ts";
+import { certainlyExceeds, promotionRiskText } from "../../core/mirror/clock-offset.ts";
+import { isWritable, promotedWith, mirrorRefused, type Mirror } from "../../core/mirror/mirror.ts";
 import { obstacleOf } from "../../core/mirror/obstacles.ts";
-import { canReplicate, enter, forced, highest } from "../../core/mirror/transitions.ts";
+import {
+  canReplicate,
+  enterPhase,
+  promoteByForce,
+  highest,
+} from "../../core/mirror/transitions.ts";
 import { FEATURES } from "../../core/releases/features.ts";
-import type { ActionModules } from "./action-modules.ts";
+import type { MirrorModules } from "./modules.ts";
 import type { MirrorUpdate } from "./local-site.ts";
 
 // An operator's part in a promotion. Each action is one change of the cluster configuration, so it applies to all of
@@ -25,104 +30,109 @@ const CAUSES_SHOWN_MAX = 5;
 /** Starts a planned promotion of those buckets that this site cannot write yet, once all have passed their checks. */
 export async function startPromotion(
   buckets: readonly BucketName[],
-  modules: ActionModules,
+  modules: MirrorModules,
 ): Promise<void> {
-  const { clusterConfig, local, rng } = modules;
+  const { clusterConfig, localSite, rng } = modules;
   const targets = await checkAll(buckets, async (name) => {
-    const own = local.mirror(name);
-    if (!needsPromotion(own)) return undefined;
-    if (own.phase !== "promoting") await checkCaughtUp(name, own, modules);
-    return { name, own };
+    const local = localSite.mirror(name);
+    if (!needsPromotion(local)) return undefined;
+    if (local.phase !== "promoting") await checkCaughtUp(name, local, modules);
+    return { name, local };
   });
-  const started = targets.filter(({ own }) => own.phase === "promoting");
+  const started = targets.filter(({ local }) => local.phase === "promoting");
   if (started.length === targets.length) return;
   if (started.length > 0)
-    throw refused(
+    throw mirrorRefused(
       `a promotion of ${started.map(({ name }) => `'${name}'`).join(", ")} is in progress without the other buckets; wait for it, or cancel it`,
     );
   const isGroup = targets.length > 1;
   if (isGroup && !isFinal(clusterConfig(), FEATURES["site-promotions"].since))
     throw notFinal("several buckets can be promoted together", "site-promotions");
   const promotion = isGroup ? { id: hex(rng.bytes(8)), size: targets.length } : undefined;
-  await local.changeAll(
-    targets.map(({ name, own }) => ({
+  await localSite.changeAll(
+    targets.map(({ name, local }) => ({
       name,
-      expected: own,
-      next: enter(own, "promoting", { promotion }),
+      expected: local,
+      next: enterPhase(local, "promoting", { promotion }),
     })),
   );
 }
 
 export async function forcePromotion(
   buckets: readonly BucketName[],
-  modules: ActionModules,
+  modules: MirrorModules,
 ): Promise<void> {
-  const { local } = modules;
+  const { localSite } = modules;
   const updates = await checkAll(buckets, async (name) => {
-    const own = local.mirror(name);
-    if (!needsPromotion(own)) return undefined;
-    const { checkpoint } = await local.quorum(own, { bucket: name });
-    const next = forced(own, checkpoint, extrapolatedFloor(name, own, checkpoint, modules));
-    const peerIdentity = peerIdentityOf(own, checkpoint.cursor);
-    return { name, expected: own, next: { ...next, peerIdentity } };
+    const local = localSite.mirror(name);
+    if (!needsPromotion(local)) return undefined;
+    const { checkpoint } = await localSite.quorum(local, { bucket: name });
+    const next = promoteByForce(
+      local,
+      checkpoint,
+      extrapolatedFloor(name, local, checkpoint, modules),
+    );
+    const peerIdentity = peerIdentityOf(local, checkpoint.cursor);
+    return { name, expected: local, next: { ...next, peerIdentity } };
   });
-  await local.changeAll(updates);
+  await localSite.changeAll(updates);
 }
 
 /** Also cancels it for the buckets that are being promoted together with these. */
 export async function cancelPromotion(
   buckets: readonly BucketName[],
-  { clusterConfig, local }: Pick<ActionModules, "clusterConfig" | "local">,
+  { clusterConfig, localSite }: Pick<MirrorModules, "clusterConfig" | "localSite">,
 ): Promise<void> {
-  if (buckets.some((bucket) => local.mirror(bucket).phase === "demoting"))
-    throw refused(
+  if (buckets.some((bucket) => localSite.mirror(bucket).phase === "demoting"))
+    throw mirrorRefused(
       "cancel the promotion at the target; if that site is gone, run 'kv mirror promote --force' here",
     );
   const group = new Map(buckets.flatMap((bucket) => [...promotedWith(clusterConfig(), bucket)]));
-  await local.changeAll(
-    [...group].map(([name, own]): MirrorUpdate => ({
+  await localSite.changeAll(
+    [...group].map(([name, local]): MirrorUpdate => ({
       name,
-      expected: own,
-      next: enter(own, "active"),
+      expected: local,
+      next: enterPhase(local, "active"),
     })),
   );
 }
 
 /** @throws KvError `mirror-refused` if it cannot be promoted, even by force */
-function needsPromotion(own: Mirror): boolean {
-  if (own.role === "two-way") throw refused("both sites of a two-way mirror already accept writes");
-  if (isWritable(own)) return false;
-  const hasCopy = own.role === "source" || own.completeUpToMs !== undefined;
-  if (hasCopy && own.phase !== "joining") return true;
-  throw refused(
+function needsPromotion(local: Mirror): boolean {
+  if (local.role === "two-way")
+    throw mirrorRefused("both sites of a two-way mirror already accept writes");
+  if (isWritable(local)) return false;
+  const hasCopy = local.role === "source" || local.completeUpToMs !== undefined;
+  if (hasCopy && local.phase !== "joining") return true;
+  throw mirrorRefused(
     "this site has no complete copy; wait until its mirror is active, or if the peer is lost, make what it has writable with 'kv mirror rm'",
   );
 }
 
 async function checkCaughtUp(
   bucket: BucketName,
-  own: Mirror,
-  { clock, clockOffsetMaxMs, local, peer }: ActionModules,
+  local: Mirror,
+  { clock, clockOffsetMaxMs, localSite, peerSite }: MirrorModules,
 ): Promise<void> {
-  const { checkpoint } = await local.quorum(own, { bucket });
-  const { mirror: source, clockOffset } = await peer.request(bucket, own);
-  if (!canReplicate(source, own)) {
+  const { checkpoint } = await localSite.quorum(local, { bucket });
+  const { mirror: source, clockOffset } = await peerSite.request(bucket, local);
+  if (!canReplicate(source, local)) {
     const why =
-      own.isPaused || source.isPaused
-        ? `the mirror is paused; run 'kv mirror resume' ${own.isPaused ? "here" : "at the source"}`
+      local.isPaused || source.isPaused
+        ? `the mirror is paused; run 'kv mirror resume' ${local.isPaused ? "here" : "at the source"}`
         : "another promotion is in progress";
-    throw refused(
-      `a planned promotion needs a running mirror, but ${obstacleOf(bucket, own, source) ?? why}`,
+    throw mirrorRefused(
+      `a planned promotion needs a running mirror, but ${obstacleOf(bucket, local, source) ?? why}`,
     );
   }
   // Expiry already allows for this offset between the members of one site.
-  if (exceeds(clockOffset, clockOffsetMaxMs))
-    throw refused(
+  if (certainlyExceeds(clockOffset, clockOffsetMaxMs))
+    throw mirrorRefused(
       `${promotionRiskText(clockOffset.offsetMs)}; correct the clocks to within ${clockOffsetMaxMs} ms, and run 'kv mirror verify' before you retry`,
     );
   const lagMs = clock.wallMs() - (checkpoint.complete?.localMs ?? clock.wallMs());
   if (lagMs > PROMOTION_LAG_MS_MAX)
-    throw refused(
+    throw mirrorRefused(
       `this site is ${Math.round(lagMs / 1_000)} s behind, and neither site would accept writes until it has caught up; retry when the lag is under ${PROMOTION_LAG_MS_MAX / 1_000} s`,
     );
 }
@@ -153,15 +163,15 @@ async function checkAll<T>(
 /** A floor above the fencing tokens of a source that cannot be queried, unless its clocks have jumped since. */
 export function extrapolatedFloor(
   bucket: BucketName,
-  own: Mirror,
+  local: Mirror,
   checkpoint: Checkpoint,
-  modules: ActionModules,
+  modules: MirrorModules,
 ): HlcTimestamp {
   const { checkClock, clock, clockOffsetMaxMs, clusterConfig } = modules;
-  if (propertiesOf(clusterConfig(), bucket).mode !== "strong") return own.timestampFloor;
+  if (propertiesOf(clusterConfig(), bucket).mode !== "strong") return local.timestampFloor;
   checkClock();
   // The members of each site may differ by the maximum offset.
   const sourceMs =
     clock.wallMs() + Math.max(0, checkpoint.timestampOffsetMs ?? 0) + 2 * clockOffsetMaxMs;
-  return highest(own.timestampFloor, checkpoint.ceiling, timestampOfMs(sourceMs));
+  return highest(local.timestampFloor, checkpoint.ceiling, timestampOfMs(sourceMs));
 }

@@ -1,23 +1,19 @@
-import type { RecordFeed } from "../../coordinator/mirror/record-feed.ts";
-import type { PeerPage, RecordWriter } from "../../coordinator/mirror/record-writer.ts";
+import type { PeerPage } from "../../coordinator/mirror/record-writer.ts";
 import { NO_TIMESTAMP, timestampOfMs } from "../../core/hlc.ts";
 import type { BucketName } from "../../core/ids.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { handoverFrom, peerIdentityOf } from "../../core/changes/handover.ts";
 import { isRolledBack, newestCheckpoint, type Checkpoint } from "../../core/mirror/checkpoint.ts";
 import { promotedWith, type Mirror } from "../../core/mirror/mirror.ts";
 import type { SiteResponse } from "../../core/mirror/site-messages.ts";
 import {
   canReplicate,
-  drainedFrom,
-  enter,
+  drainResultOf,
+  enterPhase,
   highest,
-  promoted,
+  completePromotion,
 } from "../../core/mirror/transitions.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
-import type { LocalSite } from "./local-site.ts";
-import type { MirrorMember } from "./mirror-member.ts";
-import type { PeerSite } from "./peer-site.ts";
+import type { Instant } from "../../ports/clock.ts";
+import type { MirrorWorkerModules } from "./modules.ts";
 
 /** The interval between requests at the end of the feed. A shorter one would cost both sites more for each write. */
 const POLL_MS = 200;
@@ -26,21 +22,11 @@ const IDLE_AFTER_MS = 10_000;
 /** The ceiling is raised this far beyond a page, so that few pages wait for it to be stored. */
 const CEILING_STEP = timestampOfMs(2_000);
 
-export interface PullerModules {
-  readonly clock: Clock;
-  readonly clusterConfig: () => ClusterConfig;
-  readonly feed: RecordFeed;
-  readonly local: LocalSite;
-  readonly member: MirrorMember;
-  readonly peer: PeerSite;
-  readonly writer: RecordWriter;
-}
-
-interface Pulled extends SiteResponse, PeerPage {
+interface PulledPage extends SiteResponse, PeerPage {
   /** When the request was sent, by the local wall clock. */
   readonly requestedMs: number;
   /** This site's checkpoint at that time. */
-  readonly known: Checkpoint;
+  readonly localCheckpoint: Checkpoint;
 }
 
 /** Copies the peer's changes within one revision of a mirror. After a failure, a new one resumes from the checkpoint. */
@@ -49,16 +35,16 @@ export class Puller {
   warning: string | undefined;
   readonly #bucket: BucketName;
   readonly #mirror: Mirror;
-  readonly #modules: PullerModules;
+  readonly #modules: MirrorWorkerModules;
   #position: Pick<Checkpoint, "cursor"> | undefined;
   /** The next page, which is requested while the current one is stored. */
-  #prefetched: Promise<Pulled> | undefined;
+  #prefetched: Promise<PulledPage> | undefined;
   /** As in `PeerPage`. It has only versions from the page at the current cursor. */
   readonly #unknownSince = new Map<string, Instant>();
   #storedCeiling = NO_TIMESTAMP;
   #receivedAt: number;
 
-  constructor(bucket: BucketName, mirror: Mirror, modules: PullerModules) {
+  constructor(bucket: BucketName, mirror: Mirror, modules: MirrorWorkerModules) {
     this.#bucket = bucket;
     this.#mirror = mirror;
     this.#modules = modules;
@@ -71,20 +57,23 @@ export class Puller {
 
   /** Copies one page. @returns the pause before the next */
   async step(): Promise<number> {
-    const { clock, local, member } = this.#modules;
+    const { clock, localSite, member } = this.#modules;
     const begun = clock.now();
     if (this.#position === undefined) {
-      const { checkpoint } = await local.quorum(this.#mirror, { bucket: this.#bucket });
+      const { checkpoint } = await localSite.quorum(this.#mirror, { bucket: this.#bucket });
       member.remember(this.#bucket, checkpoint);
       this.#position = checkpoint;
     }
     const page = await (this.#prefetched ?? this.#request(this.#position.cursor));
     this.#prefetched = undefined;
-    const own = local.mirror(this.#bucket);
-    if (!this.isFor(own)) return 0;
-    if (page.next === undefined || !canReplicate(page.mirror, own)) return POLL_MS;
+    const local = localSite.mirror(this.#bucket);
+    if (!this.isFor(local)) return 0;
+    if (page.next === undefined || !canReplicate(page.mirror, local)) return POLL_MS;
     // A restored sender must not overwrite the later writes, and a restored receiver may have missed deletes.
-    if (isRolledBack(page.checkpoint, page.known) || isRolledBack(this.#known, page.checkpoint)) {
+    if (
+      isRolledBack(page.checkpoint, page.localCheckpoint) ||
+      isRolledBack(this.#checkpoint, page.checkpoint)
+    ) {
       this.warning = "replication waits until the sites have confirmed that neither was restored";
       return POLL_MS;
     }
@@ -112,14 +101,18 @@ export class Puller {
     return begun + intervalMs - clock.now();
   }
 
-  get #known(): Checkpoint {
+  get #checkpoint(): Checkpoint {
     return newestCheckpoint(this.#mirror, [this.#modules.member.state(this.#bucket).checkpoint]);
   }
 
-  async #request(after: string | undefined): Promise<Pulled> {
-    const { clock, local, peer } = this.#modules;
-    const [requestedAt, requestedMs, known] = [clock.now(), clock.wallMs(), this.#known];
-    const page = await peer.request(this.#bucket, local.mirror(this.#bucket), {
+  async #request(after: string | undefined): Promise<PulledPage> {
+    const { clock, localSite, peerSite } = this.#modules;
+    const [requestedAt, requestedMs, localCheckpoint] = [
+      clock.now(),
+      clock.wallMs(),
+      this.#checkpoint,
+    ];
+    const page = await peerSite.request(this.#bucket, localSite.mirror(this.#bucket), {
       kind: this.#mirror.phase === "promoting" ? "drain" : "changes",
       after,
     });
@@ -127,15 +120,15 @@ export class Puller {
       ...page,
       requestedAt,
       requestedMs,
-      known,
+      localCheckpoint,
       unknownSince: this.#unknownSince,
       isComplete: true,
     };
   }
 
-  async #store(page: Pulled): Promise<void> {
+  async #store(page: PulledPage): Promise<void> {
     const { records } = page;
-    const { local, member, writer } = this.#modules;
+    const { localSite, member, writer } = this.#modules;
     const [bucket, mirror] = [this.#bucket, this.#mirror];
     const newest = records.reduce((max, { record }) => Math.max(max, record.timestamp), 0);
     if (newest > this.#storedCeiling) {
@@ -144,13 +137,13 @@ export class Puller {
       const checkpoint = member.updateCheckpoint(bucket, mirror, ({ ceiling }) => ({
         ceiling: highest(ceiling, newest + step),
       }));
-      await local.quorum(mirror, { bucket, checkpoint });
+      await localSite.quorum(mirror, { bucket, checkpoint });
       this.#storedCeiling = checkpoint.ceiling;
     }
     await writer.write(records, { bucket, mirror, origin: "peer", page });
   }
 
-  #advance({ records, next, end, requestedMs }: Pulled): Checkpoint {
+  #advance({ records, next, end, requestedMs }: PulledPage): Checkpoint {
     return this.#modules.member.updateCheckpoint(this.#bucket, this.#mirror, (before) => ({
       cursor: next,
       receivedRecords: before.receivedRecords + records.length,
@@ -163,33 +156,33 @@ export class Puller {
   }
 
   /** Ends the first copy, or the drain of a planned promotion. */
-  async #onCaughtUp(page: Pulled, checkpoint: Checkpoint): Promise<void> {
-    const { feed, local, member } = this.#modules;
+  async #onCaughtUp(page: PulledPage, checkpoint: Checkpoint): Promise<void> {
+    const { feed, localSite, member } = this.#modules;
     const [bucket, mirror] = [this.#bucket, this.#mirror];
     const isDrained =
       page.end?.isDrain === true &&
       page.mirror.phase === "demoting" &&
       page.mirror.peerRevision === mirror.revision;
     if (mirror.phase !== "copying" && !isDrained) return;
-    await local.quorum(mirror, { bucket, checkpoint });
+    await localSite.quorum(mirror, { bucket, checkpoint });
     // No client has written here yet, so the peer needs nothing before this cursor.
     const cursor = await feed.end(bucket);
-    const own = local.mirror(bucket);
-    if (!this.isFor(own)) return;
+    const local = localSite.mirror(bucket);
+    if (!this.isFor(local)) return;
     if (isDrained) {
       const drained = {
-        ...drainedFrom(own, page, checkpoint.ceiling, cursor),
-        peerIdentity: peerIdentityOf(own, checkpoint.cursor),
+        ...drainResultOf(local, page, checkpoint.ceiling, cursor),
+        peerIdentity: peerIdentityOf(local, checkpoint.cursor),
         handover: handoverFrom(page, checkpoint),
       };
-      return this.#promote(member.updateCheckpoint(bucket, own, () => ({ drained })));
+      return this.#promote(member.updateCheckpoint(bucket, local, () => ({ drained })));
     }
     const copied = {
       completeUpToMs: page.end?.wallMs,
-      peerIdentity: peerIdentityOf(own, checkpoint.cursor),
-      startCursor: own.role === "two-way" ? cursor : undefined,
+      peerIdentity: peerIdentityOf(local, checkpoint.cursor),
+      startCursor: local.role === "two-way" ? cursor : undefined,
     };
-    await local.change(bucket, own, enter(own, "active", copied));
+    await localSite.change(bucket, local, enterPhase(local, "active", copied));
   }
 
   /**
@@ -200,13 +193,16 @@ export class Puller {
    * the source leaves `demoting` only when it sees a later revision, or when an operator forces it.
    */
   async #promote(checkpoint: Checkpoint): Promise<void> {
-    const { clusterConfig, local, member } = this.#modules;
+    const { clusterConfig, localSite, member } = this.#modules;
     const group = promotedWith(clusterConfig(), this.#bucket);
     const updates = [...group].flatMap(([name, expected]) => {
-      const next = promoted(expected, newestCheckpoint(expected, [member.state(name).checkpoint]));
+      const next = completePromotion(
+        expected,
+        newestCheckpoint(expected, [member.state(name).checkpoint]),
+      );
       return next === undefined ? [] : [{ name, expected, next }];
     });
-    if (updates.length === (this.#mirror.promotion?.size ?? 1)) return local.changeAll(updates);
-    await local.quorum(this.#mirror, { bucket: this.#bucket, checkpoint });
+    if (updates.length === (this.#mirror.promotion?.size ?? 1)) return localSite.changeAll(updates);
+    await localSite.quorum(this.#mirror, { bucket: this.#bucket, checkpoint });
   }
 }

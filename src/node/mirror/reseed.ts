@@ -1,36 +1,44 @@
 import type { BucketName } from "../../core/ids.ts";
-import { isPurging, refused, type Mirror } from "../../core/mirror/mirror.ts";
-import { diverged, enter } from "../../core/mirror/transitions.ts";
-import type { ActionModules } from "./action-modules.ts";
+import { isPurging, mirrorRefused, type Mirror } from "../../core/mirror/mirror.ts";
+import { markDiverged, enterPhase } from "../../core/mirror/transitions.ts";
+import type { MirrorModules } from "./modules.ts";
 import { checkOrigin, writablePeer } from "./add-mirror.ts";
 
 export async function freeze(
   bucket: BucketName,
-  own: Mirror,
-  modules: ActionModules,
+  local: Mirror,
+  modules: MirrorModules,
 ): Promise<void> {
-  const { local } = modules;
-  if (isPurging(own)) throw refused("a reseed is already in progress");
-  const { mirror: source } = await writablePeer(bucket, own, modules);
-  await checkOrigin(bucket, { own, peer: source }, modules);
-  await local.barrier(bucket, own);
-  if (own.phase === "diverged" && own.peerId === source.id) return;
-  await local.change(bucket, own, diverged(own, source));
-  await local.barrier(bucket, own);
+  const { localSite } = modules;
+  if (isPurging(local)) throw mirrorRefused("a reseed is already in progress");
+  const { mirror: source } = await writablePeer(bucket, local, modules);
+  await checkOrigin(bucket, { local, peer: source }, modules);
+  await localSite.barrier(bucket, local);
+  if (local.phase === "diverged" && local.peerId === source.id) return;
+  await localSite.change(bucket, local, markDiverged(local, source));
+  await localSite.barrier(bucket, local);
 }
 
 export async function reseed(
   bucket: BucketName,
-  own: Mirror,
+  local: Mirror,
   revision: number,
-  { local }: ActionModules,
+  { localSite }: MirrorModules,
 ): Promise<void> {
-  if (["joining", "clearing", "copying"].includes(own.phase) && own.revision > revision) return;
-  if (own.phase !== "diverged" || own.revision !== revision)
-    throw refused(
+  if (["joining", "clearing", "copying"].includes(local.phase) && local.revision > revision) return;
+  if (local.phase !== "diverged" || local.revision !== revision)
+    throw mirrorRefused(
       "the mirror has changed since it was frozen, so the saved differences may be incomplete; start again",
     );
-  const collected = local.collectedDeletes(bucket, own, await local.barrier(bucket, own));
-  const role = own.role === "two-way" ? own.role : "target";
-  await local.change(bucket, own, enter(own, "joining", { role, collected, isPaused: false }));
+  const collected = localSite.collectedDeletes(
+    bucket,
+    local,
+    await localSite.barrier(bucket, local),
+  );
+  const role = local.role === "two-way" ? local.role : "target";
+  await localSite.change(
+    bucket,
+    local,
+    enterPhase(local, "joining", { role, collected, isPaused: false }),
+  );
 }

@@ -5,10 +5,10 @@ import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { isRolledBack } from "../../core/mirror/checkpoint.ts";
 import type { Mirror } from "../../core/mirror/mirror.ts";
 import type { SiteState } from "../../core/mirror/site-messages.ts";
-import { diverged, reactionTo } from "../../core/mirror/transitions.ts";
+import { markDiverged, reactionTo } from "../../core/mirror/transitions.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import { Worker } from "../background/worker.ts";
-import type { ActionModules } from "./action-modules.ts";
+import type { MirrorModules } from "./modules.ts";
 
 /** The limit for all URLs of all mirrors, which are tried concurrently. A starting node is not ready meanwhile. */
 const START_ATTEMPT_MS = 3_000;
@@ -27,7 +27,7 @@ interface SourceCheckModules {
   readonly configManager: { readonly hasClusterConfig: boolean; readonly isBehind: boolean };
 }
 
-type Sites = Pick<ActionModules, "local" | "peer">;
+type Sites = Pick<MirrorModules, "localSite" | "peerSite">;
 
 /**
  * The target of a one-way mirror may have been promoted while this node was down, frozen or without its configuration
@@ -38,7 +38,7 @@ export class SourceCheck extends Worker {
   readonly #modules: SourceCheckModules;
   readonly #pending = new Map<BucketName, Promise<unknown>>();
   #sites: Sites | undefined;
-  #seen = { at: -Infinity, wallMs: -Infinity };
+  #lastObserved = { at: -Infinity, wallMs: -Infinity };
   #isConfirmed = false;
   #attemptMs = START_ATTEMPT_MS;
 
@@ -88,14 +88,17 @@ export class SourceCheck extends Worker {
   /** Starts the polls if this node has been away since the last call. */
   #observe(): void {
     const { clock, clusterConfig, configLease, configManager } = this.#modules;
-    const [sites, before, wasConfirmed] = [this.#sites, this.#seen, this.#isConfirmed];
+    const [sites, before, wasConfirmed] = [this.#sites, this.#lastObserved, this.#isConfirmed];
     if (sites === undefined) return;
-    this.#seen = { at: clock.now(), wallMs: clock.wallMs() };
+    this.#lastObserved = { at: clock.now(), wallMs: clock.wallMs() };
     this.#isConfirmed =
       configLease.holds &&
       configManager.hasClusterConfig &&
       (wasConfirmed || !configManager.isBehind);
-    const gapMs = Math.max(this.#seen.at - before.at, this.#seen.wallMs - before.wallMs);
+    const gapMs = Math.max(
+      this.#lastObserved.at - before.at,
+      this.#lastObserved.wallMs - before.wallMs,
+    );
     if (gapMs < FROZEN_MS && (wasConfirmed || !this.#isConfirmed)) return;
     for (const [bucket, mirror] of clusterConfig().mirrors ?? []) {
       if (!isPairedSource(mirror)) continue;
@@ -112,26 +115,27 @@ export class SourceCheck extends Worker {
     if (this.#isConfirmed) this.#attemptMs = ATTEMPT_MS;
   }
 
-  async #check(bucket: BucketName, mirror: Mirror, { local, peer }: Sites): Promise<void> {
+  async #check(bucket: BucketName, mirror: Mirror, { localSite, peerSite }: Sites): Promise<void> {
     const current = (): Mirror | undefined => {
-      const own = this.#modules.clusterConfig().mirrors?.get(bucket);
-      return isPairedSource(own) && !this.isStopped ? own : undefined;
+      const local = this.#modules.clusterConfig().mirrors?.get(bucket);
+      return isPairedSource(local) && !this.isStopped ? local : undefined;
     };
     const until = this.clock.now() + this.#attemptMs;
-    const poll = (url: string): Promise<SiteState> => peer.request(bucket, { peerUrls: [url] });
+    const poll = (url: string): Promise<SiteState> => peerSite.request(bucket, { peerUrls: [url] });
     // The peer may have closed an idle connection while this node was frozen.
     const first = Promise.any(mirror.peerUrls.map((url) => poll(url).catch(() => poll(url))));
     if (!(await this.#within(this.#attemptMs, first))) return;
     const state = await first.catch(() => undefined);
     if (state === undefined) return;
     // Once a node knows of the promotion, it never serves the bucket as its source again.
-    for (let own = current(); own !== undefined; own = current()) {
-      if (reactionTo(own, state.mirror) === "diverge")
-        await local.change(bucket, own, diverged(own, state.mirror)).catch(() => {});
+    for (let local = current(); local !== undefined; local = current()) {
+      if (reactionTo(local, state.mirror) === "diverge")
+        await localSite.change(bucket, local, markDiverged(local, state.mirror)).catch(() => {});
       else {
         // The worker decides whether this site was restored, which needs every member.
-        const known = await local.checkpoint(bucket, own).catch(() => undefined);
-        if (this.clock.now() >= until || !known || !isRolledBack(known, state.checkpoint)) return;
+        const checkpoint = await localSite.checkpoint(bucket, local).catch(() => undefined);
+        if (this.clock.now() >= until || !checkpoint || !isRolledBack(checkpoint, state.checkpoint))
+          return;
       }
       if (current() !== undefined) await this.pause(RETRY_MS);
     }

@@ -1,5 +1,5 @@
 import { type AdmissionModules, checkLease } from "../../coordinator/admission/admission.ts";
-import { partitionsMissed } from "../../core/changes/coverage.ts";
+import { uncoveredPartitions } from "../../core/changes/coverage.ts";
 import { EMPTY_BYTES, utf8 } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import type { BucketName, NodeId } from "../../core/ids.ts";
@@ -151,7 +151,7 @@ function isQuorum(
   for (const [node, state] of responses)
     if (typeof state !== "string" && state.isDrained) counts.set(node, new Set(state.partitions));
   return buckets.every(
-    (bucket) => partitionsMissed((at) => layout.replicaSet(at, bucket), counts).length === 0,
+    (bucket) => uncoveredPartitions((at) => layout.replicaSet(at, bucket), counts).length === 0,
   );
 }
 

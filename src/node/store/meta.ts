@@ -1,5 +1,5 @@
 import { utf8, utf8Text } from "../../core/encoding/bytes.ts";
-import { CHECKSUM_BYTES, isSound, writeChecksum } from "../../core/encoding/checksum.ts";
+import { CHECKSUM_BYTES, hasValidChecksum, writeChecksum } from "../../core/encoding/checksum.ts";
 import { ByteWriter } from "../../core/encoding/codec.ts";
 import { KvError } from "../../core/errors.ts";
 
@@ -24,7 +24,7 @@ export function encodeMeta(key: Uint8Array, value: unknown): Uint8Array {
 
 /** @returns undefined when the bytes are not what `encodeMeta` wrote under this key. */
 export function decodeMeta(key: Uint8Array, bytes: Uint8Array): unknown {
-  if (!isSound(key, bytes)) return undefined;
+  if (!hasValidChecksum(key, bytes)) return undefined;
   const json = utf8Text(bytes.subarray(0, bytes.length - CHECKSUM_BYTES));
   return json === undefined ? undefined : JSON.parse(json);
 }

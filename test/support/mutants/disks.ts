@@ -28,7 +28,7 @@ export const DISKS: Readonly<Record<string, Mutant>> = {
     breaks: "a stored record is trusted despite a wrong checksum",
     checkers: ["unwritten"],
     file: "src/core/version/record",
-    find: "return isSound(key, bytes) ?",
+    find: "return hasValidChecksum(key, bytes) ?",
     replace: "return true ?",
   },
   "full-disk-not-reopened": {

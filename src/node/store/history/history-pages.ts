@@ -1,4 +1,8 @@
-import { CHECKSUM_BYTES, isSound, writeChecksum } from "../../../core/encoding/checksum.ts";
+import {
+  CHECKSUM_BYTES,
+  hasValidChecksum,
+  writeChecksum,
+} from "../../../core/encoding/checksum.ts";
 import { ByteReader, ByteWriter } from "../../../core/encoding/codec.ts";
 import type { WriteIdTable } from "../../../core/attempts/write-id-table.ts";
 import type { Storage, StoragePage, StorageWrite } from "../../../ports/storage.ts";
@@ -68,7 +72,8 @@ export async function readPages(storage: Pick<Storage, "scan">): Promise<{
       SCAN_BOUNDS,
     );
     stored.push(...part.entries);
-    isIntact &&= !part.damaged && part.entries.every(({ key, value }) => isSound(key, value));
+    isIntact &&=
+      !part.damaged && part.entries.every(({ key, value }) => hasValidChecksum(key, value));
     ended = part.ended || part.entries.length === 0;
   }
   return { keys: stored.map(({ key }) => key), pages: isIntact ? stored.map(pageOf) : undefined };

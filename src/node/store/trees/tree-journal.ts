@@ -1,5 +1,9 @@
 import { allocateBytes, EMPTY_BYTES } from "../../../core/encoding/bytes.ts";
-import { CHECKSUM_BYTES, isSound, writeChecksum } from "../../../core/encoding/checksum.ts";
+import {
+  CHECKSUM_BYTES,
+  hasValidChecksum,
+  writeChecksum,
+} from "../../../core/encoding/checksum.ts";
 import { ByteReader, ByteWriter } from "../../../core/encoding/codec.ts";
 import type { BucketName } from "../../../core/ids.ts";
 import { MerkleTree } from "../../../core/merkle/merkle-tree.ts";
@@ -94,7 +98,7 @@ export async function loadForest(storage: Pick<Storage, "batch" | "scan">): Prom
 
 /** Replays the journal over the checkpoints. @returns undefined if an entry is corrupt or missing. */
 function recoverForest(entries: Entries): Forest | undefined {
-  if (!entries.every(({ key, value }) => isSound(key, value))) return undefined;
+  if (!entries.every(({ key, value }) => hasValidChecksum(key, value))) return undefined;
   const opened = entries.map(({ key, value }) => {
     const reader = new ByteReader(value, 0, value.length - CHECKSUM_BYTES);
     return { kind: key[1], number: new ByteReader(key, 2).u16(), sequence: reader.u64(), reader };

@@ -18,9 +18,9 @@ function backupOf({ identity, directories = "" }: Source): Manifest {
       .split("")
       .map((digit, at) => [parseNodeId(`n${at}`), { directory: digit.repeat(16), number: 1 }]),
   );
-  const followed = { bucket: parseBucketName("b"), prefix: EMPTY_BYTES };
+  const feed = { bucket: parseBucketName("b"), prefix: EMPTY_BYTES };
   const cursor = cursorText(
-    { followed, clusterConfig: {}, members: [...members.keys()] },
+    { feed, clusterConfig: {}, members: [...members.keys()] },
     { since: 1, fence: 1 as HlcTimestamp, members },
   );
   const buckets = [{ cursor: members.size === 0 ? undefined : cursor }];

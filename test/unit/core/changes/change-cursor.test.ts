@@ -36,7 +36,7 @@ const SIMPLE_CURSOR: ChangeCursor = {
 // What a cursor is checked against: the feed, the members, and a configuration finalised at `release`.
 function scopeOf(release: string, clusterConfig: CursorScope["clusterConfig"] = {}): CursorScope {
   const finalisation = { release, identity: IDENTITY };
-  return { followed: FEED, members: MEMBERS, clusterConfig: { finalisation, ...clusterConfig } };
+  return { feed: FEED, members: MEMBERS, clusterConfig: { finalisation, ...clusterConfig } };
 }
 
 const position: fc.Arbitrary<LogPosition> = fc.record({
@@ -102,9 +102,9 @@ describe.each(["0.5.0", "0.6.0"])("a change feed cursor in the format of release
     ["another bucket", { ...FEED, bucket: parseBucketName("user") }],
     ["another prefix", { ...FEED, prefix: utf8("b/") }],
     ["no prefix", { ...FEED, prefix: utf8("") }],
-  ])("is refused for %s", (_, followed) => {
+  ])("is refused for %s", (_, feed) => {
     const text = cursorText(scope, SIMPLE_CURSOR);
-    expect(() => parseCursor({ ...scope, followed }, text)).toThrow(
+    expect(() => parseCursor({ ...scope, feed }, text)).toThrow(
       "was not issued for the change feed",
     );
   });

@@ -1,12 +1,12 @@
 // In a listing, each replica reports only its live keys. A key that some replicas omit is disputed
-// (`doubtful`): they may hold a newer tombstone, so a second request looks it up.
+// (`disputed`): they may hold a newer tombstone, so a second request looks it up.
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { compareBytes, hex } from "../../../../src/core/encoding/bytes.ts";
 import { NO_TIMESTAMP, timestampOfMs, type HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseBucketName, parseKey, type Key } from "../../../../src/core/ids.ts";
-import { mergeLive, resolveDoubtful } from "../../../../src/core/listing/merge-live.ts";
+import { mergeLive, resolveDisputed } from "../../../../src/core/listing/merge-live.ts";
 import {
   mergePages,
   type OrderedPage,
@@ -127,9 +127,9 @@ describe("merging the live keys that replicas report", () => {
           const replicas = all.map((each) => entriesOf(recordOf, each));
           const live = replicas.map((each) => each.filter(({ value }) => isLive(value, aliveAt)));
           const reported = mergeLive(pagesOf(live, listingEnds));
-          const doubtful = new Set(reported.doubtful.map(hex));
-          const lookedUp = replicas.map((each) => each.filter(({ key }) => doubtful.has(hex(key))));
-          const { entries, through } = resolveDoubtful(
+          const disputed = new Set(reported.disputed.map(hex));
+          const lookedUp = replicas.map((each) => each.filter(({ key }) => disputed.has(hex(key))));
+          const { entries, through } = resolveDisputed(
             reported,
             mergePages(pagesOf(lookedUp, lookupEnds)),
           );
@@ -159,11 +159,11 @@ describe("merging the live keys that replicas report", () => {
   test("ends the page after 1,000 keys that only some replicas report", () => {
     const keys = Array.from({ length: 1_500 }, (_, i) => parseKey(Uint8Array.of(i >> 8, i & 0xff)));
     const some = keys.map((key) => ({ key, value: 1 }));
-    const { entries, doubtful, through } = mergeLive([
+    const { entries, disputed, through } = mergeLive([
       { entries: some, ended: true },
       { entries: [], ended: true },
     ]);
-    expect(doubtful).toEqual(keys.slice(0, 1_000));
+    expect(disputed).toEqual(keys.slice(0, 1_000));
     expect(entries).toHaveLength(1_000);
     expect(through).toEqual(keys[999]);
   });

@@ -2,7 +2,7 @@ import { NOTHING_SEEN, type CausalContext } from "../../../../src/core/causal/ca
 import { EMPTY_BYTES } from "../../../../src/core/encoding/bytes.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId, type ActorId, type WriteId } from "../../../../src/core/ids.ts";
-import { admitted } from "../../../../src/core/mirror/inbound-record.ts";
+import { filterInbound } from "../../../../src/core/mirror/inbound-record.ts";
 import { hasNoValue, isCollectable } from "../../../../src/core/version/gc-eligibility.ts";
 import { recentOf } from "../../../../src/core/version/recent-writes.ts";
 import { clientContext } from "../../../../src/core/version/siblings/client-context.ts";
@@ -360,7 +360,7 @@ export class SiblingsModel {
       pruneUpTo: Math.max(this.#prunable(site), record?.prunedUpTo ?? 0) as HlcTimestamp,
     };
     const local = this.#readRecord(site);
-    const { record: left, unknown = [] } = record ? admitted(KEY, record, local, inbound) : {};
+    const { record: left, unknown = [] } = record ? filterInbound(KEY, record, local, inbound) : {};
     let stored = left?.mode === "siblings" ? left : undefined;
     if (!this.#has("a site stores such a value if the peer sends it again"))
       stored &&= withOmitted(KEY, stored, unknown);

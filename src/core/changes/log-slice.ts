@@ -3,7 +3,7 @@ import type { NodeId } from "../ids.ts";
 import type { LogResponse, LogEntry } from "../messages/changes.ts";
 
 /** The part of one member's log that goes into a page. */
-export interface LogShare {
+export interface LogSlice {
   readonly entries: readonly LogEntry[];
   readonly through: number;
   /** The log has no further entries. */
@@ -11,34 +11,34 @@ export interface LogShare {
 }
 
 /** Truncates the logs so that together they contain at most `limit` distinct keys. */
-export function sharesOf(
+export function sliceLogs(
   responses: ReadonlyMap<NodeId, LogResponse>,
   limit: number,
-): ReadonlyMap<NodeId, LogShare> {
-  let each = limit;
+): ReadonlyMap<NodeId, LogSlice> {
+  let entriesPerLog = limit;
   for (;;) {
-    const shares = new Map<NodeId, LogShare>();
+    const slices = new Map<NodeId, LogSlice>();
     const names = new Set<string>();
     for (const [node, { entries, through, ended }] of responses) {
       if (through === undefined) continue;
-      const next = entries[each];
-      const share =
+      const next = entries[entriesPerLog];
+      const slice =
         next === undefined
           ? { entries, through, ended }
-          : { entries: entries.slice(0, each), through: next.number - 1, ended: false };
-      shares.set(node, share);
-      for (const { key } of share.entries) names.add(latin1Text(key));
+          : { entries: entries.slice(0, entriesPerLog), through: next.number - 1, ended: false };
+      slices.set(node, slice);
+      for (const { key } of slice.entries) names.add(latin1Text(key));
     }
     // Always allow one entry per log, or the feed would never advance.
-    if (names.size <= limit || each === 1) return shares;
-    each = Math.ceil(each / 2);
+    if (names.size <= limit || entriesPerLog === 1) return slices;
+    entriesPerLog = Math.ceil(entriesPerLog / 2);
   }
 }
 
 /** Truncates the share before its first entry for any of these keys. */
-export function without(share: LogShare, keys: Pick<ReadonlySet<string>, "has">): LogShare {
-  const at = share.entries.findIndex(({ key }) => keys.has(latin1Text(key)));
-  const first = share.entries[at];
-  if (first === undefined) return share;
-  return { entries: share.entries.slice(0, at), through: first.number - 1, ended: false };
+export function sliceBefore(slice: LogSlice, keys: Pick<ReadonlySet<string>, "has">): LogSlice {
+  const at = slice.entries.findIndex(({ key }) => keys.has(latin1Text(key)));
+  const first = slice.entries[at];
+  if (first === undefined) return slice;
+  return { entries: slice.entries.slice(0, at), through: first.number - 1, ended: false };
 }

@@ -7,21 +7,82 @@ import {
   partitionOfRecordKey,
   type RecordKey,
   type PlacedBucket,
+  recordKey,
 } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 import type { Deadline } from "../rounds/deadline.ts";
 import { queryMembers } from "./query-members.ts";
+import type { LogSlice } from "../../core/changes/log-slice.ts";
+import type { ReplicaVersions } from "../../core/changes/replica-versions.ts";
+import type { LogResponse } from "../../core/messages/changes.ts";
+import type { ChangesModules, ChangesPlan } from "./plan.ts";
 
-export interface LookedUp {
+interface KeyVersions {
+  readonly key: RecordKey;
+  readonly records: Map<NodeId, KvRecord | undefined>;
+}
+
+/** Collects the replicas' record metadata for every key that appears in any of the logs. */
+export async function collectVersions(
+  slices: ReadonlyMap<NodeId, LogSlice>,
+  args: {
+    readonly responses: ReadonlyMap<NodeId, LogResponse>;
+    readonly plan: ChangesPlan;
+    readonly modules: ChangesModules;
+  },
+): Promise<{ readonly replicaVersions: readonly ReplicaVersions[]; readonly clock: HlcTimestamp }> {
+  const { responses, plan, modules } = args;
+  const { bucket, partitionSegments } = plan.feed;
+  const byKey = new Map<string, KeyVersions>();
+  // Interleave the logs, so that a truncated page advances in all of them.
+  const interleaved = [...slices]
+    .flatMap(([node, { entries }]) => entries.map((entry, rank) => ({ node, entry, rank })))
+    .toSorted((a, b) => a.rank - b.rank);
+  for (const { node, entry } of interleaved) {
+    const { key, metadata } = entry;
+    const id = latin1Text(key);
+    const versions = byKey.get(id) ?? {
+      key: recordKey(bucket, key, partitionSegments),
+      records: new Map(),
+    };
+    byKey.set(id, versions);
+    // A previous owner of the partition may still have a stale record.
+    const isReplica = plan.replicasOf(partitionOfRecordKey(versions.key)).list.includes(node);
+    if (isReplica && metadata !== "unknown") versions.records.set(node, metadata);
+  }
+  const wanted = new Map<NodeId, RecordKey[]>();
+  for (const { key, records } of byKey.values()) {
+    const partition = partitionOfRecordKey(key);
+    for (const node of plan.replicasOf(partition).list) {
+      if (records.has(node) || responses.get(node)?.counts.has(partition) !== true) continue;
+      wanted.set(node, [...(wanted.get(node) ?? []), key]);
+    }
+  }
+  const { deadline } = plan;
+  const lookedUp = await lookUp(plan.feed, wanted, { ...modules, deadline });
+  for (const [node, records] of lookedUp.records) {
+    for (const [id, metadata] of records) byKey.get(id)?.records.set(node, metadata);
+  }
+  const clocks = [...responses.values()].map(({ clock }) => clock);
+  return {
+    replicaVersions: [...byKey.values()].map(({ key, records }) => ({
+      key,
+      records: [...records.values()],
+    })),
+    clock: Math.max(NO_TIMESTAMP, lookedUp.clock, ...clocks) as HlcTimestamp,
+  };
+}
+
+interface LookedUp {
   /** Record metadata by node and key, for the keys that the node's response covers; undefined: it has no record. */
   readonly records: ReadonlyMap<NodeId, ReadonlyMap<string, KvRecord | undefined>>;
   readonly clock: HlcTimestamp;
 }
 
 /** Queries the given nodes for the record metadata of specific keys. */
-export async function lookUp(
+async function lookUp(
   { bucket, partitionSegments }: PlacedBucket,
   wanted: ReadonlyMap<NodeId, readonly RecordKey[]>,
   modules: { readonly clock: Clock; readonly deadline: Deadline; readonly replicas: Replicas },

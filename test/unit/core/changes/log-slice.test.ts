@@ -4,7 +4,7 @@
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { sharesOf, without } from "../../../../src/core/changes/share.ts";
+import { sliceLogs, sliceBefore } from "../../../../src/core/changes/log-slice.ts";
 import { latin1Text, utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { NO_TIMESTAMP } from "../../../../src/core/hlc.ts";
 import { parseKey, parseNodeId } from "../../../../src/core/ids.ts";
@@ -37,13 +37,13 @@ const responses = fc
 
 test("a change feed page respects its key limit, and its cursor never skips an omitted log entry", () => {
   forAll([responses, fc.integer({ min: 1, max: 30 })], (all, limit) => {
-    const shares = sharesOf(all, limit);
-    const names = [...shares.values()].flatMap(({ entries }) =>
+    const slices = sliceLogs(all, limit);
+    const names = [...slices.values()].flatMap(({ entries }) =>
       entries.map(({ key }) => latin1Text(key)),
     );
     // One entry of each log always fits.
     expect(new Set(names).size).toBeLessThanOrEqual(Math.max(limit, all.size));
-    for (const [node, { entries, through, ended }] of shares) {
+    for (const [node, { entries, through, ended }] of slices) {
       const original = all.get(node);
       const covered = original?.entries.filter(({ number }) => number <= through);
       expect(entries).toEqual(covered);
@@ -54,8 +54,8 @@ test("a change feed page respects its key limit, and its cursor never skips an o
 
 test("if a key is left out of a change feed page, the log position stops before it, so a later page returns it", () => {
   forAll([response, fc.nat({ max: 19 })], ({ entries, through = 0, ended }, name) => {
-    const share = { entries, through, ended };
-    const truncated = without(share, new Set([`k${name}`]));
+    const slice = { entries, through, ended };
+    const truncated = sliceBefore(slice, new Set([`k${name}`]));
     const at = entries.findIndex(({ key }) => latin1Text(key) === `k${name}`);
     const covered = entries.filter(({ number }) => number <= truncated.through);
     expect(truncated.entries).toEqual(covered);
