@@ -4,7 +4,8 @@ import { parseAddress } from "../core/address.ts";
 import { KvError } from "../core/errors.ts";
 import { parseNodeId, parseZone } from "../core/ids.ts";
 import { parseKept } from "../core/layout/config-json.ts";
-import { epochHashText, Layout, type Member, type Transfer } from "../core/layout/layout.ts";
+import { epochHashText, Layout, type Transfer } from "../core/layout/layout.ts";
+import type { Member } from "../core/layout/member.ts";
 
 /** Caches the last layout: callers poll the cluster, and computing the placement is expensive. */
 let cached: { readonly from: string; readonly layout: Layout | undefined } | undefined;

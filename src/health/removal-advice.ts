@@ -4,7 +4,7 @@ import { majority } from "../core/buckets/bucket.ts";
 import { parseBucketName, parseNodeId } from "../core/ids.ts";
 import {
   dataAtRisk,
-  goesOnWithoutQuorum,
+  servesWithoutQuorum,
   movesWithoutSource,
 } from "../core/layout/data-at-risk.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
@@ -74,7 +74,7 @@ export function cancelJoinAdvice(id: string, status: ClusterStatus): string {
   if (without(id, status).tooLarge.length === 0 && !isLocked(movesWithoutSource)) {
     return `${unwanted} \`kv member rm ${id} --yes\` cancels its join.`;
   }
-  return isLocked(goesOnWithoutQuorum)
+  return isLocked(servesWithoutQuorum)
     ? "The plan cannot be cancelled any more: if the node is lost, start another one under its id with an empty data directory."
     : `${unwanted} \`kv plan cancel\` cancels the whole plan.`;
 }

@@ -99,7 +99,7 @@ interface ClusterRole {
   /** The coordinator-only nodes that are connected to this node; undefined if it is one itself. */
   readonly coordinators: Coordinators | undefined;
   /** Whether a configuration still includes this node. */
-  readonly hasPart: (clusterConfig: ClusterConfig) => boolean;
+  readonly includesSelf: (clusterConfig: ClusterConfig) => boolean;
   /** Where the configuration is persisted. */
   readonly store: Pick<Store, "hadConfig" | "putClusterConfig">;
   readonly voter: () => Voter;
@@ -108,7 +108,7 @@ interface ClusterRole {
 export function createClusterParts(
   options: MembershipOptions,
   { self, clock, current, clusterConfig, telemetry, transport }: Environment,
-  { coordinators, hasPart, store, voter }: ClusterRole,
+  { coordinators, includesSelf, store, voter }: ClusterRole,
 ): ClusterParts {
   const membership = new Membership(options, {
     clock,
@@ -124,7 +124,7 @@ export function createClusterParts(
     client,
     clock,
     current,
-    hasPart,
+    includesSelf,
     membership,
     store,
     telemetry,

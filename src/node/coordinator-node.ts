@@ -78,7 +78,7 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
     const { self, clock, clusterConfig, telemetry, transport } = environment;
     const cluster = createClusterParts(options, environment, {
       coordinators: undefined,
-      hasPart: () => true,
+      includesSelf: () => true,
       store: { hadConfig: false, putClusterConfig: async () => {} },
       voter: () => NO_VOTE,
     });

@@ -241,16 +241,16 @@ function createPurger(modules: MaintenanceModules): BucketPurger {
   const { configManager, ownership, store } = modules;
   const { clientLoad, resync } = ownership;
   const hasClusterConfig = (): boolean => configManager.hasClusterConfig;
-  const isUndefined = (bucket: BucketName): boolean =>
+  const awaitsOperator = (bucket: BucketName): boolean =>
     resync.soleCopies.loss?.undefinedBuckets.some(({ name }) => name === bucket) === true;
   const isSalvaged = (bucket: BucketName): boolean =>
-    (!store.hadConfig && !(hasClusterConfig() && resync.isFullyInSync)) || isUndefined(bucket);
+    (!store.hadConfig && !(hasClusterConfig() && resync.isFullyInSync)) || awaitsOperator(bucket);
   const purger = new BucketPurger({
     ...modules,
     clientLoad,
     hasClusterConfig,
     isSalvaged,
-    isUndefined,
+    awaitsOperator,
   });
   store.commits.admits = (key) => purger.admits(key);
   configManager.prepare = (next) => purger.prepareFor(next);

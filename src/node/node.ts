@@ -161,7 +161,7 @@ export class Node extends BaseNode implements ServedNode {
     });
     const cluster = createClusterParts(options, environment, {
       coordinators,
-      hasPart: (configuration) => isMember(configuration, self),
+      includesSelf: (configuration) => isMember(configuration, self),
       store,
       voter: () => store.directory.voter,
     });

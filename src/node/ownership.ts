@@ -141,7 +141,7 @@ export class Ownership {
       nodeInfoOf: (peer) => membership.nodeInfoOf(peer),
       isResponding: (peer) => membership.isAtLeast(peer, "late"),
       isResyncing: (peer) => membership.responseOf(peer)?.resynchronising === true,
-      onCopied: () => tombstoneGc.copied(),
+      onCopied: () => tombstoneGc.onCopied(),
       resync,
       transport: membership.transport,
     });

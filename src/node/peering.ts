@@ -122,11 +122,11 @@ export class Peering {
       telemetry,
       report: () => ({
         directory: store.directory.state,
-        configVersion: this.#mayReportVersion ? configManager.announced : 0,
+        configVersion: this.#mayReportVersion ? configManager.announcedVersion : 0,
         resynchronising: !resync.isFullyInSync,
         readOnly: store.space.readOnly,
         transferring: ownership.isTransferring,
-        listening: !this.#mayReportVersion && configManager.announced > 0,
+        listening: !this.#mayReportVersion && configManager.announcedVersion > 0,
         counts: clusterConfig().voters !== undefined && membership.propagation.checkInEffect(),
         lagging: coordinators.areLagging,
         claims: clusterConfig().voters !== undefined && store.directory.claims,

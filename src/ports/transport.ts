@@ -3,7 +3,8 @@ import type { Address } from "../core/address.ts";
 import type { ByteWriter } from "../core/encoding/codec.ts";
 import type { NodeInfo } from "../core/releases/features.ts";
 import type { NodeId } from "../core/ids.ts";
-import type { Layout, Member } from "../core/layout/layout.ts";
+import type { Layout } from "../core/layout/layout.ts";
+import type { Member } from "../core/layout/member.ts";
 import type { DetectorThresholds } from "../core/membership/failure-detector.ts";
 import type { Instant } from "./clock.ts";
 

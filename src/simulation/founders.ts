@@ -2,7 +2,7 @@ import { DEFAULT_BUCKET, type BucketProperties } from "../core/buckets/bucket.ts
 import type { NodeId } from "../core/ids.ts";
 import { firstClusterConfig, type ClusterConfig } from "../core/layout/cluster-config.ts";
 import type { ConfigChange } from "../core/layout/config-change.ts";
-import type { Member } from "../core/layout/layout.ts";
+import type { Member } from "../core/layout/member.ts";
 
 /** The initial configuration of a cluster of these machines, with the given properties for the bucket `default`. */
 export function clusterConfigOf(

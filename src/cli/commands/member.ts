@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import type { Member } from "../../core/layout/layout.ts";
+import type { Member } from "../../core/layout/member.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { openClient } from "../open-client.ts";
 import { addTimeout, wholeNumber } from "../key-options.ts";

@@ -3,7 +3,7 @@ import { addressText } from "../../core/address.ts";
 import { parsePeers } from "../../core/config/config.ts";
 import { KvError } from "../../core/errors.ts";
 import { parseBucketName, parseNodeId, parseZone, type NodeId } from "../../core/ids.ts";
-import type { Member } from "../../core/layout/layout.ts";
+import type { Member } from "../../core/layout/member.ts";
 
 /** Parsers for member ids, zones, weights and N. A list is comma-separated, or given by repeating the option. */
 

@@ -11,7 +11,7 @@ import {
   fitsExclusiveLease,
   addsNothing,
   reserveWriteOf,
-  type Requested,
+  type RequestedWrite,
 } from "../../core/usage/reserve-writes.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type {
@@ -383,7 +383,7 @@ function fitsStored(write: SizedWrite, { version, expired }: ReadResult): boolea
   return addsNothing(requestedBy(write), expired ? undefined : version);
 }
 
-function requestedBy(write: SizedWrite): Requested {
+function requestedBy(write: SizedWrite): RequestedWrite {
   const lease = write.lease === true || write.wait !== undefined;
   return { ...write, condition: write.condition && { ...write.condition, lease } };
 }

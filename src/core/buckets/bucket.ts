@@ -63,6 +63,6 @@ export function majority(n: number): number {
  * replicas, including this one, is on W − 1 of the others, so any N − W + 1 of them include one that has it. With W =
  * 1, all of the others may be missing it.
  */
-export function othersThatHoldAll({ n, w }: Pick<BucketProperties, "n" | "w">): number {
+export function recoveryQuorum({ n, w }: Pick<BucketProperties, "n" | "w">): number {
   return n - w + 1;
 }

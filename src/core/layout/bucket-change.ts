@@ -70,7 +70,7 @@ export interface NamesChange {
 }
 
 /** Ends the message about a reserved name. */
-export const NEXT_TIME =
+export const EMPTY_INSTEAD_ADVICE =
   "To empty a bucket and keep its name, use 'kv del --all' instead of removing it";
 
 /** Ties the change to the bucket that has its name in this configuration. */
@@ -287,7 +287,7 @@ function removedError({ removals }: ClusterConfig, name: BucketName): KvError {
       : "every member has deleted the removed bucket's keys, which takes seconds if all are up";
   return new KvError(
     "bucket-removed",
-    `the name '${name}' is reserved until ${until}. ${NEXT_TIME}`,
+    `the name '${name}' is reserved until ${until}. ${EMPTY_INSTEAD_ADVICE}`,
   );
 }
 

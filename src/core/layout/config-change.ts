@@ -22,7 +22,8 @@ import {
   parseFinalisation,
   type FinaliseChange,
 } from "./finalisation.ts";
-import { changedMembers, memberJson, parseMember, type MemberChange } from "./member-change.ts";
+import { changedMembers, type MemberChange } from "./member-change.ts";
+import { memberJson, parseMember } from "./member.ts";
 import {
   advanced,
   NO_PLAN,

@@ -1,6 +1,6 @@
 import type { BucketName, NodeId } from "../ids.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
-import { quorumLeast } from "./replica-set.ts";
+import { quorumMin } from "./replica-set.ts";
 
 /** Writes in a bucket that may have been acknowledged only by replicas that are declared dead. */
 export interface DataRisk {
@@ -33,13 +33,13 @@ export function dataAtRisk(
  * Whether any partition is serving without a quorum of its previous replicas, because too many were declared dead. New
  * writes are then on none of the dead members, so those can never be readmitted.
  */
-export function goesOnWithoutQuorum({ buckets, layout }: ClusterConfig): boolean {
+export function servesWithoutQuorum({ buckets, layout }: ClusterConfig): boolean {
   const { dead = [], stage } = layout.transfer ?? {};
   if (dead.length === 0 || stage !== "moving") return false;
   return [...new Set(buckets.values())].some((bucket) =>
     Array.from({ length: layout.partitionCount }, (_, partition) =>
       layout.sources(partition, bucket),
-    ).some((left) => left.length < quorumLeast(bucket)),
+    ).some((left) => left.length < quorumMin(bucket)),
   );
 }
 

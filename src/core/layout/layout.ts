@@ -1,8 +1,7 @@
 import { assert } from "../assert.ts";
 import { utf8 } from "../encoding/bytes.ts";
-import type { Address } from "../address.ts";
 import { hash32 } from "../encoding/hash.ts";
-import type { NodeId, Zone } from "../ids.ts";
+import type { NodeId } from "../ids.ts";
 import { PARTITION_COUNT } from "../partition.ts";
 import {
   byId,
@@ -12,15 +11,7 @@ import {
   type KeptOrders,
 } from "./preference-lists.ts";
 import { movingReplicaSet, replicaSet, type Bucket, type ReplicaSet } from "./replica-set.ts";
-
-export interface Member {
-  readonly id: NodeId;
-  readonly zone: Zone | undefined;
-  /** Its share of the keys, compared with the others'; undefined: 1. */
-  readonly weight?: number | undefined;
-  /** The address of the member's peer port. */
-  readonly address: Address;
-}
+import type { Member } from "./member.ts";
 
 /** Identifies a layout. Nodes with the same number but different hashes must never serve requests together. */
 export interface Epoch {
@@ -184,7 +175,7 @@ export class Layout {
 
   /** The replicas from which a partition is copied: its current ones, excluding those declared dead. */
   sources(partition: number, { n }: Pick<Bucket, "n">): readonly NodeId[] {
-    return this.present(partition, { n }).filter((node) => !this.isDead(node));
+    return this.currentReplicas(partition, { n }).filter((node) => !this.isDead(node));
   }
 
   /**
@@ -193,8 +184,8 @@ export class Layout {
    */
   gaining(partition: number, { n, next }: Pick<Bucket, "n" | "next">): readonly NodeId[] {
     if (this.#next === undefined) return [];
-    const before = this.present(partition, { n });
-    const coming = this.coming(partition, { n, next });
+    const before = this.currentReplicas(partition, { n });
+    const coming = this.nextReplicas(partition, { n, next });
     const isFalling = next !== undefined && next.n < n;
     return isFalling ? coming : coming.filter((node) => !before.includes(node));
   }
@@ -205,12 +196,12 @@ export class Layout {
   }
 
   /** The N replicas of a partition before the current rebalance, in order. */
-  present(partition: number, { n }: Pick<Bucket, "n">): readonly NodeId[] {
+  currentReplicas(partition: number, { n }: Pick<Bucket, "n">): readonly NodeId[] {
     return this.#full.list(partition, n);
   }
 
   /** The replicas of a partition after the current rebalance, in order; without one, its current replicas. */
-  coming(partition: number, { n, next }: Pick<Bucket, "n" | "next">): readonly NodeId[] {
+  nextReplicas(partition: number, { n, next }: Pick<Bucket, "n" | "next">): readonly NodeId[] {
     return (this.#next ?? this.#full).list(partition, next?.n ?? n);
   }
 }

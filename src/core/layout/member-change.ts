@@ -1,14 +1,13 @@
-import { parseAddress, addressText } from "../address.ts";
+import { addressText } from "../address.ts";
 import { KvError } from "../errors.ts";
-import { parseNodeId, parseZone, type NodeId } from "../ids.ts";
+import type { NodeId } from "../ids.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
 import { notFinal } from "./finalisation.ts";
-import { Layout, type Member, type Transfer } from "./layout.ts";
+import { Layout, type Transfer } from "./layout.ts";
+import { isSameMember, type Member } from "./member.ts";
 
 /** Members are limited because each keeps a connection to every other one, with several heartbeats a second. */
 export const MEMBERS_MAX = 64;
-
-const WEIGHT_MAX = 100;
 
 /** A membership change: requested by an operator, or the automatic next step of a rebalance. */
 export type MemberChange =
@@ -116,16 +115,6 @@ export function checkAddressFree({ address, id }: Member, members: readonly Memb
   );
 }
 
-export function isSameMember(a: Member, b: Member): boolean {
-  const hasSameWeight = (a.weight ?? 1) === (b.weight ?? 1);
-  return (
-    a.id === b.id &&
-    a.zone === b.zone &&
-    hasSameWeight &&
-    addressText(a.address) === addressText(b.address)
-  );
-}
-
 export function memberNotFound({ layout }: ClusterConfig, id: NodeId): KvError {
   const members = layout.members.map((member) => member.id).join(", ");
   return new KvError("member-not-found", `node '${id}' is not one of the members (${members})`);
@@ -138,41 +127,4 @@ export function refusedMembers(why: string): KvError {
 function inProgress({ layout }: ClusterConfig): KvError {
   const to = layout.transfer?.to.map(({ id }) => id) ?? [];
   return refusedMembers(`a change to the members ${to.join(", ")} is in progress`);
-}
-
-/** Omits a weight of 1, so that the JSON is identical to that of release 0.2.0. */
-export function memberJson({ id, zone, address, weight = 1 }: Member): unknown {
-  return {
-    id,
-    zone: zone ?? null,
-    address: addressText(address),
-    ...(weight !== 1 && { weight }),
-  };
-}
-
-/**
- * @returns undefined if the JSON is not a member
- * @throws KvError if a field is invalid
- */
-export function parseMember(json: unknown): Member | undefined {
-  if (typeof json !== "object" || json === null) return undefined;
-  const { id, zone, address, weight } = json as Readonly<Record<string, unknown>>;
-  if (typeof id !== "string" || typeof address !== "string") return undefined;
-  if (zone !== undefined && zone !== null && typeof zone !== "string") return undefined;
-  return {
-    id: parseNodeId(id),
-    zone: typeof zone === "string" ? parseZone(zone) : undefined,
-    address: parseAddress(address),
-    ...(weight !== undefined && { weight: parseWeight(weight) }),
-  };
-}
-
-/** @throws KvError */
-export function parseWeight(value: unknown): number {
-  if (typeof value === "number" && Number.isInteger(value) && value >= 1 && value <= WEIGHT_MAX)
-    return value;
-  throw new KvError(
-    "option-invalid",
-    `${JSON.stringify(value).slice(0, 80)} is not a weight: use an integer from 1 to ${WEIGHT_MAX}`,
-  );
 }

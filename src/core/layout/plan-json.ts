@@ -1,6 +1,6 @@
 import { fieldsOf } from "../encoding/json-fields.ts";
 import { parseBucketName, parseNodeId, parseZone, type NodeId } from "../ids.ts";
-import { memberJson, parseMember, parseWeight } from "./member-change.ts";
+import { memberJson, parseMember, parseWeight } from "./member.ts";
 import { NO_PLAN, type Adjustment, type PlanChange } from "./plan.ts";
 import type { WantedSizes } from "./quorum-resize.ts";
 

@@ -2,18 +2,18 @@ import { addressText } from "../address.ts";
 import { DEFAULT_BUCKET, majority } from "../buckets/bucket.ts";
 import { KvError } from "../errors.ts";
 import type { BucketName, NodeId, Zone } from "../ids.ts";
-import { dataAtRisk, goesOnWithoutQuorum, movesWithoutSource, riskText } from "./data-at-risk.ts";
+import { dataAtRisk, servesWithoutQuorum, movesWithoutSource, riskText } from "./data-at-risk.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
-import type { Member, Transfer } from "./layout.ts";
+import type { Transfer } from "./layout.ts";
 import {
   checkAddressFree,
-  isSameMember,
   MEMBERS_MAX,
   memberNotFound,
   refusedMembers,
   withLayout,
   type AdvanceChange,
 } from "./member-change.ts";
+import { isSameMember, type Member } from "./member.ts";
 import { NOTHING_KEPT, type SizeChange } from "./preference-lists.ts";
 import type { Bucket, ReplicaSizes } from "./replica-set.ts";
 import { sizesAfter, type WantedSizes } from "./quorum-resize.ts";
@@ -214,7 +214,7 @@ function checkDataAtRisk(config: ClusterConfig, dead: readonly NodeId[]): void {
 
 function checkDead(config: ClusterConfig, dead: readonly NodeId[]): void {
   const back = config.layout.transfer?.dead?.filter((id) => !dead.includes(id)) ?? [];
-  if (back.length === 0 || !goesOnWithoutQuorum(config)) return;
+  if (back.length === 0 || !servesWithoutQuorum(config)) return;
   const why = "some partitions have moved without a quorum of their previous replicas";
   throw refusedMembers(`${back.join(", ")} cannot come back: ${why}`);
 }

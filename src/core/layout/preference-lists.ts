@@ -1,9 +1,9 @@
 import { assert } from "../assert.ts";
 import type { NodeId } from "../ids.ts";
-import { hasWeights } from "./fair-shares.ts";
-import type { Member } from "./layout.ts";
+import { hasWeights } from "./placement/fair-shares.ts";
+import type { Member } from "./member.ts";
 import { PARTITION_COUNT } from "../partition.ts";
-import { placeMembers } from "./placement.ts";
+import { placeMembers } from "./placement/placement.ts";
 
 /** Partitions whose member order overrides the computed placement, each with that order. */
 export type KeptOrders = ReadonlyMap<number, readonly NodeId[]>;

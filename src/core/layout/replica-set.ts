@@ -51,7 +51,7 @@ export function movingReplicaSet(
   const list = [...left, ...next.list.filter((node) => !left.includes(node))];
   const n = Math.min(left.length, next.n);
   const extra = list.length - n;
-  if (left.length < quorumLeast(previous)) return { list, n, r: n, w: n, extra };
+  if (left.length < quorumMin(previous)) return { list, n, r: n, w: n, extra };
   /** The quorum size out of `n` that, with the extra replicas added, satisfies both sides. */
   const sizeOf = (size: "r" | "w"): number =>
     n + Math.max(previous[size] - left.length, next[size] - next.n);
@@ -67,6 +67,6 @@ export function dependsOnConfig(size: number, { n, r, w }: ReplicaSizes): boolea
 }
 
 /** The minimum replicas needed for reads and writes with the bucket's default R and W. */
-export function quorumLeast(sizes: ReplicaSizes): number {
+export function quorumMin(sizes: ReplicaSizes): number {
   return Math.max(sizes.r, sizes.w, queryQuorumMin(sizes));
 }

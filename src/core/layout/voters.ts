@@ -4,7 +4,8 @@ import { fieldsOf, textIn } from "../encoding/json-fields.ts";
 import { KvError } from "../errors.ts";
 import { parseNodeId, type NodeId } from "../ids.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
-import { FIRST_EPOCH_NUMBER, Layout, type Member } from "./layout.ts";
+import { FIRST_EPOCH_NUMBER, Layout } from "./layout.ts";
+import type { Member } from "./member.ts";
 
 /** Limit on the recorded data directories of removed members. The oldest are evicted. */
 const REMOVED_DIRECTORIES_MAX = 4_096;
@@ -88,13 +89,14 @@ export function changedVoters(config: ClusterConfig, change: VoterChange): Clust
     return isSettled ? config : { ...config, version: version + 1, votedSince: undefined };
   }
   if (change.kind === "retire") {
-    if (stays(layout, change.id) || voters.size === 1 || !voters.has(change.id)) return config;
+    if (remainsMember(layout, change.id) || voters.size === 1 || !voters.has(change.id))
+      return config;
     takeVote(change.id);
     return { ...config, version: version + 1, voters: next };
   }
   const { claims, directory, id } = change;
   const known = voters.get(id);
-  const isNews = known !== directory && layout.isFullMember(id) && stays(layout, id);
+  const isNews = known !== directory && layout.isFullMember(id) && remainsMember(layout, id);
   if (isNews && (known === undefined || claims === true || voters.size === 1)) {
     next.set(id, directory);
   } else if (isNews) takeVote(id);
@@ -127,7 +129,7 @@ export function checkVotesWithout(
 }
 
 /** Whether the node is still a member after the current rebalance, if any. */
-export function stays({ fullMembers, transfer }: Layout, id: NodeId): boolean {
+export function remainsMember({ fullMembers, transfer }: Layout, id: NodeId): boolean {
   return (transfer?.to ?? fullMembers).some((member) => member.id === id);
 }
 
@@ -139,7 +141,7 @@ export function nextToRetire(
   { layout, voters = new Map() }: Pick<ClusterConfig, "layout" | "voters">,
   isThere: (id: NodeId) => boolean,
 ): NodeId | undefined {
-  const leaving = [...voters.keys()].filter((id) => !stays(layout, id));
+  const leaving = [...voters.keys()].filter((id) => !remainsMember(layout, id));
   const away = leaving.find((id) => layout.isDead(id)) ?? leaving.find((id) => !isThere(id));
   const areEnough = [...voters.keys()].filter(isThere).length > majority(voters.size - 1);
   return away ?? (areEnough ? leaving[0] : undefined);

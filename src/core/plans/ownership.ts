@@ -33,8 +33,8 @@ export function ownershipOf({ buckets, layout }: ClusterConfig): readonly Owners
   return [...alike.values()]
     .toSorted((a, b) => a.bucket.n - b.bucket.n || nextN(a.bucket) - nextN(b.bucket))
     .map(({ bucket, names }) => {
-      const now = countsOf(partitions, (it) => layout.present(it, bucket));
-      const next = countsOf(partitions, (it) => layout.coming(it, bucket));
+      const now = countsOf(partitions, (it) => layout.currentReplicas(it, bucket));
+      const next = countsOf(partitions, (it) => layout.nextReplicas(it, bucket));
       const toCopy = countsOf(partitions, (it) => layout.gaining(it, bucket));
       const members = layout.members.map(({ id }) => ({
         id,

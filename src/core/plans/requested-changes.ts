@@ -1,6 +1,6 @@
 import type { BucketName, NodeId } from "../ids.ts";
 import type { ClusterConfig } from "../layout/cluster-config.ts";
-import type { Member } from "../layout/layout.ts";
+import type { Member } from "../layout/member.ts";
 import type { ReplicaSizes } from "../layout/replica-set.ts";
 
 /** The changes that the current rebalance makes, in the form of a plan. */

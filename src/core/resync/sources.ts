@@ -1,4 +1,4 @@
-import { othersThatHoldAll } from "../buckets/bucket.ts";
+import { recoveryQuorum } from "../buckets/bucket.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../hlc.ts";
 import type { NodeId } from "../ids.ts";
 import type { ClusterConfig } from "../layout/cluster-config.ts";
@@ -86,7 +86,7 @@ function sourcesPerBucket({
     if (!replicas.includes(node)) return [];
     const sources = layout.sources(partition, bucket);
     const others = sources.filter((other) => other !== node);
-    const coveringCount = othersThatHoldAll(bucket);
+    const coveringCount = recoveryQuorum(bucket);
     // An operator has accepted the loss of writes that only the dead members had.
     if (sources.length < coveringCount) return [{ others, needed: others.length }];
     // If N is being lowered, the node is itself a previous replica and counts towards the number needed.

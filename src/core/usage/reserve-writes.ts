@@ -9,7 +9,7 @@ import { EXCLUSIVE_MS_MAX, kindOfLease } from "../version/strong/lease.ts";
 import type { Update } from "../version/update.ts";
 import { ttlMsOf, type Content, type Version } from "../version/version.ts";
 
-export interface Requested {
+export interface RequestedWrite {
   readonly content: Content | undefined;
   readonly update?: Update | undefined;
   readonly condition?: Condition | undefined;
@@ -17,7 +17,7 @@ export interface Requested {
 }
 
 /** Classifies a request. The version that a `lease` writes satisfies {@link isLease}. */
-export function reserveWriteOf(request: Requested): ReserveWrite | undefined {
+export function reserveWriteOf(request: RequestedWrite): ReserveWrite | undefined {
   const { content, update, condition, ttlSeconds } = request;
   if (content === undefined) return update === undefined ? "delete" : undefined;
   if (condition === undefined || ttlSeconds === undefined) return undefined;
@@ -48,13 +48,13 @@ export function reserveWriteIn(record: KvRecord): ReserveWrite | undefined {
  *
  * @param present undefined if the key has expired or was never written
  */
-export function addsNothing(write: Requested, present: Version | undefined): boolean {
+export function addsNothing(write: RequestedWrite, present: Version | undefined): boolean {
   if (present?.content === undefined) return write.update?.kind === "touch";
   if (isLease(present) && !keepsLease(write, present)) return false;
   return (write.content?.value.length ?? 0) <= present.content.value.length;
 }
 
-function keepsLease(write: Requested, version: Version): boolean {
+function keepsLease(write: RequestedWrite, version: Version): boolean {
   const { condition, ttlSeconds, update } = write;
   if (update?.kind === "increment") return false;
   const isRenewal = update !== undefined || condition !== undefined;

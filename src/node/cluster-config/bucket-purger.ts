@@ -41,7 +41,7 @@ interface BucketPurgerModules {
   /** False while the configuration may be a salvaged one, in which a name is reserved that has since been reused. */
   readonly hasClusterConfig: () => boolean;
   /** A single node has found these records after a salvage, and only its operator knows whose they are. */
-  readonly isUndefined: (name: BucketName) => boolean;
+  readonly awaitsOperator: (name: BucketName) => boolean;
   /** A salvage may have kept records of this bucket while it lost the configuration that describes them. */
   readonly isSalvaged: (name: BucketName) => boolean;
   readonly running: Pick<RunningOperations, "drainedRemovals">;
@@ -132,13 +132,13 @@ export class BucketPurger extends Worker {
   }
 
   async #purgeRemoved(): Promise<void> {
-    const { clusterConfig, hasClusterConfig, isUndefined, store } = this.#modules;
+    const { clusterConfig, hasClusterConfig, awaitsOperator, store } = this.#modules;
     if (!hasClusterConfig()) return;
     const { removals } = clusterConfig();
     if (removals === undefined || removals.last <= this.#purgedUpTo) return;
     await store.commits.rejectUnadmitted();
     for (const [name, number] of removals.reserved) {
-      if (number > this.#purgedUpTo && !isUndefined(name))
+      if (number > this.#purgedUpTo && !awaitsOperator(name))
         await this.#purge(name, () => clusterConfig().removed.has(name));
     }
     this.#purgedUpTo = removals.last;

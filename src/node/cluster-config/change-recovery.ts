@@ -13,7 +13,7 @@ const CHANGE_MS_MAX = 10_000;
 const NO_CHANGE: NamesChange = { kind: "release-names", upTo: 0 };
 
 interface ChangeRecoveryModules {
-  readonly changes: Pick<ConfigChanges, "inOrder">;
+  readonly changes: Pick<ConfigChanges, "enqueue">;
   readonly clock: Clock;
   readonly configManager: Pick<ConfigManager, "current" | "isMissingNewest">;
   readonly telemetry: Telemetry;
@@ -46,6 +46,6 @@ export class ChangeRecovery extends Worker {
     this.#missingSince = isMissing ? (this.#missingSince ?? clock.now()) : undefined;
     if (this.#missingSince === undefined || clock.now() - this.#missingSince < WAIT_MS_MAX) return;
     this.#missingSince = undefined;
-    await changes.inOrder(NO_CHANGE, clock.now() + CHANGE_MS_MAX);
+    await changes.enqueue(NO_CHANGE, clock.now() + CHANGE_MS_MAX);
   }
 }

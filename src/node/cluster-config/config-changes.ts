@@ -30,7 +30,7 @@ type FailureCode = "members-missing" | "change-unknown" | "upgrade-incomplete";
 interface ConfigChangesModules {
   readonly self: NodeId;
   readonly clock: Clock;
-  readonly configManager: Pick<ConfigManager, "adopt" | "checkMembers" | "current">;
+  readonly configManager: Pick<ConfigManager, "adopt" | "checkPeerList" | "current">;
   readonly client: Pick<ConfigClient, "send">;
   /** Used once changes are decided by majority vote. */
   readonly majority: Pick<MajorityChanges, "change">;
@@ -96,7 +96,7 @@ export class ConfigChanges {
     this.#checkPrograms(change, "upgrade-incomplete");
     const grantedMs = Math.min(timeoutMs, CHANGE_MS_MAX);
     const deadline = clock.now() + grantedMs;
-    if (first === self) return this.#inTime(this.inOrder(change, deadline), grantedMs);
+    if (first === self) return this.#inTime(this.enqueue(change, deadline), grantedMs);
     const query = { ask: "change", change } as const;
     const response = await client.send(first, query, deadline);
     if (response.kind === "ok") {
@@ -136,7 +136,7 @@ export class ConfigChanges {
   }
 
   /** Queues the change behind earlier ones. Without majority voting, only the sequencer may call this. */
-  inOrder(change: ConfigChange, deadline: Instant): Promise<ClusterConfig> {
+  enqueue(change: ConfigChange, deadline: Instant): Promise<ClusterConfig> {
     if (this.#waiting >= CHANGES_MAX) {
       const detail = `${this.#waiting} configuration changes are already queued; retry later`;
       return Promise.reject(new KvError("overloaded", detail));
@@ -153,7 +153,7 @@ export class ConfigChanges {
 
   async #make(requested: ConfigChange, deadline: Instant): Promise<ClusterConfig> {
     const { configManager, majority } = this.#modules;
-    configManager.checkMembers();
+    configManager.checkPeerList();
     if (configManager.current.voters !== undefined) return majority.change(requested, deadline);
     const change = this.#withVoters(requested);
     // The previous change may have made another member the sequencer.

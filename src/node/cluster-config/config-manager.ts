@@ -19,7 +19,7 @@ const OUTDATED =
 interface ConfigManagerModules {
   readonly self: NodeId;
   /** Whether the configuration still includes this node. */
-  readonly hasPart: (clusterConfig: ClusterConfig) => boolean;
+  readonly includesSelf: (clusterConfig: ClusterConfig) => boolean;
   readonly clock: Clock;
   readonly telemetry: Telemetry;
   readonly client: Pick<ConfigClient, "send">;
@@ -77,7 +77,7 @@ export class ConfigManager {
   }
 
   /** The version to report in heartbeats; 0 while this node does not know whether it has the newest. */
-  get announced(): number {
+  get announcedVersion(): number {
     return this.hasClusterConfig ? this.current.version : 0;
   }
 
@@ -110,7 +110,7 @@ export class ConfigManager {
   }
 
   /** @throws KvError `starting-or-draining` if this node knows no current member. It must not proceed alone. */
-  checkMembers(): void {
+  checkPeerList(): void {
     if (this.#isOutdated) {
       throw new KvError("starting-or-draining", OUTDATED, { reason: "peers-outdated" });
     }
@@ -192,7 +192,7 @@ export class ConfigManager {
     if (clusterConfig.removals !== undefined) await this.prepare?.(clusterConfig);
     await this.#modules.store.putClusterConfig(clusterConfigWrite(clusterConfig), clusterConfig);
     this.#modules.current.set(clusterConfig);
-    this.#isMember = this.#modules.hasPart(clusterConfig);
+    this.#isMember = this.#modules.includesSelf(clusterConfig);
     this.#awaited.clear();
     this.#isShared = false;
     const { version, layout } = clusterConfig;
@@ -241,7 +241,7 @@ export class ConfigManager {
         return;
       }
       // A joining node may get a configuration from another joining node that does not list it yet. It has not left.
-      const isNew = this.#awaited.size > 0 && !this.#modules.hasPart(response.value);
+      const isNew = this.#awaited.size > 0 && !this.#modules.includesSelf(response.value);
       if (!isNew) await this.adopt(response.value);
     } catch (error) {
       this.#notStored(error);
@@ -264,7 +264,7 @@ export class ConfigManager {
   /**
    * The id of the peer's data directory if that belongs to another cluster. With a new directory, the peer may rejoin.
    */
-  foreignDirectoryOf(peer: NodeId): string | undefined {
+  otherClusterDirectoryOf(peer: NodeId): string | undefined {
     return this.#foreignDirectories.get(peer);
   }
 

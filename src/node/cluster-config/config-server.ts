@@ -16,7 +16,7 @@ import type { Store } from "../store/store.ts";
 
 interface ConfigServerModules {
   readonly ballots: Pick<Ballots, "respond">;
-  readonly changes: Pick<ConfigChanges, "inOrder">;
+  readonly changes: Pick<ConfigChanges, "enqueue">;
   readonly configManager: Pick<ConfigManager, "adopt" | "current" | "stored">;
   readonly store: Pick<Store, "space">;
 }
@@ -43,7 +43,7 @@ export class ConfigServer {
   async #done(request: ConfigQuery, deadline: Instant): Promise<ClusterConfig> {
     const { changes, configManager, store } = this.#modules;
     const { layout } = configManager.current;
-    if (request.ask === "change") return changes.inOrder(request.change, deadline);
+    if (request.ask === "change") return changes.enqueue(request.change, deadline);
     if (request.ask === "get" && request.toTake === true && !store.space.admits("upkeep")) {
       throw new KvError(
         "change-unknown",

@@ -1,7 +1,7 @@
 import { utf8Text } from "../../core/encoding/bytes.ts";
 import { hasCode, KvError, messageOf } from "../../core/errors.ts";
 import type { BucketName, NodeId } from "../../core/ids.ts";
-import { NEXT_TIME } from "../../core/layout/bucket-change.ts";
+import { EMPTY_INSTEAD_ADVICE } from "../../core/layout/bucket-change.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { decodeReportResponse } from "../../core/messages/response.ts";
 import { reasonText } from "../../core/response.ts";
@@ -26,7 +26,7 @@ export interface PurgeQueryModules extends PeerRequestModules {
 }
 
 interface RemovedBucketNamesModules extends PurgeQueryModules {
-  readonly changes: Pick<ConfigChanges, "inOrder" | "isSequencer">;
+  readonly changes: Pick<ConfigChanges, "enqueue" | "isSequencer">;
   readonly telemetry: Telemetry;
 }
 
@@ -65,7 +65,7 @@ export class RemovedBucketNames extends Worker {
     if (!changes.isSequencer) return POLL_MS_MAX;
     const upTo = Math.min(...(await queryMembers(this.#modules)).map((state) => state.upTo));
     if (upTo > removals.released && !this.isStopped)
-      await changes.inOrder({ kind: "release-names", upTo }, clock.now() + CHANGE_MS_MAX);
+      await changes.enqueue({ kind: "release-names", upTo }, clock.now() + CHANGE_MS_MAX);
     this.#pollMs = Math.min(2 * this.#pollMs, POLL_MS_MAX);
     return this.#pollMs;
   }
@@ -99,7 +99,7 @@ export async function createWhenReleased(
   const why = awaited.map(({ node, activity }) => `${node} ${activity}`).join(", ");
   throw new KvError(
     "bucket-removed",
-    `the name '${name}' is reserved until every member has deleted the removed bucket's keys: ${why}. ${NEXT_TIME}`,
+    `the name '${name}' is reserved until every member has deleted the removed bucket's keys: ${why}. ${EMPTY_INSTEAD_ADVICE}`,
   );
 }
 

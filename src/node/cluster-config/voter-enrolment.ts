@@ -1,7 +1,7 @@
 import { addressText } from "../../core/address.ts";
 import { messageOf } from "../../core/errors.ts";
 import type { NodeId } from "../../core/ids.ts";
-import { nextToRetire, stays, type VoterChange } from "../../core/layout/voters.ts";
+import { nextToRetire, remainsMember, type VoterChange } from "../../core/layout/voters.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Membership } from "../membership/membership.ts";
@@ -16,7 +16,7 @@ const RETRY_MS = 1_000;
 
 interface VoterEnrolmentModules {
   readonly self: NodeId;
-  readonly changes: Pick<ConfigChanges, "inOrder" | "isSequencer">;
+  readonly changes: Pick<ConfigChanges, "enqueue" | "isSequencer">;
   readonly clock: Clock;
   readonly configManager: Pick<ConfigManager, "current" | "isBehind">;
   readonly membership: Pick<Membership, "addressOf" | "nodeInfoOf">;
@@ -55,7 +55,7 @@ export class VoterEnrolment extends Worker {
       return undefined;
     const { claims, state } = directory;
     const { directoryId } = state;
-    const isOwed = layout.isFullMember(self) && stays(layout, self);
+    const isOwed = layout.isFullMember(self) && remainsMember(layout, self);
     if (isOwed && voters.get(self) !== directoryId) {
       return { kind: "introduce", id: self, directory: directoryId, claims, address: undefined };
     }
@@ -88,7 +88,7 @@ export class VoterEnrolment extends Worker {
     const { changes, clock, self, store } = this.#modules;
     const change = this.#due();
     if (change === undefined) return;
-    const { voters } = await changes.inOrder(change, clock.now() + CHANGE_MS_MAX);
+    const { voters } = await changes.enqueue(change, clock.now() + CHANGE_MS_MAX);
     const { directory } = store;
     const isAdmitted = voters?.get(self) === directory.state.directoryId;
     if (isAdmitted && directory.claims) await directory.dropClaim((writes) => store.put(...writes));

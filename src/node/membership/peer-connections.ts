@@ -1,7 +1,8 @@
 import type { Config } from "../../core/config/config.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import type { Layout, Member } from "../../core/layout/layout.ts";
+import type { Layout } from "../../core/layout/layout.ts";
+import type { Member } from "../../core/layout/member.ts";
 import type { FailureDetectorOptions } from "../../core/membership/failure-detector.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";

@@ -1,6 +1,6 @@
 import type { NodeInfo } from "../../core/releases/features.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { Member } from "../../core/layout/layout.ts";
+import type { Member } from "../../core/layout/member.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { OutgoingRequest, PeerState, Transport } from "../../ports/transport.ts";

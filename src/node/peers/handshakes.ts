@@ -16,7 +16,7 @@ interface HandshakesModules {
   readonly clusterConfig: () => ClusterConfig;
   readonly configManager: Pick<
     ConfigManager,
-    "current" | "hasClusterConfig" | "foreignDirectoryOf"
+    "current" | "hasClusterConfig" | "otherClusterDirectoryOf"
   >;
   readonly membership: Pick<Membership, "has" | "nodeInfoOf">;
   readonly resync: Pick<Resync, "remembered">;
@@ -59,7 +59,7 @@ export class Handshakes {
       finalisation: configManager.current.finalisation,
       directoryId: store.directory.state.directoryId,
       remembered: this.#remembered(peer),
-      strangeId: configManager.foreignDirectoryOf(peer),
+      strangeId: configManager.otherClusterDirectoryOf(peer),
     };
     return this.#removalOf(peer, nodeInfo) ?? refusalOfPeer(host, { peer, nodeInfo });
   }

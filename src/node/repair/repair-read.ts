@@ -1,4 +1,4 @@
-import { othersThatHoldAll } from "../../core/buckets/bucket.ts";
+import { recoveryQuorum } from "../../core/buckets/bucket.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { Tally } from "../../core/quorum/tally.ts";
@@ -40,7 +40,7 @@ export function readFromOthers(query: RepairReadRequest): Promise<RepairRead | u
   const others: readonly NodeId[] = list.filter((node) => node !== replicas.self);
   // During a rebalance the list is longer than N. Each extra replica requires one more response, so that the responses
   // include as many of the previous replicas as before.
-  const needed = othersThatHoldAll({ n, w }) + extra;
+  const needed = recoveryQuorum({ n, w }) + extra;
   if (others.length < needed) return Promise.resolve(undefined);
   const tally = new Tally({ replicas: others, needed });
   let merged: KvRecord | undefined;

@@ -169,13 +169,13 @@ export class Scrub extends Worker {
   async #proveSegment(): Promise<boolean | undefined> {
     const { barrier, tombstoneGc } = this.#modules;
     const stored = await this.#evidence.load();
-    const fence = await tombstoneGc.begin();
+    const fence = await tombstoneGc.beginPass();
     const opening = barrier.open();
     if (opening === undefined) this.#failures = 0;
     if (opening === undefined || this.#failures >= SEGMENT_ATTEMPTS_MAX) return undefined;
     const { scope } = opening;
     const known = stored?.scope === scope ? stored : { scope, compared: NO_TIMESTAMP };
-    tombstoneGc.compared(known.compared);
+    tombstoneGc.onPassComplete(known.compared);
     const pass = known.pass ?? { fence, next: START };
     if (pass.fence === NO_TIMESTAMP) return undefined;
     const next = await this.#compareSegment(pass.next);
@@ -189,7 +189,7 @@ export class Scrub extends Worker {
     else {
       // A pass of one segment is cheaper to repeat than to store.
       await this.#evidence.save(known.pass && { scope, compared: pass.fence });
-      tombstoneGc.compared(pass.fence);
+      tombstoneGc.onPassComplete(pass.fence);
     }
     return next === undefined;
   }

@@ -257,7 +257,7 @@ export class TombstoneGc extends Worker {
    * @returns the timestamp up to which all replicas reject new writes; {@link NO_TIMESTAMP} while that is not known for
    * all of them.
    */
-  async begin(): Promise<HlcTimestamp> {
+  async beginPass(): Promise<HlcTimestamp> {
     this.#passGeneration = this.#modules.generation();
     await this.#step;
     const isCurrent = this.#passGeneration === this.#generation;
@@ -265,7 +265,7 @@ export class TombstoneGc extends Worker {
   }
 
   /** Called when the pass since `begin` has found all of this node's keys equal on their replicas, or repaired them. */
-  compared(fence: HlcTimestamp): void {
+  onPassComplete(fence: HlcTimestamp): void {
     if (this.#modules.generation() !== this.#passGeneration) return;
     if (fence > this.#announced.compared) this.#announce({ compared: fence });
   }
@@ -288,7 +288,7 @@ export class TombstoneGc extends Worker {
    * Called after this node has copied its data from its peers. It has all that they had, so it adopts their lowest
    * watermark.
    */
-  async copied(): Promise<void> {
+  async onCopied(): Promise<void> {
     const { watermark, peers, put, telemetry } = this.#modules;
     assert(peers().length > 0, "a node that has copied partitions has peers");
     const locals = peers().flatMap((peer) => this.watermarkOf(peer) ?? []);

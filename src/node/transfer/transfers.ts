@@ -1,7 +1,7 @@
 import { KvError } from "../../core/errors.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { AdvanceChange } from "../../core/layout/member-change.ts";
-import { nextToRetire, stays, type RetireChange } from "../../core/layout/voters.ts";
+import { nextToRetire, remainsMember, type RetireChange } from "../../core/layout/voters.ts";
 import type { RememberedDirectory } from "../../core/messages/heartbeat.ts";
 import { idsOf } from "../../core/resync/directory-history.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
@@ -21,7 +21,7 @@ const WAIT_MS_MAX = 15_000;
 
 interface TransfersModules {
   readonly clock: Clock;
-  readonly changes: Pick<ConfigChanges, "inOrder" | "isSequencer">;
+  readonly changes: Pick<ConfigChanges, "enqueue" | "isSequencer">;
   readonly configManager: Pick<ConfigManager, "current">;
   /** Whether the member is responding, or is this node. */
   readonly isUp: (member: NodeId) => boolean;
@@ -66,7 +66,7 @@ export class Transfers extends Worker {
     const next = isDone && this.#isDriving ? this.#next() : undefined;
     if (next === undefined) return;
     this.#doneSince = undefined;
-    await changes.inOrder(next, clock.now() + ADVANCE_MS_MAX);
+    await changes.enqueue(next, clock.now() + ADVANCE_MS_MAX);
   }
 
   /** With majority voting, it is harmless if two members start the same stage. */
@@ -90,7 +90,7 @@ export class Transfers extends Worker {
     const { epoch, fullMembers, transfer } = layout;
     const advance = { kind: "advance", epoch: epoch.number } as const;
     if (voters === undefined || transfer?.stage !== "moving") return advance;
-    if ([...voters.keys()].some((id) => !stays(configManager.current.layout, id))) {
+    if ([...voters.keys()].some((id) => !remainsMember(configManager.current.layout, id))) {
       const id = nextToRetire(configManager.current, isUp);
       return id && { kind: "retire", id };
     }

@@ -73,7 +73,8 @@ export class QuotaCounter extends Worker {
     if (bucket === undefined || count === undefined) return [];
     if (count.covers.some((covers) => covers !== "all")) this.wake();
     return count.covers.map((covers, partition) => {
-      const isReplica = layout.present(partition, bucket).includes(self) && isInSync(partition);
+      const isReplica =
+        layout.currentReplicas(partition, bucket).includes(self) && isInSync(partition);
       return isReplica && covers === "all" ? count[part].of(partition) : null;
     });
   }

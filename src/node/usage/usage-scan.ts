@@ -102,7 +102,7 @@ export class UsageScan {
     const runs: { readonly first: BucketName; last: BucketName }[] = [];
     let run: (typeof runs)[number] | undefined;
     for (const tally of this.#tallies.values()) {
-      const isReplica = clusterConfig.layout.present(partition, tally.bucket).includes(id);
+      const isReplica = clusterConfig.layout.currentReplicas(partition, tally.bucket).includes(id);
       if (isReplica && isInSync) tally.owned += 1;
       else if (isReplica) this.#partial = true;
       // One large partition key would make any sample of the partitions misleading.

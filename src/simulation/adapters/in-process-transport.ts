@@ -3,7 +3,7 @@ import { ByteWriter } from "../../core/encoding/codec.ts";
 import { claimsAsMember, isSentToUnknownPeer } from "../../core/membership/peer-rejection.ts";
 import type { NodeInfo } from "../../core/releases/features.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { Member } from "../../core/layout/layout.ts";
+import type { Member } from "../../core/layout/member.ts";
 import type { Clock, Instant, Timer } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type {

@@ -4,7 +4,8 @@ import { createServer, type IncomingHttpHeaders } from "node:http";
 import { connect, createServer as createTcpServer, type AddressInfo, type Socket } from "node:net";
 import type { Address } from "../../../src/core/address.ts";
 import type { NodeId } from "../../../src/core/ids.ts";
-import { FIRST_EPOCH_NUMBER, Layout, type Member } from "../../../src/core/layout/layout.ts";
+import { FIRST_EPOCH_NUMBER, Layout } from "../../../src/core/layout/layout.ts";
+import type { Member } from "../../../src/core/layout/member.ts";
 import {
   CHALLENGE_HEADER,
   helloHeaders,

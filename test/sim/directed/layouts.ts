@@ -1,5 +1,6 @@
 import { parseZone } from "../../../src/core/ids.ts";
-import { Layout, type Member } from "../../../src/core/layout/layout.ts";
+import { Layout } from "../../../src/core/layout/layout.ts";
+import type { Member } from "../../../src/core/layout/member.ts";
 import { partitionOfRecordKey } from "../../../src/core/record-key.ts";
 import { additionOf } from "../../../src/simulation/founders.ts";
 import { storageKeyOf, type VirtualNode } from "../../support/virtual/virtual-node.ts";

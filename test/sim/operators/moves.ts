@@ -1,7 +1,7 @@
 import { DEFAULT_BUCKET } from "../../../src/core/buckets/bucket.ts";
 import { parseZone, type NodeId } from "../../../src/core/ids.ts";
 import type { ConfigChange } from "../../../src/core/layout/config-change.ts";
-import type { Member } from "../../../src/core/layout/layout.ts";
+import type { Member } from "../../../src/core/layout/member.ts";
 import { NO_PLAN, type Adjustment, type PlanChange } from "../../../src/core/layout/plan.ts";
 import { additionOf } from "../../../src/simulation/founders.ts";
 import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";

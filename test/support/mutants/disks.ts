@@ -83,7 +83,7 @@ export const DISKS: Readonly<Record<string, Mutant>> = {
     breaks: "a corrupt record is replaced by that of a single other replica, even if it is older",
     checkers: ["durability", "regular", "monotonic-reads", "write-order"],
     file: "src/node/repair/repair-read",
-    find: "const needed = othersThatHoldAll({ n, w }) + extra;",
+    find: "const needed = recoveryQuorum({ n, w }) + extra;",
     replace: "const needed = 1;",
   },
   "quarantined-record-served": {

@@ -4,7 +4,7 @@ import { addressText, type Address } from "../../../core/address.ts";
 import { isLoopback } from "../../../core/config/parse-config.ts";
 import type { NodeInfo } from "../../../core/releases/features.ts";
 import type { NodeId } from "../../../core/ids.ts";
-import type { Member } from "../../../core/layout/layout.ts";
+import type { Member } from "../../../core/layout/member.ts";
 import { partsOfRefusal } from "../../../core/membership/peer-rejection.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { Rng } from "../../../ports/rng.ts";

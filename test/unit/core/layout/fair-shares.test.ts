@@ -4,7 +4,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { parseZone } from "../../../../src/core/ids.ts";
-import { fairShares } from "../../../../src/core/layout/fair-shares.ts";
+import { fairShares } from "../../../../src/core/layout/placement/fair-shares.ts";
 import { members } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 

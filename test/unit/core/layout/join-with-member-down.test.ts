@@ -10,7 +10,7 @@ import {
 } from "../../../../src/core/layout/cluster-config.ts";
 import { changedConfig } from "../../../../src/core/layout/config-change.ts";
 import { clusterConfigJson, parseClusterConfig } from "../../../../src/core/layout/config-json.ts";
-import type { Member } from "../../../../src/core/layout/layout.ts";
+import type { Member } from "../../../../src/core/layout/member.ts";
 import { PARTITION_COUNT } from "../../../../src/core/partition.ts";
 import { participants } from "../../../../src/core/plans/blockers.ts";
 

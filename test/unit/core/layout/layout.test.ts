@@ -5,7 +5,8 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { AssertionError } from "../../../../src/core/assert.ts";
 import { parseNodeId, parseZone } from "../../../../src/core/ids.ts";
-import { Layout, areCompatible, type Member } from "../../../../src/core/layout/layout.ts";
+import { Layout, areCompatible } from "../../../../src/core/layout/layout.ts";
+import type { Member } from "../../../../src/core/layout/member.ts";
 import { charOf, members } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 

@@ -4,7 +4,7 @@ import { AssertionError } from "../../../../src/core/assert.ts";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { hash32 } from "../../../../src/core/encoding/hash.ts";
 import { parseNodeId, parseZone, type NodeId, type Zone } from "../../../../src/core/ids.ts";
-import { placeMembers } from "../../../../src/core/layout/placement.ts";
+import { placeMembers } from "../../../../src/core/layout/placement/placement.ts";
 import { charOf, members as named } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 

@@ -3,7 +3,8 @@
 
 import { describe, expect, test } from "vitest";
 import type { NodeId } from "../../../../src/core/ids.ts";
-import { Layout, type Member, type TransferStage } from "../../../../src/core/layout/layout.ts";
+import { Layout, type TransferStage } from "../../../../src/core/layout/layout.ts";
+import type { Member } from "../../../../src/core/layout/member.ts";
 import { PARTITION_COUNT } from "../../../../src/core/partition.ts";
 import { members, subsets } from "../support/arbitraries.ts";
 

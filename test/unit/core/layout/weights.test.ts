@@ -4,8 +4,9 @@
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { fairShares } from "../../../../src/core/layout/fair-shares.ts";
-import { Layout, type Member } from "../../../../src/core/layout/layout.ts";
+import { fairShares } from "../../../../src/core/layout/placement/fair-shares.ts";
+import { Layout } from "../../../../src/core/layout/layout.ts";
+import type { Member } from "../../../../src/core/layout/member.ts";
 import { members } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
 

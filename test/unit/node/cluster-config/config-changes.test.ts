@@ -35,7 +35,7 @@ async function applyChange(
     self: parseNodeId("n1"),
     clock: new VirtualTime({ drain: () => Promise.resolve(), wallMs: 0 }).clock(),
     configManager: {
-      checkMembers: () => undefined,
+      checkPeerList: () => undefined,
       current: n1,
       adopt: (clusterConfig) => {
         configs.set("n1", clusterConfig);
@@ -98,7 +98,7 @@ test("a node that knows none of the current members rejects a configuration chan
     self: parseNodeId("n1"),
     clock: new VirtualTime({ drain: () => Promise.resolve(), wallMs: 0 }).clock(),
     configManager: {
-      checkMembers: () => {
+      checkPeerList: () => {
         throw new KvError("starting-or-draining", "no known members");
       },
       current: firstClusterConfig(parsePeers("n1=h1:1")),

@@ -28,7 +28,7 @@ function configManagerOf(
 ): ConfigManager {
   return new ConfigManager({
     self: parseNodeId(self),
-    hasPart: (by) => isMember(by, parseNodeId(self)),
+    includesSelf: (by) => isMember(by, parseNodeId(self)),
     clock: new VirtualTime({ drain }).clock(),
     telemetry: new RecordingTelemetry(),
     client: { send: () => Promise.reject(new Error("unexpected request")) },
@@ -95,10 +95,10 @@ test("a node stops waiting for a newer configuration if the only peer that had i
 test("a node whose peer list names none of the current members does not form a cluster of its own", async () => {
   const initial = firstClusterConfig(parsePeers("n1=h:1"));
   const configManager = configManagerOf("n1", { clusterConfig: initial, isStored: true });
-  configManager.checkMembers();
+  configManager.checkPeerList();
   // n1's peer list names only itself, but an unknown node contacts it with a newer membership.
   configManager.onLaterEpoch();
-  expect(() => configManager.checkMembers()).toThrow("lists none of the current members");
+  expect(() => configManager.checkPeerList()).toThrow("lists none of the current members");
   // A change that was already in flight.
   await configManager.adopt({ ...initial, version: 2 });
   expect(configManager.hasClusterConfig).toBe(false);

@@ -49,7 +49,7 @@ function changesOnN1(
     self: parseNodeId("n1"),
     clock: new VirtualTime({ drain: () => Promise.resolve(), wallMs: 0 }).clock(),
     configManager: {
-      checkMembers: () => undefined,
+      checkPeerList: () => undefined,
       get current() {
         return configs.get("n1") ?? INITIAL_CONFIG;
       },

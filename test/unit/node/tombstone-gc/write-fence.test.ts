@@ -43,7 +43,7 @@ async function startMember() {
 async function memberDuringPass() {
   const member = await startMember();
   await member.time.advance(20_000);
-  const fence = await member.gc.begin();
+  const fence = await member.gc.beginPass();
   expect(fence).toBeGreaterThan(NO_TIMESTAMP);
   return { ...member, fence };
 }
@@ -52,7 +52,7 @@ test("a clock that is briefly set back holds the minimum write timestamp at that
   const { clock, gc, time } = await startMember();
   const fenceMsAfter = async (ms: number): Promise<number> => {
     await time.advance(ms);
-    return msOfTimestamp(await gc.begin());
+    return msOfTimestamp(await gc.beginPass());
   };
   await time.advance(6_000);
   clock.wallOffsetMs = -3_600_000;
@@ -69,7 +69,7 @@ test("after an anti-entropy pass, the GC watermark rises only once in-flight req
   const { fence, gc, time } = await memberDuringPass();
   await time.advance(60_000);
   expect(gc.state.fence).toBeGreaterThan(fence);
-  gc.compared(fence);
+  gc.onPassComplete(fence);
   // The wait is `requestTimeoutMaxMs` (5 s) plus a margin.
   await time.advance(6_000);
   expect(gc.clusterWatermark).toBe(NO_TIMESTAMP);
@@ -79,7 +79,7 @@ test("after an anti-entropy pass, the GC watermark rises only once in-flight req
 
 test("the time that a process is paused does not count towards tombstone GC's wait for in-flight requests", async () => {
   const { clock, fence, gc, time } = await memberDuringPass();
-  gc.compared(fence);
+  gc.onPassComplete(fence);
   await time.advance(1_000);
   clock.pause();
   await time.advance(60_000);
@@ -92,17 +92,17 @@ test("tombstone GC ignores an anti-entropy pass during which the cluster layout 
   const { cluster, fence, gc, time } = await memberDuringPass();
   cluster.generation = "2";
   await time.advance(5_000);
-  gc.compared(fence);
+  gc.onPassComplete(fence);
   expect(gc.state.compared).toBe(NO_TIMESTAMP);
 });
 
 test("the minimum write timestamp and the GC watermark do not advance during a rebalance", async () => {
   const { cluster, fence, gc, time } = await memberDuringPass();
-  gc.compared(fence);
+  gc.onPassComplete(fence);
   cluster.isSteady = false;
   await time.advance(60_000);
   expect(gc.state).toMatchObject({ fence, local: NO_TIMESTAMP });
-  expect(await gc.begin()).toBe(NO_TIMESTAMP);
+  expect(await gc.beginPass()).toBe(NO_TIMESTAMP);
 });
 
 test("a tombstone is collected after exactly one anti-entropy pass on each member", async () => {

@@ -3,7 +3,7 @@
 
 import { expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
-import type { Member } from "../../../../src/core/layout/layout.ts";
+import type { Member } from "../../../../src/core/layout/member.ts";
 import { NO_PLAN, type PlanChange } from "../../../../src/core/layout/plan.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import { valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";

@@ -62,7 +62,7 @@ class ClusterView {
     this.transfers = new Transfers({
       clock: this.time.clock(),
       changes: {
-        inOrder: (change) => Promise.resolve(this.change(change)),
+        enqueue: (change) => Promise.resolve(this.change(change)),
         get isSequencer() {
           return isSequencer();
         },

@@ -4,7 +4,8 @@
 // rebalance.
 import { describe, expect, test } from "vitest";
 import { parseNodeId, parseZone } from "../../../../src/core/ids.ts";
-import { Layout, type Member } from "../../../../src/core/layout/layout.ts";
+import { Layout } from "../../../../src/core/layout/layout.ts";
+import type { Member } from "../../../../src/core/layout/member.ts";
 import { focusAt } from "../../../../src/pages/console/cluster/ring/model/at-point.ts";
 import { captionOf } from "../../../../src/pages/console/cluster/ring/caption.ts";
 import {
@@ -57,7 +58,7 @@ describe("the ring diagram", () => {
     for (const [partition, { gaining, losing, now }] of slots.entries()) {
       const next = new Set([...now.filter((id) => !losing.includes(id)), ...gaining]);
       // `coming` returns the replicas after the rebalance.
-      expect(next).toEqual(new Set(layout.coming(partition, { n: 2 })));
+      expect(next).toEqual(new Set(layout.nextReplicas(partition, { n: 2 })));
     }
     expect(owners.map(({ transition, id, next }) => [id, transition, next > 0])).toEqual([
       [first?.id, "leaves", false],

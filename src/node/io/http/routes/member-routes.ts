@@ -1,10 +1,10 @@
 import { KvError } from "../../../../core/errors.ts";
 import { parseNodeId, type NodeId } from "../../../../core/ids.ts";
 import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
-import type { Layout, Member } from "../../../../core/layout/layout.ts";
+import type { Layout } from "../../../../core/layout/layout.ts";
 import type { ConfigChange } from "../../../../core/layout/config-change.ts";
 import { NO_PLAN } from "../../../../core/layout/plan.ts";
-import { parseMember } from "../../../../core/layout/member-change.ts";
+import { parseMember, type Member } from "../../../../core/layout/member.ts";
 import { checkConditionals } from "../request/conditions.ts";
 import type { Parameters } from "../request/parameters.ts";
 import { asRequestError } from "../request/plan-request.ts";

@@ -35,8 +35,8 @@ export interface Ring {
 /** Computes the partition ownership of a bucket, now and after the current rebalance. */
 export function ringOf(layout: Layout, bucket: Pick<Bucket, "n" | "next">): Ring {
   const slots = Array.from({ length: layout.partitionCount }, (_, partition): Slot => {
-    const now = layout.present(partition, bucket);
-    const next = layout.coming(partition, bucket);
+    const now = layout.currentReplicas(partition, bucket);
+    const next = layout.nextReplicas(partition, bucket);
     return {
       now,
       gaining: next.filter((id) => !now.includes(id)),

@@ -1,8 +1,8 @@
-import { assert } from "../assert.ts";
-import { utf8 } from "../encoding/bytes.ts";
-import { hash32 } from "../encoding/hash.ts";
-import type { NodeId } from "../ids.ts";
-import { PARTITION_COUNT } from "../partition.ts";
+import { assert } from "../../assert.ts";
+import { utf8 } from "../../encoding/bytes.ts";
+import { hash32 } from "../../encoding/hash.ts";
+import type { NodeId } from "../../ids.ts";
+import { PARTITION_COUNT } from "../../partition.ts";
 import { Deadlines } from "./deadlines.ts";
 import { fairShares, hasWeights, leastOf, mostOf, type Weighted } from "./fair-shares.ts";
 import { balanceLoad, type Place } from "./load-balancing.ts";

@@ -1,5 +1,5 @@
-import type { Zone } from "../ids.ts";
-import { PARTITION_COUNT } from "../partition.ts";
+import type { Zone } from "../../ids.ts";
+import { PARTITION_COUNT } from "../../partition.ts";
 
 export interface Weighted {
   readonly zone: Zone | undefined;

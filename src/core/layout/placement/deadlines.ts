@@ -1,5 +1,5 @@
-import type { Zone } from "../ids.ts";
-import { PARTITION_COUNT } from "../partition.ts";
+import type { Zone } from "../../ids.ts";
+import { PARTITION_COUNT } from "../../partition.ts";
 import { leastOf, type Weighted } from "./fair-shares.ts";
 
 /**
