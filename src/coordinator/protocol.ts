@@ -10,7 +10,7 @@ import type { ReadRequest, ReadResult, WriteRequest, WriteResult } from "../port
 import { KvError } from "../core/errors.ts";
 import type { ReusedNames } from "./admission/reused-names.ts";
 import type { Deadline } from "./rounds/deadline.ts";
-import type { Ended, ForwardPlan } from "./rounds/forward.ts";
+import type { ForwardResult, ForwardPlan } from "./rounds/forward.ts";
 import type { WriteModules } from "./rounds/assign-timestamp.ts";
 import type { ReadModules } from "./rounds/quorum-read.ts";
 import type { WritePlan } from "./rounds/replicate.ts";
@@ -62,7 +62,7 @@ export interface Forwarding {
   resultOf(
     operation: WriteOperation,
     plan: ForwardPlan,
-    ended: Ended,
+    ended: ForwardResult,
     modules: ProtocolModules,
   ): WriteResult;
 }
@@ -131,7 +131,7 @@ export function writePlanOf(
     extra,
     r: replicas.r,
     w,
-    isUsualW: request.w === undefined,
+    usesBucketW: request.w === undefined,
     deadline,
     mirror: target.mirror,
   };

@@ -10,7 +10,7 @@ import { isRepair } from "../../core/version/strong/condition.ts";
 import type { Forwarding, ProtocolModules, WriteOperation } from "../protocol.ts";
 import { PROTOCOLS } from "../protocols.ts";
 import { attemptOf, sequencerRequestOf, type ForwardPlan } from "../rounds/forward.ts";
-import { GroupRound, type Ended, type SubgroupQuorum } from "../rounds/group-round.ts";
+import { GroupRound, type EndedSubgroup, type SubgroupQuorum } from "../rounds/group-round.ts";
 import type { GroupRun, Group, GroupedKey, WriteItem } from "./plan.ts";
 
 interface Forward {
@@ -84,7 +84,7 @@ function mayReturnValue({ condition, update }: WriteItem): boolean {
 }
 
 function settle(
-  { quorum: { items, replicas }, end, selector }: Ended<SequencerWrites>,
+  { quorum: { items, replicas }, end, selector }: EndedSubgroup<SequencerWrites>,
   run: GroupRun,
   forwarding: Forwarding,
   modules: ProtocolModules,

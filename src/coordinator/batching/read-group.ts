@@ -7,7 +7,7 @@ import type { ProtocolModules } from "../protocol.ts";
 import { PROTOCOLS } from "../protocols.ts";
 import { readFailure } from "../rounds/quorum-read.ts";
 import { cachedCosts, queryOrder } from "../rounds/round.ts";
-import { GroupRound, type Ended, type SubgroupQuorum } from "../rounds/group-round.ts";
+import { GroupRound, type EndedSubgroup, type SubgroupQuorum } from "../rounds/group-round.ts";
 import type { GroupRun, Group, ReadItem, Subgroup } from "./plan.ts";
 
 type Found = ReadResponse | DigestResponse;
@@ -55,7 +55,11 @@ export function readGroup(
     (keys) => new SubgroupRead(keys, queryOrder(costs, keys[0].target.preferenceList), r),
   );
 
-  function settle({ quorum: { keys, messages, tally }, end, selector }: Ended<SubgroupRead>): void {
+  function settle({
+    quorum: { keys, messages, tally },
+    end,
+    selector,
+  }: EndedSubgroup<SubgroupRead>): void {
     if (end !== "met") {
       const error = readFailure(end, { needed: tally.needed, acked: tally.yes }, selector);
       for (const key of keys) run.settle(key, { kind: "failed", error });

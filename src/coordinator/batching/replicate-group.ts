@@ -8,7 +8,7 @@ import type { KvRecord } from "../../core/version/record.ts";
 import type { Instant } from "../../ports/clock.ts";
 import { replicationFailure, type WritePlan } from "../rounds/replicate.ts";
 import { endOf, type RoundEnd, type RoundModules } from "../rounds/round.ts";
-import { GroupRound, type Ended, type SubgroupQuorum } from "../rounds/group-round.ts";
+import { GroupRound, type EndedSubgroup, type SubgroupQuorum } from "../rounds/group-round.ts";
 
 export interface PlannedRecord {
   readonly plan: WritePlan;
@@ -81,7 +81,7 @@ export async function replicateGroup<W extends PlannedRecord>(
   const { deadline, durability, isMirrored } = first.plan;
   let sendsLeft = modules.buggify("write-reaches-one-replica") ? 1 : Infinity;
 
-  function settle({ quorum: { keys, messages } }: Ended<SubgroupWrite<W>>): void {
+  function settle({ quorum: { keys, messages } }: EndedSubgroup<SubgroupWrite<W>>): void {
     keys.forEach(({ write, quorum, end = "deadline" }, at) => {
       const { plan, record } = write;
       if (end === "met") return onEnd(write, quorum.acked - plan.extra);

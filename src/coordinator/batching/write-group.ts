@@ -23,7 +23,7 @@ import {
 } from "../rounds/query-timestamp.ts";
 import { connectionFailure, writeFailure, type WritePlan } from "../rounds/replicate.ts";
 import { cachedCosts, queryOrder } from "../rounds/round.ts";
-import { GroupRound, type Ended, type SubgroupQuorum } from "../rounds/group-round.ts";
+import { GroupRound, type EndedSubgroup, type SubgroupQuorum } from "../rounds/group-round.ts";
 import type { GroupRun, Group, GroupedKey, WriteItem } from "./plan.ts";
 import { replicateGroup, SubgroupWrite, type PlannedRecord } from "./replicate-group.ts";
 import type { Dot } from "../../core/version/dot.ts";
@@ -75,9 +75,9 @@ class SubgroupQuery implements SubgroupQuorum<KeyWrite, TimestampQueryResponse> 
     );
   }
 
-  hurry(): void {
-    this.#messages.hurry();
-    for (const { query } of this.items) query.hurry();
+  noteLongDelay(): void {
+    this.#messages.noteLongDelay();
+    for (const { query } of this.items) query.noteLongDelay();
   }
 
   verdict(): Verdict {
@@ -145,7 +145,7 @@ export async function writeGroup(
 
 /** Runs the write phase, and then the last step of the retries. */
 async function writeQueried(
-  ended: readonly Ended<SubgroupQuery>[],
+  ended: readonly EndedSubgroup<SubgroupQuery>[],
   run: GroupRun,
   modules: ProtocolModules,
 ): Promise<void> {
@@ -182,7 +182,7 @@ async function writeQueried(
  * it, or if it needs further queries.
  */
 function newWrites(
-  { quorum: { items, first: needed }, end, selector: round }: Ended<SubgroupQuery>,
+  { quorum: { items, first: needed }, end, selector: round }: EndedSubgroup<SubgroupQuery>,
   run: GroupRun,
 ): readonly KeyWrite[] {
   return items.filter(({ assigned, grouped, plan, query }) => {

@@ -34,7 +34,7 @@ export async function resolveIntent(
   if (abort.isApplied) resolved.with("aborted").add();
   if (named !== undefined && record?.secondaries.includes(keyTextOf(key)) !== true)
     await runStep({ key, step: { kind: "release", id } }, scope, modules);
-  if (record !== undefined && (await complete(primary, record, scope, modules)))
+  if (record !== undefined && (await completeCommit(primary, record, scope, modules)))
     resolved.with("completed").add();
 }
 
@@ -69,14 +69,14 @@ export async function isUndecided(
  * @returns whether this call removed the record
  * @throws KvError if a key may still lack its version
  */
-export async function complete(
+export async function completeCommit(
   primary: RecordKey,
   { id, timestamp: committedAt, secondaries }: CommitRecord,
   scope: StepScope,
   modules: StepModules,
 ): Promise<boolean> {
   const step = { kind: "release", id, committedAt } as const;
-  await all(secondaries.map((key) => runStep({ key: keyOfText(key), step }, scope, modules)));
+  await awaitAll(secondaries.map((key) => runStep({ key: keyOfText(key), step }, scope, modules)));
   const forgotten = runStep({ key: primary, step: { kind: "forget", id } }, scope, modules);
   return (await forgotten.catch(leaveToRecovery))?.isApplied === true;
 }
@@ -92,7 +92,7 @@ export function leaveToRecovery(error: unknown): undefined {
 }
 
 /** Like `Promise.all`, but no step is still running when it rejects. */
-export async function all<T>(steps: readonly Promise<T>[]): Promise<readonly T[]> {
+export async function awaitAll<T>(steps: readonly Promise<T>[]): Promise<readonly T[]> {
   await Promise.allSettled(steps);
   return Promise.all(steps);
 }

@@ -133,7 +133,7 @@ async function tryStep(
     extra,
     r,
     w,
-    isUsualW: true,
+    usesBucketW: true,
   };
   const ended = await forward(plan, proposingOrder(modules.replicas, list), modules);
   assert(ended.kind === "step", "a proposer responds to a step with its result");

@@ -93,7 +93,7 @@ export class Listings {
       request.session === undefined ? undefined : sessions.parse(request.session, mirror);
     const rOf = (replicas: ReplicaSet): number => {
       const requested = quorumOf("r", request.r, { properties, replicas });
-      return Math.max(requested, Math.min(session?.reach ?? 1, replicas.n));
+      return Math.max(requested, Math.min(session?.replicasToReadMax ?? 1, replicas.n));
     };
     const replicasOf = (one: number): ReplicaSet => layout.replicaSet(one, properties);
     const r = rOf(replicasOf(partition ?? 0));

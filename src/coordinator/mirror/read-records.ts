@@ -154,10 +154,10 @@ export async function resolveRecords(
 /** A transaction is decided at its own site. The peer gets each version once its key has it. */
 function withoutIntent({ key, record }: KeyedRecord): KeyedRecord {
   if (record.mode !== "strong" || record.intent === undefined) return { key, record };
-  const { promised, accepted, held, window } = record;
+  const { promised, accepted, registerValue, window } = record;
   return {
     key,
-    record: encodeStrong(key, { promised, accepted, held, window, intent: undefined }),
+    record: encodeStrong(key, { promised, accepted, registerValue, window, intent: undefined }),
   };
 }
 

@@ -214,7 +214,7 @@ export class RecordWriter {
   }
 
   async #propose({ key, record }: KeyedRecord, write: RecordWrite): Promise<void> {
-    if (record.mode !== "strong" || record.held === undefined) return;
+    if (record.mode !== "strong" || record.registerValue === undefined) return;
     const { clock, sequencer } = this.#modules;
     const deadline = new Deadline(clock, this.#timeoutMs);
     try {

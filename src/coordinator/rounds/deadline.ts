@@ -112,7 +112,7 @@ export class Deadline {
   }
 
   /** Records a phase. The callback runs only if the operation is logged, which is rare. */
-  spent(phase: () => Phase): void {
+  recordPhase(phase: () => Phase): void {
     this.#phases.push(phase);
   }
 
@@ -130,7 +130,7 @@ export class Deadline {
       if (ms === undefined) span?.end(this.#passed ? "deadline" : undefined);
       ms ??= Math.round(this.#clock.now() - begun);
     };
-    this.spent(() => ({ phase, ms: ms ?? Math.round(this.#clock.now() - begun) }));
+    this.recordPhase(() => ({ phase, ms: ms ?? Math.round(this.#clock.now() - begun) }));
     return new Promise((resolve, reject) => {
       if (this.passed) resolve("deadline");
       const unsubscribe = this.subscribe(() => {

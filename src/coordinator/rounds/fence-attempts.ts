@@ -5,10 +5,10 @@ import type { TimestampQueryResponse } from "../../core/messages/response.ts";
 import { WitnessQuorum } from "../../core/quorum/witness-quorum.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { withRecent } from "../../core/version/lww/lww-record.ts";
-import { floorEntry, mergeRecent } from "../../core/version/recent-writes.ts";
+import { placeholderEntry, mergeRecent } from "../../core/version/recent-writes.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { withMark } from "../../core/version/siblings/retried-writes.ts";
-import { amended } from "../../core/version/siblings/siblings.ts";
+import { withChanges } from "../../core/version/siblings/siblings.ts";
 import type { WriteIdHash } from "../../core/version/write-identity.ts";
 import { replicate, writeFailure, type WritePlan } from "./replicate.ts";
 import { Round, type RoundModules } from "./round.ts";
@@ -105,8 +105,8 @@ function fenced(
   { highest, mayHaveRival }: WitnessQuorum,
 ): KvRecord | undefined {
   if (record.mode === "lww" && highest > timestamp)
-    return withRecent(key, record, mergeRecent(floorEntry(highest), record.recent));
+    return withRecent(key, record, mergeRecent(placeholderEntry(highest), record.recent));
   if (record.mode !== "siblings" || !mayHaveRival) return undefined;
   const retried = withMark(record.retried, record.siblings, { timestamp, actor, idHash });
-  return amended(key, record, { retried });
+  return withChanges(key, record, { retried });
 }

@@ -36,7 +36,7 @@ export interface Forwarded extends Written {
 }
 
 /** `unmet`: the condition did not hold, and nothing was written. */
-export type Ended =
+export type ForwardResult =
   | ({ readonly kind: "written" } & Forwarded)
   | Extract<SequencerResponse, { kind: "unmet" | "step" }>;
 
@@ -52,7 +52,7 @@ export async function forward(
   plan: ForwardPlan,
   order: readonly NodeId[],
   modules: ForwardModules,
-): Promise<Ended> {
+): Promise<ForwardResult> {
   const { clock } = modules;
   const begun = clock.now();
   let refusal: KvError | undefined;
@@ -84,7 +84,7 @@ export function afterRefusal(
 }
 
 type Attempt =
-  | Ended
+  | ForwardResult
   /** The replica has waited a while for a transaction to release the key or a pause to end, and applied nothing. */
   | { readonly kind: "locked" }
   /** The replica provably applied nothing. */
@@ -125,7 +125,7 @@ export function sequencerRequestOf(
   replicas: Pick<Replicas, "knows">,
 ): SequencerRequest {
   const { key, identity, content, ttlSeconds, durability } = plan;
-  const w = plan.isUsualW === true ? USUAL_W : plan.w;
+  const w = plan.usesBucketW === true ? USUAL_W : plan.w;
   const { intent, context, condition, update, sentAfter, isRetry, mustNotGrow, step } = plan;
   const withEffects = update !== undefined || replicas.knows(replica, "write-effects");
   return {

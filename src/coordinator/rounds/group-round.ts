@@ -18,7 +18,7 @@ export interface SubgroupQuorum<I, T> extends ReplicaOrder, Quorum<readonly Repl
   sendTo?(node: NodeId): readonly I[];
 }
 
-export interface Ended<Q> {
+export interface EndedSubgroup<Q> {
   readonly quorum: Q;
   readonly end: RoundEnd;
   readonly selector: ReplicaSelector;
@@ -34,7 +34,7 @@ interface GroupRoundPlan<I, T, Q> {
   /** Replaces `send` for each subgroup's initial requests after its first. */
   readonly sendDigest?: Send<I, T>;
   /** Gets each subgroup once: all of them in one call, unless some are much slower than others. */
-  readonly onEnded: (ended: readonly Ended<Q>[]) => Promise<void> | void;
+  readonly onEnded: (ended: readonly EndedSubgroup<Q>[]) => Promise<void> | void;
 }
 
 type Send<I, T> = (
@@ -73,7 +73,7 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
   /** The end of the last subgroup that failed. */
   #end: RoundEnd = "met";
   /** Not yet passed to `onEnded`. */
-  #ended: Ended<Q>[] = [];
+  #ended: EndedSubgroup<Q>[] = [];
   #lingerTimer: Timer | undefined;
   #wake: (() => void) | undefined;
 
@@ -95,7 +95,7 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
     const { deadline, onEnded } = this.#plan;
     const { clock } = this.#modules;
     const errors: unknown[] = [];
-    const handle = async (ended: readonly Ended<Q>[]): Promise<void> => {
+    const handle = async (ended: readonly EndedSubgroup<Q>[]): Promise<void> => {
       try {
         await onEnded(ended);
       } catch (error) {
@@ -144,7 +144,7 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
     const takeHedge = (): boolean => (isAllowed ??= this.#monitor.takeHedge());
     for (const subgroup of this.#subgroups) {
       if (isLong && !subgroup.hasEnded) {
-        subgroup.quorum.hurry?.();
+        subgroup.quorum.noteLongDelay?.();
         this.#decide(subgroup, now);
       }
       if (subgroup.hasEnded) continue;

@@ -12,7 +12,7 @@ import type { QueryingAttempt } from "../../core/attempts/attempt.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { withRecent } from "../../core/version/lww/lww-record.ts";
 import { findRecent, recentOf, withEntry } from "../../core/version/recent-writes.ts";
-import { amended } from "../../core/version/siblings/siblings.ts";
+import { withChanges } from "../../core/version/siblings/siblings.ts";
 import { unlistedHashOf, type WriteIdentity } from "../../core/version/write-identity.ts";
 import { fenceAttempts } from "./fence-attempts.ts";
 
@@ -65,7 +65,9 @@ function listing(
   if (record.mode === "strong" || findRecent(record.recent, identity.idHash) !== undefined)
     return record;
   const recent = withEntry(record.recent, recentOf(timestamp, identity));
-  return record.mode === "lww" ? withRecent(key, record, recent) : amended(key, record, { recent });
+  return record.mode === "lww"
+    ? withRecent(key, record, recent)
+    : withChanges(key, record, { recent });
 }
 
 /** Fetches the record from any replica that has the write. */

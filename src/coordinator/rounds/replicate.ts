@@ -43,7 +43,7 @@ export interface WritePlan {
   readonly r: number;
   readonly w: number;
   /** The client did not set W, so the bucket's applies. */
-  readonly isUsualW?: boolean;
+  readonly usesBucketW?: boolean;
   readonly deadline: Deadline;
   readonly mirror?: Mirror | undefined;
   /** As in `ReplicaWrite`. */
@@ -64,13 +64,13 @@ export interface Replicated {
    * Receives the local replica's response. If set, the local replica is sent the write first, because failures may end
    * the round before later replicas are contacted.
    */
-  readonly watchOwn?: ((response: Promise<ReplicaResponse<"applied">>) => void) | undefined;
+  readonly watchLocalWrite?: ((response: Promise<ReplicaResponse<"applied">>) => void) | undefined;
   /** Lets a client write share its messages with others. */
   readonly shared?: SharedWrites;
 }
 
 /** The write phase of one key, as it is shared with others. */
-interface KeyWrite extends KeyRound<"applied">, Pick<Replicated, "record" | "watchOwn"> {
+interface KeyWrite extends KeyRound<"applied">, Pick<Replicated, "record" | "watchLocalWrite"> {
   readonly key: RecordKey;
 }
 
@@ -91,7 +91,9 @@ export function sharedWrites(modules: RoundModules): SharedWrites {
               onResponse(response);
             });
           });
-          writes.forEach(({ watchOwn }, at) => watchOwn?.(own.then((all) => responseAt(all, at))));
+          writes.forEach(({ watchLocalWrite }, at) =>
+            watchLocalWrite?.(own.then((all) => responseAt(all, at))),
+          );
         },
       },
       modules,
@@ -112,7 +114,7 @@ export async function replicate(
   modules: RoundModules,
 ): Promise<number> {
   const { key, deadline, preferenceList, extra } = plan;
-  const { record, timestamp, watchOwn, shared } = replicated;
+  const { record, timestamp, watchLocalWrite, shared } = replicated;
   const quorum = new WriteQuorum({ replicas: order, needed: plan.w + extra });
   const [first, bytes] = [order.length, record.bytes.length];
   const sharing = shared?.[plan.durability].run({
@@ -123,7 +125,7 @@ export async function replicate(
     bytes,
     key,
     record,
-    watchOwn,
+    watchLocalWrite,
   });
   let result = sharing && (await sharing);
   if (result === undefined) {
@@ -139,14 +141,14 @@ function writeRound(
   {
     order,
     quorum,
-    replicated: { record, purpose, watchOwn },
+    replicated: { record, purpose, watchLocalWrite },
   }: { order: readonly NodeId[]; quorum: WriteQuorum; replicated: Replicated },
   modules: RoundModules,
 ): Round<"applied"> {
   const { self } = modules.replicas;
   const own = modules.replicas.of(self);
   const replicas =
-    watchOwn === undefined ? order : [self, ...order.filter((node) => node !== self)];
+    watchLocalWrite === undefined ? order : [self, ...order.filter((node) => node !== self)];
   let sendsLeft = modules.buggify("write-reaches-one-replica") ? 1 : order.length;
   return new Round<"applied">(
     {
@@ -159,10 +161,10 @@ function writeRound(
         sendsLeft -= 1;
         if (sendsLeft < 0) return;
         const write = { key, record, durability, purpose };
-        if (watchOwn === undefined || replica !== own) {
+        if (watchLocalWrite === undefined || replica !== own) {
           return replica.write(write, deadline.at, onResponse, span);
         }
-        watchOwn(
+        watchLocalWrite(
           new Promise((resolve) => {
             replica.write(
               write,

@@ -123,7 +123,7 @@ export class RoundMonitor {
     this.#hasEnded = true;
     this.#timer?.cancel();
     roundDuration.with(labelOf(this.#name), end).observe(ms / 1_000);
-    this.#deadline.spent((): Phase => ({
+    this.#deadline.recordPhase((): Phase => ({
       phase: labelOf(this.#name),
       ms: Math.round(ms),
       end,

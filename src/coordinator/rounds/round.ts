@@ -29,7 +29,7 @@ export interface Quorum<T> {
   /** Returns false to stop sending to further replicas. */
   wantsMore?(): boolean;
   /** Called after the longest hedging delay; it may change the verdict. */
-  hurry?(): void;
+  noteLongDelay?(): void;
 }
 
 export interface RoundPlan<T> extends ReplicaOrder {
@@ -73,7 +73,7 @@ export class Round<T> {
       };
       // If this process was stalled, let this iteration of the event loop read the responses that arrived in time.
       deadline.onPass(() => clock.soon(() => this.#finish?.("deadline", clock.now())));
-      if (first < replicas.length || quorum.hurry !== undefined) {
+      if (first < replicas.length || quorum.noteLongDelay !== undefined) {
         hedging.begun();
         this.#monitor.watch((at, isLong) => this.#onOverdue(at, isLong));
       }
@@ -94,7 +94,7 @@ export class Round<T> {
 
   #onOverdue(now: Instant, isLong: boolean): boolean {
     if (isLong) {
-      this.#plan.quorum.hurry?.();
+      this.#plan.quorum.noteLongDelay?.();
       this.#decide(now);
     }
     const hedges = this.#selector.hedges(now, () => this.#monitor.takeHedge(), this.#modules);

@@ -255,11 +255,11 @@ class Subgroup<K extends KeyRound<T>, T> implements SubgroupQuorum<K, T> {
     if (!this.#isHolding) this.#resolveEnded(now);
   }
 
-  hurry(): void {
+  noteLongDelay(): void {
     const now = this.#round.clock.now();
     for (const member of this.#members) {
       if (member.end !== undefined) continue;
-      member.key.quorum.hurry?.();
+      member.key.quorum.noteLongDelay?.();
       this.#decide(member, now, undefined);
     }
     this.#isHolding = false;
@@ -292,7 +292,12 @@ class Subgroup<K extends KeyRound<T>, T> implements SubgroupQuorum<K, T> {
       const { end, failed = NO_FAILURES } = member;
       if (end === undefined || member.isResolved) continue;
       member.isResolved = true;
-      member.key.deadline.spent(() => ({ ...deadline.phases()[0], phase: labelOf(name), ms, end }));
+      member.key.deadline.recordPhase(() => ({
+        ...deadline.phases()[0],
+        phase: labelOf(name),
+        ms,
+        end,
+      }));
       member.resolve(end === "alone" ? undefined : { end, failed });
     }
   }

@@ -42,7 +42,10 @@ export class KeySession {
    * @throws KvError as `read` does
    */
   async read(plan: ReadPlan, modules: ReadModules): Promise<Read> {
-    const quorum = Math.min(Math.max(this.#session.reachOf(this.#key), majority(this.#n)), this.#n);
+    const quorum = Math.min(
+      Math.max(this.#session.replicasToRead(this.#key), majority(this.#n)),
+      this.#n,
+    );
     let r = this.#session.knowsVersionOf(this.#key) ? plan.r : Math.max(plan.r, quorum);
     for (;;) {
       // Repair before returning, or the session's later reads would have to make up for every stale replica.
@@ -91,7 +94,7 @@ export class KeySession {
   }
 
   /** The token after a write in `siblings` mode, where other versions may remain. */
-  tokenAfterWriteBeside(acked: number): string {
-    return this.#tokens.tokenOf(this.#session.afterWriteBeside(this.#key, this.#n - acked));
+  tokenAfterSiblingsWrite(acked: number): string {
+    return this.#tokens.tokenOf(this.#session.afterNonSupersedingWrite(this.#key, this.#n - acked));
   }
 }

@@ -10,8 +10,8 @@ import { recentOf } from "../../core/version/recent-writes.ts";
 import type { SiblingsRecord } from "../../core/version/siblings/siblings-record.ts";
 import {
   checkSiblings,
-  newestKnown,
-  seenBy,
+  highestTimestamp,
+  contextAfterWrite,
   successor,
 } from "../../core/version/siblings/successor.ts";
 import { BUGGIFY_PAUSE_MS } from "../../ports/buggify.ts";
@@ -93,7 +93,7 @@ export class SiblingsSequencer {
 
   async #write(
     plan: SequencerPlan,
-    watchOwn: (response: Promise<ReplicaResponse<"applied">>) => void,
+    watchLocalWrite: (response: Promise<ReplicaResponse<"applied">>) => void,
   ): Promise<Forwarded> {
     const modules = this.#modules;
     const { blindWrites, siblingsMax } = plan.properties;
@@ -134,7 +134,7 @@ export class SiblingsSequencer {
     }
     const timestamp = timestampAfter({
       own: assigned.timestamp,
-      newest: newestKnown(query.newest, before, context),
+      newest: highestTimestamp(query.newest, before, context),
     });
     if (pruneUpTo !== undefined && timestamp <= pruneUpTo)
       throw notSequenced(plan, "was delayed until the write fence had passed the write");
@@ -150,7 +150,7 @@ export class SiblingsSequencer {
     const record = successor(plan.key, before, write);
     this.#checkSpace(plan, { before, record, clock });
     const shared = this.#writes;
-    const written = { record, timestamp, purpose: "client", watchOwn, shared } as const;
+    const written = { record, timestamp, purpose: "client", watchLocalWrite, shared } as const;
     plan.deadline.extend();
     const acked = await replicate(plan, order, written, modules);
     this.#settled.noteStored(plan, { before, record, wasRepaired: isUnsettled });
@@ -164,7 +164,7 @@ export class SiblingsSequencer {
     return {
       version,
       acked,
-      context: seenBy(version, { context, before, record, watermark: stable }),
+      context: contextAfterWrite(version, { context, before, record, watermark: stable }),
     };
   }
 

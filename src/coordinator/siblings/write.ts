@@ -8,7 +8,7 @@ import {
   type ProtocolModules,
   type WriteOperation,
 } from "../protocol.ts";
-import { afterRefusal, forward, type Ended } from "../rounds/forward.ts";
+import { afterRefusal, forward, type ForwardResult } from "../rounds/forward.ts";
 import { proposingOrder, queryOrder } from "../rounds/round.ts";
 import { KeySession } from "../sessions/key-session.ts";
 
@@ -47,7 +47,7 @@ export const FORWARDING: Forwarding = {
 
 function resultOf(
   { target: { key, epoch }, w }: WriteOperation,
-  forwarded: Ended,
+  forwarded: ForwardResult,
   { tokens }: ProtocolModules,
   session?: KeySession,
 ): WriteResult {
@@ -56,7 +56,7 @@ function resultOf(
   return {
     version,
     context: tokens.tokenOf(key, seen),
-    session: session?.tokenAfterWriteBeside(acked),
+    session: session?.tokenAfterSiblingsWrite(acked),
     quorum: { needed: w, acked, epoch },
   };
 }

@@ -14,7 +14,7 @@ export interface RegisterReadModules extends WriteModules, ForwardModules {
 
 interface ConfirmPlan extends RegisterPlan {
   /** false: more replicas than the bucket's W have to agree. */
-  readonly isUsualW?: boolean;
+  readonly usesBucketW?: boolean;
 }
 
 export interface RegisterRead {
@@ -31,7 +31,7 @@ export interface RegisterRead {
  * @throws KvError `read-unconfirmed`
  */
 export async function confirmRegister(
-  { key, preferenceList, extra, w, deadline, isUsualW = true }: ConfirmPlan,
+  { key, preferenceList, extra, w, deadline, usesBucketW = true }: ConfirmPlan,
   modules: RegisterReadModules,
   intent: Exclude<SequencerIntent, "write"> = "read",
 ): Promise<RegisterRead> {
@@ -49,7 +49,7 @@ export async function confirmRegister(
     extra,
     r: w,
     w,
-    isUsualW,
+    usesBucketW,
     intent,
     context: undefined,
     condition: undefined,

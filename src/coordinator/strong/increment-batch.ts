@@ -27,7 +27,7 @@ import {
   type BatchMember,
   type OperationBatch,
 } from "./operation-batch.ts";
-import { lockedBy, type Prepared } from "./prepared.ts";
+import { lockedOutcome, type Prepared } from "./prepared.ts";
 
 export interface IncrementPlan extends SequencerPlan {
   readonly update: Increment;
@@ -37,12 +37,12 @@ export interface IncrementModules extends Pick<WriteModules, "telemetry" | "time
   readonly windowLimits: () => WindowLimits;
 }
 
-type Register = Pick<Prepared, "held" | "history" | "intent" | "window">;
+type Register = Pick<Prepared, "registerValue" | "history" | "intent" | "window">;
 
 type Outcome =
   | { readonly kind: "counted" | "known"; readonly timestamp: HlcTimestamp; readonly value: number }
   | { readonly kind: "unmet" }
-  | NonNullable<ReturnType<typeof lockedBy>>
+  | NonNullable<ReturnType<typeof lockedOutcome>>
   | Rejection;
 
 interface Member extends BatchMember {
@@ -60,8 +60,8 @@ interface Counter {
   readonly window: IncrementWindow;
   readonly history: Register["history"] | undefined;
   readonly recent: RecentWrites;
-  readonly present: Version | undefined;
-  readonly locked: ReturnType<typeof lockedBy>;
+  readonly live: Version | undefined;
+  readonly locked: ReturnType<typeof lockedOutcome>;
   value: number | undefined;
 }
 
@@ -86,29 +86,29 @@ export class IncrementBatch implements OperationBatch {
   }
 
   /** Whether every member is rejected or already known, as when a rate limit is exhausted. */
-  changesNothing(register: Register, present: Version | undefined): boolean {
-    const value = counterOf(present?.content);
+  changesNothing(register: Register, live: Version | undefined): boolean {
+    const value = counterOf(live?.content);
     // The usual case, which is not worth decoding the window for.
     const adds = ({ increment, plan }: Member): boolean =>
       plan.condition === undefined && sumOf(value, increment).kind === "counted";
-    if (lockedBy(register) === undefined && this.#members.some(adds)) return false;
-    const counter = this.#counterIn(register, present);
+    if (lockedOutcome(register) === undefined && this.#members.some(adds)) return false;
+    const counter = this.#counterIn(register, live);
     return this.#members.every((member) => {
       const outcome = evaluate(member, counter);
       if (outcome.kind === "new") return false;
-      record(member, outcome, present);
+      record(member, outcome, live);
       return true;
     });
   }
 
   apply(
     register: Register,
-    present: Version | undefined,
+    live: Version | undefined,
     assigned: AssignedTimestamp,
   ): Applied | undefined {
-    const counter = this.#counterIn(register, present);
+    const counter = this.#counterIn(register, live);
     const { actor } = this.#modules.timestamps;
-    let version = present;
+    let version = live;
     let { timestamp } = assigned;
     for (const member of this.#members) {
       const outcome = evaluate(member, counter);
@@ -130,9 +130,12 @@ export class IncrementBatch implements OperationBatch {
       timestamp = (timestamp + 1) as HlcTimestamp;
     }
     const key = this.#members[0]?.plan.key;
-    if (key === undefined || version === undefined || version === present) return undefined;
+    if (key === undefined || version === undefined || version === live) return undefined;
     // Increments stay out of the recent writes, from which they would evict every other write within milliseconds.
-    return { held: encodeRecord(key, version, counter.recent), window: counter.window.encode() };
+    return {
+      registerValue: encodeRecord(key, version, counter.recent),
+      window: counter.window.encode(),
+    };
   }
 
   markUnknown(): void {
@@ -161,7 +164,10 @@ export class IncrementBatch implements OperationBatch {
     return this.#members.map((member) => failureOf(member, error, outcome));
   }
 
-  #counterIn({ held, window, history, intent }: Register, present: Version | undefined): Counter {
+  #counterIn(
+    { registerValue, window, history, intent }: Register,
+    live: Version | undefined,
+  ): Counter {
     // The upgrade may be finalised during the proposal, whose prepare phase has then asked no history.
     const hasHistory = this.increments !== undefined;
     return {
@@ -170,10 +176,10 @@ export class IncrementBatch implements OperationBatch {
         hasHistory,
       }),
       history: hasHistory ? history : undefined,
-      recent: held?.recent ?? EMPTY_BYTES,
-      present,
-      locked: lockedBy({ intent }),
-      value: counterOf(present?.content),
+      recent: registerValue?.recent ?? EMPTY_BYTES,
+      live,
+      locked: lockedOutcome({ intent }),
+      value: counterOf(live?.content),
     };
   }
 }
@@ -182,14 +188,14 @@ const UNMET: Outcome = { kind: "unmet" };
 
 function evaluate(
   member: Member,
-  { window, history, recent, present, locked, value }: Counter,
+  { window, history, recent, live, locked, value }: Counter,
 ): Outcome | { readonly kind: "new"; readonly value: number } {
   if (findRecent(recent, member.identity.idHash) !== undefined) return { kind: "reused" };
   const verdict = lookUp(window, member, history && (() => history(member.plan)));
   if (verdict.kind !== "new") return verdict;
   if (locked !== undefined) return locked;
-  if (!isMet(member.plan.condition, present)) return UNMET;
-  if (member.plan.mustNotGrow === true && !addsNothing(member.plan, present))
+  if (!isMet(member.plan.condition, live)) return UNMET;
+  if (member.plan.mustNotGrow === true && !addsNothing(member.plan, live))
     return { kind: "bucket-full" };
   const sum = sumOf(value, member.increment);
   return sum.kind === "counted" ? { kind: "new", value: sum.value } : sum;

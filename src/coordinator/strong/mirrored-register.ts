@@ -6,7 +6,7 @@ import type { Applied, OperationBatch } from "./operation-batch.ts";
 
 /** A proposal that keeps the higher timestamp. An expiry's tombstone is as old as its value, so it passes the fence. */
 export function mirroredRegister(
-  { held, window: received }: StrongRecord,
+  { registerValue, window: received }: StrongRecord,
   fence: () => HlcTimestamp,
   limits: () => WindowLimits,
 ): OperationBatch {
@@ -14,12 +14,17 @@ export function mirroredRegister(
   const window = received && (limits().hasHistory === true ? received : withoutHistory(received));
   const apply = (prepared: Prepared): Applied | undefined => {
     const fenced = fence();
-    if (held === undefined || held.timestamp <= (prepared.held?.timestamp ?? NO_TIMESTAMP))
+    if (
+      registerValue === undefined ||
+      registerValue.timestamp <= (prepared.registerValue?.timestamp ?? NO_TIMESTAMP)
+    )
       return undefined;
     // An older value here proves that no newer version was collected, so a value below the fence is a late write.
     // An older tombstone proves nothing: a delayed page may have just stored it again.
-    return held.isDeleted || held.timestamp > fenced || prepared.held?.isDeleted === false
-      ? { held, ...(window && { window }) }
+    return registerValue.isDeleted ||
+      registerValue.timestamp > fenced ||
+      prepared.registerValue?.isDeleted === false
+      ? { registerValue, ...(window && { window }) }
       : undefined;
   };
   return {

@@ -21,20 +21,20 @@ export function leaseKindFor(
  * The plain write that a plan amounts to. A touch takes its content from the version that this round found, so however
  * late it runs, it cannot bring back an earlier one. A touch or a conditional write of an exclusive lease renews it.
  *
- * @param present the key's value; undefined if it has none
+ * @param live the key's value; undefined if it has none
  */
-export function planOver(plan: ForwardPlan, present: Version | undefined): WritePlan {
-  const held = kindOfLease(present?.lease);
+export function effectivePlan(plan: ForwardPlan, live: Version | undefined): WritePlan {
+  const leaseKind = kindOfLease(live?.lease);
   if (plan.update === undefined) {
-    const renews = held === "requested" && plan.condition !== undefined;
-    return renews ? { ...plan, leasing: held } : plan;
+    const renews = leaseKind === "requested" && plan.condition !== undefined;
+    return renews ? { ...plan, leasing: leaseKind } : plan;
   }
-  if (plan.update.kind === "increment" || present === undefined) {
+  if (plan.update.kind === "increment" || live === undefined) {
     throw new KvError("internal", `the proposer cannot run this ${plan.update.kind}`);
   }
   plan.update.kind satisfies "touch";
-  const leasing = held === "plain" ? plan.leasing : held;
-  return { ...plan, content: present.content, bucketTtlSeconds: undefined, leasing };
+  const leasing = leaseKind === "plain" ? plan.leasing : leaseKind;
+  return { ...plan, content: live.content, bucketTtlSeconds: undefined, leasing };
 }
 
 export function effectsOf(

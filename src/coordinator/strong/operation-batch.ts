@@ -13,7 +13,7 @@ import type { Intent } from "../../core/version/strong/intent.ts";
 
 /** The register's next value. */
 export interface Applied {
-  readonly held: LwwRecord | undefined;
+  readonly registerValue: LwwRecord | undefined;
   /** Absent if the intent stays as it is. */
   readonly intent?: Intent | "none";
   /** Set if increments were applied. */
@@ -22,7 +22,7 @@ export interface Applied {
 
 /**
  * The operations on one key that share a proposal: its members. They are applied in order of arrival, and each has its
- * own timestamp, result and failure. Every round evaluates all of them again, on the register that it found. `present`
+ * own timestamp, result and failure. Every round evaluates all of them again, on the register that it found. `live`
  * is that register's version, unless it is a tombstone or has expired.
  */
 export interface OperationBatch {
@@ -37,7 +37,7 @@ export interface OperationBatch {
   /** The members that are added to its write-id window, once the cluster keeps increments in the write history. */
   readonly increments?: readonly ForwardPlan[] | undefined;
   /** Whether no member needs a proposal, provided that the register is still decided. */
-  changesNothing(prepared: Prepared, present: Version | undefined): boolean;
+  changesNothing(prepared: Prepared, live: Version | undefined): boolean;
   /**
    * @param prepared an expired value in it is already replaced by its tombstone
    * @param assigned its timestamp is above the stored version's, and goes to the first member that is applied
@@ -45,7 +45,7 @@ export interface OperationBatch {
    */
   apply(
     prepared: Prepared,
-    present: Version | undefined,
+    live: Version | undefined,
     assigned: AssignedTimestamp,
   ): Applied | undefined;
   /** Called if a replica may have accepted the latest round's proposal. Another proposer may then commit it. */

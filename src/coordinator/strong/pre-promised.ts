@@ -1,6 +1,6 @@
 import { msOfTimestamp, type HlcTimestamp } from "../../core/hlc.ts";
 import { PackedCache, type Packing } from "../../core/limits/packed-cache.ts";
-import { decodeSound, leasedIn } from "../../core/version/record.ts";
+import { decodeSound, versionWithTtl } from "../../core/version/record.ts";
 import {
   BALLOT_BYTES,
   NO_BALLOT,
@@ -58,7 +58,7 @@ export class PrePromisedBallots {
     if (last === undefined) return undefined;
     const { clock, timestamps, windowLimits } = this.#modules;
     // `leaseEndsAt` is late by the delay of the promises that it came from, which must not prolong a one-time token.
-    const leased = leasedIn(last.record);
+    const leased = versionWithTtl(last.record);
     const isDue = leased?.expiresAt !== undefined && leased.expiresAt <= clock.wallMs();
     if (isDue && kindOfLease(leased.lease) === "inferred") return undefined;
     const promisedAt = timestampOfBallot(last.record.promised);

@@ -9,16 +9,16 @@ import { findRecent, newestListed, type KnownWrite } from "../../core/version/re
 import { locksKey, type Intent } from "../../core/version/strong/intent.ts";
 import type { ForwardPlan } from "../rounds/forward.ts";
 
-/** The result of the prepare phase: a majority has promised this ballot and has accepted nothing newer than `held`. */
+/** The result of the prepare phase: a majority has promised this ballot and has accepted nothing newer than `registerValue`. */
 export interface Prepared {
   readonly ballot: Ballot;
   /** undefined: the key was never written, or its register was garbage-collected. */
-  readonly held: LwwRecord | undefined;
+  readonly registerValue: LwwRecord | undefined;
   readonly window: Uint8Array | undefined;
   readonly intent: Intent | undefined;
-  /** By when the lease in `held` ends, by this node's `awakeNow`; undefined if it has none, or that is unknown. */
+  /** By when the lease in `registerValue` ends, by this node's `awakeNow`; undefined if it has none, or that is unknown. */
   readonly leaseEndsAt: number | undefined;
-  /** A majority has accepted `held` under one ballot. */
+  /** A majority has accepted `registerValue` under one ballot. */
   readonly isDecided: boolean;
   readonly history: RegisterHistory;
   /** This node has evicted all write ids that were applied to the register after this instant. */
@@ -30,26 +30,32 @@ export interface Prepared {
  * at least the ballot's, which is above the write fence. So it exceeds the versions that were garbage-collected, and is
  * never mistaken for one that had expired by the GC watermark.
  */
-export function timestampOn({ ballot, held }: Prepared, own: HlcTimestamp): HlcTimestamp {
+export function nextTimestamp(
+  { ballot, registerValue }: Prepared,
+  own: HlcTimestamp,
+): HlcTimestamp {
   // A rejected transaction is listed without a version.
-  const stored = held === undefined ? 0 : Math.max(held.timestamp, newestListed(held.recent));
+  const stored =
+    registerValue === undefined
+      ? 0
+      : Math.max(registerValue.timestamp, newestListed(registerValue.recent));
   const newest = Math.max(stored, timestampOfBallot(ballot) - 1) as HlcTimestamp;
   return timestampAfter({ own, newest });
 }
 
 /** An earlier attempt of the write that was applied to the register. */
-export function knownBefore(
-  { held, history }: Prepared,
+export function findEarlierAttempt(
+  { registerValue, history }: Prepared,
   plan: ForwardPlan,
 ): KnownWrite | undefined {
-  const listed = held && findRecent(held.recent, plan.identity.idHash);
+  const listed = registerValue && findRecent(registerValue.recent, plan.identity.idHash);
   if (listed !== undefined) return listed;
   const earlier = history(plan);
   return earlier.kind === "applied" ? earlier.write : undefined;
 }
 
 /** The outcome of any new write while a transaction holds the key. */
-export function lockedBy({
+export function lockedOutcome({
   intent,
 }: Pick<Prepared, "intent">): { readonly kind: "locked"; readonly intent: Intent } | undefined {
   return locksKey(intent) ? { kind: "locked", intent } : undefined;
@@ -72,8 +78,10 @@ export function expiryOf(key: RecordKey, { version, recent }: LwwRecord): LwwRec
  */
 export function withoutCollectable(
   key: RecordKey,
-  held: LwwRecord | undefined,
+  registerValue: LwwRecord | undefined,
   watermark: HlcTimestamp,
 ): LwwRecord | undefined {
-  return held && isExpiredEverywhere(held.version, watermark) ? expiryOf(key, held) : held;
+  return registerValue && isExpiredEverywhere(registerValue.version, watermark)
+    ? expiryOf(key, registerValue)
+    : registerValue;
 }

@@ -24,7 +24,7 @@ import {
 } from "../rounds/assign-timestamp.ts";
 import { writeFailure } from "../rounds/replicate.ts";
 import { quorumFailure } from "../rounds/replica-selector.ts";
-import { expiryOf, timestampOn, withoutCollectable, type Prepared } from "./prepared.ts";
+import { expiryOf, nextTimestamp, withoutCollectable, type Prepared } from "./prepared.ts";
 import type { IncrementModules } from "./increment-batch.ts";
 import type { OperationBatch } from "./operation-batch.ts";
 import type { VoteRounds } from "./vote-rounds.ts";
@@ -124,9 +124,13 @@ export class Proposal {
     const isOwn = last !== undefined && found?.accepted === last.record.accepted;
     const prepared = {
       ballot,
-      held: locksKey(found?.intent)
-        ? found.held
-        : withoutCollectable(key, found?.held, bucketWatermark(mirror, highestWatermark())),
+      registerValue: locksKey(found?.intent)
+        ? found.registerValue
+        : withoutCollectable(
+            key,
+            found?.registerValue,
+            bucketWatermark(mirror, highestWatermark()),
+          ),
       window,
       intent: found?.intent,
       leaseEndsAt: leaseLeftMs === undefined ? undefined : awakeNow(clock) + leaseLeftMs,
@@ -156,7 +160,7 @@ export class Proposal {
   async decide(prepared: Prepared): Promise<Decided | undefined> {
     const { buggify, clock, evictedWrites } = this.#modules;
     const { key, deadline } = this.#plan;
-    const recent = prepared.held?.recent ?? EMPTY_BYTES;
+    const recent = prepared.registerValue?.recent ?? EMPTY_BYTES;
     const { writes = [], increments, listsWrite } = this.#batch;
     const listed = listsWrite === true ? 1 : writes.length;
     // Only decided writes may be evicted: see `RegisterHistory`.
@@ -169,25 +173,26 @@ export class Proposal {
       if ((await this.#vote(confirmation)) === undefined) return undefined;
       return this.decide({ ...prepared, ballot: confirmation.record.promised, isDecided: true });
     }
-    const { expired, present } = this.#currentIn(prepared);
+    const { expired, live } = this.#currentIn(prepared);
     // A value is about to expire permanently, so assign a new timestamp: that checks the clock, which may have jumped.
     const early = expired === undefined ? this.#assigned : undefined;
     const assigning = early ?? assignTimestamp(this.#plan, this.#modules.timestamps);
     const { timestamp, latest } = assigning instanceof Promise ? await assigning : assigning;
     // Once a client has seen the version as expired, no node may return it, whatever its clock says.
-    const found = expired === undefined ? prepared : { ...prepared, held: expiryOf(key, expired) };
-    const applied = this.#batch.apply(found, present, {
-      timestamp: timestampOn(found, timestamp),
+    const found =
+      expired === undefined ? prepared : { ...prepared, registerValue: expiryOf(key, expired) };
+    const applied = this.#batch.apply(found, live, {
+      timestamp: nextTimestamp(found, timestamp),
       latest,
     });
-    const next = (applied ?? found).held;
+    const next = (applied ?? found).registerValue;
     // The window outlives the counter: a retry must be recognised after a PUT, a DELETE or the expiry, too.
     const window = applied?.window ?? withoutAged(prepared.window, this.#modules.windowLimits);
     const intent = applied?.intent === "none" ? undefined : (applied?.intent ?? prepared.intent);
     const leaseEndsAt = leaseEndOf(next, prepared, awakeNow(clock));
     if (buggify("pause-before-write")) await sleep(clock, BUGGIFY_PAUSE_MS);
     deadline.extend();
-    const request = this.#acceptOf(prepared.ballot, { held: next, window, intent });
+    const request = this.#acceptOf(prepared.ballot, { registerValue: next, window, intent });
     const votes = await this.#vote(request);
     if (votes === undefined) return undefined;
     const { record } = request;
@@ -200,11 +205,11 @@ export class Proposal {
 
   #acceptOf(
     ballot: Ballot,
-    { held, window, intent }: Pick<Prepared, "held" | "intent" | "window">,
+    { registerValue, window, intent }: Pick<Prepared, "registerValue" | "intent" | "window">,
   ): Extract<VoteRequest, { kind: "accept" }> {
     const { key } = this.#plan;
     const promised = ballotAfter(ballot);
-    const record = encodeStrong(key, { promised, accepted: ballot, held, window, intent });
+    const record = encodeStrong(key, { promised, accepted: ballot, registerValue, window, intent });
     return { kind: "accept", key, record, purpose: this.#batch.purpose };
   }
 
@@ -217,24 +222,28 @@ export class Proposal {
 
   /** Whether the operation is a no-op if the register still contains the value that the prepare phase found. */
   changesNothing(prepared: Prepared): boolean {
-    const { expired, present } = this.#currentIn(prepared);
-    return expired === undefined && this.#batch.changesNothing(prepared, present);
+    const { expired, live } = this.#currentIn(prepared);
+    return expired === undefined && this.#batch.changesNothing(prepared, live);
   }
 
   /** Both are undefined for a tombstone, and for a key that was never written. */
-  #currentIn({ held, intent, leaseEndsAt }: Prepared): {
+  #currentIn({ registerValue, intent, leaseEndsAt }: Prepared): {
     readonly expired: LwwRecord | undefined;
-    readonly present: Version | undefined;
+    readonly live: Version | undefined;
   } {
     // Only a mirror's source decides that a value has expired, because it may be renewing it. An expiry is a write,
     // so it also waits for a transaction that has checked the value.
-    if (held?.expires === true && isWritable(this.#plan.mirror) && !locksKey(intent)) {
+    if (registerValue?.expires === true && isWritable(this.#plan.mirror) && !locksKey(intent)) {
       const { clock } = this.#modules;
       const leftMs = leaseEndsAt === undefined ? undefined : leaseEndsAt - awakeNow(clock);
-      const hasExpired = expiresInMs(held.version, { leftMs, wallMs: clock.wallMs() }) <= 0;
-      if (hasExpired) return { expired: held, present: undefined };
+      const hasExpired =
+        expiresInMs(registerValue.version, { leftMs, wallMs: clock.wallMs() }) <= 0;
+      if (hasExpired) return { expired: registerValue, live: undefined };
     }
-    return { expired: undefined, present: held?.isDeleted === false ? held.version : undefined };
+    return {
+      expired: undefined,
+      live: registerValue?.isDeleted === false ? registerValue.version : undefined,
+    };
   }
 
   /** @returns the quorum; undefined if preempted */
@@ -287,5 +296,7 @@ function leaseEndOf(
 ): number | undefined {
   const lease = next?.expires === true ? next.version.lease : undefined;
   if (lease === undefined) return undefined;
-  return lease.id === prepared.held?.version.lease?.id ? prepared.leaseEndsAt : now + lease.ms;
+  return lease.id === prepared.registerValue?.version.lease?.id
+    ? prepared.leaseEndsAt
+    : now + lease.ms;
 }

@@ -15,7 +15,7 @@ import { Proposal, type ProposalModules } from "./proposal.ts";
 import type { OperationBatch } from "./operation-batch.ts";
 import { VoteRounds } from "./vote-rounds.ts";
 import { isFull } from "../../core/version/recent-writes.ts";
-import { NOTHING_EVICTED, ownHistory, ownIncrements } from "./register-history.ts";
+import { NOTHING_EVICTED, localHistory, localIncrementHistory } from "./register-history.ts";
 import { PrePromisedBallots, type PrePromised } from "./pre-promised.ts";
 
 /** Limit on proposals per operation. A preempted operation retries on top of what the other proposer wrote. */
@@ -91,16 +91,18 @@ export class Proposer {
   ): Prepared | undefined {
     const { clock, evictedWrites, windowLimits } = this.#modules;
     const { record, leaseEndsAt, proposerSince } = last;
-    const [members, historyOf] = increments ? [increments, ownIncrements] : [writes, ownHistory];
+    const [members, historyOf] = increments
+      ? [increments, localIncrementHistory]
+      : [writes, localHistory];
     const history =
       increments !== undefined || isFull(record.recent)
         ? historyOf(members, last, { evictedWrites, clock, fence: windowLimits().agedUpTo })
         : NOTHING_EVICTED;
-    const { promised: ballot, held, window, intent } = record;
+    const { promised: ballot, registerValue, window, intent } = record;
     return (
       history && {
         ballot,
-        held,
+        registerValue,
         window,
         intent,
         leaseEndsAt,

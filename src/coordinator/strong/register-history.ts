@@ -85,7 +85,7 @@ function fromReports(
  *
  * @returns undefined if that does not answer for all of the writes, so that they need a prepare phase
  */
-export function ownHistory(
+export function localHistory(
   writes: readonly ForwardPlan[],
   { record, proposerSince }: { readonly record: StrongRecord; readonly proposerSince: Instant },
   own: {
@@ -108,11 +108,11 @@ export function ownHistory(
   return (plan) => applied.get(plan) ?? ABSENT;
 }
 
-/** Like {@link ownHistory}, for the increments that a counter's write-id window does not list. */
-export function ownIncrements(
+/** Like {@link localHistory}, for the increments that a counter's write-id window does not list. */
+export function localIncrementHistory(
   increments: readonly ForwardPlan[],
-  { record, proposerSince }: Parameters<typeof ownHistory>[1],
-  { evictedWrites, clock, fence }: Parameters<typeof ownHistory>[2],
+  { record, proposerSince }: Parameters<typeof localHistory>[1],
+  { evictedWrites, clock, fence }: Parameters<typeof localHistory>[2],
 ): RegisterHistory | undefined {
   const key = increments[0]?.key;
   if (key === undefined || evictedUpToOf(record.window) <= fence) return NOTHING_EVICTED;

@@ -36,7 +36,7 @@ import { versionOf, type AssignedTimestamp } from "../rounds/assign-timestamp.ts
 import type { ForwardPlan } from "../rounds/forward.ts";
 import type { IncrementModules } from "./increment-batch.ts";
 import { failureOf, type Applied, type OperationBatch } from "./operation-batch.ts";
-import { knownBefore, type Prepared } from "./prepared.ts";
+import { findEarlierAttempt, type Prepared } from "./prepared.ts";
 
 type Modules = IncrementModules & { readonly clock: Pick<Clock, "wallMs"> };
 
@@ -78,20 +78,20 @@ export class StepBatch implements OperationBatch {
     return this.#stages && this.#effect.change !== undefined ? "client" : this.preparePurpose;
   }
 
-  changesNothing(prepared: Prepared, present: Version | undefined): boolean {
+  changesNothing(prepared: Prepared, live: Version | undefined): boolean {
     // All empty registers look alike to a query, also one whose intent only a minority has removed. That intent may
     // still commit, so only a proposal proves that it is gone.
-    if (prepared.held === undefined && prepared.intent === undefined) return false;
-    this.#effect = this.#effectOn(prepared, present);
+    if (prepared.registerValue === undefined && prepared.intent === undefined) return false;
+    this.#effect = this.#effectOn(prepared, live);
     return this.#effect.change === undefined;
   }
 
   apply(
     prepared: Prepared,
-    present: Version | undefined,
+    live: Version | undefined,
     assigned: AssignedTimestamp,
   ): Applied | undefined {
-    this.#effect = this.#effectOn(prepared, present);
+    this.#effect = this.#effectOn(prepared, live);
     return this.#effect.change?.(assigned);
   }
 
@@ -113,38 +113,40 @@ export class StepBatch implements OperationBatch {
     return [failureOf({ plan: this.#plan, unknownSince: this.#unknownSince }, error)];
   }
 
-  #effectOn(prepared: Prepared, present: Version | undefined): Effect {
+  #effectOn(prepared: Prepared, live: Version | undefined): Effect {
     const step = this.#step;
-    const { held, intent } = prepared;
+    const { registerValue, intent } = prepared;
     switch (step.kind) {
       case "lock":
-        return this.#lock(step, prepared, present);
+        return this.#lock(step, prepared, live);
       case "commit":
         return this.#commit(step, prepared);
       case "release":
         return this.#release(step, prepared);
       case "forget":
         return intent?.kind === "committed" && intent.id === step.id
-          ? { change: () => ({ held, intent: "none" }) }
+          ? { change: () => ({ registerValue, intent: "none" }) }
           : {};
       case "query":
         return {};
       case "reject":
-        return this.#reject(step, prepared, present);
+        return this.#reject(step, prepared, live);
     }
   }
 
-  #lock(step: LockStep, prepared: Prepared, present: Version | undefined): Effect {
-    const { ballot, held, intent } = prepared;
+  #lock(step: LockStep, prepared: Prepared, live: Version | undefined): Effect {
+    const { ballot, registerValue, intent } = prepared;
     if (intent !== undefined) return { isBlocked: !intent.id.startsWith(step.id) };
     // Another key's recent writes cost nothing to look at, and may show that the id was used for something else.
     const listed =
-      step.writes && held ? findRecent(held.recent, this.#plan.identity.idHash) : undefined;
+      step.writes && registerValue
+        ? findRecent(registerValue.recent, this.#plan.identity.idHash)
+        : undefined;
     const earlier = step.isAnchor ? this.#earlierIn(prepared) : listed;
     if (earlier !== undefined && earlier !== "absent") return { earlier };
-    const rejection = this.#rejectionOf(step, present);
+    const rejection = this.#rejectionOf(step, live);
     if (rejection !== undefined) return { earlier, rejection };
-    if (this.#plan.mustNotGrow === true && !addsNothing(this.#plan, present))
+    if (this.#plan.mustNotGrow === true && !addsNothing(this.#plan, live))
       return { error: growthError() };
     const { primary, writes, configVersion, contentHash } = step;
     const change = (assigned: AssignedTimestamp): Applied => {
@@ -161,46 +163,45 @@ export class StepBatch implements OperationBatch {
         primary,
         writes,
         staged: writes
-          ? encodeRecord(key, this.#nextVersion(prepared, present, assigned), entry)
+          ? encodeRecord(key, this.#nextVersion(prepared, live, assigned), entry)
           : undefined,
       };
-      return { held, intent: placed };
+      return { registerValue, intent: placed };
     };
     return { earlier, change };
   }
 
-  #rejectionOf({ condition }: LockStep, present: Version | undefined): Rejection | undefined {
-    if (!isMet(condition, present))
-      return { reason: "condition", etag: present && etagOf(present) };
+  #rejectionOf({ condition }: LockStep, live: Version | undefined): Rejection | undefined {
+    if (!isMet(condition, live)) return { reason: "condition", etag: live && etagOf(live) };
     const { update } = this.#plan;
     if (update?.kind !== "increment") return undefined;
-    const sum = sumOf(counterOf(present?.content), update);
+    const sum = sumOf(counterOf(live?.content), update);
     if (sum.kind === "counted") return undefined;
     return { reason: sum.kind, value: "value" in sum ? sum.value : undefined };
   }
 
   #nextVersion(
     { ballot }: Prepared,
-    present: Version | undefined,
+    live: Version | undefined,
     assigned: AssignedTimestamp,
   ): Version {
     const plan = this.#plan;
     const dot = { ...assigned, actor: this.#modules.timestamps.actor };
     if (plan.update?.kind !== "increment") return versionOf(plan, dot, ballot);
-    const sum = (counterOf(present?.content) ?? 0) + plan.update.delta;
-    const content = contentOfCounter(sum, present?.content);
+    const sum = (counterOf(live?.content) ?? 0) + plan.update.delta;
+    const content = contentOfCounter(sum, live?.content);
     // Only the increment that creates a counter sets its TTL.
-    return present === undefined
+    return live === undefined
       ? versionOf({ ...plan, content }, dot, ballot)
-      : { ...present, actor: dot.actor, writeId: plan.identity.writeId, content };
+      : { ...live, actor: dot.actor, writeId: plan.identity.writeId, content };
   }
 
-  #commit({ id, timestamp, secondaries }: CommitStep, { held, intent }: Prepared): Effect {
+  #commit({ id, timestamp, secondaries }: CommitStep, { registerValue, intent }: Prepared): Effect {
     if (intent?.kind !== "pending" || intent.id !== id) return {};
     assert(intent.primary === undefined, "only the primary key commits");
     const { overdueAtMs, configVersion } = intent;
     const change = (): Applied => ({
-      held: this.#applied(intent, timestamp, held),
+      registerValue: this.#applied(intent, timestamp, registerValue),
       intent:
         secondaries.length === 0
           ? "none"
@@ -209,10 +210,13 @@ export class StepBatch implements OperationBatch {
     return { change };
   }
 
-  #release({ id, committedAt }: ReleaseStep, { held, intent }: Prepared): Effect {
+  #release({ id, committedAt }: ReleaseStep, { registerValue, intent }: Prepared): Effect {
     if (intent?.kind !== "pending" || !intent.id.startsWith(id)) return {};
     const change = (): Applied => ({
-      held: committedAt === undefined ? held : this.#applied(intent, committedAt, held),
+      registerValue:
+        committedAt === undefined
+          ? registerValue
+          : this.#applied(intent, committedAt, registerValue),
       intent: "none",
     });
     return { change };
@@ -222,22 +226,23 @@ export class StepBatch implements OperationBatch {
   #applied(
     { staged, writes }: PendingIntent,
     timestamp: HlcTimestamp,
-    held: LwwRecord | undefined,
+    registerValue: LwwRecord | undefined,
   ): LwwRecord | undefined {
     assert(writes === (staged !== undefined), "a proposer has the complete intent");
     // The key already has the version, and a delayed copy of the lock step has placed this intent afterwards.
-    if (staged === undefined || timestamp <= (held?.timestamp ?? NO_TIMESTAMP)) return held;
+    if (staged === undefined || timestamp <= (registerValue?.timestamp ?? NO_TIMESTAMP))
+      return registerValue;
     const idHash = writeIdHash(staged.version.writeId);
     const entry = findRecent(staged.recent, idHash);
     assert(entry !== undefined, "a staged record lists its transaction");
-    return this.#listing({ ...staged.version, timestamp }, held, {
+    return this.#listing({ ...staged.version, timestamp }, registerValue, {
       timestamp,
       idHash,
       contentHash: entry.contentHash,
     });
   }
 
-  #reject({ contentHash }: RejectStep, prepared: Prepared, present: Version | undefined): Effect {
+  #reject({ contentHash }: RejectStep, prepared: Prepared, live: Version | undefined): Effect {
     // The intent may be that of an earlier attempt.
     if (locksKey(prepared.intent)) return { isBlocked: true };
     const earlier = this.#earlierIn(prepared);
@@ -246,27 +251,33 @@ export class StepBatch implements OperationBatch {
       const { idHash, writeId } = this.#plan.identity;
       const { actor } = this.#modules.timestamps;
       // A key without a value gets a new tombstone, which keeps the entry from being garbage-collected.
-      const kept = present ?? {
+      const kept = live ?? {
         timestamp,
         actor,
         writeId,
         content: undefined,
         expiresAt: undefined,
       };
-      return { held: this.#listing(kept, prepared.held, { timestamp, idHash, contentHash }) };
+      return {
+        registerValue: this.#listing(kept, prepared.registerValue, {
+          timestamp,
+          idHash,
+          contentHash,
+        }),
+      };
     };
     return { earlier, change };
   }
 
-  /** The record of the version, with one more recent write than `held`. */
+  /** The record of the version, with one more recent write than `registerValue`. */
   #listing(
     version: Version,
-    held: LwwRecord | undefined,
+    registerValue: LwwRecord | undefined,
     entry: Parameters<typeof recentOf>[1] & { readonly timestamp: HlcTimestamp },
   ): LwwRecord {
     const { agedUpTo } = this.#modules.windowLimits();
     const recent = appended(
-      held?.recent ?? EMPTY_BYTES,
+      registerValue?.recent ?? EMPTY_BYTES,
       recentOf(entry.timestamp, entry),
       agedUpTo,
     );
@@ -274,7 +285,7 @@ export class StepBatch implements OperationBatch {
   }
 
   #earlierIn(prepared: Prepared): NonNullable<StepResult["earlier"]> {
-    const known = knownBefore(prepared, this.#plan);
+    const known = findEarlierAttempt(prepared, this.#plan);
     if (known !== undefined) return { timestamp: known.timestamp, contentHash: known.contentHash };
     const { kind } = prepared.history(this.#plan);
     assert(kind !== "applied", "an applied write is known");

@@ -20,8 +20,8 @@ async function repair(
   modules: RegisterReadModules,
 ): Promise<KvRecord | undefined> {
   // Between two stages of a change of N, only the proposer knows the size of a majority.
-  const isUsualW = r <= w || extra > 0;
-  const plan = { key, preferenceList, extra, w: Math.max(r, w), isUsualW, deadline };
+  const usesBucketW = r <= w || extra > 0;
+  const plan = { key, preferenceList, extra, w: Math.max(r, w), usesBucketW, deadline };
   const { record } = await confirmRegister(plan, modules, "repair");
   return record;
 }

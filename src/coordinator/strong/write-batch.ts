@@ -23,8 +23,8 @@ import type { SequencerPlan } from "../key-sequencer.ts";
 import { versionOf, type AssignedTimestamp } from "../rounds/assign-timestamp.ts";
 import type { ForwardPlan } from "../rounds/forward.ts";
 import { writeFailure } from "../rounds/replicate.ts";
-import { knownBefore, lockedBy, type Prepared } from "./prepared.ts";
-import { effectsOf, planOver } from "./next-version.ts";
+import { findEarlierAttempt, lockedOutcome, type Prepared } from "./prepared.ts";
+import { effectsOf, effectivePlan } from "./next-version.ts";
 import {
   failureOf,
   markUnknown,
@@ -70,13 +70,13 @@ export class WriteBatch implements OperationBatch {
     this.#modules = modules;
   }
 
-  changesNothing(prepared: Prepared, present: Version | undefined): boolean {
-    const locked = lockedBy(prepared);
+  changesNothing(prepared: Prepared, live: Version | undefined): boolean {
+    const locked = lockedOutcome(prepared);
     const isUnchanged = this.#members.every(
       ({ plan }) =>
         plan.intent !== "repair" &&
-        (locked !== undefined || !writesOver(plan, present)) &&
-        knownBefore(prepared, plan) === undefined,
+        (locked !== undefined || !wouldWrite(plan, live)) &&
+        findEarlierAttempt(prepared, plan) === undefined,
     );
     if (isUnchanged) for (const member of this.#members) member.outcome = locked;
     return isUnchanged;
@@ -89,38 +89,41 @@ export class WriteBatch implements OperationBatch {
   ): Applied | undefined {
     const { actor } = this.#modules.timestamps;
     const { agedUpTo } = this.#modules.windowLimits();
-    let { held } = prepared;
-    let present = initial;
+    let { registerValue } = prepared;
+    let live = initial;
     let { timestamp } = assigned;
     for (const member of this.#members) {
       const { plan } = member;
       if (plan.intent !== "write") continue;
       // Earlier members may have evicted this write id, or may be another attempt of the same write.
       const known =
-        knownBefore(prepared, plan) ?? (held === prepared.held ? undefined : knownIn(held, plan));
-      member.outcome = known ? recognise(member, known, present) : evictionOf(member, prepared);
-      member.outcome ??= lockedBy(prepared);
+        findEarlierAttempt(prepared, plan) ??
+        (registerValue === prepared.registerValue ? undefined : knownIn(registerValue, plan));
+      member.outcome = known ? recognise(member, known, live) : evictionOf(member, prepared);
+      member.outcome ??= lockedOutcome(prepared);
       if (member.outcome !== undefined) continue;
-      if (!writesOver(plan, present)) {
-        member.outcome = { kind: "unmet", found: held };
+      if (!wouldWrite(plan, live)) {
+        member.outcome = { kind: "unmet", found: registerValue };
         continue;
       }
-      member.outcome = doubtOf(plan, prepared) ?? growthOf(plan, present);
+      member.outcome = doubtOf(plan, prepared) ?? growthOf(plan, live);
       if (member.outcome !== undefined) continue;
       const dot = { timestamp, latest: assigned.latest, actor };
-      const version = versionOf(planOver(plan, present), dot, prepared.ballot);
+      const version = versionOf(effectivePlan(plan, live), dot, prepared.ballot);
       const recent = appended(
-        held?.recent ?? EMPTY_BYTES,
+        registerValue?.recent ?? EMPTY_BYTES,
         recentOf(timestamp, plan.identity),
         agedUpTo,
       );
-      member.outcome = { kind: "written", timestamp, effects: effectsOf(version, present) };
-      held = encodeRecord(plan.key, version, recent);
-      present = version.content === undefined ? undefined : version;
+      member.outcome = { kind: "written", timestamp, effects: effectsOf(version, live) };
+      registerValue = encodeRecord(plan.key, version, recent);
+      live = version.content === undefined ? undefined : version;
       timestamp = (timestamp + 1) as HlcTimestamp;
     }
-    this.purpose = held === prepared.held ? this.preparePurpose : "client";
-    return held === prepared.held ? undefined : held && { held };
+    this.purpose = registerValue === prepared.registerValue ? this.preparePurpose : "client";
+    return registerValue === prepared.registerValue
+      ? undefined
+      : registerValue && { registerValue };
   }
 
   markUnknown(): void {
@@ -133,7 +136,7 @@ export class WriteBatch implements OperationBatch {
     return this.#members.map(({ plan, outcome }) => {
       if (plan.intent !== "write") return { kind: "unmet", record: decided, acked };
       if (outcome === undefined || outcome.kind === "unmet") {
-        const found = outcome === undefined ? decided.held : outcome.found;
+        const found = outcome === undefined ? decided.registerValue : outcome.found;
         return { kind: "unmet", record: reportOf(plan.key, decided, found), acked };
       }
       if (outcome.kind === "failed" || outcome.kind === "locked") return outcome;
@@ -149,13 +152,16 @@ export class WriteBatch implements OperationBatch {
   }
 }
 
-function writesOver(plan: ForwardPlan, present: Version | undefined): boolean {
-  if (plan.update?.kind === "touch" && present === undefined) return false;
-  return plan.intent === "write" && isMet(plan.condition, present);
+function wouldWrite(plan: ForwardPlan, live: Version | undefined): boolean {
+  if (plan.update?.kind === "touch" && live === undefined) return false;
+  return plan.intent === "write" && isMet(plan.condition, live);
 }
 
-function knownIn(held: LwwRecord | undefined, { identity }: ForwardPlan): KnownWrite | undefined {
-  return held && findRecent(held.recent, identity.idHash);
+function knownIn(
+  registerValue: LwwRecord | undefined,
+  { identity }: ForwardPlan,
+): KnownWrite | undefined {
+  return registerValue && findRecent(registerValue.recent, identity.idHash);
 }
 
 /** Fails a write whose condition holds, unless no other attempt of it can have been applied. */
@@ -172,13 +178,13 @@ function doubtOf(plan: ForwardPlan, { history }: Prepared): Outcome | undefined 
 }
 
 /** Fails a write to a full bucket if the key has changed since the coordinator found that it adds nothing. */
-function growthOf(plan: ForwardPlan, present: Version | undefined): Outcome | undefined {
-  if (plan.mustNotGrow !== true || addsNothing(plan, present)) return undefined;
+function growthOf(plan: ForwardPlan, live: Version | undefined): Outcome | undefined {
+  if (plan.mustNotGrow !== true || addsNothing(plan, live)) return undefined;
   return { kind: "failed", error: growthError() };
 }
 
 /** The outcome of a member that was applied before. */
-function recognise(member: Member, known: KnownWrite, present: Version | undefined): Outcome {
+function recognise(member: Member, known: KnownWrite, live: Version | undefined): Outcome {
   const { contentHash, writeId } = member.plan.identity;
   if (known.contentHash !== contentHash) {
     const detail = `the write id '${writeId}' was already used for a write with different content`;
@@ -187,8 +193,8 @@ function recognise(member: Member, known: KnownWrite, present: Version | undefin
   const { timestamp } = known;
   markUnknown(member, timestamp);
   const effects: WriteEffects =
-    present?.timestamp === timestamp
-      ? { expiresAt: present.expiresAt, earlier: "current" }
+    live?.timestamp === timestamp
+      ? { expiresAt: live.expiresAt, earlier: "current" }
       : { earlier: "superseded" };
   return { kind: "known", timestamp, effects };
 }
@@ -196,9 +202,13 @@ function recognise(member: Member, known: KnownWrite, present: Version | undefin
 /** Fails a member that an earlier round may have applied, if the recent writes no longer show whether it did. */
 function evictionOf(
   { plan, unknownSince: timestamp }: Member,
-  { held }: Prepared,
+  { registerValue }: Prepared,
 ): Outcome | undefined {
-  if (timestamp === undefined || held === undefined || !hasEvicted(held.recent, timestamp))
+  if (
+    timestamp === undefined ||
+    registerValue === undefined ||
+    !hasEvicted(registerValue.recent, timestamp)
+  )
     return undefined;
   const detail =
     "later writes evicted this write id from the key's history, so its outcome is unknown";
@@ -214,6 +224,6 @@ function reportOf(
   found: LwwRecord | undefined,
 ): StrongRecord {
   const content = found?.version.content && { ...found.version.content, value: EMPTY_BYTES };
-  const held = found && encodeRecord(key, { ...found.version, content }, found.recent);
-  return encodeStrong(key, { promised, accepted, intent: undefined, held });
+  const registerValue = found && encodeRecord(key, { ...found.version, content }, found.recent);
+  return encodeStrong(key, { promised, accepted, intent: undefined, registerValue });
 }

@@ -12,7 +12,7 @@ import {
   type ProtocolModules,
   type WriteOperation,
 } from "../protocol.ts";
-import { afterRefusal, forward, type Ended, type ForwardPlan } from "../rounds/forward.ts";
+import { afterRefusal, forward, type ForwardResult, type ForwardPlan } from "../rounds/forward.ts";
 import { proposingOrder } from "../rounds/round.ts";
 import { KeySession } from "../sessions/key-session.ts";
 import { assert } from "../../core/assert.ts";
@@ -57,7 +57,7 @@ function forwardPlanOf(operation: WriteOperation, modules: ProtocolModules): For
 function writeResultOf(
   { request, target, w }: WriteOperation,
   plan: ForwardPlan,
-  decided: Ended,
+  decided: ForwardResult,
   session?: KeySession,
 ): WriteResult {
   if (decided.kind === "unmet") throw unmetError(plan, decided.record);
@@ -91,16 +91,15 @@ function writeResultOf(
 function unmetError(plan: ForwardPlan, record: StrongRecord | undefined): KvError {
   const { condition } = plan;
   const { version } = viewOf(record, NO_TIMESTAMP);
-  const present = version?.content === undefined ? undefined : version;
+  const live = version?.content === undefined ? undefined : version;
   const detail =
-    present === undefined ? "the key has no value" : `the key's current ETag is ${etagOf(present)}`;
+    live === undefined ? "the key has no value" : `the key's current ETag is ${etagOf(live)}`;
   // Unless this is ruled out, an earlier attempt may have changed the key or may still be in flight.
   const isProven = plan.attempt === 1 || isRuledOut(condition, record?.recent ?? EMPTY_BYTES);
-  const isMissing =
-    plan.update?.kind === "touch" && present === undefined && isMet(condition, present);
+  const isMissing = plan.update?.kind === "touch" && live === undefined && isMet(condition, live);
   return new KvError(isMissing ? "key-not-found" : "condition-unmet", detail, {
     outcome: isProven ? "not-applied" : "unknown",
     writeId: plan.identity.writeId,
-    ...(present !== undefined && { etag: etagOf(present) }),
+    ...(live !== undefined && { etag: etagOf(live) }),
   });
 }

@@ -9,7 +9,7 @@
  *    neither the intent nor the commit record proves that the transaction cannot commit any more.
  * 2. Only that proof drops another key's intent, or the knowledge that no commit step was sent. So at the commit, all
  *    keys are locked and all checks still hold. The transaction takes effect at that moment.
- * 3. The commit record stays until every key has its new version (`complete`).
+ * 3. The commit record stays until every key has its new version (`completeCommit`).
  *
  * Without the first rule, a waiter could find no intent on the primary, drop the one that blocks it, and the primary's
  * intent could arrive afterwards and commit without that key.
@@ -23,7 +23,7 @@ import type { RecordKey } from "../../core/record-key.ts";
 import type { Condition } from "../../core/version/strong/condition.ts";
 import { keyTextOf } from "../../core/version/strong/intent.ts";
 import { sleep, type Instant } from "../../ports/clock.ts";
-import { all, commitRecordOf, complete, leaveToRecovery } from "../intents/resolve.ts";
+import { awaitAll, commitRecordOf, completeCommit, leaveToRecovery } from "../intents/resolve.ts";
 import { runStep, type StepModules, type StepScope, type StepWrite } from "../intents/steps.ts";
 
 /** One key of a transaction. */
@@ -126,7 +126,7 @@ export class Attempt {
     if (primaryEnd !== undefined) return primaryEnd;
     let left = this.#plan.participants.slice(1);
     if (order === "parallel" && left.length > 1) {
-      const ends = await all(left.map((participant) => this.#lock(participant, "try")));
+      const ends = await awaitAll(left.map((participant) => this.#lock(participant, "try")));
       const end = ends.find((one) => one?.kind === "repeated") ?? firstRejection(ends);
       if (end !== undefined)
         return end.kind === "rejected" ? { ...end, isFirst: this.#isFirst } : end;
@@ -192,9 +192,9 @@ export class Attempt {
       return { kind: "lost" };
     }
     // Listings, the change feed and mirrors ignore intents, so an acknowledged transaction must have left none.
-    await all<unknown>([
+    await awaitAll<unknown>([
       this.#release(others.filter(({ write }) => write === undefined)),
-      ...(record === undefined ? [] : [complete(key, record, plan, this.#modules)]),
+      ...(record === undefined ? [] : [completeCommit(key, record, plan, this.#modules)]),
     ]).catch((error: unknown) => {
       if (!(error instanceof KvError)) throw error;
       const detail = `the transaction has committed, but not all of its keys have confirmed it: ${error.message}`;

@@ -4,7 +4,7 @@ import { inDoubt } from "../../core/in-doubt.ts";
 import { REJECTION_REASONS, type Rejection } from "../../core/messages/transaction-step.ts";
 import { mayHideWrite, PATIENCE_MS_MAX } from "../../core/version/strong/intent.ts";
 import { Attempt, type AttemptEnd, type Earlier, type TransactionPlan } from "./attempt.ts";
-import { all, isUndecided } from "../intents/resolve.ts";
+import { awaitAll, isUndecided } from "../intents/resolve.ts";
 import { runStep, type StepModules } from "../intents/steps.ts";
 
 /** How long others wait for a first attempt: half of the default timeout, so that they outlast a failed coordinator. */
@@ -140,7 +140,7 @@ async function repeat(
 async function catchUp(plan: TransactionPlan, modules: StepModules): Promise<void> {
   const written = plan.participants.filter(({ write }) => write !== undefined);
   try {
-    await all(
+    await awaitAll(
       written.map(async ({ key }) => {
         const { intent } = await runStep({ key, step: { kind: "query" } }, plan, modules);
         if (mayHideWrite(intent)) await isUndecided(key, intent, plan, modules);

@@ -38,6 +38,6 @@ export function covers(found: KvRecord | undefined, versions: ReplicaVersions): 
 }
 
 function isDecided(record: Extract<KvRecord, { mode: "strong" }>, now: HlcTimestamp): boolean {
-  const mayBeUndecided = record.held !== undefined && !record.isUncontested;
+  const mayBeUndecided = record.registerValue !== undefined && !record.isUncontested;
   return !mayBeUndecided && !record.versions.some((version) => isExpired(version, now));
 }

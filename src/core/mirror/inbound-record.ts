@@ -5,7 +5,7 @@ import { hasNoValue } from "../version/gc-eligibility.ts";
 import type { LwwRecord } from "../version/lww/lww-record.ts";
 import type { KvRecord } from "../version/record.ts";
 import type { ActorEntry, SiblingsRecord } from "../version/siblings/siblings-record.ts";
-import { amended } from "../version/siblings/siblings.ts";
+import { withChanges } from "../version/siblings/siblings.ts";
 import { staleSiblings, withOmitted } from "../version/stale-siblings.ts";
 import type { InboundFence } from "./mirror.ts";
 
@@ -93,7 +93,7 @@ function filterSiblings(
     return { record: remaining, unknown };
   // A target sequences no writes, so nothing else would prune its records.
   return {
-    record: amended(key, remaining, { prunedUpTo: pruneUpTo ?? remaining.prunedUpTo }),
+    record: withChanges(key, remaining, { prunedUpTo: pruneUpTo ?? remaining.prunedUpTo }),
     unknown,
   };
 }

@@ -2,7 +2,7 @@ import { KvError, type Outcome } from "../errors.ts";
 import type { HlcTimestamp } from "../hlc.ts";
 import type { BucketName } from "../ids.ts";
 import { bucketOfRecordKey, type RecordKey } from "../record-key.ts";
-import { leasedIn, type KvRecord } from "../version/record.ts";
+import { versionWithTtl, type KvRecord } from "../version/record.ts";
 import { isExpired } from "../version/version.ts";
 
 export type MirrorRole = "source" | "target" | "two-way";
@@ -150,7 +150,7 @@ export function hidesExpiredLease(
   record: KvRecord | undefined,
   clock: HlcTimestamp,
 ): boolean {
-  const version = isWritable(mirror) ? undefined : leasedIn(record);
+  const version = isWritable(mirror) ? undefined : versionWithTtl(record);
   return version !== undefined && isExpired(version, clock);
 }
 

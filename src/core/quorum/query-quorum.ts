@@ -25,7 +25,7 @@ export class QueryQuorum {
   #newest: HlcTimestamp = NO_TIMESTAMP;
   #seen = NOTHING_SEEN;
   #recent: RecentWrites = EMPTY_BYTES;
-  #hurried = false;
+  #hasWaitedLong = false;
   readonly #responses: TimestampQueryResponse[] = [];
 
   constructor({ replicas, needed, least = needed }: QuorumSize & { readonly least?: number }) {
@@ -46,13 +46,13 @@ export class QueryQuorum {
   }
 
   /** Called when responses are long overdue: from now on, the minimum number is enough. */
-  hurry(): void {
-    this.#hurried = true;
+  noteLongDelay(): void {
+    this.#hasWaitedLong = true;
   }
 
   verdict(): Verdict {
     const verdict = this.#tally.verdict();
-    if (verdict === "met" || (verdict === "pending" && !this.#hurried)) return verdict;
+    if (verdict === "met" || (verdict === "pending" && !this.#hasWaitedLong)) return verdict;
     if (this.#tally.yes >= this.#least) return "met";
     return this.#tally.yes + this.#tally.outstanding >= this.#least ? "pending" : "unreachable";
   }

@@ -22,7 +22,7 @@ export class RegisterQuorum {
   readonly #tally: Tally;
   readonly #groups: Group[] = [];
   #clock: HlcTimestamp = NO_TIMESTAMP;
-  #hurried = false;
+  #hasWaitedLong = false;
 
   constructor(size: QuorumSize) {
     this.#tally = new Tally(size);
@@ -48,8 +48,8 @@ export class RegisterQuorum {
   }
 
   /** Called when responses are long overdue: if those received differ, a proposal is faster than waiting. */
-  hurry(): void {
-    this.#hurried = true;
+  noteLongDelay(): void {
+    this.#hasWaitedLong = true;
   }
 
   verdict(): Verdict {
@@ -59,7 +59,7 @@ export class RegisterQuorum {
     const { responded } = this;
     if (responded + outstanding < needed) return "unreachable";
     // A majority must respond even if it disagrees, because the deciding proposal needs one.
-    const mayAgree = size + outstanding >= needed && !this.#hurried;
+    const mayAgree = size + outstanding >= needed && !this.#hasWaitedLong;
     return responded < needed || mayAgree ? "pending" : "unreachable";
   }
 

@@ -12,7 +12,7 @@ export class VoteQuorum extends WriteQuorum {
   /** Called whenever `preemptedBy` rises, also after the verdict. */
   onPreempted: ((ballot: Ballot) => void) | undefined;
   #preemptedBy: Ballot = NO_BALLOT;
-  #hurried = false;
+  #hasWaitedLong = false;
   #newest: StrongRecord | undefined;
   readonly #leases: { readonly id: string | undefined; readonly leftMs: number }[] = [];
   readonly #histories: HistoryReport[] = [];
@@ -45,8 +45,8 @@ export class VoteQuorum extends WriteQuorum {
   }
 
   /** Called when responses are long overdue. */
-  hurry(): void {
-    this.#hurried = true;
+  noteLongDelay(): void {
+    this.#hasWaitedLong = true;
   }
 
   /**
@@ -55,7 +55,7 @@ export class VoteQuorum extends WriteQuorum {
    */
   override verdict(): Verdict {
     const verdict = super.verdict();
-    const isOver = this.#hurried && this.#preemptedBy !== NO_BALLOT;
+    const isOver = this.#hasWaitedLong && this.#preemptedBy !== NO_BALLOT;
     return verdict === "pending" && isOver ? "unreachable" : verdict;
   }
 

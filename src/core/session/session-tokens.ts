@@ -45,12 +45,12 @@ export class SessionTokens {
   tokenOf({ state }: Session): string {
     const writer = new ByteWriter(10 + state.seen.length * SEEN_BYTES);
     writer.u64(state.clock);
-    writer.u16(state.lacking);
+    writer.u16(state.staleReplicas);
     for (const seen of state.seen) {
       writer.hex(seen.key);
       writer.u64(seen.timestamp);
       writer.u32(seen.writer);
-      writer.u16(seen.lacking);
+      writer.u16(seen.staleReplicas);
     }
     const body = writer.written();
     return this.#seal.seal(body, [body]);
@@ -75,8 +75,8 @@ export class SessionTokens {
     const config = this.#clusterConfig?.();
     const claimed = config?.mirrors && unverified(token);
     if (!claimed || claimed.identity === config.finalisation?.identity) return undefined;
-    const lacking = lackingAfterHandover(config, claimed.identity, mirror);
-    return lacking === undefined ? undefined : decode(claimed.body).handedOver(lacking);
+    const staleReplicas = staleReplicasAfterHandover(config, claimed.identity, mirror);
+    return staleReplicas === undefined ? undefined : decode(claimed.body).handedOver(staleReplicas);
   }
 }
 
@@ -86,7 +86,7 @@ export class SessionTokens {
  *
  * @returns how many replicas may lack a mirrored write; undefined if the session must be rejected
  */
-function lackingAfterHandover(
+function staleReplicasAfterHandover(
   { mirrors, buckets }: Pick<ClusterConfig, "mirrors" | "buckets">,
   identity: string,
   mirror: Mirror | undefined,
@@ -102,14 +102,14 @@ function lackingAfterHandover(
 function decode(body: Uint8Array): Session {
   const reader = new ByteReader(body);
   const clock = reader.u64() as HlcTimestamp;
-  const lacking = reader.u16();
+  const staleReplicas = reader.u16();
   const seen: Seen[] = [];
   while (!reader.ended) {
     const key = reader.hex(FINGERPRINT_BYTES) as Fingerprint;
     const timestamp = reader.u64() as HlcTimestamp;
     const writer = reader.u32();
-    seen.push({ key, timestamp, writer, lacking: reader.u16() });
+    seen.push({ key, timestamp, writer, staleReplicas: reader.u16() });
   }
   if (seen.length > SEEN_MAX) throw new DecodeError("more keys than a session remembers");
-  return new Session({ clock, lacking, seen });
+  return new Session({ clock, staleReplicas, seen });
 }

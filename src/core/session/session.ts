@@ -19,8 +19,8 @@ export function fingerprintOf(key: RecordKey): Fingerprint {
 /** What a session has seen of one key, by reading or writing it. */
 export interface Seen {
   readonly key: Fingerprint;
-  /** At most this many replicas may be missing what was seen, so any `lacking` + 1 of them include it. */
-  readonly lacking: number;
+  /** At most this many replicas may be missing what was seen, so any `staleReplicas` + 1 of them include it. */
+  readonly staleReplicas: number;
   /** The timestamp of the newest version; NO_TIMESTAMP if no single version represents all that was seen. */
   readonly timestamp: HlcTimestamp;
   /** 32-bit hash of that version's write id, because two versions may have the same timestamp. */
@@ -33,8 +33,8 @@ export interface SessionState {
    * outcome, and all clock readings at which a value was returned as expired.
    */
   readonly clock: HlcTimestamp;
-  /** The highest `lacking` of all evicted keys. */
-  readonly lacking: number;
+  /** The highest `staleReplicas` of all evicted keys. */
+  readonly staleReplicas: number;
   /** Most recently seen last. */
   readonly seen: readonly Seen[];
 }
@@ -53,13 +53,19 @@ export class Session {
   /**
    * How many replicas must be read to get everything that the session has seen of the key; 1 if it has seen nothing.
    */
-  reachOf(key: Fingerprint): number {
-    return 1 + (this.#find(key)?.lacking ?? this.state.lacking);
+  replicasToRead(key: Fingerprint): number {
+    return 1 + (this.#find(key)?.staleReplicas ?? this.state.staleReplicas);
   }
 
-  /** The maximum of {@link reachOf} over all keys. */
-  get reach(): number {
-    return 1 + Math.max(this.state.lacking, ...this.state.seen.map(({ lacking }) => lacking));
+  /** The maximum of {@link replicasToRead} over all keys. */
+  get replicasToReadMax(): number {
+    return (
+      1 +
+      Math.max(
+        this.state.staleReplicas,
+        ...this.state.seen.map(({ staleReplicas }) => staleReplicas),
+      )
+    );
   }
 
   /** The session's next write of the key must have a higher timestamp than this. */
@@ -93,10 +99,10 @@ export class Session {
     return (record?.timestamp ?? clusterWatermark) < (this.#find(key)?.timestamp ?? NO_TIMESTAMP);
   }
 
-  /** @param lacking the maximum number of replicas that may be missing the record */
-  afterRead(key: Fingerprint, record: KvRecord | undefined, lacking: number): Session {
+  /** @param staleReplicas the maximum number of replicas that may be missing the record */
+  afterRead(key: Fingerprint, record: KvRecord | undefined, staleReplicas: number): Session {
     if (record === undefined) return this;
-    if (record.mode === "siblings") return this.#saw({ ...SEVERAL, key, lacking });
+    if (record.mode === "siblings") return this.#saw({ ...NO_SINGLE_VERSION, key, staleReplicas });
     const { timestamp, version } = record;
     if (version === undefined) return this;
     const writer = writerOf(version.writeId);
@@ -105,25 +111,30 @@ export class Session {
     const isSame = known?.timestamp === timestamp && known.writer === writer;
     return this.#saw({
       key,
-      lacking: isSame ? Math.min(lacking, known.lacking) : lacking,
+      staleReplicas: isSame ? Math.min(staleReplicas, known.staleReplicas) : staleReplicas,
       timestamp,
       writer,
     });
   }
 
-  afterWrite(key: Fingerprint, { timestamp, writeId }: VersionIdentity, lacking: number): Session {
+  afterWrite(
+    key: Fingerprint,
+    { timestamp, writeId }: VersionIdentity,
+    staleReplicas: number,
+  ): Session {
     // An earlier attempt wrote this version: what the session has seen since may be newer.
-    if (timestamp <= this.timestampOf(key)) return this.afterWriteBeside(key, lacking);
-    return this.#saw({ key, lacking, timestamp, writer: writerOf(writeId) });
+    if (timestamp <= this.timestampOf(key))
+      return this.afterNonSupersedingWrite(key, staleReplicas);
+    return this.#saw({ key, staleReplicas, timestamp, writer: writerOf(writeId) });
   }
 
   /**
    * The session after a write that may not supersede everything it has seen of the key. A replica with the new version
    * may be missing the rest, and later reads must return both.
    */
-  afterWriteBeside(key: Fingerprint, lacking: number): Session {
-    const both = Math.max(lacking, this.reachOf(key) - 1);
-    return this.at(this.timestampOf(key)).#saw({ ...SEVERAL, key, lacking: both });
+  afterNonSupersedingWrite(key: Fingerprint, staleReplicas: number): Session {
+    const both = Math.max(staleReplicas, this.replicasToRead(key) - 1);
+    return this.at(this.timestampOf(key)).#saw({ ...NO_SINGLE_VERSION, key, staleReplicas: both });
   }
 
   /** The session with its clock advanced to at least this reading. */
@@ -135,16 +146,16 @@ export class Session {
    * The session at the other site of a mirror. That site cannot verify the token, so it keeps only how many replicas to
    * read, and no timestamp. A promotion puts the site's writes above the old source's anyway.
    *
-   * @param lacking the maximum number of replicas that may be missing a mirrored write
+   * @param staleReplicas the maximum number of replicas that may be missing a mirrored write
    */
-  handedOver(lacking: number): Session {
+  handedOver(staleReplicas: number): Session {
     return new Session({
       clock: NO_TIMESTAMP,
-      lacking: Math.max(lacking, this.state.lacking),
+      staleReplicas: Math.max(staleReplicas, this.state.staleReplicas),
       seen: this.state.seen.map((seen) => ({
         ...seen,
-        ...SEVERAL,
-        lacking: Math.max(lacking, seen.lacking),
+        ...NO_SINGLE_VERSION,
+        staleReplicas: Math.max(staleReplicas, seen.staleReplicas),
       })),
     });
   }
@@ -152,13 +163,14 @@ export class Session {
   #saw(seen: Seen): Session {
     const others = this.state.seen.filter(({ key }) => key !== seen.key);
     if (others.length < SEEN_MAX) return new Session({ ...this.state, seen: [...others, seen] });
-    // Evict the oldest of the most widely replicated keys, because its `lacking` then applies to every untracked key.
-    // Values up to the session's current `lacking` add no cost.
-    const costOf = ({ lacking }: Seen): number => Math.max(lacking, this.state.lacking);
+    // Evict the oldest of the most widely replicated keys, because its `staleReplicas` then applies to every untracked key.
+    // Values up to the session's current `staleReplicas` add no cost.
+    const costOf = ({ staleReplicas }: Seen): number =>
+      Math.max(staleReplicas, this.state.staleReplicas);
     const evicted = others.reduce((least, it) => (costOf(it) < costOf(least) ? it : least));
     return new Session({
       clock: this.at(evicted.timestamp).state.clock,
-      lacking: Math.max(this.state.lacking, evicted.lacking),
+      staleReplicas: Math.max(this.state.staleReplicas, evicted.staleReplicas),
       seen: [...others.filter((it) => it !== evicted), seen],
     });
   }
@@ -169,9 +181,9 @@ export class Session {
 }
 
 /** The session of a client that has seen nothing yet. */
-export const FRESH_SESSION = new Session({ clock: NO_TIMESTAMP, lacking: 0, seen: [] });
+export const FRESH_SESSION = new Session({ clock: NO_TIMESTAMP, staleReplicas: 0, seen: [] });
 
-const SEVERAL = { timestamp: NO_TIMESTAMP, writer: 0 } as const;
+const NO_SINGLE_VERSION = { timestamp: NO_TIMESTAMP, writer: 0 } as const;
 
 function writerOf(writeId: WriteId): number {
   return hash32(utf8(writeId));

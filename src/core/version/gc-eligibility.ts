@@ -3,7 +3,7 @@ import type { RecordKey } from "../record-key.ts";
 import { withoutDead } from "./siblings/dead-siblings.ts";
 import type { KvRecord } from "./record.ts";
 import type { SiblingsRecord } from "./siblings/siblings-record.ts";
-import { amended } from "./siblings/siblings.ts";
+import { withChanges } from "./siblings/siblings.ts";
 import { timestampOfBallot } from "./strong/ballot.ts";
 import type { Version } from "./version.ts";
 
@@ -59,16 +59,16 @@ export function withoutExpired(
   const entries = withoutDead(record.entries, ({ version }) =>
     isExpiredEverywhere(version, clusterWatermark),
   );
-  return amended(key, record, { entries });
+  return withChanges(key, record, { entries });
 }
 
 /** For a record whose values have all expired. The versions stay, because a change feed must still report them. */
 export function withoutValues(key: RecordKey, record: SiblingsRecord): SiblingsRecord {
   const entries = record.entries.map((entry) => ({
     ...entry,
-    siblings: entry.siblings.map(({ emptied }) => emptied),
+    siblings: entry.siblings.map(({ asTombstone }) => asTombstone),
   }));
-  return amended(key, record, { entries });
+  return withChanges(key, record, { entries });
 }
 
 /**

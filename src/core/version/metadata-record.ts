@@ -16,7 +16,7 @@ import {
   type NewerRecord,
 } from "./record.ts";
 import { decodeStored, type UnconfirmedRecord } from "./unconfirmed.ts";
-import { encodeRecord, headOf } from "./lww/lww-record.ts";
+import { encodeRecord, lwwMetadataOf } from "./lww/lww-record.ts";
 import { encodeStrong } from "./strong/strong-record.ts";
 import { Sibling } from "./siblings/sibling.ts";
 import { encodeSiblings } from "./siblings/siblings-record.ts";
@@ -128,17 +128,19 @@ export function decodeMetadataRecord(
  */
 export function metadataOf(key: RecordKey, record: KvRecord, withRecent = false): KvRecord {
   // A listing does this for every key.
-  if (record.mode === "lww" && record.recentAt > 0 && !withRecent) return headOf(key, record);
+  if (record.mode === "lww" && record.recentAt > 0 && !withRecent)
+    return lwwMetadataOf(key, record);
   const recent = withRecent ? record.recent : EMPTY_BYTES;
   if (record.mode === "lww") return encodeRecord(key, withoutValue(record.version), recent);
   if (record.mode === "strong") {
-    const { promised, accepted, held } = record;
-    const metadata = held && encodeRecord(key, withoutValue(held.version), recent);
+    const { promised, accepted, registerValue } = record;
+    const metadata =
+      registerValue && encodeRecord(key, withoutValue(registerValue.version), recent);
     const window = withRecent ? record.window : undefined;
     return encodeStrong(key, {
       promised,
       accepted,
-      held: metadata,
+      registerValue: metadata,
       window,
       intent: withoutStaged(record.intent),
     });

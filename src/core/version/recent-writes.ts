@@ -93,7 +93,7 @@ export function appended(
 }
 
 /** An entry that belongs to no write. It only makes later writes of an `lww` key take a higher timestamp. */
-export function floorEntry(timestamp: HlcTimestamp): RecentWrites {
+export function placeholderEntry(timestamp: HlcTimestamp): RecentWrites {
   return recentOf(timestamp, { idHash: NO_ID_HASH, contentHash: 0 });
 }
 

@@ -122,6 +122,8 @@ export function asRegister(record: KvRecord | undefined): StrongRecord | undefin
 }
 
 /** The version in a register if it has a TTL. Other versions are not even decoded. */
-export function leasedIn(record: KvRecord | undefined): Version | undefined {
-  return record?.mode === "strong" && record.held?.expires === true ? record.version : undefined;
+export function versionWithTtl(record: KvRecord | undefined): Version | undefined {
+  return record?.mode === "strong" && record.registerValue?.expires === true
+    ? record.version
+    : undefined;
 }

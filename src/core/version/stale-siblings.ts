@@ -4,7 +4,7 @@ import { dotOf, type Dot } from "./dot.ts";
 import type { KvRecord } from "./record.ts";
 import type { Sibling } from "./siblings/sibling.ts";
 import type { ActorEntry, SiblingsRecord } from "./siblings/siblings-record.ts";
-import { amended, mergeEntries } from "./siblings/siblings.ts";
+import { withChanges, mergeEntries } from "./siblings/siblings.ts";
 
 // Pruning and collection remove the proof that a version was superseded. An old copy of the record, from a disk that
 // was rolled back or in a message that was delayed, would then bring the version back as a sibling. The watermark
@@ -107,7 +107,7 @@ export function corrected(
     } else if (theirs.discarded > ours.discarded) added.push(theirs);
   }
   if (stale.length === 0 && added.length === 0) return own;
-  return amended(key, own, { entries: mergeEntries([...entries.values()], added) });
+  return withChanges(key, own, { entries: mergeEntries([...entries.values()], added) });
 }
 
 /** Corrects the record of an out-of-sync replica with that of a write or a repair, which comes from an in-sync one. */
@@ -130,7 +130,7 @@ export function withOmitted(
   stale: readonly Dot[],
 ): SiblingsRecord {
   if (!record.siblings.some((sibling) => includesDot(stale, sibling))) return record;
-  return amended(key, record, { entries: entriesWithout(record, stale) });
+  return withChanges(key, record, { entries: entriesWithout(record, stale) });
 }
 
 function entriesWithout({ entries }: SiblingsRecord, dots: readonly Dot[]): readonly ActorEntry[] {

@@ -1,7 +1,7 @@
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { bucketOfRecordKey, type RecordKey } from "../../core/record-key.ts";
 import { kindOfLease } from "../../core/version/strong/lease.ts";
-import { leasedIn } from "../../core/version/record.ts";
+import { versionWithTtl } from "../../core/version/record.ts";
 import { awakeNow, type Clock } from "../../ports/clock.ts";
 import { StorageError } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
@@ -79,7 +79,7 @@ export class LeaseRevoker extends Worker {
           if (found?.kind === "failed") return false;
           // The repair of a corrupt record starts its timer.
           if (found?.kind !== "full") continue;
-          const version = leasedIn(found.record);
+          const version = versionWithTtl(found.record);
           if (version === undefined || kindOfLease(version.lease) !== "requested") stale.push(key);
           else if (!leases.restore(key, version)) return false;
         }

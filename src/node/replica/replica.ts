@@ -31,7 +31,7 @@ import {
   type Ballot,
 } from "../../core/version/strong/ballot.ts";
 import { findRecent, newestListed } from "../../core/version/recent-writes.ts";
-import { digestOf, leasedIn, asRegister, type KvRecord } from "../../core/version/record.ts";
+import { digestOf, versionWithTtl, asRegister, type KvRecord } from "../../core/version/record.ts";
 import { accept, promise } from "../../core/version/strong/strong.ts";
 import { IncrementWindow } from "../../core/version/strong/increment-window.ts";
 import { kindOfLease } from "../../core/version/strong/lease.ts";
@@ -324,7 +324,7 @@ export class Replica implements PeerHandler {
       if (response.kind !== "ok") return onResponse(response);
       // A lease is listed until it is revoked, and one that 0.6.0 stored or a salvage kept is not in the lease index.
       for (const { key, value } of response.value.entries) {
-        const version = leasedIn(value);
+        const version = versionWithTtl(value);
         if (version === undefined || kindOfLease(version.lease) !== "requested") continue;
         leases.restore(
           recordKey(request.range.bucket, key, request.range.partitionSegments),
@@ -426,7 +426,7 @@ export class Replica implements PeerHandler {
   /** The clock reading to report with a record. Once its lease has ended, that is no earlier than its expiry. */
   #clockFor(key: RecordKey, record: KvRecord | undefined): HlcTimestamp {
     const { clockReading, leases } = this.#modules;
-    const version = leasedIn(record);
+    const version = versionWithTtl(record);
     if (version?.expiresAt === undefined || leases.leftMs(key, version) !== 0)
       return clockReading();
     return Math.max(clockReading(), timestampOfMs(version.expiresAt)) as HlcTimestamp;

@@ -250,7 +250,7 @@ export class ChangeLog {
       const { key, isCopy, isVisibleChange, merged } = commit;
       if (!isVisibleChange || merged === undefined) continue;
       // A promise or an intent on a key that was never written is no delete.
-      if (merged.mode === "strong" && merged.held === undefined) continue;
+      if (merged.mode === "strong" && merged.registerValue === undefined) continue;
       const bucket = bucketOfRecordKey(key);
       if (!this.#logged.has(bucket)) continue;
       writes.push(...expiriesOf(key, merged));

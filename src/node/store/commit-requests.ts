@@ -182,7 +182,7 @@ export function queuedMaintenanceOf(
             ? encodeStrong(task.key, {
                 promised: stored.promised,
                 accepted: NO_BALLOT,
-                held: undefined,
+                registerValue: undefined,
                 intent: undefined,
               })
             : stored,

@@ -231,5 +231,8 @@ function replaces(merged: KvRecord | undefined, before: KvRecord): boolean {
 
 function isSameToReaders(before: KvRecord | undefined, after: KvRecord | undefined): boolean {
   if (before?.mode !== "strong" || after?.mode !== "strong") return false;
-  return before.timestamp === after.timestamp && before.held?.digest === after.held?.digest;
+  return (
+    before.timestamp === after.timestamp &&
+    before.registerValue?.digest === after.registerValue?.digest
+  );
 }

@@ -116,8 +116,9 @@ function recordOf(
 }
 
 /** Omits later promises, whose proposals never arrived. */
-function acceptedBytes(address: RecordKey, { accepted, held }: StrongRecord): Uint8Array {
-  return encodeStrong(address, { intent: undefined, promised: accepted, accepted, held }).bytes;
+function acceptedBytes(address: RecordKey, { accepted, registerValue }: StrongRecord): Uint8Array {
+  return encodeStrong(address, { intent: undefined, promised: accepted, accepted, registerValue })
+    .bytes;
 }
 
 function digestOf(bytes: Uint8Array): string {

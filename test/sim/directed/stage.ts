@@ -303,13 +303,13 @@ function recordState(node: VirtualNode, key: string): RecordState | undefined {
 }
 
 function strongState(node: VirtualNode, key: string): RecordState | undefined {
-  const { version, held } = node.register(key) ?? {};
-  if (version === undefined || held === undefined) return undefined;
+  const { version, registerValue } = node.register(key) ?? {};
+  if (version === undefined || registerValue === undefined) return undefined;
   return {
     version: identityOf(version) ?? "",
     timestamp: version.timestamp,
     tombstone: version.content === undefined,
-    digest: hex(held.bytes),
+    digest: hex(registerValue.bytes),
   };
 }
 

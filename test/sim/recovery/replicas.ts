@@ -152,14 +152,14 @@ function recordState(
 
 /** The digest omits later promises, whose proposals never arrived. */
 function registerState(
-  { accepted, held, version }: StrongRecord,
+  { accepted, registerValue, version }: StrongRecord,
   { key, address, world }: { key: string; address: RecordKey; world: World },
 ): RecordState {
   const { bytes } = encodeStrong(address, {
     intent: undefined,
     promised: accepted,
     accepted,
-    held,
+    registerValue,
   });
   if (version === undefined) return { ...ABSENT, digest: hex(bytes) };
   const { identity = "", timestamp = 0, expired } = world.etags.shown(key, version);

@@ -22,12 +22,12 @@ function storeLease(kind: LeaseKind, run = { hasPreviousRelease: false }) {
   const identity = { ...dot, writeId: parseWriteId("w1") };
   const content = { value: EMPTY_BYTES, contentType: undefined, contentEncoding: undefined };
   const version = { ...identity, content, expiresAt: 2_000, lease: leaseOf(identity, 2_000, kind) };
-  const held = encodeRecord(KEY, version, EMPTY_BYTES);
+  const registerValue = encodeRecord(KEY, version, EMPTY_BYTES);
   const { bytes } = encodeStrong(KEY, {
     intent: undefined,
     promised: ballotOf(dot),
     accepted: ballotOf(dot),
-    held,
+    registerValue,
   });
   const leases = new InferredLeases(run);
   leases.noteStored(N1, KEY, bytes);

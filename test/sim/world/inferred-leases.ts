@@ -3,7 +3,7 @@ import type { Operation } from "../../../src/test-bench/checker/history.ts";
 import { latin1Text } from "../../../src/core/encoding/bytes.ts";
 import { parseRecordKey } from "../../../src/core/record-key.ts";
 import { VALUE_RANGE } from "../../../src/core/value-key.ts";
-import { decodeRecord, leasedIn } from "../../../src/core/version/record.ts";
+import { decodeRecord, versionWithTtl } from "../../../src/core/version/record.ts";
 import { kindOfLease } from "../../../src/core/version/strong/lease.ts";
 import type { Version } from "../../../src/core/version/version.ts";
 import { identityOf } from "../../../src/test-bench/workload/identity.ts";
@@ -88,5 +88,5 @@ export class InferredLeases {
 function leasedVersionOf(key: Uint8Array, bytes: Uint8Array): Version | undefined {
   const address = parseRecordKey(key[0] === VALUE_RANGE.after[0] ? key.subarray(1) : key);
   const record = address && decodeRecord(address, bytes);
-  return record?.kind === "record" ? leasedIn(record) : undefined;
+  return record?.kind === "record" ? versionWithTtl(record) : undefined;
 }

@@ -31,7 +31,8 @@ export const COORDINATION: Readonly<Record<string, Mutant>> = {
     checkers: ["fencing-tokens"],
     file: "src/coordinator/strong/prepared",
     find: "return timestampAfter({ own, newest });",
-    replace: "return held?.version.content === undefined ? own : timestampAfter({ own, newest });",
+    replace:
+      "return registerValue?.version.content === undefined ? own : timestampAfter({ own, newest });",
   },
   "renewal-resurrects": {
     ...LOCK_WORKLOAD,
@@ -39,15 +40,15 @@ export const COORDINATION: Readonly<Record<string, Mutant>> = {
     seeds: 10,
     checkers: ["lease-renewal"],
     file: "src/coordinator/strong/write-batch",
-    find: "function writesOver(plan, present) {",
+    find: "function wouldWrite(plan, live) {",
     replace:
-      'function writesOver(plan, present) { if (plan.update?.kind === "touch" && !present) return true;',
+      'function wouldWrite(plan, live) { if (plan.update?.kind === "touch" && !live) return true;',
     also: [
       {
         file: "src/coordinator/strong/next-version",
-        find: "export function planOver(plan, present) {",
+        find: "export function effectivePlan(plan, live) {",
         replace:
-          "export function planOver(plan, present = { content: { value: Uint8Array.of(0) } }) {",
+          "export function effectivePlan(plan, live = { content: { value: Uint8Array.of(0) } }) {",
       },
     ],
   },

@@ -119,7 +119,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
       "a node numbers versions from the record that it stores, and never changes its actor id",
     checkers: ["lost-siblings", "one-dot"],
     file: "src/coordinator/siblings/siblings-sequencer",
-    find: "const timestamp = timestampAfter({\n            own: assigned.timestamp,\n            newest: newestKnown(query.newest, before, context),\n        });",
+    find: "const timestamp = timestampAfter({\n            own: assigned.timestamp,\n            newest: highestTimestamp(query.newest, before, context),\n        });",
     replace:
       "const actor = modules.timestamps.actor; const held = before?.context.get(actor) ?? 0; const timestamp = Math.max(held, context.get(actor) ?? 0) + 1;",
     also: [

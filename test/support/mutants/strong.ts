@@ -34,9 +34,9 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     mode: "strong",
     checkers: ["linearizable-register"],
     file: "src/coordinator/strong/proposal",
-    find: "const next = (applied ?? found).held;",
+    find: "const next = (applied ?? found).registerValue;",
     replace:
-      "const next = (applied ?? found).held; if (applied === undefined) return { votes: new VoteQuorum({ replicas: this.#plan.preferenceList, needed: 1 }), record: encodeStrong(key, { promised: prepared.ballot, accepted: prepared.ballot, held: next, window: prepared.window }) };",
+      "const next = (applied ?? found).registerValue; if (applied === undefined) return { votes: new VoteQuorum({ replicas: this.#plan.preferenceList, needed: 1 }), record: encodeStrong(key, { promised: prepared.ballot, accepted: prepared.ballot, registerValue: next, window: prepared.window }) };",
   },
   "condition-not-atomic": {
     breaks: "a condition is checked by a separate read before the write, not atomically",
@@ -64,7 +64,7 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     mode: "strong",
     checkers: ["one-effect", "linearizable-register"],
     file: "src/coordinator/strong/write-batch",
-    find: "held && findRecent(held.recent, identity.idHash)",
+    find: "registerValue && findRecent(registerValue.recent, identity.idHash)",
     replace: "undefined",
   },
   "combined-condition-is-stale": {
@@ -75,8 +75,8 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     workload: "batches",
     checkers: ["linearizable-register", "durability"],
     file: "src/coordinator/strong/write-batch",
-    find: "if (!writesOver(plan, present)) {",
-    replace: "if (!writesOver(plan, initial)) {",
+    find: "if (!wouldWrite(plan, live)) {",
+    replace: "if (!wouldWrite(plan, initial)) {",
   },
   "group-shares-first-vote": {
     breaks: "a replica's vote on the first key of a group counts for all of its keys",

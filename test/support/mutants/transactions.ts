@@ -13,9 +13,9 @@ const WITHOUT_SECOND_PASS: Edit = {
 };
 const FORGOTTEN_EARLY: Edit = {
   file: "src/coordinator/intents/resolve",
-  find: "await all(secondaries.map(",
+  find: "await awaitAll(secondaries.map(",
   replace:
-    'await runStep({ key: primary, step: { kind: "forget", id } }, scope, modules); await all(secondaries.map(',
+    'await runStep({ key: primary, step: { kind: "forget", id } }, scope, modules); await awaitAll(secondaries.map(',
 };
 
 /** Mutants of transactions. Each omits one rule of the protocol. */
@@ -25,7 +25,7 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
     file: ATTEMPT,
     find: 'const primaryEnd = await this.#lock(this.#primary, "wait");',
     replace:
-      'return (await all(this.#plan.participants.map((it) => this.#lock(it, "wait")))).find(Boolean); const primaryEnd = undefined;',
+      'return (await awaitAll(this.#plan.participants.map((it) => this.#lock(it, "wait")))).find(Boolean); const primaryEnd = undefined;',
     also: [WITHOUT_BALLOT],
   },
   "primary-id-without-ballot": {
@@ -48,20 +48,20 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
   "late-intent-counts": {
     breaks: "delayed copies of a lock and a release write a transaction's version again",
     file: STEPS,
-    find: " || timestamp <= (held?.timestamp ?? NO_TIMESTAMP)",
+    find: " || timestamp <= (registerValue?.timestamp ?? NO_TIMESTAMP)",
     replace: "",
   },
   "empty-register-trusted": {
     breaks: "a proposer that remembers an empty register reports no intent without a proposal",
     file: STEPS,
-    find: "if (prepared.held === undefined && prepared.intent === undefined)",
+    find: "if (prepared.registerValue === undefined && prepared.intent === undefined)",
     replace: "if (false)",
   },
   "intent-not-above-expiry": {
     breaks: "a lock step that expires a value stages a version that is not above the tombstone",
     file: "src/coordinator/strong/proposal",
-    find: "timestampOn(found, timestamp)",
-    replace: "timestampOn(prepared, timestamp)",
+    find: "nextTimestamp(found, timestamp)",
+    replace: "nextTimestamp(prepared, timestamp)",
   },
   "commit-record-forgotten-early": {
     ...FORGOTTEN_EARLY,
@@ -77,7 +77,7 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
     breaks: "a read of a key that was never written ignores its intent",
     file: "src/coordinator/strong/read",
     find: "if (mayHideWrite(intent) &&",
-    replace: "if (found.record?.held && mayHideWrite(intent) &&",
+    replace: "if (found.record?.registerValue && mayHideWrite(intent) &&",
   },
   "atomic-read-reads-once": {
     ...WITHOUT_SECOND_PASS,

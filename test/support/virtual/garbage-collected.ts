@@ -112,9 +112,11 @@ function hasNoLastingValue({ versions }: SiblingsRecord): boolean {
 }
 
 /** The register's tombstone, or the one that a proposal would write once its value has expired. */
-function tombstoneOf(address: RecordKey, { held }: StrongRecord): Version | undefined {
-  if (held?.version.content === undefined) return held?.version;
-  return held.version.expiresAt === undefined ? undefined : expiryOf(address, held).version;
+function tombstoneOf(address: RecordKey, { registerValue }: StrongRecord): Version | undefined {
+  if (registerValue?.version.content === undefined) return registerValue?.version;
+  return registerValue.version.expiresAt === undefined
+    ? undefined
+    : expiryOf(address, registerValue).version;
 }
 
 function isSame(
@@ -124,7 +126,10 @@ function isSame(
 ): boolean {
   if (record === undefined) return true;
   if (record.kind === "record" && record.mode === "strong")
-    return record.held === undefined || tombstoneOf(address, record)?.timestamp === last.timestamp;
+    return (
+      record.registerValue === undefined ||
+      tombstoneOf(address, record)?.timestamp === last.timestamp
+    );
   if (record.kind !== "record" || record.mode !== "lww") return false;
   return record.timestamp === last.timestamp && identityOf(record.version) === identityOf(last);
 }

@@ -135,7 +135,10 @@ export function withRecent(key: RecordKey, record: LwwRecord, recent: RecentWrit
 }
 
 /** The same version with an empty value and no recent writes, copied without decoding it. Not for format 1. */
-export function headOf(key: RecordKey, { bytes, timestamp, recentAt }: LwwRecord): LwwRecord {
+export function lwwMetadataOf(
+  key: RecordKey,
+  { bytes, timestamp, recentAt }: LwwRecord,
+): LwwRecord {
   const writer = new ByteWriter(recentAt + 1 + CHECKSUM_BYTES);
   writer.bytes(bytes.subarray(0, recentAt));
   writer.u8(0);

@@ -22,7 +22,7 @@ export function withoutDead(
     return {
       actor: entry.actor,
       discarded: gone.at(-1)?.timestamp ?? entry.discarded,
-      siblings: left.map((sibling) => (isDead(sibling) ? sibling.emptied : sibling)),
+      siblings: left.map((sibling) => (isDead(sibling) ? sibling.asTombstone : sibling)),
     };
   });
 }

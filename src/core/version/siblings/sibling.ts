@@ -68,7 +68,7 @@ export class Sibling {
    * The same version without its value, for use once it is no longer visible. The tombstone flag makes these bytes
    * compare greater than the original's, so every replica that merges the two keeps these.
    */
-  get emptied(): Sibling {
+  get asTombstone(): Sibling {
     const reader = new ByteReader(this.bytes);
     const flags = reader.u8();
     if (flags & FLAG_TOMBSTONE) return this;

@@ -48,7 +48,7 @@ export function mergeSiblings(
 type SiblingsState = Pick<SiblingsRecord, "entries" | "prunedUpTo" | "recent" | "retried">;
 
 /** The record with some of its parts replaced. */
-export function amended(
+export function withChanges(
   key: RecordKey,
   { entries, prunedUpTo, recent, retried }: SiblingsRecord,
   changes: Partial<SiblingsState>,

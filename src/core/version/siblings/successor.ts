@@ -28,7 +28,7 @@ const REPLICAS_MOST = 7;
 export const MERGED_SIBLINGS_BYTES_MAX = REPLICAS_MOST * SIBLINGS_BYTES_MAX;
 
 /** The key's highest timestamp from any source. A new version's timestamp must be above it. */
-export function newestKnown(
+export function highestTimestamp(
   queried: HlcTimestamp,
   before: SiblingsRecord | undefined,
   context: CausalContext,
@@ -109,7 +109,7 @@ export function successor(
  *
  * @param watermark reads may have omitted the versions up to this timestamp that are superseded
  */
-export function seenBy(
+export function contextAfterWrite(
   { actor, timestamp }: Version,
   {
     context,

@@ -36,10 +36,10 @@ export class StrongRecord {
   readonly bytes: Uint8Array;
   /** No proposal below this ballot is accepted any more. */
   readonly promised: Ballot;
-  /** Ballot of the proposal that `held` came with; {@link NO_BALLOT}: none was accepted. */
+  /** Ballot of the proposal that `registerValue` came with; {@link NO_BALLOT}: none was accepted. */
   readonly accepted: Ballot;
   /** The version and the key's recent writes; undefined: the key was never written. */
-  readonly held: LwwRecord | undefined;
+  readonly registerValue: LwwRecord | undefined;
   /** The encoded `IncrementWindow`, which only proposers decode; undefined if there is none. */
   readonly window: Uint8Array | undefined;
   readonly intent: Intent | undefined;
@@ -49,30 +49,30 @@ export class StrongRecord {
     this.bytes = bytes;
     this.promised = state.promised;
     this.accepted = state.accepted;
-    this.held = state.held;
+    this.registerValue = state.registerValue;
     this.window = state.window;
     this.intent = state.intent;
   }
 
   /** An empty register counts as no record. One with an intent is not empty, even if its key was never written. */
   get isEmpty(): boolean {
-    return this.held === undefined && this.intent === undefined;
+    return this.registerValue === undefined && this.intent === undefined;
   }
 
   get timestamp(): HlcTimestamp {
-    return this.held?.timestamp ?? NO_TIMESTAMP;
+    return this.registerValue?.timestamp ?? NO_TIMESTAMP;
   }
 
   get recent(): RecentWrites {
-    return this.held?.recent ?? EMPTY_BYTES;
+    return this.registerValue?.recent ?? EMPTY_BYTES;
   }
 
   get version(): Version | undefined {
-    return this.held?.version;
+    return this.registerValue?.version;
   }
 
   get versions(): readonly Version[] {
-    return this.held?.versions ?? [];
+    return this.registerValue?.versions ?? [];
   }
 
   /** Each ballot has one value, so the two ballots identify the entire state. */
@@ -93,22 +93,27 @@ export class StrongRecord {
 export interface RegisterState {
   readonly promised: Ballot;
   readonly accepted: Ballot;
-  readonly held: LwwRecord | undefined;
+  readonly registerValue: LwwRecord | undefined;
   readonly window?: Uint8Array | undefined;
   /** Required, because whoever copies a register without it breaks a transaction. */
   readonly intent: Intent | undefined;
 }
 
 export function encodeStrong(key: RecordKey, state: RegisterState): StrongRecord {
-  const { promised, accepted, held, window = EMPTY_BYTES, intent } = state;
+  const { promised, accepted, registerValue, window = EMPTY_BYTES, intent } = state;
   assert(promised >= accepted, "a register has promised the ballot that it accepted");
-  assert(held === undefined || accepted !== NO_BALLOT, "a value comes with an accepted ballot");
+  assert(
+    registerValue === undefined || accepted !== NO_BALLOT,
+    "a value comes with an accepted ballot",
+  );
   const mode = intent ? MODE_INTENT : window.length === 0 ? MODE_STRONG : MODE_COUNTER;
   const extraBytes =
     mode === MODE_STRONG
       ? -WINDOW_LENGTH_BYTES
       : window.length + (intent ? intentBytes(intent) : 0);
-  const writer = new ByteWriter(STRONG_OVERHEAD_BYTES + extraBytes + (held?.bytes.length ?? 0));
+  const writer = new ByteWriter(
+    STRONG_OVERHEAD_BYTES + extraBytes + (registerValue?.bytes.length ?? 0),
+  );
   writer.u8(FORMAT);
   writer.u8(mode);
   writeBallot(writer, promised);
@@ -120,15 +125,20 @@ export function encodeStrong(key: RecordKey, state: RegisterState): StrongRecord
   const windowEnd = writer.length;
   if (intent !== undefined) writeIntent(writer, intent);
   const heldAt = writer.length;
-  if (held !== undefined) writer.bytes(held.bytes);
+  if (registerValue !== undefined) writer.bytes(registerValue.bytes);
   writeChecksum(writer, key);
   // With views of its own bytes, the result does not keep the record that it was made of in memory.
   const bytes = writer.written();
   return new StrongRecord(bytes, {
     promised,
     accepted,
-    held:
-      held && new LwwRecord(bytes.subarray(heldAt, -CHECKSUM_BYTES), held.timestamp, held.recentAt),
+    registerValue:
+      registerValue &&
+      new LwwRecord(
+        bytes.subarray(heldAt, -CHECKSUM_BYTES),
+        registerValue.timestamp,
+        registerValue.recentAt,
+      ),
     window: window.length === 0 ? undefined : bytes.subarray(windowEnd - window.length, windowEnd),
     intent,
   });
@@ -147,10 +157,10 @@ export function decodeStrong(bytes: Uint8Array, reader: ByteReader): StrongRecor
   const windowBytes = bytes[1] === MODE_STRONG ? 0 : reader.u16();
   const window = windowBytes === 0 ? undefined : reader.bytes(windowBytes);
   const intent = bytes[1] === MODE_INTENT ? readIntent(reader, storedIn) : undefined;
-  const held = reader.ended ? undefined : storedIn(reader.rest());
-  if (held !== undefined && accepted === NO_BALLOT)
+  const registerValue = reader.ended ? undefined : storedIn(reader.rest());
+  if (registerValue !== undefined && accepted === NO_BALLOT)
     throw new DecodeError("value without an accepted ballot");
-  return new StrongRecord(bytes, { promised, accepted, held, window, intent });
+  return new StrongRecord(bytes, { promised, accepted, registerValue, window, intent });
 }
 
 /** The record within a register. The register's checksum covers it too, so its own is not checked. */

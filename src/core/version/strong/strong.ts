@@ -5,7 +5,7 @@ import { encodeStrong, type StrongRecord } from "./strong-record.ts";
 const NOTHING = {
   promised: NO_BALLOT,
   accepted: NO_BALLOT,
-  held: undefined,
+  registerValue: undefined,
   window: undefined,
   intent: undefined,
 };
@@ -18,9 +18,9 @@ type Next = StrongRecord | undefined;
  * above the promised one, so that two proposals which share a ballot by mistake cannot both get it.
  */
 export function promise(key: RecordKey, stored: StrongRecord | undefined, ballot: Ballot): Next {
-  const { promised, accepted, held, window, intent } = stored ?? NOTHING;
+  const { promised, accepted, registerValue, window, intent } = stored ?? NOTHING;
   return ballot > promised
-    ? encodeStrong(key, { promised: ballot, accepted, held, window, intent })
+    ? encodeStrong(key, { promised: ballot, accepted, registerValue, window, intent })
     : undefined;
 }
 
@@ -45,6 +45,6 @@ export function mergeStrong(
   const newer = incoming.accepted > stored.accepted ? incoming : stored;
   const promised = incoming.promised > stored.promised ? incoming.promised : stored.promised;
   if (newer.promised === promised) return newer;
-  const { accepted, held, window, intent } = newer;
-  return encodeStrong(key, { promised, accepted, held, window, intent });
+  const { accepted, registerValue, window, intent } = newer;
+  return encodeStrong(key, { promised, accepted, registerValue, window, intent });
 }

@@ -1,6 +1,6 @@
 import { concatBytes, EMPTY_BYTES } from "../../../core/encoding/bytes.ts";
 import { parseRecordKey, type RecordKey } from "../../../core/record-key.ts";
-import { leasedIn, type KvRecord } from "../../../core/version/record.ts";
+import { versionWithTtl, type KvRecord } from "../../../core/version/record.ts";
 import { kindOfLease } from "../../../core/version/strong/lease.ts";
 import type { Storage, StorageWrite } from "../../../ports/storage.ts";
 
@@ -40,7 +40,7 @@ class KeyIndex {
 /** The keys with a requested lease. */
 export const LEASE_INDEX = new KeyIndex(
   "l",
-  (record) => kindOfLease(leasedIn(record)?.lease) === "requested",
+  (record) => kindOfLease(versionWithTtl(record)?.lease) === "requested",
 );
 
 /** The keys that a transaction uses. */

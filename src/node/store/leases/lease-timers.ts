@@ -1,6 +1,6 @@
 import { latin1, latin1Text } from "../../../core/encoding/bytes.ts";
 import type { RecordKey } from "../../../core/record-key.ts";
-import { leasedIn, type KvRecord } from "../../../core/version/record.ts";
+import { versionWithTtl, type KvRecord } from "../../../core/version/record.ts";
 import { isLateCopy, kindOfLease, type LeaseKind } from "../../../core/version/strong/lease.ts";
 import type { Lease, Version } from "../../../core/version/version.ts";
 import { awakeNow, type Clock } from "../../../ports/clock.ts";
@@ -57,7 +57,7 @@ export class LeaseTimers {
 
   /** To be called for every change of a record, before it becomes visible. */
   note(key: RecordKey, before: KvRecord | undefined, after: KvRecord | undefined): void {
-    const [old, next] = [leasedIn(before), leasedIn(after)];
+    const [old, next] = [versionWithTtl(before), versionWithTtl(after)];
     // Repairs and failed conditions propose the same lease again, which must not renew it.
     if (old?.lease?.id === next?.lease?.id) return;
     const { clock, telemetry, bytesMax = BYTES_MAX } = this.#modules;

@@ -140,7 +140,10 @@ export const TRANSACTION_COMMITS: readonly Schedule[] = [
       for (const node of cluster.nodes) node.wallOffsetMs = 0;
       await cluster.run(a.put(primary, "old", { ttlSeconds: 1 }));
       await stage.advance(1_100);
-      stage.expect(a.register(primary)?.held?.isDeleted === false, "Nothing has expired it yet.");
+      stage.expect(
+        a.register(primary)?.registerValue?.isDeleted === false,
+        "Nothing has expired it yet.",
+      );
       stage.expect((await cluster.run(send([put(primary, "new")]))) === "ok", "It commits.");
       stage.expect((await read(primary)) === "new", "The key has its value.");
       return stage.end();

@@ -61,7 +61,7 @@ test("the replica that creates a version stores it locally first, so it has a co
       record: encodeRecord(key, version, recentOf(timestamp, identity)),
       timestamp,
       purpose: "client",
-      watchOwn: (response) => {
+      watchLocalWrite: (response) => {
         localResponse = response;
       },
     },

@@ -192,7 +192,7 @@ class ProposerFixture implements Replicas {
   cost = (): number => 0;
 
   /** Makes these replicas accept a competitor's record, with the highest ballot so far. */
-  acceptCompetingRecord(held: LwwRecord, numbers: readonly number[] = [1, 2, 3]): void {
+  acceptCompetingRecord(registerValue: LwwRecord, numbers: readonly number[] = [1, 2, 3]): void {
     const highest = [...this.#replicas.values()].map(
       ({ register }) => register?.promised ?? NO_BALLOT,
     );
@@ -201,7 +201,7 @@ class ProposerFixture implements Replicas {
       intent: undefined,
       promised: ballotAfter(accepted),
       accepted,
-      held,
+      registerValue,
     });
     for (const number of numbers) this.replica(number).register = register;
   }

@@ -15,7 +15,7 @@ import { withMark } from "../../../../src/core/version/siblings/retried-writes.t
 import type { SiblingsRecord } from "../../../../src/core/version/siblings/siblings-record.ts";
 import {
   mergeSiblings,
-  amended,
+  withChanges,
   supersede,
 } from "../../../../src/core/version/siblings/siblings.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
@@ -57,7 +57,7 @@ function written(before: SiblingsRecord | undefined, write: Write): SiblingsReco
     actor,
     idHash: identity.idHash,
   });
-  return amended(KEY, record, { retried });
+  return withChanges(KEY, record, { retried });
 }
 
 function merged(...records: readonly SiblingsRecord[]): SiblingsRecord {

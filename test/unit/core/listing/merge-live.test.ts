@@ -55,12 +55,12 @@ function strongRecord(key: Key, { timestamp, actor, writeId }: Version): KvRecor
     expiresAt: timestamp === 1 ? 1 : undefined,
   };
   const accepted = ballotOf({ timestamp, actor });
-  const held = newLwwRecord(recordKey(BUCKET, key), version);
+  const registerValue = newLwwRecord(recordKey(BUCKET, key), version);
   return encodeStrong(recordKey(BUCKET, key), {
     intent: undefined,
     promised: accepted,
     accepted,
-    held,
+    registerValue,
   });
 }
 

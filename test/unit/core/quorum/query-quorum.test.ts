@@ -1,5 +1,5 @@
 // Before an lww write, the coordinator queries replicas for the key's newest timestamp. It wants
-// `needed` responses, but settles for the minimum (`least`) once `hurry()` signals that replicas are
+// `needed` responses, but settles for the minimum (`least`) once `noteLongDelay()` signals that replicas are
 // slow.
 
 import fc from "fast-check";
@@ -23,7 +23,7 @@ import {
 
 interface QueryScript extends RoundScript<TimestampQueryResponse> {
   readonly least: number;
-  /** The number of responses before `hurry` is called. If there are fewer, it is never called. */
+  /** The number of responses before `noteLongDelay` is called. If there are fewer, it is never called. */
   readonly hurryAfter: number;
 }
 
@@ -50,7 +50,7 @@ const anyRound: fc.Arbitrary<QueryScript> = roundOf(responseOf(queryResult)).cha
   }),
 );
 
-/** Requires `needed` responses, or only `least` after `hurry` or once `needed` is unreachable. */
+/** Requires `needed` responses, or only `least` after `noteLongDelay` or once `needed` is unreachable. */
 function naiveQueryVerdict(round: QueryScript, soFar: QueryScript["answers"]): Verdict {
   const strict = naiveVerdict(round, soFar);
   const hurried = soFar.length >= round.hurryAfter;
@@ -66,7 +66,7 @@ function replay(
   for (const soFar of prefixes(round.answers)) {
     const last = soFar.at(-1);
     if (last !== undefined) quorum.add(...last);
-    if (soFar.length === round.hurryAfter) quorum.hurry();
+    if (soFar.length === round.hurryAfter) quorum.noteLongDelay();
     check(quorum, soFar);
   }
 }
@@ -112,7 +112,7 @@ describe("the quorum of a write's timestamp query", () => {
   test("does not shrink for slow replicas if no minimum size is set", () => {
     forAll([anyRound], ({ replicas, needed, answers }) => {
       const quorum = new QueryQuorum({ replicas, needed });
-      quorum.hurry();
+      quorum.noteLongDelay();
       for (const response of answers) quorum.add(...response);
       expect(quorum.verdict()).toBe(naiveVerdict({ replicas, needed }, answers));
     });
@@ -123,7 +123,7 @@ describe("the quorum of a write's timestamp query", () => {
     const quorum = new QueryQuorum({ replicas, needed: 3, least: 1 });
     for (const node of replicas.slice(0, 1)) quorum.add(node, newestIs(7));
     expect(quorum.verdict()).toBe("pending");
-    quorum.hurry();
+    quorum.noteLongDelay();
     expect(quorum.verdict()).toBe("met");
     expect(quorum.newest).toBe(7);
   });

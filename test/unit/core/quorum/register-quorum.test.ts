@@ -26,8 +26,13 @@ function acceptedAt(ms: number, promisedMs = ms) {
   if (ballot === undefined || promised === undefined) throw new Error("expected two ballots");
   const content = { value: utf8(`v${ms}`), contentType: undefined, contentEncoding: undefined };
   const dot = { timestamp: timestampOfMs(ms), actor: ACTOR };
-  const held = newLwwRecord(KEY, { ...dot, writeId: "w" as never, content, expiresAt: undefined });
-  return encodeStrong(KEY, { intent: undefined, promised, accepted: ballot, held });
+  const registerValue = newLwwRecord(KEY, {
+    ...dot,
+    writeId: "w" as never,
+    content,
+    expiresAt: undefined,
+  });
+  return encodeStrong(KEY, { intent: undefined, promised, accepted: ballot, registerValue });
 }
 
 const clock = timestampOfMs(9);

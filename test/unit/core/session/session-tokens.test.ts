@@ -1,5 +1,5 @@
 // A session token is the signed state of a read-your-writes session: the versions that it has `seen`,
-// each with the number of replicas that may be `lacking` it.
+// each with the number of replicas that may be `staleReplicas` it.
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
@@ -17,12 +17,12 @@ import { forAll } from "../support/for-all.ts";
 
 const SESSION_INVALID = expect.objectContaining({ code: "session-invalid" });
 const tokens = new SessionTokens(["secret"]);
-const lacking = fc.nat(999);
+const staleReplicas = fc.nat(999);
 const seen: fc.Arbitrary<Seen> = fc.record({
   key: fc
     .bigInt({ min: 0n, max: 2n ** 64n - 1n })
     .map((n) => n.toString(16).padStart(16, "0") as Fingerprint),
-  lacking,
+  staleReplicas,
   timestamp,
   writer: fc.nat(2 ** 32 - 1),
 });
@@ -31,7 +31,7 @@ describe("a session token", () => {
   test("round-trips between nodes, even during a secret rotation, and fits in a header", () => {
     const states = fc.record({
       clock: timestamp,
-      lacking,
+      staleReplicas,
       seen: fc.array(seen, { maxLength: SEEN_MAX }),
     });
     forAll([states], (state) => {

@@ -96,7 +96,7 @@ describe("a read-your-writes session, which tracks a limited number of keys", ()
         }
         const hash = hashOf(key);
         // A read may use fewer replicas than this only if it finds the very version that the session has seen.
-        const quorum = Math.max(session.reachOf(hash), 2);
+        const quorum = Math.max(session.replicasToRead(hash), 2);
         let r = session.knowsVersionOf(hash) ? requestedQuorum : Math.max(requestedQuorum, quorum);
         let found = replicas.read(key, r);
         const recordFound = () =>
@@ -146,7 +146,7 @@ describe("a read-your-writes session, which tracks a limited number of keys", ()
     }
     // Every untracked key inherits the highest reach of the evicted keys.
     const unseen = hashOf(SEEN_MAX + 1);
-    expect([session.reachOf(hashOf(0)), session.reachOf(unseen)]).toEqual([3, 2]);
+    expect([session.replicasToRead(hashOf(0)), session.replicasToRead(unseen)]).toEqual([3, 2]);
   });
 
   test("when full, evicts the oldest key if that makes no read query more replicas", () => {
@@ -158,7 +158,7 @@ describe("a read-your-writes session, which tracks a limited number of keys", ()
     // therefore all stay tracked, with their reach of 2.
     const last = [1, 2, 3].map((key) => hashOf(SEEN_MAX + key));
     for (const [at, key] of last.entries()) session = session.afterRead(key, recordOf(at, 1), 1);
-    expect(last.map((key) => session.reachOf(key))).toEqual([2, 2, 2]);
+    expect(last.map((key) => session.replicasToRead(key))).toEqual([2, 2, 2]);
     expect(session.state.seen).toHaveLength(SEEN_MAX);
   });
 
@@ -166,19 +166,19 @@ describe("a read-your-writes session, which tracks a limited number of keys", ()
     const read = FRESH_SESSION.afterRead(hashOf(1), recordOf(1, 7), 1);
     const repeated = read.afterWrite(hashOf(1), recordOf(1, 5).version, 0);
     expect(repeated.hasSeen(hashOf(1), recordOf(1, 5))).toBe(false);
-    expect([repeated.reachOf(hashOf(1)), repeated.timestampOf(hashOf(1))]).toEqual([2, 7]);
+    expect([repeated.replicasToRead(hashOf(1)), repeated.timestampOf(hashOf(1))]).toEqual([2, 7]);
   });
 
   test("in siblings mode, reads enough replicas to see every one of its writes", () => {
-    // `afterWriteBeside` records a write that may have siblings. 2 replicas may lack this one, so a
+    // `afterNonSupersedingWrite` records a write that may have siblings. 2 replicas may lack this one, so a
     // read must query all 3.
-    const one = FRESH_SESSION.afterWriteBeside(hashOf(1), 2);
-    const both = one.afterWriteBeside(hashOf(1), 1);
-    expect([both.knowsVersionOf(hashOf(1)), both.reachOf(hashOf(1)), both.reach]).toEqual([
-      false,
-      3,
-      3,
-    ]);
-    expect(both.reachOf(hashOf(2))).toBe(1);
+    const one = FRESH_SESSION.afterNonSupersedingWrite(hashOf(1), 2);
+    const both = one.afterNonSupersedingWrite(hashOf(1), 1);
+    expect([
+      both.knowsVersionOf(hashOf(1)),
+      both.replicasToRead(hashOf(1)),
+      both.replicasToReadMax,
+    ]).toEqual([false, 3, 3]);
+    expect(both.replicasToRead(hashOf(2))).toBe(1);
   });
 });

@@ -192,12 +192,12 @@ describe("a counter's record with a deduplication window", () => {
   const content = contentOfCounter(-299, undefined);
   const version = { timestamp, actor, writeId: parseWriteId("w2"), content, expiresAt: undefined };
   const accepted = ballotOf(version);
-  const held = encodeRecord(key, version, EMPTY_BYTES);
+  const registerValue = encodeRecord(key, version, EMPTY_BYTES);
   const register = encodeStrong(key, {
     intent: undefined,
     promised: accepted,
     accepted,
-    held,
+    registerValue,
     window,
   });
 
@@ -220,7 +220,7 @@ describe("a counter's record with a deduplication window", () => {
       intent: undefined,
       promised: later,
       accepted,
-      held: undefined,
+      registerValue: undefined,
     });
     expect(promise(key, register, later)?.window).toEqual(window);
     expect(mergeStrong(key, register, empty).window).toEqual(window);

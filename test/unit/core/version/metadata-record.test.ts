@@ -45,7 +45,7 @@ const recordsOf = (value: string): Readonly<Record<KvRecord["mode"], KvRecord>> 
     intent: undefined,
     promised: ballotAfter(accepted),
     accepted,
-    held: lww(value),
+    registerValue: lww(value),
   }),
 });
 

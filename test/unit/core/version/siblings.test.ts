@@ -1,7 +1,7 @@
 // Siblings are tracked with dotted version vectors, as in Riak. A dot (actor id and timestamp) names
 // one version; a blind write is one without a causal context.
 
-// `seenBy` computes the causal context that a client gets back for its write.
+// `contextAfterWrite` computes the causal context that a client gets back for its write.
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { equalBytes, utf8 } from "../../../../src/core/encoding/bytes.ts";
@@ -23,7 +23,7 @@ import { recentOf } from "../../../../src/core/version/recent-writes.ts";
 import { decodeRecord, digestOf } from "../../../../src/core/version/record.ts";
 import { supersede, survivors } from "../../../../src/core/version/siblings/siblings.ts";
 import type { SiblingsRecord } from "../../../../src/core/version/siblings/siblings-record.ts";
-import { seenBy } from "../../../../src/core/version/siblings/successor.ts";
+import { contextAfterWrite } from "../../../../src/core/version/siblings/successor.ts";
 import type { Version } from "../../../../src/core/version/version.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
 import { withBitFlipped } from "../support/arbitraries.ts";
@@ -177,7 +177,7 @@ class Simulation {
     this.records[at] = record;
     this.#past.set(name, seen.past);
     this.events[at] = { names: new Set([...(this.events[at]?.names ?? []), name, ...seen.past]) };
-    const returnedContext = seenBy(versionOf({ actor, timestamp, name }), {
+    const returnedContext = contextAfterWrite(versionOf({ actor, timestamp, name }), {
       context: seen.context,
       before,
       record,
@@ -340,7 +340,11 @@ describe("siblings", () => {
     const onReplica1 = merge(first, second);
     const version = versionOf({ actor: actorOf(1), timestamp: 3, name: "blind" });
     const record = write(onReplica1, { replica: 1, timestamp: 3, name: "blind" });
-    const returnedContext = seenBy(version, { context: NOTHING_SEEN, before: onReplica1, record });
+    const returnedContext = contextAfterWrite(version, {
+      context: NOTHING_SEEN,
+      before: onReplica1,
+      record,
+    });
     expect(returnedContext).toEqual(NOTHING_SEEN);
     // Otherwise a replica with only the first version would drop it without having its successor.
     expect(
@@ -353,13 +357,13 @@ describe("siblings", () => {
     const version = versionOf({ actor: actorOf(1), timestamp: 2, name: "next" });
     const fields = { replica: 1, timestamp: 2, name: "next", context: first.context };
     const record = write(first, fields);
-    expect(seenBy(version, { context: first.context, before: first, record })).toEqual(
+    expect(contextAfterWrite(version, { context: first.context, before: first, record })).toEqual(
       record.context,
     );
     const concurrent = write(first, { ...fields, context: NOTHING_SEEN });
-    expect(seenBy(version, { context: NOTHING_SEEN, before: first, record: concurrent })).toEqual(
-      NOTHING_SEEN,
-    );
+    expect(
+      contextAfterWrite(version, { context: NOTHING_SEEN, before: first, record: concurrent }),
+    ).toEqual(NOTHING_SEEN);
   });
 
   test("the siblings that survive a write are those that its context does not cover", () => {

@@ -1,5 +1,5 @@
 // The CASPaxos acceptor state of one key: the `promised` ballot, the `accepted` ballot and the
-// accepted value (`held`).
+// accepted value (`registerValue`).
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
@@ -41,8 +41,14 @@ const register = fc.tuple(collidingBallot, collidingBallot).map(([a, b]) => {
   const { timestamp: at, actor } = dotOfBallot(accepted);
   const content = { value: utf8(accepted), contentType: undefined, contentEncoding: undefined };
   const writeId = parseWriteId("w");
-  const held = newLwwRecord(KEY, { timestamp: at, actor, writeId, content, expiresAt: undefined });
-  return encodeStrong(KEY, { intent: undefined, promised, accepted, held });
+  const registerValue = newLwwRecord(KEY, {
+    timestamp: at,
+    actor,
+    writeId,
+    content,
+    expiresAt: undefined,
+  });
+  return encodeStrong(KEY, { intent: undefined, promised, accepted, registerValue });
 });
 
 describe("Paxos ballots", () => {
@@ -63,12 +69,12 @@ describe("a key's Paxos acceptor state", () => {
     forAll(
       [ballot, ballot, fc.option(version, { nil: undefined }), fc.nat()],
       (a, b, fields, at) => {
-        const held = fields && newLwwRecord(KEY, fields);
-        const state = { promised: a > b ? a : b, accepted: a > b ? b : a, held };
+        const registerValue = fields && newLwwRecord(KEY, fields);
+        const state = { promised: a > b ? a : b, accepted: a > b ? b : a, registerValue };
         const { bytes } = encodeStrong(KEY, { ...state, intent: undefined });
         const record = decodeRecord(KEY, bytes);
         expect(record).toMatchObject({ mode: "strong", promised: state.promised });
-        expect(record).toMatchObject({ accepted: state.accepted, version: held?.version });
+        expect(record).toMatchObject({ accepted: state.accepted, version: registerValue?.version });
         const flipped = Uint8Array.from(bytes);
         flipped[at % bytes.length] = (flipped[at % bytes.length] ?? 0) ^ (1 << (at % 8));
         expect(decodeRecord(KEY, flipped).kind).toBe("damaged");
@@ -80,7 +86,7 @@ describe("a key's Paxos acceptor state", () => {
     const ones = ACTORS.map((actor) => ballotOf({ timestamp: 1 as HlcTimestamp, actor }));
     const [one = NO_BALLOT] = ones;
     expect(digestOf(promise(KEY, undefined, one))).toBe(NO_RECORD);
-    const state = { promised: one, accepted: one, held: undefined };
+    const state = { promised: one, accepted: one, registerValue: undefined };
     expect(digestOf(encodeStrong(KEY, { ...state, intent: undefined }))).toBe(NO_RECORD);
   });
 
@@ -93,7 +99,7 @@ describe("a key's Paxos acceptor state", () => {
         intent: undefined,
         promised: ballotAfter(b),
         accepted: b,
-        held: undefined,
+        registerValue: undefined,
       });
       const accepted = accept(promised, proposal);
       expect(accepted === undefined).toBe(b < a);
@@ -157,9 +163,9 @@ function chosenValues(seed: number): readonly (readonly string[])[] {
     const writeId = parseWriteId("w");
     const dotted = { timestamp: proposer.clock as HlcTimestamp, actor: proposer.actor };
     const fields = { ...dotted, writeId, content, expiresAt: undefined };
-    const held = encodeRecord(KEY, fields, new Uint8Array(0));
+    const registerValue = encodeRecord(KEY, fields, new Uint8Array(0));
     const promised = ballotAfter(accepted);
-    const proposal = encodeStrong(KEY, { intent: undefined, promised, accepted, held });
+    const proposal = encodeStrong(KEY, { intent: undefined, promised, accepted, registerValue });
     const votes = reachableAcceptors().filter((at) => {
       const record = accept(acceptors[at], proposal);
       if (record !== undefined) acceptors[at] = record;

@@ -206,11 +206,11 @@ describe("a lease of 10 s", () => {
       snapshot: {},
       changes: { k: "gone" },
     });
-    expect(b.node(1).register("k")?.held?.isDeleted).toBe(false);
+    expect(b.node(1).register("k")?.registerValue?.isDeleted).toBe(false);
 
     await sites.apply("b", { action: "promote", force: true });
     await sites.time.advance(12_000);
-    expect(b.node(1).register("k")?.held?.isDeleted).toBe(true);
+    expect(b.node(1).register("k")?.registerValue?.isDeleted).toBe(true);
   });
 
   test("that the target's fast clock hides still excludes others after a planned promotion", async () => {

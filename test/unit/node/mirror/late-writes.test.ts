@@ -169,7 +169,7 @@ test.each([
     const node = cluster.node(1);
     await cluster.run(node.put("k", "first"));
     if (older === "tombstone") await cluster.run(node.delete("k"));
-    const prepared = { held: node.register("k")?.held } as Prepared;
+    const prepared = { registerValue: node.register("k")?.registerValue } as Prepared;
     await cluster.run(node.put("k", "second"));
     const received = node.register("k") as StrongRecord;
     const batch = mirroredRegister(

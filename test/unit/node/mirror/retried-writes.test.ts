@@ -9,7 +9,7 @@ import { valuesAt, writeAt } from "./support.ts";
 import { hash64 } from "../../../../src/core/encoding/hash.ts";
 import { withMark } from "../../../../src/core/version/siblings/retried-writes.ts";
 import { Sibling } from "../../../../src/core/version/siblings/sibling.ts";
-import { amended } from "../../../../src/core/version/siblings/siblings.ts";
+import { withChanges } from "../../../../src/core/version/siblings/siblings.ts";
 import type { WriteIdHash } from "../../../../src/core/version/write-identity.ts";
 import { NO_TIMESTAMP } from "../../../../src/core/hlc.ts";
 import { assert } from "../../../../src/core/assert.ts";
@@ -88,7 +88,7 @@ test("a delete at the other site also removes the duplicate of a retried sibling
   a.kill();
   a.disk.overwrite(
     key,
-    amended(key, record, { entries: [...record.entries, duplicate], retried }).bytes,
+    withChanges(key, record, { entries: [...record.entries, duplicate], retried }).bytes,
   );
   await sites.a.run(a.start());
   await sites.a.run(a.put("k", "other"));

@@ -13,7 +13,7 @@ import {
   type SiblingsRecord,
 } from "../../../../src/core/version/siblings/siblings-record.ts";
 import { mergeSiblings, supersede } from "../../../../src/core/version/siblings/siblings.ts";
-import { newestKnown } from "../../../../src/core/version/siblings/successor.ts";
+import { highestTimestamp } from "../../../../src/core/version/siblings/successor.ts";
 import type { Version } from "../../../../src/core/version/version.ts";
 import type { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 
@@ -102,7 +102,7 @@ export class SiblingsModel {
     const version: Version = {
       timestamp: timestampAfter({
         own: clock,
-        newest: newestKnown(NO_TIMESTAMP, before.record, context),
+        newest: highestTimestamp(NO_TIMESTAMP, before.record, context),
       }),
       actor: `${siteId}${replica}`.padStart(24, "0") as ActorId,
       writeId: `write-${this.#now}` as WriteId,

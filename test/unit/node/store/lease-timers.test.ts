@@ -32,12 +32,12 @@ function leasedRecord(writeId: string, { key = KEY, kind = "requested" as LeaseK
     expiresAt: 2,
     lease: leaseOf(identity, 5_000, kind),
   };
-  const held = encodeRecord(key, version, EMPTY_BYTES);
+  const registerValue = encodeRecord(key, version, EMPTY_BYTES);
   return encodeStrong(key, {
     intent: undefined,
     promised: ballotOf(dot),
     accepted: ballotOf(dot),
-    held,
+    registerValue,
   });
 }
 
@@ -136,7 +136,7 @@ test("a version with a lease has a stable encoding on disk and in a Paxos promis
     "027731" +
     "00";
   // The last 8 digits are the checksum.
-  expect(hex(record.held?.bytes ?? EMPTY_BYTES).slice(0, -8)).toBe(stored);
+  expect(hex(record.registerValue?.bytes ?? EMPTY_BYTES).slice(0, -8)).toBe(stored);
   expect(recordOf(KEY, record.bytes).versions[0]?.lease).toEqual({
     id: "438015a2618b2dbd",
     ms: 5_000,

@@ -8,7 +8,7 @@ import { recentOf } from "../../../../src/core/version/recent-writes.ts";
 import { clientContext } from "../../../../src/core/version/siblings/client-context.ts";
 import type { SiblingsRecord } from "../../../../src/core/version/siblings/siblings-record.ts";
 import {
-  amended,
+  withChanges,
   mergeSiblings,
   supersede,
 } from "../../../../src/core/version/siblings/siblings.ts";
@@ -19,7 +19,7 @@ import {
   staleSiblings,
   withOmitted,
 } from "../../../../src/core/version/stale-siblings.ts";
-import { seenBy } from "../../../../src/core/version/siblings/successor.ts";
+import { contextAfterWrite } from "../../../../src/core/version/siblings/successor.ts";
 import { writeIdentity } from "../../../../src/core/version/write-identity.ts";
 import type { SeededRng } from "../../../../src/simulation/adapters/seeded-rng.ts";
 import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
@@ -200,9 +200,14 @@ export class SiblingsModel {
     });
     if (!this.#has("an entry's age counts from when it was superseded")) {
       const entries = record.entries.map((entry) => ({ ...entry, supersededAt: entry.discarded }));
-      record = amended(KEY, record, { entries });
+      record = withChanges(KEY, record, { entries });
     }
-    const next = seenBy(version, { context, before, record, watermark: this.#watermark(site) });
+    const next = contextAfterWrite(version, {
+      context,
+      before,
+      record,
+      watermark: this.#watermark(site),
+    });
     const acknowledge = (): void => {
       if (content !== undefined) site.written.add(writeId);
       for (const id of seen) for (const set of [this.#superseded, site.gone]) set.add(id);
@@ -341,7 +346,7 @@ export class SiblingsModel {
     if (peer === undefined) return;
     let record = this.#readRecord(peer);
     if (record?.prunedUpTo !== undefined && this.#has("a record's watermark stays at its site"))
-      record = amended(KEY, record, { prunedUpTo: NO_TIMESTAMP });
+      record = withChanges(KEY, record, { prunedUpTo: NO_TIMESTAMP });
     site.pages.push({ record, watermark: peer.watermark });
     if (!isDelayed) this.#apply(site, site.pages.length - 1, isRepeated);
   }
