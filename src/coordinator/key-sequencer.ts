@@ -10,8 +10,6 @@ export interface SequencerPlan extends ForwardPlan {
   readonly properties: BucketProperties;
   /** The version of the cluster configuration from which this plan's bucket and replicas were taken. */
   readonly configVersion: number;
-  /** Whether the coordinator can decode a response with `effects`. */
-  readonly withEffects?: boolean;
 }
 
 export function notSequenced(plan: ForwardPlan, why: string): KvError {

@@ -327,7 +327,7 @@ function createDamageRepair(
 function createConvergence(
   { id }: MaintenanceOptions,
   { clock, configManager, ownership, store, telemetry }: MaintenanceModules,
-  { scrub, treeExchange }: Pick<Maintenance, "scrub" | "treeExchange">,
+  { treeExchange }: Pick<Maintenance, "treeExchange">,
 ): LocalConvergence {
   const knownGap = (): string | undefined => {
     if (!ownership.resync.isFullyInSync) return "it is resyncing";
@@ -337,8 +337,7 @@ function createConvergence(
       return "it has missed writes, and has too little disk space to fetch them";
     return store.quarantine.isEmpty ? undefined : "it has corrupt records in quarantine";
   };
-  const startScrub = (): void => scrub.requestPass();
-  return new LocalConvergence({ self: id, clock, knownGap, startScrub, telemetry, treeExchange });
+  return new LocalConvergence({ self: id, clock, knownGap, telemetry, treeExchange });
 }
 
 function createUsageCounter(

@@ -22,10 +22,10 @@ export interface ConvergenceView {
 export interface PeerConvergence {
   readonly id: NodeId;
   /**
-   * Of the last exchange. `unsupported`: the peer's release has no trees. `incomplete`: one side was resyncing or
-   * building trees, or a request or a repair failed.
+   * Of the last exchange. `incomplete`: one side was resyncing or building trees,
+   * or a request or a repair failed.
    */
-  readonly result: "unknown" | "verified" | "unreachable" | "unsupported" | "incomplete";
+  readonly result: "unknown" | "verified" | "unreachable" | "incomplete";
   /** This member has everything that the peer had at this time, in Unix milliseconds. */
   readonly verifiedAtMs: number | undefined;
 }

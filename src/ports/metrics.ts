@@ -200,7 +200,7 @@ export const METRICS = {
   treeExchanges: {
     kind: "counter",
     name: "kv_tree_exchanges_total",
-    help: "Merkle-tree exchanges with a peer, by result: verified, incomplete, unreachable, or unsupported (the peer runs an earlier release)",
+    help: "Merkle-tree exchanges with a peer, by result: verified, incomplete or unreachable",
     labels: ["result"],
   },
   treeMismatches: {

@@ -1,4 +1,3 @@
-import type { KnownFeature } from "../core/releases/features.ts";
 import type { NodeId } from "../core/ids.ts";
 import type { PeerHandler } from "./peer-handler.ts";
 
@@ -10,8 +9,6 @@ export interface Replicas {
   /** The coordinating node. It is not necessarily a replica of a given key. */
   readonly self: NodeId;
   of(node: NodeId): PeerHandler;
-  /** Whether the node understands messages of this feature. Always true for this node. */
-  knows(node: NodeId, feature: KnownFeature): boolean;
   /** If false, a request to the node would fail immediately, without being sent. */
   isConnected(node: NodeId): boolean;
   /** Whether the node is likely to respond quickly. A wrong guess costs time, never correctness. */

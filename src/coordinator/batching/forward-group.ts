@@ -31,7 +31,7 @@ export async function forwardGroup(
   modules: ProtocolModules,
 ): Promise<void> {
   const { deadline } = run;
-  const { replicas, sequencers } = modules;
+  const { sequencers } = modules;
   const { forwarding } = PROTOCOLS[first.target.properties.mode];
   assert(forwarding !== undefined, "the bucket's mode forwards groups");
   const bySequencer = new Map<NodeId, SequencerWrites>();
@@ -44,7 +44,7 @@ export async function forwardGroup(
       run.runAsSingle(key);
       continue;
     }
-    const request = sequencerRequestOf(plan, sequencer, replicas);
+    const request = sequencerRequestOf(plan);
     let writes = bySequencer.get(sequencer);
     if (writes === undefined) bySequencer.set(sequencer, (writes = new SequencerWrites(sequencer)));
     writes.items.push({ key, operation, plan, request, quorum: new SequencerQuorum() });

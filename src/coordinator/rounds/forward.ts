@@ -8,7 +8,6 @@ import {
 } from "../../core/messages/sequencer.ts";
 import { SequencerQuorum } from "../../core/quorum/sequencer-quorum.ts";
 import type { WriteEffects } from "../../core/version/update.ts";
-import type { Replicas } from "../../ports/replicas.ts";
 import type { Sequencers } from "../../ports/sequencer.ts";
 import { when, writeFailure, type WritePlan, type Written } from "./replicate.ts";
 import { Round, type RoundEnd, type RoundModules } from "./round.ts";
@@ -96,7 +95,7 @@ async function forwardTo(
   modules: ForwardModules,
 ): Promise<Attempt> {
   const { deadline } = plan;
-  const request = sequencerRequestOf(plan, replica, modules.replicas);
+  const request = sequencerRequestOf(plan);
   const sequencer = modules.sequencers.of(replica);
   const quorum = new SequencerQuorum();
   const round = new Round<SequencerResponse>(
@@ -119,15 +118,10 @@ async function forwardTo(
   return attemptOf(plan, quorum, await round.run(), round);
 }
 
-export function sequencerRequestOf(
-  plan: ForwardPlan,
-  replica: NodeId,
-  replicas: Pick<Replicas, "knows">,
-): SequencerRequest {
+export function sequencerRequestOf(plan: ForwardPlan): SequencerRequest {
   const { key, identity, content, ttlSeconds, durability } = plan;
   const w = plan.usesBucketW === true ? USUAL_W : plan.w;
   const { intent, context, condition, update, sentAfter, isRetry, mustNotGrow, step } = plan;
-  const withEffects = update !== undefined || replicas.knows(replica, "write-effects");
   return {
     intent,
     key,
@@ -139,7 +133,7 @@ export function sequencerRequestOf(
     context,
     condition,
     update,
-    withEffects,
+    withEffects: true,
     sentAfter,
     isRetry,
     mustNotGrow,

@@ -19,7 +19,6 @@ import { isMet, namesVersion } from "../../core/version/strong/condition.ts";
 import { encodeStrong, type StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { WriteEffects } from "../../core/version/update.ts";
 import type { Version } from "../../core/version/version.ts";
-import type { SequencerPlan } from "../key-sequencer.ts";
 import { versionOf, type AssignedTimestamp } from "../rounds/assign-timestamp.ts";
 import type { ForwardPlan } from "../rounds/forward.ts";
 import { writeFailure } from "../rounds/replicate.ts";
@@ -47,7 +46,7 @@ type Outcome =
   | { readonly kind: "failed"; readonly error: KvError };
 
 interface Member extends BatchMember {
-  readonly plan: ForwardPlan & Pick<SequencerPlan, "withEffects">;
+  readonly plan: ForwardPlan;
   /** Its outcome if the latest round is decided; undefined for a read, and before the first round. */
   outcome: Outcome | undefined;
 }
@@ -141,7 +140,7 @@ export class WriteBatch implements OperationBatch {
       }
       if (outcome.kind === "failed" || outcome.kind === "locked") return outcome;
       if (outcome.kind === "known") this.#modules.telemetry.metrics.knownWrites.with().add();
-      const effects = plan.withEffects === true ? outcome.effects : undefined;
+      const { effects } = outcome;
       const { timestamp } = outcome;
       return { kind: "written", timestamp, acked, context: NOTHING_SEEN, effects };
     });

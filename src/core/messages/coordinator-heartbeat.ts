@@ -8,7 +8,7 @@ export interface CoordinatorHeartbeatMessage {
   readonly configVersion: number;
   /** The node has stopped coordinating requests. */
   readonly isLeaving: boolean;
-  /** The oldest layout epoch that its operations still use. Only for members with the feature `drain-reports`. */
+  /** The oldest layout epoch that its operations still use. A leaving node omits it. */
   readonly oldestEpoch?: number | undefined;
 }
 

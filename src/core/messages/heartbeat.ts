@@ -85,7 +85,7 @@ export interface HeartbeatResponse {
   /** Requests a status report from the sender of the heartbeat. */
   readonly wantsReport?: boolean | undefined;
   readonly watermark: WatermarkState;
-  /** Only from and to peers with the feature `drain-reports`. */
+  /** Every supported release sends it. */
   readonly drain?: DrainReport | undefined;
   /** Its monotonic clock at the time of the response. Only with `drain`, and with the feature `heartbeat-clock`. */
   readonly now?: number | undefined;

@@ -36,7 +36,7 @@ export interface GroupWrite {
   readonly isMirrored?: boolean | undefined;
 }
 
-/** One request for several keys: their number, then the fields of each. Only for peers with the feature `key-groups`. */
+/** One request for several keys: their number, then the fields of each. */
 export type GroupRequest =
   | { readonly kind: "read-many" | "digest-many"; readonly keys: readonly RecordKey[] }
   | { readonly kind: "timestamp-many"; readonly queries: readonly TimestampQuery[] }

@@ -47,8 +47,8 @@ export interface SequencerRequest {
   /** Of writes to strong buckets only. Needs `withEffects`. */
   readonly update?: Update | undefined;
   /**
-   * Whether both nodes have the feature `write-effects`. Otherwise the TTL is rounded up to whole seconds on the wire,
-   * and the response must have no `effects`.
+   * Selects the current layout of the message, which every supported release sends. The original layout is still
+   * decoded: it has the TTL in whole seconds, no update and no step.
    */
   readonly withEffects?: boolean;
   /** Of client writes only, with the feature `attempts`: the client sent this attempt later, by the sequencer's clock. */

@@ -4,7 +4,7 @@ import { withoutPatch } from "./release.ts";
 /**
  * When a feature may be used. `known`: with every peer that advertises it. `final`: only once the upgrade to its
  * release is finalised, because it persists data that a rolled-back node could not read. `always`: every
- * supported peer has it, but it must stay advertised, because releases up to 0.6.0 check for it.
+ * supported peer has it, but it must stay advertised, because release 0.7.0 checks for some of these.
  */
 type Moment = "always" | "known" | "final";
 
@@ -28,29 +28,29 @@ export const FEATURES = {
   /** Status reports that one node relays for another: `messages/report.ts`. */
   reports: { since: "0.5.0", sent: "always" },
   /** A request may start with a trace context: `Envelope` in `messages/request.ts`. */
-  traces: { since: "0.6.0", sent: "known" },
+  traces: { since: "0.6.0", sent: "always" },
   /** The trace context of a request may include a `tracestate`. */
-  "trace-state": { since: "0.7.0", sent: "known" },
+  "trace-state": { since: "0.7.0", sent: "always" },
   /** Heartbeats report the oldest layout that operations still use: `DrainReport` in `messages/heartbeat.ts`. */
-  "drain-reports": { since: "0.6.0", sent: "known" },
+  "drain-reports": { since: "0.6.0", sent: "always" },
   /** Requests for the number of keys and bytes that a member stores: `usage/usage.ts`. */
-  usage: { since: "0.6.0", sent: "known" },
+  usage: { since: "0.6.0", sent: "always" },
   /** Requests to report whether a member is behind, and to start a repair: `convergence.ts`. */
-  convergence: { since: "0.7.0", sent: "known" },
+  convergence: { since: "0.7.0", sent: "always" },
   /** Listings that include the size of each record's values: `withSizes` in `messages/list.ts`. */
-  "list-sizes": { since: "0.6.0", sent: "known" },
+  "list-sizes": { since: "0.6.0", sent: "always" },
   /** Reads, timestamp queries and writes of several keys in one request: `messages/key-group.ts`. */
-  "key-groups": { since: "0.6.0", sent: "known" },
+  "key-groups": { since: "0.6.0", sent: "always" },
   /** Forwarded writes, prepares and accepts of several keys in one request: `StrongGroupRequest` in `messages/request.ts`. */
-  "strong-groups": { since: "0.7.0", sent: "known" },
+  "strong-groups": { since: "0.7.0", sent: "always" },
   /** Merkle-tree exchanges: `messages/tree.ts`. Earlier releases ignore the stored trees. */
-  "merkle-trees": { since: "0.7.0", sent: "known" },
+  "merkle-trees": { since: "0.7.0", sent: "always" },
   /** Listings that include small records in full: `withValues` in `messages/list.ts`. */
-  "list-values": { since: "0.6.0", sent: "known" },
+  "list-values": { since: "0.6.0", sent: "always" },
   /** Listings that report how many records they read: `withWork` in `messages/list.ts`. */
   "list-work": { since: "0.8.0", sent: "known" },
   /** Forwarded writes with a TTL in milliseconds, whose results include their effects: `messages/sequencer.ts`. */
-  "write-effects": { since: "0.6.0", sent: "known" },
+  "write-effects": { since: "0.6.0", sent: "always" },
   /**
    * Touches and increments: `version/update.ts`. Every replica must be able to propose them, and to read
    * a register with a write-id window (`MODE_COUNTER`).
@@ -59,7 +59,7 @@ export const FEATURES = {
   /** A `strong` version with a TTL records its length, and promises report what is left: `version/strong/lease.ts`. */
   leases: { since: "0.6.0", sent: "final" },
   /** Scans with a hint, whose responses may omit the page and report client load: `messages/scan.ts`. */
-  "scan-digests": { since: "0.7.0", sent: "known" },
+  "scan-digests": { since: "0.7.0", sent: "always" },
   /** Scans of a partition that is out of sync or corrupt: `isPartial` in `messages/scan.ts`. */
   "partial-scans": { since: "0.8.0", sent: "known" },
   /** The refusal `data-lost`: `response.ts`. Earlier releases get `resynchronising` instead. */

@@ -1,7 +1,7 @@
 /** The release assumed for a peer that sends no node info. */
 export const SILENT_RELEASE = "0.1.0";
 /** Peers on earlier releases are rejected. Their data directories remain readable. */
-export const PEER_RELEASE_MIN = "0.5.0";
+export const PEER_RELEASE_MIN = "0.7.0";
 
 /** Whether a release came before another one: major, minor and patch number, in this order. */
 export function isEarlier(release: string, than: string): boolean {

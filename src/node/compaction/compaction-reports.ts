@@ -16,8 +16,7 @@ export async function collectCompaction(
     {
       request: { kind: "gc", action },
       timeoutMs,
-      feature: "compaction",
-      ability: "compact on request",
+      requires: { feature: "compaction", ability: "compact on request" },
       own: local && (() => local.handle(action)),
       missing: (node, problem) => ({ node, problem, compaction: null }),
     },

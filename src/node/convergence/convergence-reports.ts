@@ -15,14 +15,11 @@ export async function collectConvergence(
     {
       request: { kind: "convergence", action },
       timeoutMs,
-      feature: "convergence",
-      ability: "report or start repairs",
       own: local && (() => local.handle(action)),
-      missing: (node, reason, cause) => ({
+      missing: (node, reason) => ({
         node,
         state: "unknown",
         reason,
-        ...cause,
         verifiedAgoMs: null,
         repair: null,
       }),

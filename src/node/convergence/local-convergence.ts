@@ -11,7 +11,6 @@ import type { TreeExchange } from "../repair/tree-exchange.ts";
 const NOT_VERIFIED = {
   unknown: "not compared yet",
   unreachable: "unreachable",
-  unsupported: "earlier release",
   incomplete: "comparison incomplete",
 } as const;
 
@@ -20,7 +19,6 @@ interface LocalConvergenceModules {
   readonly clock: Clock;
   /** Why this member lacks data that a comparison of trees does not cover; undefined if it lacks none. */
   readonly knownGap: () => string | undefined;
-  readonly startScrub: () => void;
   readonly telemetry: Telemetry;
   readonly treeExchange: Pick<TreeExchange, "runNow" | "view">;
 }
@@ -70,10 +68,8 @@ export class LocalConvergence {
   }
 
   #startRepair(): void {
-    const { startScrub, telemetry, treeExchange } = this.#modules;
+    const { telemetry, treeExchange } = this.#modules;
     telemetry.log.info({}, "an operator requested a repair");
-    // Only the scrub reaches a peer without Merkle trees.
-    if (treeExchange.view.peers.some(({ result }) => result === "unsupported")) startScrub();
     this.#repairedBeforeRequest = treeExchange.view.repairedKeysTotal;
     this.#requestedRound = treeExchange.runNow();
   }

@@ -1,7 +1,6 @@
 import type { RunningOperations } from "../../coordinator/admission/running-operations.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { PeerRequest } from "../../core/messages/request.ts";
-import { isKnownTo } from "../../core/releases/features.ts";
 import { requestPeer } from "../request-peer.ts";
 import { HeartbeatSender, type HeartbeatSenderModules } from "./heartbeat-sender.ts";
 
@@ -26,9 +25,8 @@ export class CoordinatorHeartbeat {
     this.#modules = modules;
     this.#sender = new HeartbeatSender(options, {
       ...modules,
-      question: (peer) => {
-        const isKnown = isKnownTo(modules.membership.nodeInfoOf(peer), "drain-reports");
-        const oldestEpoch = isKnown ? modules.running.oldestEpoch : undefined;
+      question: () => {
+        const { oldestEpoch } = modules.running;
         const configVersion = modules.clusterConfig().version;
         const heartbeat = { from: options.id, configVersion, isLeaving: false, oldestEpoch };
         return { kind: "coordinator-heartbeat", heartbeat };

@@ -1,5 +1,4 @@
 import type { RunningOperations } from "../../coordinator/admission/running-operations.ts";
-import { isKnownTo, type KnownFeature } from "../../core/releases/features.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { RecordKey } from "../../core/record-key.ts";
@@ -57,10 +56,6 @@ export class MemberReplicas implements Replicas {
       this.#remotes.set(node, remote);
     }
     return remote;
-  }
-
-  knows(node: NodeId, feature: KnownFeature): boolean {
-    return node === this.self || isKnownTo(this.#modules.membership.nodeInfoOf(node), feature);
   }
 
   isConnected(node: NodeId): boolean {

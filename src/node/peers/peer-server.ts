@@ -381,9 +381,8 @@ function knownTo<T>({ nodeInfo }: Requester, result: ReplicaResponse<T>): Replic
 }
 
 function sendState({ nodeInfo, send }: Requester, state: HeartbeatResponse): void {
-  const drain = isKnownTo(nodeInfo, "drain-reports") ? state.drain : undefined;
   const now = isKnownTo(nodeInfo, "heartbeat-clock") ? state.now : undefined;
-  send((writer) => encodeHeartbeatResponse(writer, { ...state, drain, now }));
+  send((writer) => encodeHeartbeatResponse(writer, { ...state, now }));
 }
 
 function refuse(to: Requester, reason: Refusal): void {

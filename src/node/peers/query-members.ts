@@ -22,17 +22,16 @@ export interface QueryMembersModules {
 interface MemberQuery<T> {
   readonly request: PeerRequest;
   readonly timeoutMs: number | undefined;
-  readonly feature: KnownFeature;
-  /** What a release without the feature does not do. */
-  readonly ability: string;
+  /** Set if the previous release lacks the request. `ability` completes the sentence "its release does not …". */
+  readonly requires?: { readonly feature: KnownFeature; readonly ability: string };
   /** undefined on a coordinator-only node. */
   readonly own: (() => T) | undefined;
-  readonly missing: (node: NodeId, reason: string, cause?: { readonly unsupported: true }) => T;
+  readonly missing: (node: NodeId, reason: string) => T;
 }
 
 /** Sends an operator's request to all members, and collects their JSON responses. */
 export function queryMembers<T>(
-  { ability, feature, missing, own, request, timeoutMs }: MemberQuery<T>,
+  { missing, own, request, requires, timeoutMs }: MemberQuery<T>,
   { clock, clusterConfig, membership, self }: QueryMembersModules,
 ): Promise<readonly T[]> {
   const deadline = clock.now() + Math.min(timeoutMs ?? Infinity, RESPONSE_MS_MAX);
@@ -40,10 +39,8 @@ export function queryMembers<T>(
     if (peer === self && own !== undefined) return own();
     const { release } = membership.view(peer);
     if (release === undefined) return missing(peer, "it is unreachable");
-    if (!isKnownTo(membership.nodeInfoOf(peer), feature))
-      return missing(peer, `it runs release ${release}, which does not ${ability}`, {
-        unsupported: true,
-      });
+    if (requires !== undefined && !isKnownTo(membership.nodeInfoOf(peer), requires.feature))
+      return missing(peer, `it runs release ${release}, which does not ${requires.ability}`);
     const response = await requestPeer({ peer, request, deadline }, decodeReportResponse, {
       clock,
       clusterConfig,

@@ -1,7 +1,5 @@
 import type { RunningOperations } from "../../coordinator/admission/running-operations.ts";
-import { sequenceEach } from "../../coordinator/sequencing/sequence-each.ts";
 import {
-  gather,
   responseAt,
   type ReplicaResponse,
   type OnGroupResponse,
@@ -46,8 +44,7 @@ import type { Vote } from "../../core/messages/vote.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Sequencer } from "../../ports/sequencer.ts";
-import { requestVote, type PeerHandler, type ReplicaWrite } from "../../ports/peer-handler.ts";
-import type { TraceContext } from "../../core/trace-context.ts";
+import type { PeerHandler, ReplicaWrite } from "../../ports/peer-handler.ts";
 import type { Span } from "../../ports/tracing.ts";
 import { responseOf } from "../request-peer.ts";
 import type { Membership } from "../membership/membership.ts";
@@ -133,14 +130,12 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     );
   }
 
-  /** An older peer would return records of any size, so it is queried only for digests. */
   readMany(
     keys: readonly RecordKey[],
     deadline: Instant,
     onResponse: OnGroupResponse<ReadResponse | DigestResponse>,
     span?: Span,
   ): void {
-    if (!this.#knowsGroups) return this.digestMany(keys, deadline, onResponse, span);
     const decode = (payload: Uint8Array) =>
       decodeGroupResponse(payload, keys, decodeRecordOrDigest);
     this.#query({ kind: "read-many", keys }, deadline, decode, onResponse, span);
@@ -152,9 +147,6 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnGroupResponse<DigestResponse>,
     span?: Span,
   ): void {
-    if (!this.#knowsGroups) {
-      return gather(keys, (key, onKey) => this.digest(key, deadline, onKey, span), onResponse);
-    }
     const decode = (payload: Uint8Array) =>
       decodeGroupResponse(payload, keys, decodeDigestResponse);
     this.#query({ kind: "digest-many", keys }, deadline, decode, onResponse, span);
@@ -166,13 +158,6 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnGroupResponse<TimestampQueryResponse>,
     span?: Span,
   ): void {
-    if (!this.#knowsGroups) {
-      return gather(
-        queries,
-        (query, onKey) => this.queryTimestamp(query, deadline, onKey, span),
-        onResponse,
-      );
-    }
     const decode = (payload: Uint8Array) =>
       decodeGroupResponse(payload, queries, decodeTimestampQueryResponse);
     this.#query({ kind: "timestamp-many", queries }, deadline, decode, onResponse, span);
@@ -184,14 +169,6 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnGroupResponse<"applied">,
     span?: Span,
   ): void {
-    if (!this.#knowsGroups && isMirrored !== true) {
-      return gather(
-        writes,
-        ({ key, record }, onKey) =>
-          this.write({ key, record, durability, purpose: "client" }, deadline, onKey, span),
-        onResponse,
-      );
-    }
     const decode = (payload: Uint8Array) =>
       decodeGroupResponse(payload, writes, decodeWriteResponse);
     const reportingMisses: OnGroupResponse<"applied"> = (response) => {
@@ -207,11 +184,6 @@ export class RemoteReplica implements PeerHandler, Sequencer {
       reportingMisses,
       span,
     );
-  }
-
-  /** Checked for each request, because the peer may be rolled back between two phases. Others get one request per key. */
-  get #knowsGroups(): boolean {
-    return isKnownTo(this.#modules.membership.nodeInfoOf(this.#node), "key-groups");
   }
 
   sequence(
@@ -231,9 +203,6 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnGroupResponse<SequencerResponse>,
     span?: Span,
   ): void {
-    if (!this.#knowsStrongGroups) {
-      return sequenceEach(this, { requests, deadline, span }, this.#modules.clock, onResponse);
-    }
     const decode = (payload: Uint8Array) =>
       decodeGroupResponse(payload, requests, (own, { key }) => decodeSequencerResponse(own, key));
     this.#query(
@@ -258,13 +227,6 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnGroupResponse<Vote>,
     span?: Span,
   ): void {
-    if (!this.#knowsStrongGroups) {
-      return gather(
-        requests,
-        (request, onKey) => requestVote(this, request, deadline, onKey, span),
-        onResponse,
-      );
-    }
     const decode = (payload: Uint8Array) =>
       decodeGroupResponse(payload, requests, (own, { key }) => decodeVoteResponse(own, key));
     const reportingMisses: OnGroupResponse<Vote> = (response) => {
@@ -274,10 +236,6 @@ export class RemoteReplica implements PeerHandler, Sequencer {
       onResponse(response);
     };
     this.#query({ kind: "vote-many", requests }, deadline, decode, reportingMisses, span);
-  }
-
-  get #knowsStrongGroups(): boolean {
-    return isKnownTo(this.#modules.membership.nodeInfoOf(this.#node), "strong-groups");
   }
 
   #notingStop<T>(onResponse: OnResponse<T>): OnResponse<T> {
@@ -321,10 +279,8 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     span?: Span,
   ): void {
     const peer = this.#modules.membership.nodeInfoOf(this.#node);
-    const withSizes = request.withSizes && isKnownTo(peer, "list-sizes");
-    const withValues = request.withValues && isKnownTo(peer, "list-values");
     const withWork = request.withWork && isKnownTo(peer, "list-work");
-    const list = { ...request, withSizes, withValues, withWork };
+    const list = { ...request, withWork };
     const decode = (payload: Uint8Array) => decodeListResponse(payload, list);
     this.#query({ kind: "list", list }, deadline, decode, onResponse, span);
   }
@@ -371,8 +327,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     const { clock, clusterConfig, membership, running } = this.#modules;
     const remainingMs = deadline - clock.now();
     if (remainingMs <= 0) return onResponse({ kind: "refused", reason: "expired" });
-    const trace = span && this.#traceOf(span);
-    const envelope = envelopeOf(clusterConfig(), remainingMs, trace, running.drainedRemovals);
+    const envelope = envelopeOf(clusterConfig(), remainingMs, span, running.drainedRemovals);
     membership.transport.send(this.#node, {
       deadline,
       waitsFor: thresholdsFor(request),
@@ -380,13 +335,6 @@ export class RemoteReplica implements PeerHandler, Sequencer {
       encode: (writer) => encodeRequest(writer, envelope, request),
       onReply: (reply) => onResponse(responseOf(reply, decode)),
     });
-  }
-
-  /** As much of the span's context as the peer can decode. */
-  #traceOf(span: Span): TraceContext | undefined {
-    const peer = this.#modules.membership.nodeInfoOf(this.#node);
-    if (isKnownTo(peer, "trace-state")) return span;
-    return isKnownTo(peer, "traces") ? { traceId: span.traceId, spanId: span.spanId } : undefined;
   }
 }
 

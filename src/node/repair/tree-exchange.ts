@@ -144,8 +144,7 @@ export class TreeExchange extends Worker {
 
   /** Reports to a peer that it may have missed writes. @returns whether it will pull them. */
   async notifyBehind(peer: NodeId): Promise<boolean> {
-    if (!this.#modules.replicas.knows(peer, "merkle-trees") || this.#state === "building")
-      return false;
+    if (!this.#modules.replicas.isConnected(peer) || this.#state === "building") return false;
     return (await this.#send(peer, { kind: "behind" })).kind === "ok";
   }
 
@@ -205,8 +204,7 @@ export class TreeExchange extends Worker {
     const everyMs = Math.max(EVERY_MS_MIN, this.#options.antiEntropyEveryMs);
     // A peer that is not connected triggers a round when it returns.
     const needsRetry = this.view.peers.some(
-      ({ id, result }) =>
-        result !== "verified" && result !== "unsupported" && this.#modules.replicas.isConnected(id),
+      ({ id, result }) => result !== "verified" && this.#modules.replicas.isConnected(id),
     );
     this.#isUrgent &&= needsRetry || this.#isWoken;
     const delayMs = needsRetry ? this.#retryMs : everyMs;
@@ -241,7 +239,6 @@ export class TreeExchange extends Worker {
   async #exchange(peer: NodeId, begunAtMs: number): Promise<PeerConvergence["result"]> {
     const { replicas, self, store } = this.#modules;
     if (!replicas.isPrompt(peer)) return "unreachable";
-    if (!replicas.knows(peer, "merkle-trees")) return "unsupported";
     const isGaining = this.#isGaining();
     this.#awaitsRebalance ||= isGaining;
     let isAbandoned = false;

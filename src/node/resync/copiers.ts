@@ -35,10 +35,9 @@ export class Copiers {
       ...modules,
       scan: (peer, scan, deadline) => {
         const info = modules.nodeInfoOf(peer);
-        const hint = isKnownTo(info, "scan-digests") ? scan.hint : undefined;
         const isPartial = scan.isPartial === true && isKnownTo(info, "partial-scans");
         return requestPeer(
-          { peer, request: { kind: "scan", scan: { ...scan, hint, isPartial } }, deadline },
+          { peer, request: { kind: "scan", scan: { ...scan, isPartial } }, deadline },
           // Copy once for all records, because the payload may be a view into a larger buffer.
           (payload) => decodeScanResponse(copyUnpooled(payload)),
           modules,

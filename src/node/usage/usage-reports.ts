@@ -3,7 +3,6 @@ import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { Report } from "../../core/messages/report.ts";
 import { decodeReportResponse } from "../../core/messages/response.ts";
-import { isKnownTo } from "../../core/releases/features.ts";
 import { reasonText, type ReplicaResponse } from "../../core/response.ts";
 import type { UsageResponse } from "../../core/usage/cluster-usage.ts";
 import type { MemberUsage } from "../../core/usage/usage.ts";
@@ -29,7 +28,7 @@ interface UsageReportsModules {
   readonly self: NodeId;
   readonly clock: Clock;
   readonly clusterConfig: () => ClusterConfig;
-  readonly membership: Pick<Membership, "nodeInfoOf" | "transport" | "view">;
+  readonly membership: Pick<Membership, "transport" | "view">;
   /** undefined on a coordinator-only node. */
   readonly counter?: Pick<UsageCounter, "delayMs" | "latest"> | undefined;
 }
@@ -95,11 +94,7 @@ export class UsageReports {
 
   async #request(node: NodeId, deadline: Instant): Promise<CountState | { reason: string }> {
     const { clock, clusterConfig, membership } = this.#modules;
-    const { release } = membership.view(node);
-    if (release === undefined) return { reason: "it is unreachable" };
-    if (!isKnownTo(membership.nodeInfoOf(node), "usage")) {
-      return { reason: `it runs release ${release}, which does not count its keys` };
-    }
+    if (membership.view(node).release === undefined) return { reason: "it is unreachable" };
     const response = await requestPeer(
       { peer: node, request: { kind: "usage" }, deadline },
       decodeReportResponse,

@@ -70,18 +70,15 @@ describe.skipIf(!canRun)("the documented rolling restart of a Helm release", () 
   });
 });
 
-// The pods of 0.6.0 lack `kv member ok-to-stop`, so the script uses its fallback check.
-describe.skipIf(!canRun).each([PREVIOUS_VERSION, "0.6.0"])(
-  "a cluster of %s deployed with `helm template` and `kubectl apply`, as by Argo CD",
-  (version) => {
+describe.skipIf(!canRun)(
+  "a cluster of the previous release, deployed with `helm template` and `kubectl apply` as by Argo CD",
+  () => {
     const apply = async (...values: readonly string[]): Promise<string> => {
       const rendered = await namespace.helm("template", "quorate", CHART, ...values);
       return plane.kubectl(["apply", `--namespace=${namespace.name}`, "--filename=-"], rendered);
     };
 
-    withCluster(`gitops-${version.replaceAll(".", "-")}`, () =>
-      apply(`--set=image.tag=${version}`),
-    );
+    withCluster("gitops-previous", () => apply(`--set=image.tag=${PREVIOUS_VERSION}`));
 
     test("keeps its secret when the manifests are applied again", async () => {
       const secret = await namespace.get("secret quorate", ".data.secret");
@@ -107,9 +104,9 @@ describe.skipIf(!canRun).each([PREVIOUS_VERSION, "0.6.0"])(
     });
 
     test("is upgraded by the documented rolling restart", async () => {
-      expect(await exec("version")).toContain(version);
+      expect(await exec("version")).toContain(PREVIOUS_VERSION);
       expect(await restart()).toEqual(ALL_PODS);
-      expect(await exec("version")).not.toContain(version);
+      expect(await exec("version")).not.toContain(PREVIOUS_VERSION);
     });
   },
 );

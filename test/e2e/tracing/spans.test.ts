@@ -4,12 +4,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { LISTED_RECORD_BYTES_MAX } from "../../../src/core/listing/listed-values.ts";
 import { kvMain } from "../../support/build-of.ts";
 import { openCollector, type CollectedSpan, type Collector } from "../../support/collector.ts";
-import {
-  previousRelease,
-  needsPreviousReleases,
-  RELEASE_0_5_0,
-  RELEASE_0_6_0,
-} from "../../support/previous-release/release.ts";
+import { previousRelease, needsPreviousReleases } from "../../support/previous-release/release.ts";
 import { startCluster, waitConnected, type Cluster } from "../../support/processes/cluster.ts";
 import { waitFor } from "../../support/processes/real-kv.ts";
 
@@ -252,44 +247,26 @@ test("no export from the tests above contains a key or a value", () => {
   for (const { body } of collector.exports) expect(String(body)).not.toContain(SENSITIVE);
 });
 
-describe.skipIf(!needsPreviousReleases())("in a cluster with one 0.6.0 node", () => {
-  test("a trace continues to and from the old node, but the caller's tracestate does not pass through it", async () => {
-    const [previous, current] = [previousRelease(RELEASE_0_6_0).main, kvMain(undefined)];
-    await using mixed = await startCluster({
-      nodes: 3,
-      nodeEnv: () => exportingTo(collector),
-      main: (id) => (id === "n3" ? previous : current),
+describe.skipIf(!needsPreviousReleases())(
+  "in a cluster with one node of the previous release",
+  () => {
+    test("a trace continues to and from the old node", async () => {
+      const [previous, current] = [previousRelease().main, kvMain(undefined)];
+      await using mixed = await startCluster({
+        nodes: 3,
+        nodeEnv: () => exportingTo(collector),
+        main: (id) => (id === "n3" ? previous : current),
+      });
+      for (const [from, to] of [
+        ["n1", "n3"],
+        ["n3", "n1"],
+      ] as const) {
+        const traceId = await send(`${mixed.node(from).url}/v1/kv/default/k?w=3`, PUT);
+        const served = ["n2", to].map(
+          (id) => `${WRITE_SPAN_PATH} > write phase > write on ${id} > serve write @${id}`,
+        );
+        await expectPaths(traceId, ...served);
+      }
     });
-    for (const [from, to] of [
-      ["n1", "n3"],
-      ["n3", "n1"],
-    ] as const) {
-      const traceId = await send(`${mixed.node(from).url}/v1/kv/default/k?w=3`, PUT);
-      const served = ["n2", to].map(
-        (id) => `${WRITE_SPAN_PATH} > write phase > write on ${id} > serve write @${id}`,
-      );
-      await expectPaths(traceId, ...served);
-      const nodesWithState = collector
-        .spans()
-        .filter((span) => span.traceId === traceId && span.traceState === TRACE_STATE)
-        .map(({ attributes }) => attributes["service.instance.id"]);
-      expect(new Set(nodesWithState)).toEqual(new Set(from === "n1" ? ["n1", "n2"] : []));
-    }
-  });
-});
-
-describe.skipIf(!needsPreviousReleases())("in a cluster with one 0.5.0 node", () => {
-  test("a traced write reaches the old node, and the coordinator records a span for that call", async () => {
-    const [previous, current] = [previousRelease(RELEASE_0_5_0).main, kvMain(undefined)];
-    await using mixed = await startCluster({
-      nodes: 3,
-      nodeEnv: () => exportingTo(collector),
-      main: (id) => (id === "n3" ? previous : current),
-    });
-    await expectPaths(
-      await send(`${mixed.node("n1").url}/v1/kv/default/k?w=3`, PUT),
-      `${WRITE_SPAN_PATH} > write phase > write on n2 > serve write @n2`,
-      `${WRITE_SPAN_PATH} > write phase > write on n3 @n1`,
-    );
-  });
-});
+  },
+);

@@ -4,7 +4,7 @@ import { delimiter, dirname, join } from "node:path";
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Agent, request } from "undici";
-import { PREVIOUS_VERSION, previousRelease, RELEASE_0_6_0 } from "../previous-release/release.ts";
+import { PREVIOUS_VERSION, previousRelease } from "../previous-release/release.ts";
 import { OWNER_VARIABLE } from "../processes/cluster-node.ts";
 import { KV_PATH, Subprocess, type ProcessResult } from "../processes/real-kv.ts";
 import { PROJECT } from "../project.ts";
@@ -331,6 +331,5 @@ export class ProcessKubelet {
 
 /** The `kv` of the release that an image's tag names. */
 function kvOfImage(image: string): string {
-  if (image.endsWith(`:${PREVIOUS_VERSION}`)) return previousRelease().kv;
-  return image.endsWith(":0.6.0") ? previousRelease(RELEASE_0_6_0).kv : KV_PATH;
+  return image.endsWith(`:${PREVIOUS_VERSION}`) ? previousRelease().kv : KV_PATH;
 }

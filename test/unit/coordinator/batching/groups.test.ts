@@ -7,7 +7,6 @@
 import { describe, expect, test } from "vitest";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
 import { partitionOfRecordKey } from "../../../../src/core/record-key.ts";
-import { FEATURES } from "../../../../src/core/releases/features.ts";
 import type { BatchItem } from "../../../../src/ports/operations.ts";
 import { LATENCY_MS, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import { storageKeyOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
@@ -231,36 +230,6 @@ describe("a batch that sends many keys per replica message (N=3 R=W=2)", () => {
     expect(await runBatch(cluster, PUTS, { timeoutMs: 100 })).toEqual(WRITE_IDS);
     await cluster.time.advance(600);
     expect(cluster.node(1).telemetry.gauge("hints", "n3")).toBe(64);
-  });
-
-  test("sends one request per key to an older peer that does not support multi-key messages", async () => {
-    const cluster = await VirtualCluster.open();
-    const older = cluster.node(3);
-    older.handshakeOverrides = {
-      features: Object.keys(FEATURES).filter((name) => name !== "key-groups"),
-    };
-    // Reconnect, so that the handshake announces the reduced features.
-    cluster.cut([cluster.node(1)], [older]);
-    cluster.heal([cluster.node(1)], [older]);
-    await cluster.untilConnected();
-    await cluster.time.advance(500);
-    const kindsTo = (id: string) =>
-      new Set(cluster.requests.filter(({ to }) => to === id).map(({ kind }) => kind));
-    expect(
-      await runBatch(
-        cluster,
-        PUTS.map((item) => ({ ...item, w: 3 })),
-      ),
-    ).toEqual(WRITE_IDS);
-    expect(kindsTo("n2")).toContain("write-many");
-    expect([...kindsTo("n3")].filter((kind) => kind !== "timestamp")).toEqual(["write"]);
-    expect(
-      await runBatch(
-        cluster,
-        GETS.map((item) => ({ ...item, r: 3 })),
-      ),
-    ).toEqual(VALUES);
-    expect([...kindsTo("n3")]).toEqual(["digest"]);
   });
 
   test("succeeds with more items than the node's concurrency limit (operationsMax)", async () => {

@@ -112,20 +112,4 @@ describe("small values in a listing of a last-write-wins bucket (N=3 R=W=2)", ()
       keys.slice(600).map((key) => [key, changed.includes(key) ? "new" : "old"]),
     );
   });
-
-  test("are not requested inline from an older member (0.5.0) that does not support it", async () => {
-    const cluster = VirtualCluster.stopped();
-    const n3 = cluster.node(3);
-    n3.handshakeOverrides = {
-      release: "0.5.0",
-      features: ["live-lists", "newer-formats", "reports"],
-    };
-    await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
-    await cluster.untilConnected();
-    await cluster.untilInSync();
-    await cluster.run(cluster.node(1).put("a", "value", { w: 3 }));
-    const page = await cluster.run(cluster.node(1).list({ withValues: true, r: 3 }));
-    expect(entriesOf(page)).toEqual([["a", "value"]]);
-    expect(cluster.requests.filter(({ to, list }) => to === n3.id && list?.withValues)).toEqual([]);
-  });
 });

@@ -18,7 +18,6 @@ test.each([
   const replicas: Replicas = {
     self: NODE,
     of: () => replica,
-    knows: () => true,
     isConnected: () => true,
     isPrompt: () => true,
     canSequence: () => true,

@@ -72,7 +72,6 @@ test("the replica that creates a version stores it locally first, so it has a co
       replicas: {
         self: SELF,
         of: (node) => replicas.get(node) ?? replicaOf(node),
-        knows: () => true,
         isConnected: () => true,
         isPrompt: () => true,
         canSequence: () => true,

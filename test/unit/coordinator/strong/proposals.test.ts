@@ -171,10 +171,6 @@ class ProposerFixture implements Replicas {
     );
   }
 
-  knows(): boolean {
-    return true;
-  }
-
   of(node: NodeId): FakeAcceptor {
     const replica = this.#replicas.get(node);
     if (replica === undefined) throw new Error(`${node} is not a replica`);

@@ -3,7 +3,6 @@
 
 import { describe, expect, test } from "vitest";
 import { decodeRequest } from "../../../../src/core/messages/request.ts";
-import { FEATURES } from "../../../../src/core/releases/features.ts";
 import { etagOf } from "../../../../src/core/version/etag.ts";
 import type { BatchItem, BatchResult } from "../../../../src/ports/operations.ts";
 import { LATENCY_MS, valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
@@ -145,22 +144,6 @@ describe("a batch of writes to a strong bucket (N=3)", () => {
     // The second batch skips the prepare phase.
     expect(requestCounts(cluster, ...kinds)).toEqual([2, 6, 0, 0, 0]);
     expect(await outcomes(cluster, KEYS.map(get))).toEqual(KEYS);
-  });
-
-  test("an older peer that does not support batched Paxos messages gets one request per key", async () => {
-    const cluster = await open();
-    const [others, older] = [cluster.nodes.slice(0, 2), cluster.node(3)];
-    older.handshakeOverrides = {
-      features: Object.keys(FEATURES).filter((name) => name !== "strong-groups"),
-    };
-    // Reconnect, so that a new handshake announces the reduced features.
-    cluster.cut(others, [older]);
-    cluster.heal(others, [older]);
-    await cluster.untilConnected();
-    await cluster.time.advance(2_000);
-    expect(await outcomes(cluster, PUTS)).toEqual(KEYS);
-    const kinds = cluster.requests.filter(({ to }) => to === older.id).map(({ kind }) => kind);
-    expect(new Set(kinds)).toEqual(new Set(["forward", "promise", "accept"]));
   });
 
   test("if a proposer's response is lost, only its writes fail with write-unknown, and they are not resent", async () => {

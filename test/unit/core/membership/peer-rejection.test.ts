@@ -24,55 +24,56 @@ function rejectionReason(
 }
 
 test.each([
-  ["before an upgrade is finalised, a peer on release 0.5.0 is accepted", "0.5.0", {}],
+  ["before an upgrade is finalised, a peer on release 0.7.0 is accepted", "0.7.0", {}],
   [
     "before an upgrade is finalised, a peer with any cluster identity is accepted",
-    "0.5.0",
+    "0.7.0",
     { identity: FOREIGN_IDENTITY },
   ],
   [
     "after an upgrade is finalised, a peer of the same cluster is accepted",
-    "0.5.0",
-    { final: "0.5.0", identity: OWN_IDENTITY },
+    "0.7.0",
+    { final: "0.7.0", identity: OWN_IDENTITY },
   ],
   [
     "after an upgrade is finalised, a peer with no cluster identity yet is accepted",
-    "0.5.0",
-    { final: "0.5.0" },
+    "0.7.0",
+    { final: "0.7.0" },
   ],
   [
     "after an upgrade is finalised, a peer on a later release is accepted",
     "0.10.0",
-    { final: "0.5.0", identity: OWN_IDENTITY },
+    { final: "0.7.0", identity: OWN_IDENTITY },
   ],
   [
     "after an upgrade is finalised, a peer on that release is accepted",
-    "0.6.0",
-    { final: "0.6.0", identity: OWN_IDENTITY },
+    "0.8.0",
+    { final: "0.8.0", identity: OWN_IDENTITY },
   ],
 ])("%s", (_name, release, cluster) => {
   expect(rejectionReason(release, cluster)).toBeUndefined();
 });
 
 test("after an upgrade is finalised, a peer on an earlier release is rejected with advice to upgrade", () => {
-  expect(rejectionReason(undefined, { final: "0.5.0" })).toBe(
-    "'n2' runs release 0.1.0, and this cluster's upgrade to 0.5.0 is final: start 'n2' with 0.5.0 or a later release",
+  expect(rejectionReason(undefined, { final: "0.7.0" })).toBe(
+    "'n2' runs release 0.1.0, and this cluster's upgrade to 0.7.0 is final: start 'n2' with 0.7.0 or a later release",
   );
-  expect(rejectionReason("0.5.7", { final: "0.6.0", identity: OWN_IDENTITY })).toMatch(
-    /^'n2' runs release 0\.5\.7/,
+  expect(rejectionReason("0.7.7", { final: "0.8.0", identity: OWN_IDENTITY })).toMatch(
+    /^'n2' runs release 0\.7\.7/,
   );
 });
 
 test.each([
   [undefined, {}],
-  ["0.4.9", {}],
-  ["0.4.0", { final: "0.4.0" }],
+  ["0.6.9", {}],
+  ["0.6.0", { final: "0.6.0" }],
+  ["0.5.0", { final: "0.5.0" }],
   ["0.2.0", { final: "0.3.0" }],
 ])(
-  "a peer older than 0.5.0 is rejected with upgrade instructions (release %s, cluster %o)",
+  "a peer older than 0.7.0 is rejected with upgrade instructions (release %s, cluster %o)",
   (release, cluster) => {
     expect(partsOfRefusal(rejectionReason(release, cluster) ?? "")).toEqual({
-      what: `'n2' runs release ${release ?? "0.1.0"}, and 'n1' needs peers on 0.5.0 or later`,
+      what: `'n2' runs release ${release ?? "0.1.0"}, and 'n1' needs peers on 0.7.0 or later`,
       advice:
         "upgrade the cluster one release at a time, or stop all nodes and start them on the new release",
     });
@@ -94,7 +95,7 @@ describe("two nodes, of which only one has finalised an upgrade,", () => {
       { id: SELF, finalisation: undefined, ...host },
       {
         peer: PEER,
-        nodeInfo: { release: "0.5.0", features: [], since: 0, identity: OWN_IDENTITY, ...peer },
+        nodeInfo: { release: "0.7.0", features: [], since: 0, identity: OWN_IDENTITY, ...peer },
       },
     );
 
@@ -119,7 +120,7 @@ describe("two nodes, of which only one has finalised an upgrade,", () => {
   ])("accept each other when %s", (_name, host, peer) => {
     expect(refusalBetween(host, peer)).toBeUndefined();
     expect(
-      refusalBetween({ ...peer, finalisation: { release: "0.5.0", identity: OWN_IDENTITY } }, host),
+      refusalBetween({ ...peer, finalisation: { release: "0.7.0", identity: OWN_IDENTITY } }, host),
     ).toBe(undefined);
   });
 
@@ -134,11 +135,11 @@ describe("two nodes, of which only one has finalised an upgrade,", () => {
 
 test.each([
   ["another cluster", { identity: FOREIGN_IDENTITY }, "correct --peers, and give each"],
-  ["an earlier release", {}, "start 'n2' with 0.6.0"],
+  ["an earlier release", {}, "start 'n2' with 0.8.0"],
 ])(
   "the message that rejects a peer from %s splits into a problem and advice",
   (_name, nodeInfo, advice) => {
-    const reason = rejectionReason("0.5.0", { final: "0.6.0", ...nodeInfo }) ?? "";
+    const reason = rejectionReason("0.7.0", { final: "0.8.0", ...nodeInfo }) ?? "";
     const parts = partsOfRefusal(reason);
     expect(`${parts?.what}: ${parts?.advice}`).toBe(reason);
     expect(parts?.advice.startsWith(advice)).toBe(true);
@@ -148,7 +149,7 @@ test.each([
 );
 
 test("after an upgrade is finalised, a peer from another cluster is rejected", () => {
-  const reason = rejectionReason("0.6.0", { final: "0.5.0", identity: FOREIGN_IDENTITY });
+  const reason = rejectionReason("0.8.0", { final: "0.7.0", identity: FOREIGN_IDENTITY });
   expect(reason).toContain("'n2' belongs to another cluster of the same name");
   for (const part of [OWN_IDENTITY, FOREIGN_IDENTITY, "--peers", "--cluster-id", "--secret"]) {
     expect(reason).toContain(part);

@@ -86,16 +86,6 @@ test("while a member is down, a repair reports no member as in sync, even if an 
   expect(members[0]?.verifiedAgoMs).toBeGreaterThanOrEqual(5_000);
 });
 
-test("a member that does not support on-demand repair is reported as unknown", async () => {
-  const cluster = await VirtualCluster.open({ options });
-  cluster.node(3).handshakeOverrides = { features: [] };
-  await writeWhileN3IsDown(cluster);
-  const members = await runRepair(cluster);
-  expect(states(members)).toBe("unverified unverified unknown");
-  expect(members[2]?.reason).toContain("does not report or start repairs");
-  expect(members.map(({ unsupported }) => unsupported)).toEqual([undefined, undefined, true]);
-});
-
 test.each([1, 3])("a coordinator-only node relays a repair to %i members", async (nodes) => {
   const cluster = await VirtualCluster.open({ nodes, options });
   await cluster.untilFinalised();

@@ -123,11 +123,3 @@ test("a peer rebuilds its Merkle tree if the tree does not match its stored reco
   // The value on each node's disk, in node order.
   expect(cluster.valuesOnDisk(KEY)[2]).toBe("new");
 });
-
-test("no Merkle tree request is sent to a peer that does not support it", async () => {
-  const cluster = await withN3Down([KEY]);
-  for (const number of [1, 2]) cluster.node(number).handshakeOverrides = { features: [] };
-  await restartN3AndExchangeTrees(cluster);
-  expect(requestCount(cluster, "tree")).toBe(0);
-  expect(cluster.node(3).telemetry.count("treeExchanges", "unsupported")).toBe(2);
-});

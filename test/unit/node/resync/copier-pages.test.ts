@@ -37,7 +37,7 @@ const TOTAL_BYTES = pageBytes({ entries: ALL_ENTRIES, ended: true });
 interface CopyOptions {
   readonly n2?: Entries;
   readonly n3?: Entries;
-  /** The source that gets no hints, like one of release 0.6.0. */
+  /** The source that gets no hints, and so always sends its page. */
   readonly legacySource?: string | undefined;
   /** The node that reports client load. */
   readonly busyNode?: string;

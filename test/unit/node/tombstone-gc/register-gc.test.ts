@@ -13,6 +13,7 @@ import { GcWatermark } from "../../../../src/node/store/gc-watermark.ts";
 import { MemoryDisk } from "../../../../src/simulation/adapters/memory-storage.ts";
 import { previousReleaseNode } from "../../../support/previous-release/node.ts";
 import { needsPreviousReleases, RELEASE_0_5_0 } from "../../../support/previous-release/release.ts";
+import { restartAllOn } from "../../../support/previous-release/restart-all.ts";
 import {
   valueOf,
   VirtualCluster,
@@ -190,9 +191,9 @@ test("reading an expired value replaces it with a tombstone whose ballot has the
 
 describe.skipIf(!needsPreviousReleases())("after an upgrade from release 0.5.0", () => {
   test("until finalisation, a value from a 0.5.0 node stays readable even if its expiry is below the GC watermark", async () => {
-    const cluster = await openCluster({
-      programs: { 2: await previousReleaseNode(RELEASE_0_5_0) },
-    });
+    const oldRelease = await previousReleaseNode(RELEASE_0_5_0);
+    const programs = { 1: oldRelease, 2: oldRelease, 3: oldRelease };
+    const cluster = await openCluster({ programs, options: { finaliseAfterMs: 0 } });
     const [n1, old] = [cluster.node(1), cluster.node(2)];
     const key = cluster.keyReplicatedOn(...cluster.nodes);
     await cluster.run(n1.put(key, "old"));
@@ -204,8 +205,8 @@ describe.skipIf(!needsPreviousReleases())("after an upgrade from release 0.5.0",
     expect(msOfTimestamp(version.timestamp)).toBeLessThan(watermarkMs);
     expect(old.register(key)?.version?.expiresAt).toBeLessThan(watermarkMs);
     await cluster.run(n1.start());
-    await cluster.untilConnected();
-    await cluster.untilInSync();
+    // `Node` is the current release.
+    await restartAllOn(cluster, Node);
     const refusal = await cluster.errorOf(n1.put(key, "other", IF_ABSENT));
     expect(refusal.code).toBe("condition-unmet");
     expect(valueOf(await cluster.run(n1.get(key)))).toBe("new");
@@ -218,13 +219,9 @@ describe.skipIf(!needsPreviousReleases())("after an upgrade from release 0.5.0",
     const node = cluster.node(1);
     await cluster.run(node.put("k", "v"));
     await cluster.run(node.delete("k"));
-    for (const each of cluster.nodes) {
-      // `Node` is the current release.
-      each.program = Node;
-      await restart(cluster, each, {});
-      await cluster.time.advance(10_000);
-      expect(copyCount(cluster, "k")).toBe(3);
-    }
+    await restartAllOn(cluster, Node);
+    await cluster.time.advance(30_000);
+    expect(copyCount(cluster, "k")).toBe(3);
     // The fences now stand still for a minute, during which each node sweeps once.
     for (const each of cluster.nodes) await restart(cluster, each, { forgetAfterMs: 60_000 });
     await cluster.run(node.change(finaliseChange(new Uint8Array(8))));

@@ -10,9 +10,7 @@ import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { parseKey, parseNodeId } from "../../../../src/core/ids.ts";
 import { changedConfig } from "../../../../src/core/layout/config-change.ts";
 import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
-import { decodeHeartbeatResponse } from "../../../../src/core/messages/heartbeat.ts";
 import { decodeRequest, type PeerRequest } from "../../../../src/core/messages/request.ts";
-import { FEATURES } from "../../../../src/core/releases/features.ts";
 import { suspendAwareClock } from "../../../../src/node/io/suspend-aware-clock.ts";
 import { EpochDrain } from "../../../../src/node/transfer/epoch-drain.ts";
 import { additionOf, clusterConfigOf } from "../../../../src/simulation/founders.ts";
@@ -71,12 +69,6 @@ function dropResponses(
     leg === "response" && to === node.id && decodeRequest(request).request.kind === kind
       ? []
       : [LATENCY_MS];
-}
-
-async function restart(cluster: VirtualCluster, node: VirtualNode): Promise<void> {
-  await cluster.run(node.stop());
-  await cluster.run(node.start());
-  await cluster.untilConnected();
 }
 
 describe("a rebalance completes without waiting out the request timeout", () => {
@@ -169,36 +161,6 @@ describe("a joining node reports that it is waiting for", () => {
     await cluster.time.advance(12_000);
     expect(await awaitedByJoin(cluster)).toEqual([{ node: "n2", why: "restarted" }]);
   });
-});
-
-test("heartbeats omit the report on in-flight requests if the peer does not support it", async () => {
-  const cluster = await open();
-  const n3 = cluster.node(3);
-  n3.handshakeOverrides = {
-    features: Object.keys(FEATURES).filter((name) => name !== "drain-reports"),
-  };
-  await restart(cluster, n3);
-  await cluster.coordinator();
-  // Who receives a report: "state" in a member's response, "heartbeat" from the coordinator-only
-  // node.
-  const recipients = new Set<string>();
-  cluster.deliveryPolicy = (message) => {
-    if (message.leg !== "request" && message.leg !== "response") return [LATENCY_MS];
-    const { request } = decodeRequest(message.request);
-    const isHeartbeatResponse = message.leg === "response" && request.kind === "heartbeat";
-    const isHeartbeat = message.leg === "request" && request.kind === "coordinator-heartbeat";
-    if (isHeartbeatResponse && decodeHeartbeatResponse(message.payload).drain)
-      recipients.add(`${message.to} state`);
-    if (isHeartbeat && request.heartbeat.oldestEpoch) recipients.add(`${message.to} heartbeat`);
-    return [LATENCY_MS];
-  };
-  await cluster.time.advance(1_000);
-  expect([...recipients].toSorted()).toEqual([
-    "n1 heartbeat",
-    "n1 state",
-    "n2 heartbeat",
-    "n2 state",
-  ]);
 });
 
 test("a member that was declared dead by mistake stays disconnected when its removal completes", async () => {

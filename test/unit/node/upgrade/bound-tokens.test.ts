@@ -10,6 +10,7 @@ import { Node } from "../../../../src/node/node.ts";
 import type { Program } from "../../../../src/simulation/machine.ts";
 import { previousReleaseNode } from "../../../support/previous-release/node.ts";
 import { needsPreviousReleases, RELEASE_0_5_0 } from "../../../support/previous-release/release.ts";
+import { restartAllOn } from "../../../support/previous-release/restart-all.ts";
 import {
   VirtualCluster,
   type VirtualClusterOptions,
@@ -65,18 +66,6 @@ async function outcomes(
   };
 }
 
-async function restart(
-  cluster: VirtualCluster,
-  node: VirtualNode,
-  program: Program,
-): Promise<void> {
-  await cluster.run(node.stop());
-  node.program = program;
-  await cluster.run(node.start());
-  await cluster.untilConnected();
-  await cluster.untilInSync();
-}
-
 test("a cluster rebuilt with the same names and secret rejects the old cluster's cursors, sessions and causal contexts", async () => {
   const [lost, replacement] = [await open({ seed: 1 }), await open({ seed: 2 })];
   const tokens = await tokensOf(lost, lost.node(1));
@@ -103,12 +92,12 @@ describe.skipIf(!needsPreviousReleases())("client tokens in an upgrade from rele
     const { cluster, oldRelease } = await openOnOldRelease();
     const [n1, n2] = [cluster.node(1), cluster.node(2)];
     const oldTokens = await tokensOf(cluster, n1);
-    for (const node of cluster.nodes) await restart(cluster, node, Node);
+    await restartAllOn(cluster, Node);
     const newTokens = await tokensOf(cluster, n1);
-    await restart(cluster, n2, oldRelease);
-    expect(await outcomes(cluster, n2, newTokens)).toEqual(ACCEPTED);
     expect(await outcomes(cluster, n1, oldTokens)).toEqual(ACCEPTED);
-    await restart(cluster, n2, Node);
+    await restartAllOn(cluster, oldRelease);
+    expect(await outcomes(cluster, n2, newTokens)).toEqual(ACCEPTED);
+    await restartAllOn(cluster, Node);
     await cluster.run(n1.change(finaliseChange(new Uint8Array(8))));
     expect(await outcomes(cluster, n2, oldTokens)).toEqual(ACCEPTED);
     expect(await outcomes(cluster, n2, await tokensOf(cluster, n1))).toEqual(ACCEPTED);

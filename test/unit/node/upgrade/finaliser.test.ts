@@ -35,17 +35,17 @@ function readIdentityEntry({ disk }: VirtualNode) {
   return { key, fields: decodeMeta(key, value) as Readonly<Record<string, unknown>> };
 }
 
-/** Kills a node that simulates release 0.5.0, and marks its data directory as last used by that release. */
+/** Kills a node that simulates release 0.7.0, and marks its data directory as last used by that release. */
 function killOldRelease(node: VirtualNode): void {
   node.kill();
   const { key, fields } = readIdentityEntry(node);
-  node.disk.overwrite(key, encodeMeta(key, { ...fields, release: "0.5.0" }));
+  node.disk.overwrite(key, encodeMeta(key, { ...fields, release: "0.7.0" }));
   node.handshakeOverrides = {};
 }
 
-/** Starts three nodes, of which n3 runs release 0.5.0. */
+/** Starts three nodes, of which n3 runs release 0.7.0. */
 async function startMixed(cluster: VirtualCluster): Promise<void> {
-  cluster.node(3).handshakeOverrides = { release: "0.5.0" };
+  cluster.node(3).handshakeOverrides = { release: "0.7.0" };
   await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
   await cluster.untilConnected();
   await cluster.untilInSync();
@@ -101,14 +101,14 @@ describe("a new cluster", () => {
   });
 });
 
-describe("while a member runs release 0.5.0", () => {
+describe("while a member runs release 0.7.0", () => {
   test("the upgrade cannot be finalised, automatically or manually, and the configuration keeps its old format", async () => {
     const cluster = await openMixedCluster({ options: { finaliseAfterMs: 1_000 } });
     await cluster.time.advance(10_000);
     expect(finalisations(cluster)).toEqual([undefined, undefined, undefined]);
     for (const node of [cluster.node(1), cluster.node(2)]) {
       const refused = await failureOf(cluster.run(node.change(FINALISE)));
-      expect(refused).toMatchObject({ code: "upgrade-incomplete", message: "n3 runs 0.5.0" });
+      expect(refused).toMatchObject({ code: "upgrade-incomplete", message: "n3 runs 0.7.0" });
       expect(Object.keys(clusterConfigJson(node.clusterConfig))).toEqual([
         "version",
         "buckets",
@@ -175,7 +175,7 @@ describe("an upgrade", () => {
     const n3 = cluster.node(3);
     await cluster.time.advance(FINALISE_AFTER_MS / 2);
     n3.kill();
-    n3.handshakeOverrides = { release: "0.5.0" };
+    n3.handshakeOverrides = { release: "0.7.0" };
     await cluster.run(n3.start());
     await cluster.time.advance(FINALISE_AFTER_MS);
     killOldRelease(n3);
@@ -324,11 +324,11 @@ describe("in a finalised cluster (one that can no longer be rolled back)", () =>
     expect(readIdentityEntry(n2).fields).toMatchObject({ format: 2, startEpoch: 1 });
   });
 
-  test("a member that is rolled back to release 0.5.0 is rejected by its peers", async () => {
+  test("a member that is rolled back to release 0.7.0 is rejected by its peers", async () => {
     const cluster = await VirtualCluster.open();
     const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     n3.kill();
-    n3.handshakeOverrides = { release: "0.5.0" };
+    n3.handshakeOverrides = { release: "0.7.0" };
     await cluster.run(n3.start());
     await cluster.time.advance(3_000);
     for (const node of [n1, n2]) expect(node.isConnectedTo(n3)).toBe(false);

@@ -20,6 +20,7 @@ import {
   needsPreviousReleases,
   RELEASE_0_6_0,
 } from "../../../support/previous-release/release.ts";
+import { restartAllOn } from "../../../support/previous-release/restart-all.ts";
 import { FeedSubscriber } from "../../../support/virtual/feed-subscriber.ts";
 import { failureOf, valueOf, VirtualCluster } from "../../../support/virtual/virtual-cluster.ts";
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
@@ -27,22 +28,25 @@ import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 const FINALISE = finaliseChange(new Uint8Array(8).fill(7));
 const LARGE = "v".repeat(SEPARATED_BYTES_MIN);
 
-// With 0.6.0, the same tests cover the formats and messages that are gated on 0.7.0.
+// A cluster that is still finalised at 0.6.0 covers the formats and messages that are gated on 0.7.0.
 describe.skipIf(!needsPreviousReleases()).each([
   { commit: PREVIOUS_COMMIT, version: PREVIOUS_VERSION },
   { commit: RELEASE_0_6_0, version: "0.6.0" },
-])("during an upgrade from release $version, a cluster", ({ commit, version }) => {
+])("during an upgrade, a cluster that is finalised at $version", ({ commit, version }) => {
+  let finalisedRelease: Program;
   let oldRelease: Program;
   beforeAll(async () => {
-    oldRelease = await previousReleaseNode(commit);
+    finalisedRelease = await previousReleaseNode(commit);
+    oldRelease = await previousReleaseNode();
   });
 
   async function openOnPreviousRelease(): Promise<VirtualCluster> {
     const cluster = await VirtualCluster.open({
       options: { finaliseAfterMs: 0 },
-      programs: { 1: oldRelease, 2: oldRelease, 3: oldRelease },
+      programs: { 1: finalisedRelease, 2: finalisedRelease, 3: finalisedRelease },
     });
     await cluster.untilFinalised();
+    if (commit !== PREVIOUS_COMMIT) await restartAllOn(cluster, oldRelease);
     return cluster;
   }
 
@@ -71,7 +75,7 @@ describe.skipIf(!needsPreviousReleases()).each([
       }
       expect(await failureOf(cluster.run(cluster.node(number).change(FINALISE)))).toMatchObject({
         code: "upgrade-incomplete",
-        message: expect.stringContaining(`runs ${version}`),
+        message: expect.stringContaining(`runs ${PREVIOUS_VERSION}`),
       });
       for (const { clusterConfig } of cluster.nodes)
         expect(clusterConfig.finalisation).toEqual(finalisation);
@@ -188,7 +192,7 @@ describe.skipIf(!needsPreviousReleases()).each([
     const refused = await failureOf(cluster.run(n3.start()));
     expect(refused.code).toBe("directory-refused");
     expect(refused.message).toContain(
-      `the cluster's upgrade to ${FORMAT_RELEASE} is final, and this is ${version}`,
+      `the cluster's upgrade to ${FORMAT_RELEASE} is final, and this is ${PREVIOUS_VERSION}`,
     );
     expect(n3.disk.entries()).toEqual(before);
 

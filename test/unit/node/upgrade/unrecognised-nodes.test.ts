@@ -14,7 +14,7 @@ const FOREIGN_CLUSTER_ERROR =
 async function unfinalisedCluster({ buckets }: { buckets: number }): Promise<VirtualCluster> {
   const cluster = VirtualCluster.stopped({ seed: "another", options: { finaliseAfterMs: 0 } });
   // A member on an old release prevents finalisation.
-  cluster.node(3).handshakeOverrides = { release: "0.5.0" };
+  cluster.node(3).handshakeOverrides = { release: "0.7.0" };
   await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
   await cluster.untilConnected();
   await cluster.untilInSync();

@@ -135,24 +135,4 @@ describe("usage is marked as partial", () => {
       nodes: [USAGE_OF_100_KEYS, USAGE_OF_100_KEYS, { keys: null, reason: "it is unreachable" }],
     });
   });
-
-  test("while a member runs release 0.5.0, which does not support usage requests", async () => {
-    const cluster = VirtualCluster.stopped();
-    const n3 = cluster.node(3);
-    n3.handshakeOverrides = {
-      release: "0.5.0",
-      features: ["live-lists", "newer-formats", "reports"],
-    };
-    await cluster.run(Promise.all(cluster.nodes.map((node) => node.start())));
-    await cluster.untilConnected();
-    await cluster.untilInSync();
-    const usage = await usageOf(await fill(cluster));
-    expect(usage).toMatchObject({ partial: true, buckets: [USAGE_OF_100_KEYS] });
-    expect(usage.nodes[2]?.reason).toContain("release 0.5.0");
-    // Listings still report sizes, without sending n3 a request that it does not support.
-    const page = await cluster.run(cluster.node(1).list({ withMetadata: true, r: 3, limit: 1 }));
-    expect(page.metadata).toMatchObject([{ valueBytes: 5 }]);
-    const sent = cluster.requests.filter(({ to }) => to === n3.id);
-    expect(sent.filter(({ kind, list }) => kind === "usage" || list?.withSizes)).toEqual([]);
-  });
 });
