@@ -52,6 +52,41 @@ test("a page of a change feed's initial snapshot waits only 1 s for an unrespons
   expect(cluster.time.now() - startedAt).toBeLessThan(1_100);
 });
 
+describe.each([
+  ["change log", "log"],
+  ["initial snapshot", "list"],
+])("a request with a timeout of 100 ms, which a slow member's %s uses up,", (_, slowKind) => {
+  /** Requests a change that n3 has missed while n2 is slow, so that the key must be read. */
+  async function requestChanges(cluster: VirtualCluster, readMs: number) {
+    await enableChanges(cluster);
+    const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    const { cursor } = await cluster.run(n1.changes({ since: "now" }));
+    cluster.deliveryPolicy = ({ to, leg, payload }) => {
+      const kind = leg === "request" ? decodeRequest(payload).request.kind : undefined;
+      if (kind === "write" && to === n3.id) return [];
+      if (kind === slowKind && to === n2.id) return [1_000];
+      return [kind === "read" || kind === "digest" ? readMs : 1];
+    };
+    await cluster.run(n1.put("k", "v"));
+    const since = slowKind === "log" ? cursor : undefined;
+    return () => n1.changes({ since, timeoutMs: 100 });
+  }
+
+  test("still delivers a key whose repair takes 250 ms", async () => {
+    const cluster = await VirtualCluster.open();
+    const request = await requestChanges(cluster, 250);
+    expect((await cluster.run(request())).changes).toHaveLength(1);
+  });
+
+  test("gives up on a slower repair after 300 ms more", async () => {
+    const cluster = await VirtualCluster.open();
+    const request = await requestChanges(cluster, 1_000);
+    const startedAt = cluster.time.now();
+    expect((await cluster.errorOf(request())).code).toBe("read-timeout");
+    expect(cluster.time.now() - startedAt).toBeCloseTo(400, -1);
+  });
+});
+
 test("a change feed request fails if a suspend meanwhile leaves the node unsure that its configuration is current", async () => {
   const cluster = await VirtualCluster.open();
   await enableChanges(cluster);
