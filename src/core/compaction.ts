@@ -1,3 +1,5 @@
+// The JSON types of `kv compact`, which makes each member collect its tombstones and free their disk space now.
+
 /** `compact` also starts a compaction. */
 export type CompactionAction = "show" | "compact";
 

@@ -1,9 +1,12 @@
+// The JSON types of `kv repair`, which reports whether each member has all the writes that its peers have, and can
+// start a repair.
+
 /** How far one member's replicas have converged with the others. Peers exchange it as JSON. */
 export interface MemberConvergence {
   readonly node: string;
   /**
-   * `verified`: its last comparison with every peer left no write missing. `behind`: it is known to lack writes.
-   * `unverified`: a comparison is missing or incomplete. `unknown`: the member has not reported.
+   * `verified`: its last tree exchange with every peer left no write missing. `behind`: it is known to lack writes.
+   * `unverified`: an exchange is missing or incomplete. `unknown`: the member has not reported.
    */
   readonly state: "verified" | "behind" | "unverified" | "unknown";
   /** Why it is not verified. */
@@ -17,9 +20,9 @@ export interface MemberConvergence {
 }
 
 export interface RepairProgress {
-  /** Once this is false, the member's `state` results from comparisons that began after the request. */
+  /** Once this is false, the member's `state` results from tree exchanges that began after the request. */
   readonly running: boolean;
-  /** Comparisons of one partition with one peer, in the current or last round. */
+  /** Tree exchanges, each of one partition with one peer, in the current or last round. */
   readonly done: number;
   readonly total: number;
   /** Since the request. */

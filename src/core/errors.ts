@@ -151,6 +151,7 @@ export interface ErrorData {
   readonly session?: string;
 }
 
+/** Every expected failure, on nodes and in the client. Its code selects a row of {@link ERRORS}. */
 export class KvError extends Error {
   override readonly name = "KvError";
   readonly code: ErrorCode;

@@ -46,9 +46,10 @@ export class Hlc {
 }
 
 /**
- * The timestamp of a write whose query phase found `newest`. It is always above `newest`, so that non-overlapping
- * acknowledged writes keep their real-time order under any clock skew. If `newest` is ahead of the node's clock, its
- * successor is used for this key only, and the clock is not advanced.
+ * The timestamp of a write, given `own` from this node's clock and the `newest` that the key's replicas have reported.
+ * It is always above `newest`, so that non-overlapping acknowledged writes keep their real-time order under any clock
+ * skew. If `newest` is ahead of the node's clock, its successor is used for this key only, and the clock is not
+ * advanced.
  */
 export function timestampAfter({
   own,

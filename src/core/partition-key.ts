@@ -1,4 +1,11 @@
-/** A record key stores the number in the byte that ends the bucket name, so it must be below every byte of a name. */
+// In a bucket with the property `partitionSegments`, only the first segments of a key decide its partition. With 2
+// segments, `user/7/cart` and `user/7/name` both have the partition key `user/7`, so they have the same replicas, and a
+// listing of `user/7/` reads one partition. See docs/design/014-partition-keys.md.
+
+/**
+ * A record's storage key has `partitionSegments` in the byte that ends the bucket name. So the number must be lower
+ * than any character of a name.
+ */
 export const PARTITION_SEGMENTS_MAX = 8;
 
 const SLASH = 0x2f;

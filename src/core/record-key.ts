@@ -35,7 +35,11 @@ export interface PlacedBucket {
   readonly partitionSegments?: number | undefined;
 }
 
-/** @param partitionSegments the bucket property, which must be passed if the bucket has it */
+/**
+ * The address of a client's key. Its partition is a hash of the bucket and the key, or of the key's first segments.
+ *
+ * @param partitionSegments the bucket property, which must be passed if the bucket has it
+ */
 export function recordKey(bucket: BucketName, key: Key, partitionSegments?: number): RecordKey {
   const bytes = addressOf(bucket, key, partitionSegments);
   return inPartition(bytes, hashedPartition(bytes, BUCKET_OFFSET + bucket.length)) as RecordKey;

@@ -1,3 +1,6 @@
+// What a replica can respond to a coordinator: success, a refusal or an unknown outcome. The difference between the
+// last two decides whether a failed write is reported as `not-applied` or as `unknown`.
+
 /** Reasons for which a replica rejected a request or never received it. Each proves that nothing was applied. */
 export const REFUSALS = [
   /** The request was never sent: no connection, a full queue. */

@@ -4,7 +4,9 @@ export interface TraceContext {
   readonly traceId: string;
   /** 16 hexadecimal digits. */
   readonly spanId: string;
-  /** The caller's `tracestate`. In a span, it is valid and has at most {@link TRACE_STATE_BYTES_MAX} ASCII characters. */
+  /**
+   * The caller's `tracestate`. In a span, it is valid and has at most {@link TRACE_STATE_BYTES_MAX} ASCII characters.
+   */
   readonly state?: string | undefined;
 }
 

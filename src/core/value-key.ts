@@ -9,7 +9,10 @@ export const VALUE_RANGE = {
   before: Uint8Array.of(KIND_VALUE + 1),
 };
 
-/** The storage key of a full record under key-value separation: 'v', then the record key. */
+/**
+ * A large record is stored in two entries, so that scans need not read its value: the metadata under the record key,
+ * and the full record under this key, which is 'v' and the record key. See docs/design/008-value-separation.md.
+ */
 export function valueKey(address: RecordKey): Uint8Array {
   return concatBytes([VALUE_RANGE.after, address]);
 }

@@ -19,7 +19,7 @@ import type { GroupRun, Group, Indexed, Planner, ReadItem } from "./plan.ts";
 import { readGroup } from "./read-group.ts";
 import { writeGroup } from "./write-group.ts";
 
-/** Limit on a batch's concurrent reads of values that may be large. They can overfill its response by this many. */
+/** Limit on a batch's concurrent reads of values that may be large. The response can exceed its limit by this many. */
 const LARGE_READS_MAX = 16;
 
 export interface BatchModules extends ProtocolModules, AdmissionModules {
@@ -32,6 +32,7 @@ export interface BatchModules extends ProtocolModules, AdmissionModules {
   readonly singleReads: AdmissionQueue;
 }
 
+/** The protocol of a group: `readGroup`, `writeGroup` or `forwardGroup`. */
 type Rounds<I extends BatchItem> = (
   group: Group<I>,
   run: GroupRun,
@@ -39,8 +40,11 @@ type Rounds<I extends BatchItem> = (
 ) => Promise<void>;
 
 /**
- * Runs the items of one batch concurrently: in groups where possible, and otherwise as single operations with the
- * batch's remaining time. A failed item yields an error result and does not affect the others.
+ * Runs the items of one admitted batch concurrently. Items with the same bucket and quorum form a group (`plan.ts`),
+ * which sends one message per node and phase. A group handles only the common case: a key that needs more, such as a
+ * read repair, leaves it and runs as a single operation with the batch's remaining time.
+ *
+ * A failed item yields an error result and does not affect the others. See docs/design/013-batches.md.
  */
 export class Batch {
   /** In the order of the items; complete once `run` has been called for all of them and has returned. */
@@ -73,7 +77,10 @@ export class Batch {
     for (const single of this.#singles.splice(0)) await single;
   }
 
-  /** Admits the group as one operation, in the same turn in which its replicas were resolved. Never rejects. */
+  /**
+   * Admits the group as one operation. Nothing is awaited between planning and admission, so the group's replicas are
+   * those of the current configuration. Never rejects.
+   */
   async #runGroup<I extends BatchItem>(group: Group<I>, rounds: Rounds<I>): Promise<void> {
     const { admission, clock, clusterConfig, telemetry } = this.#modules;
     const { first, needsLease, op } = group;
@@ -110,6 +117,7 @@ export class Batch {
     }
     telemetry.metrics.batchItems.with("grouped").add(keys.count);
     telemetry.metrics.batchItems.with("dropped").add(dropped.size);
+    // A failure of the whole group, such as a lost configuration lease, replaces even the successful results.
     for (const { at, item } of group.keys) {
       if (dropped.has(at)) continue;
       if (item.kind === "write") measureWrite(item.attempt, item.content, telemetry.metrics);
@@ -125,7 +133,10 @@ export class Batch {
     }
   }
 
-  /** Whether the cluster configuration or its lease is outstanding. Single operations wait for them, but groups do not. */
+  /**
+   * Whether this node is waiting for a newer cluster configuration or for its lease. Only single operations can wait
+   * for these, so the group is then split up.
+   */
   #mustWait({ first, needsLease, op }: Group): boolean {
     const { awaitLease, caughtUp } = this.#modules;
     const wait =

@@ -23,8 +23,11 @@ interface BatchesModules extends Omit<BatchModules, "planner" | "responseBudget"
 }
 
 /**
- * Admits and runs batches. A batch is queued as a unit: if its writes were queued individually, they would use up each
- * other's time. Each user's queue is FIFO, so smaller batches cannot starve a large one.
+ * The entry point for batch requests. A batch waits for three budgets in turn (its number of items, the bytes of its
+ * response and the bytes of its writes), and then runs as a `Batch`.
+ *
+ * It is queued as a unit: if its writes were queued individually, they would use up each other's time. Each user's
+ * queue is FIFO, so smaller batches cannot starve a large one.
  */
 export class Batches {
   readonly #modules: BatchesModules & BatchModules & { readonly responseBudget: ResponseBudget };

@@ -20,6 +20,36 @@ export interface StoredRetry extends Pick<QueryingAttempt, "tag"> {
   readonly onChecked: (isSafe: boolean) => void;
 }
 
+/**
+ * The last step of the retried `lww` writes in a batch, with one message per node. An earlier attempt of such a write
+ * may still be in flight. If its timestamp is higher than the stored one, it could arrive after the client's next write
+ * and overwrite that. So this queries the replicas for the timestamps of other attempts. A write for which one may be
+ * higher runs again as a single operation, which fences it (`fenceAttempts`).
+ */
+export function checkRetries(
+  retries: readonly StoredRetry[],
+  deadline: Deadline,
+  modules: RoundModules,
+): Promise<void> {
+  return new GroupRound<TimestampQuery, TimestampQueryResponse, RetryCheck>(
+    {
+      name: "timestamp",
+      quorums: retries.map((retry) => new RetryCheck(retry)),
+      deadline,
+      send: (replica, queries, onResponse, span) =>
+        replica.queryTimestamps(queries, deadline.at, onResponse, span),
+      onEnded: (ended) => {
+        for (const { quorum, end } of ended) {
+          const { retry, witnesses } = quorum;
+          retry.onChecked(end === "met" && witnesses.highest <= retry.timestamp);
+        }
+      },
+    },
+    modules,
+  ).run();
+}
+
+/** The quorum of one retry. It collects the highest timestamp that any attempt with this write id has announced. */
 class RetryCheck implements SubgroupQuorum<TimestampQuery, TimestampQueryResponse> {
   readonly items: readonly TimestampQuery[];
   readonly replicas: readonly NodeId[];
@@ -44,28 +74,4 @@ class RetryCheck implements SubgroupQuorum<TimestampQuery, TimestampQueryRespons
   verdict(): Verdict {
     return this.witnesses.verdict();
   }
-}
-
-/** The query of `fenceAttempts` for several keys, with one message per node. */
-export function checkRetries(
-  retries: readonly StoredRetry[],
-  deadline: Deadline,
-  modules: RoundModules,
-): Promise<void> {
-  return new GroupRound<TimestampQuery, TimestampQueryResponse, RetryCheck>(
-    {
-      name: "timestamp",
-      quorums: retries.map((retry) => new RetryCheck(retry)),
-      deadline,
-      send: (replica, queries, onResponse, span) =>
-        replica.queryTimestamps(queries, deadline.at, onResponse, span),
-      onEnded: (ended) => {
-        for (const { quorum, end } of ended) {
-          const { retry, witnesses } = quorum;
-          retry.onChecked(end === "met" && witnesses.highest <= retry.timestamp);
-        }
-      },
-    },
-    modules,
-  ).run();
 }

@@ -22,8 +22,9 @@ interface Forward {
 }
 
 /**
- * Forwards the writes of a `strong` or `siblings` bucket with one message per sequencer. A write that it provably did not
- * apply continues by itself, which lets it try the key's other replicas.
+ * Runs a group of a batch's `strong` or `siblings` writes. In these modes one replica of each key, its sequencer,
+ * performs the write, so this sends one message to each sequencer with all of its writes. A write that its sequencer
+ * provably did not apply continues as a single operation, which can try the key's other replicas.
  */
 export async function forwardGroup(
   { first, keys, quorumSize: w }: Group<WriteItem>,

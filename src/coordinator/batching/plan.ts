@@ -28,7 +28,7 @@ export type Subgroup<I extends BatchItem> = [GroupedKey<I>, ...GroupedKey<I>[]];
 /** Items that go through their rounds together, because they share their bucket and quorum settings. */
 export interface Group<I extends BatchItem = BatchItem> {
   readonly op: OperationLabel;
-  /** Represents the group. */
+  /** Any key shows the bucket and its properties, so the group keeps its first one at hand. */
   readonly first: GroupedKey<I>;
   /** In the order of the batch, including `first`. */
   readonly keys: GroupedKey<I>[];
@@ -42,12 +42,16 @@ export interface Group<I extends BatchItem = BatchItem> {
   valueBytes: number;
 }
 
-/** An admitted group, as its rounds see it. They call either `settle` or `runAsSingle` for each key, unless they throw. */
+/**
+ * An admitted group, as its rounds see it. They call either `settle` or `runAsSingle` for each key, unless they throw.
+ */
 export interface GroupRun {
   readonly deadline: Deadline;
   settle(key: Indexed, result: BatchResult): void;
   /**
-   * Starts the item as a single operation. A write must not have been sent with a timestamp.
+   * Takes the item out of the group, and starts it as a single operation. A write must not have been sent with a
+   * timestamp yet, unless its write id will be recognised. Otherwise it could be stored under two timestamps, and
+   * readers could see its value, then another write's, and then its value again.
    *
    * @param size for a read, whether a replica has shown that its value is small
    */
@@ -61,9 +65,11 @@ interface BatchPlan {
   readonly singles: readonly Indexed[];
 }
 
-/** Divides the items of batches into groups. */
+/**
+ * Divides the items of a batch into groups that can share their messages, and the rest, which run as single operations.
+ */
 export class Planner {
-  /** A layout reuses its replica sets, so each is described only once. */
+  /** Caches `#idOf`. A layout returns the same object for a replica set each time. */
   readonly #setIds = new WeakMap<ReplicaSet, string>();
 
   plan(items: readonly Indexed[], config: ClusterConfig): BatchPlan {
@@ -135,7 +141,10 @@ export class Planner {
   }
 }
 
-/** A session may need further rounds. */
+/**
+ * An item with a session may need further rounds, and a write that is too large or goes to a read-only mirror needs the
+ * handling of a single write.
+ */
 function canGroup(item: BatchItem, { properties, mirror }: Target): boolean {
   if (item.session !== undefined) return false;
   if (item.kind === "read") return true;

@@ -12,36 +12,10 @@ import type { GroupRun, Group, ReadItem, Subgroup } from "./plan.ts";
 
 type Found = ReadResponse | DigestResponse;
 
-/** Counts messages, so that a key that some replica refuses does not delay the rest. */
-class SubgroupRead implements SubgroupQuorum<RecordKey, Found> {
-  readonly keys: Subgroup<ReadItem>;
-  readonly items: readonly RecordKey[];
-  readonly replicas: readonly NodeId[];
-  readonly first: number;
-  readonly tally: Tally;
-  readonly messages: { readonly node: NodeId; readonly response: GroupResponse<Found> }[] = [];
-
-  constructor(keys: Subgroup<ReadItem>, replicas: readonly NodeId[], r: number) {
-    this.keys = keys;
-    this.items = keys.map(({ target }) => target.key);
-    this.replicas = replicas;
-    this.first = r + keys[0].target.extra;
-    this.tally = new Tally({ replicas, needed: this.first });
-  }
-
-  add(node: NodeId, response: GroupResponse<Found>): void {
-    this.tally.add(node, response.kind);
-    this.messages.push({ node, response });
-  }
-
-  verdict(): Verdict {
-    return this.tally.verdict();
-  }
-}
-
 /**
- * Reads the keys in one round: each key's record from one replica, and its digest from R − 1 others. Keys that these
- * do not decide are read by themselves.
+ * Reads a group of a batch's keys in one round, with one message per node: each key's record from one replica, and its
+ * digest from R − 1 others. A key whose responses differ, or whose value is too large for a group's response, is then
+ * read as a single operation.
  */
 export function readGroup(
   { first, subgroups, quorumSize: r }: Group<ReadItem>,
@@ -93,4 +67,34 @@ export function readGroup(
     },
     modules,
   ).run();
+}
+
+/**
+ * The read quorum of the keys that share their replicas. It is met when R replicas have responded, whatever they said
+ * about each key. If it waited for every key's own quorum, one refused key would delay all others.
+ */
+class SubgroupRead implements SubgroupQuorum<RecordKey, Found> {
+  readonly keys: Subgroup<ReadItem>;
+  readonly items: readonly RecordKey[];
+  readonly replicas: readonly NodeId[];
+  readonly first: number;
+  readonly tally: Tally;
+  readonly messages: { readonly node: NodeId; readonly response: GroupResponse<Found> }[] = [];
+
+  constructor(keys: Subgroup<ReadItem>, replicas: readonly NodeId[], r: number) {
+    this.keys = keys;
+    this.items = keys.map(({ target }) => target.key);
+    this.replicas = replicas;
+    this.first = r + keys[0].target.extra;
+    this.tally = new Tally({ replicas, needed: this.first });
+  }
+
+  add(node: NodeId, response: GroupResponse<Found>): void {
+    this.tally.add(node, response.kind);
+    this.messages.push({ node, response });
+  }
+
+  verdict(): Verdict {
+    return this.tally.verdict();
+  }
 }

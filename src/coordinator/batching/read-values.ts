@@ -22,8 +22,8 @@ export interface ReadValuesModules {
 }
 
 /**
- * Reads the values of one page, in batches sized to what will probably fit. Stops at the first value that does not fit
- * or cannot be read in time.
+ * Reads the values for one page of a listing or a change feed, in batches sized to what will probably fit. Stops at the
+ * first value that does not fit or cannot be read in time.
  *
  * @returns the results for a prefix of `reads`, in order; at least one, unless `reads` is empty
  * @throws KvError when the first read fails

@@ -67,9 +67,11 @@ export class SubgroupWrite<W extends PlannedRecord> implements SubgroupQuorum<W,
 }
 
 /**
- * Like `replicate`, for client writes with the same deadline and durability. Each node gets one message.
+ * The write phase for many keys, as batches and mirrors use it: sends the records to all of their replicas, with one
+ * message per node. Each key needs its own W acknowledgements, as in `replicate`. All writes must have the same
+ * deadline and durability.
  *
- * @param onEnd called for each write with what `replicate` would return or throw
+ * @param onEnd called for each write with the number of acknowledgements, or its error
  */
 export async function replicateGroup<W extends PlannedRecord>(
   quorums: readonly SubgroupWrite<W>[],
@@ -79,6 +81,7 @@ export async function replicateGroup<W extends PlannedRecord>(
   const first = quorums[0]?.items[0];
   if (first === undefined) return;
   const { deadline, durability, isMirrored } = first.plan;
+  // Fault injection for the simulator.
   let sendsLeft = modules.buggify("write-reaches-one-replica") ? 1 : Infinity;
 
   function settle({ quorum: { keys, messages } }: EndedSubgroup<SubgroupWrite<W>>): void {

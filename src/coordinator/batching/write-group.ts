@@ -38,7 +38,10 @@ interface KeyWrite extends TimestampQuery {
 
 type KeyRecord = PlannedRecord & Pick<KeyWrite, "attempt" | "grouped">;
 
-/** Long, because a split write phase doubles the messages and commits just when the nodes are overloaded. */
+/**
+ * How long the keys whose query has ended wait for the others, to share their write phase. It is long, because a split
+ * write phase doubles the messages and commits just when the nodes are overloaded.
+ */
 const QUERY_LINGER_MS = 500;
 
 /** Stands for a whole message in the quorum that counts messages. */
@@ -47,45 +50,14 @@ const RESPONDED: ReplicaResponse<TimestampQueryResponse> = {
   value: { newest: NO_TIMESTAMP, known: undefined },
 };
 
-/** Counts messages, so that a key that some replica refuses does not delay the rest. */
-class SubgroupQuery implements SubgroupQuorum<KeyWrite, TimestampQueryResponse> {
-  readonly items: readonly KeyWrite[];
-  readonly replicas: readonly NodeId[];
-  readonly first: number;
-  readonly #messages: QueryQuorum;
-  readonly #clock: Clock;
-
-  constructor(
-    writes: readonly KeyWrite[],
-    size: QuorumSize & { readonly least: number },
-    clock: Clock,
-  ) {
-    this.#clock = clock;
-    this.items = writes;
-    this.replicas = size.replicas;
-    this.first = size.needed;
-    this.#messages = new QueryQuorum(size);
-  }
-
-  add(node: NodeId, response: GroupResponse<TimestampQueryResponse>): void {
-    this.#messages.add(node, response.kind === "ok" ? RESPONDED : response);
-    const now = this.#clock.now();
-    this.items.forEach(({ query, plan }, at) =>
-      query.add(node, ifConclusive(responseAt(response, at), plan, now)),
-    );
-  }
-
-  noteLongDelay(): void {
-    this.#messages.noteLongDelay();
-    for (const { query } of this.items) query.noteLongDelay();
-  }
-
-  verdict(): Verdict {
-    return this.#messages.verdict();
-  }
-}
-
-/** Writes `lww` keys in the three steps of `lww/write.ts`, with one message per node in each phase. */
+/**
+ * Writes a group of a batch's `lww` keys, with one message per node in each phase. Each key takes the same steps as a
+ * single write (`lww/write.ts`):
+ *
+ * 1. Query its replicas for the key's newest timestamp, and whether they know its write id.
+ * 2. Give the record a timestamp above that.
+ * 3. Send the record to all replicas, and wait for W of them.
+ */
 export async function writeGroup(
   { subgroups, quorumSize: w }: Group<WriteItem>,
   run: GroupRun,
@@ -143,7 +115,7 @@ export async function writeGroup(
   ).run();
 }
 
-/** Runs the write phase, and then the last step of the retries. */
+/** Runs the write phase. A retried write then checks that none of its other attempts has a higher timestamp. */
 async function writeQueried(
   ended: readonly EndedSubgroup<SubgroupQuery>[],
   run: GroupRun,
@@ -178,8 +150,8 @@ async function writeQueried(
 }
 
 /**
- * The writes that go on to the write phase. A write runs by itself if some replica has refused its key or already has
- * it, or if it needs further queries.
+ * The writes that go on to the write phase. The others fail if the query has failed. They run as single operations if a
+ * replica has refused the key, knows the write id or has seen another attempt, or if they need a second query.
  */
 function newWrites(
   { quorum: { items, first: needed }, end, selector: round }: EndedSubgroup<SubgroupQuery>,
@@ -220,4 +192,45 @@ function ifConnected(
     run.settle(grouped, { kind: "failed", error: writeFailure(plan, failure) });
   }
   return [];
+}
+
+/**
+ * The timestamp query of the keys that share their replicas. It is met when enough replicas have responded, whatever
+ * they said about each key. If it waited for every key's own quorum, one refused key would delay all others.
+ */
+class SubgroupQuery implements SubgroupQuorum<KeyWrite, TimestampQueryResponse> {
+  readonly items: readonly KeyWrite[];
+  readonly replicas: readonly NodeId[];
+  readonly first: number;
+  readonly #messages: QueryQuorum;
+  readonly #clock: Clock;
+
+  constructor(
+    writes: readonly KeyWrite[],
+    size: QuorumSize & { readonly least: number },
+    clock: Clock,
+  ) {
+    this.#clock = clock;
+    this.items = writes;
+    this.replicas = size.replicas;
+    this.first = size.needed;
+    this.#messages = new QueryQuorum(size);
+  }
+
+  add(node: NodeId, response: GroupResponse<TimestampQueryResponse>): void {
+    this.#messages.add(node, response.kind === "ok" ? RESPONDED : response);
+    const now = this.#clock.now();
+    this.items.forEach(({ query, plan }, at) =>
+      query.add(node, ifConclusive(responseAt(response, at), plan, now)),
+    );
+  }
+
+  noteLongDelay(): void {
+    this.#messages.noteLongDelay();
+    for (const { query } of this.items) query.noteLongDelay();
+  }
+
+  verdict(): Verdict {
+    return this.#messages.verdict();
+  }
 }

@@ -58,7 +58,26 @@ interface ChangeFeedModules extends ChangesModules, ReadValuesModules {
   readonly isEnding: () => boolean;
 }
 
-/** Serves the change feeds of buckets. It keeps no state per subscriber between responses: clients carry the cursor. */
+/**
+ * Serves the change feeds of buckets. Each replica logs the keys that change on it. A page merges the members' logs
+ * after the positions in the client's cursor (`read-logs.ts`), or lists all keys if the logs cannot be used
+ * (`snapshot.ts`). The client carries the cursor, so any node can serve its next request.
+ *
+ * Invariant: for each member in the cursor, the subscriber has received what that member stored at its log position, or
+ * something newer. A page is built only if, for every partition, the logs of at least N − W + 1 replicas can be read
+ * from there. These overlap every write quorum, so no acknowledged change is missed. With N=3 and W=2, a write may be
+ * on n1 and n2 only. The log of n3 alone would report "no changes", but any two logs include n1 or n2.
+ *
+ * A rebalance or a lost disk brings a new data directory, for which the cursor has no position. Its log may also lack
+ * old changes, because a replica does not log the `lww` records that it copies if they are below the GC watermark. So
+ * the cursor has a fence, a timestamp up to which everything has been delivered, and a new log counts only if it has
+ * every change above the fence. Suppose that a subscriber stops at fence 100, key k is written at 150, and n4 and n5
+ * then replace n1 and n2 at watermark 200. Both copy k without logging it, so a page from their logs would skip k for
+ * ever. Instead too few logs count, and the subscriber gets a new snapshot, with tombstones for the keys that it must
+ * delete. If some of those may have been garbage-collected, it gets `cursor-too-old`.
+ *
+ * See docs/design/009-changes.md.
+ */
 export class ChangeFeed {
   readonly #modules: ChangeFeedModules;
   readonly #limit: ConcurrencyLimit;
@@ -85,6 +104,7 @@ export class ChangeFeed {
     return this.#limit.run(request.user, () => this.#subscribe(request));
   }
 
+  /** Long polling: builds pages until one has changes, or the subscriber is up to date and its `waitMs` is over. */
   async #subscribe(request: ChangesRequest): Promise<ChangesResult> {
     const { clock, isEnding, subscribers } = this.#modules;
     const { bucket, prefix, waitMs } = request;
@@ -118,6 +138,7 @@ export class ChangeFeed {
     }
   }
 
+  /** Admits one page as a client operation, and encodes its cursor. */
   async #page(request: ChangesRequest): Promise<ChangesResult> {
     const { admission, clock, clusterConfig } = this.#modules;
     const { bucket, timeoutMs } = request;
@@ -146,6 +167,7 @@ export class ChangeFeed {
     });
   }
 
+  /** @param since the client's cursor; undefined to start with a snapshot, and `now` to skip the existing keys */
   async #next(since: string | undefined, plan: ChangesPlan): Promise<ChangesPage> {
     const isNow = since === "now";
     if (since === undefined || isNow) {
@@ -153,6 +175,7 @@ export class ChangeFeed {
       if (isNow) return { changes: [], cursor, isCurrent: true };
       return { ...(await this.#firstPage(cursor, plan)), start: cursor };
     }
+    // After a mirror's planned promotion, the cursor may come from the other cluster.
     const handedOver = handedOverCursor(plan, since);
     if (handedOver !== undefined) return this.#restartSnapshot(handedOver, plan);
     const cursor = parseCursor(plan, since);
@@ -161,7 +184,11 @@ export class ChangeFeed {
     return this.resume(cursor, plan);
   }
 
-  /** The page after the cursor. */
+  /**
+   * The page after the cursor. If too few members can continue from the cursor, it is the first page of a new snapshot.
+   *
+   * @throws KvError `read-unavailable` instead, for a minute, if members are down that may only be restarting
+   */
   async resume(cursor: ChangeCursor, plan: ChangesPlan): Promise<ChangesPage> {
     const { snapshot, members } = cursor;
     if (snapshot?.hasCopy === true) this.#checkAge(cursor, plan);
@@ -177,7 +204,8 @@ export class ChangeFeed {
   }
 
   /**
-   * Restarts with a snapshot. The cursor keeps its old fence until that ends, because tombstone GC continues meanwhile.
+   * Starts a new snapshot for a subscriber that already has a copy. The cursor keeps its old fence until the snapshot
+   * ends, so that every page checks again that the tombstones above that fence still exist.
    */
   async #restartSnapshot(cursor: ChangeCursor, plan: ChangesPlan): Promise<ChangesPage> {
     const { fence } = cursor.snapshot?.hasCopy === false ? cursor.snapshot : cursor;
@@ -199,7 +227,8 @@ export class ChangeFeed {
       (snapshot === undefined
         ? readLogs(cursor, plan, this.#modules)
         : snapshotPage({ ...cursor, snapshot }, plan, this.#modules)));
-    // A page that succeeds without a member must not restart the wait of the subscribers that need it.
+    // Only a response from the member itself resets its timer. If any successful page did, a subscriber that needs this
+    // member would wait for its restart for ever.
     for (const node of attempt.queried) {
       if (!attempt.unresponsive.includes(node)) this.#unresponsiveSince.delete(node);
     }
@@ -218,7 +247,8 @@ export class ChangeFeed {
   }
 
   /**
-   * A subscriber with a copy must receive every tombstone above its fence.
+   * A subscriber with a copy must receive every tombstone above its fence, or it would keep a deleted key for ever. A
+   * tombstone is collected only when it is below the GC watermark and older than `deletesKeptSeconds`.
    *
    * @throws KvError `cursor-too-old` if some may have been garbage-collected
    */

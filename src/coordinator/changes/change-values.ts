@@ -9,7 +9,10 @@ const PAGE_WEIGHT_MAX = 32;
 /** Allows four full pages at a time, or many small ones. With more, all of their reads would time out together. */
 const WEIGHT_MAX = 4 * PAGE_WEIGHT_MAX;
 
-/** Reads the values for change feed pages. The limit on concurrent pages also limits the length of its queue. */
+/**
+ * Reads the values for a change feed page, if the subscriber wants them. The logs have only key names and metadata.
+ * Pages queue here for their turn; the limit on concurrent pages in `ChangeFeed` bounds that queue.
+ */
 export class ChangeValues {
   readonly #modules: ReadValuesModules;
   readonly #budget = new ByteBudget(WEIGHT_MAX);

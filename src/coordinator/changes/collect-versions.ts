@@ -24,7 +24,13 @@ interface KeyVersions {
   readonly records: Map<NodeId, KvRecord | undefined>;
 }
 
-/** Collects the replicas' record metadata for every key that appears in any of the logs. */
+/**
+ * Collects the replicas' record metadata for every key of a change feed page, so that `resolveChanges` can compare
+ * them. A log entry comes with the metadata of its own member. The key's other replicas may have logged it outside this
+ * page, or not at all, so they are queried for it.
+ *
+ * @returns also the highest clock reading of the members, for checking expiry
+ */
 export async function collectVersions(
   slices: ReadonlyMap<NodeId, LogSlice>,
   args: {
@@ -102,7 +108,7 @@ async function lookUp(
         const ascending = partitions.toSorted((a, b) => a - b);
         replica.list({ ...request, partitions: ascending }, modules.deadline.at, onResponse);
       },
-      // Never wait for stragglers: their keys fall back to a quorum read.
+      // No member is essential: a key with too few responses falls back to a quorum read.
       isEnough: () => true,
     },
     modules,

@@ -10,6 +10,7 @@ import type { WaitingSubscribers } from "./waiting-subscribers.ts";
 
 /** Polling interval, and therefore the delay for a change that this node's own replica does not receive. */
 const POLL_INTERVAL_MS = 1_000;
+/** The key names per poll. If a member has more, all of the bucket's subscribers are woken. */
 const NAMES_MAX = 256;
 
 interface LogTailersModules {
@@ -19,7 +20,11 @@ interface LogTailersModules {
   readonly replicas: Replicas;
 }
 
-/** Polls the other members' change logs, with one loop per bucket for all of its subscribers on this node. */
+/**
+ * Wakes this node's waiting change feed subscribers when a key changes on another member. One loop per bucket polls the
+ * members' logs for key names, however many subscribers wait. It only wakes them: each then reads the logs from its own
+ * cursor, so a missed wake-up delays a change but never loses it.
+ */
 export class LogTailers {
   readonly #modules: LogTailersModules;
   readonly #running = new Set<BucketName>();

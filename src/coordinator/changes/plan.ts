@@ -15,15 +15,20 @@ import { propertiesOf } from "../target.ts";
 import type { ReadAndRepair } from "./resolve-changes.ts";
 import type { Mirror } from "../../core/mirror/mirror.ts";
 
+// The types for building one change feed page. A page comes from the logs (`read-logs.ts`) or from a snapshot
+// (`snapshot.ts`), and mirrors have their own variants of both (`coordinator/mirror/record-feed.ts`).
+
 /** The parameters for building one change feed page. */
 export interface ChangesPlan extends CursorScope {
   readonly feed: CursorScope["feed"] & PlacedBucket;
   /** The version of the cluster configuration that enabled the bucket's change feed. */
   readonly since: number;
+  /** A partition's replicas and quorum sizes. */
   readonly replicasOf: (partition: number) => ReplicaSet;
+  /** The most keys in the page. */
   readonly limit: number;
   readonly mirror: Mirror | undefined;
-  /** Replaces the usual way to build a page. */
+  /** Set by mirrors, which need full records, to replace `readLogs` and `snapshotPage`. */
   readonly readPage?: (cursor: ChangeCursor) => Promise<PageAttempt>;
   /** Minimum time for which tombstones are kept. */
   readonly deletesKeptMs: number;
@@ -61,6 +66,7 @@ export interface PageAttempt {
   readonly unresponsive: readonly NodeId[];
 }
 
+/** Where a bucket is stored: the replicas of each partition, and all members among them. */
 type Placement = Pick<ChangesPlan, "replicasOf" | "members">;
 
 /** Caches replica sets, since many subscribers use the same cluster configuration. */

@@ -6,6 +6,10 @@ import type { PeerHandler } from "../../ports/peer-handler.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 import type { Deadline } from "../rounds/deadline.ts";
 
+// Scatter and gather for the change feed. A key's quorum round can stop at R responses, but the feed wants one from
+// every member, to advance each member's log position. So it waits for all, and skips slow members only after a delay.
+
+/** How long to wait for all members, by default. */
 const STRAGGLER_MS = 200;
 const RETRY_MS = 25;
 

@@ -17,8 +17,13 @@ import { readsUntil, resolveChanges } from "./resolve-changes.ts";
 import { bucketWatermark } from "../../core/mirror/mirror.ts";
 
 /**
- * Builds a page from the members' log entries after the cursor's positions.
+ * Builds a change feed page from the members' change logs:
  *
+ * 1. Request each member's log entries after its position in the cursor. An entry names a key that has changed.
+ * 2. Collect each of these keys' metadata from its replicas, and determine the version to deliver.
+ * 3. Advance each member's position past the entries whose keys are in the page, and no further.
+ *
+ * @returns no page if the usable logs may miss an acknowledged write in some partition
  * @throws KvError `read-unavailable`, `read-timeout`, `read-unconfirmed` if none of the changes can be resolved
  */
 export async function readLogs(
@@ -26,7 +31,8 @@ export async function readLogs(
   plan: ChangesPlan,
   modules: ChangesModules,
 ): Promise<PageAttempt> {
-  // Everything below the watermark is already on all replicas, and therefore in their logs.
+  // This becomes the fence if the page reaches the end of the logs. It is read before them: all replicas have
+  // everything up to the watermark by now, so the logs that are read next include it.
   const clusterWatermark = bucketWatermark(plan.mirror, modules.clusterWatermark());
   const responses = await requestLogs(cursor, plan, modules, {
     entriesMax: Math.min(plan.limit, LOG_ENTRIES_MAX),
@@ -74,6 +80,7 @@ export async function readLogs(
   return { page, queried, unresponsive };
 }
 
+/** The partitions that each log covers. A log that does not reach back to the cursor covers none. */
 export function coverageOf(responses: ReadonlyMap<NodeId, LogResponse>): Coverage {
   return new Map(
     [...responses].flatMap(([node, { counts, through }]) =>
@@ -82,6 +89,9 @@ export function coverageOf(responses: ReadonlyMap<NodeId, LogResponse>): Coverag
   );
 }
 
+/**
+ * Requests every member's log from its position in the cursor. By default, it waits until all partitions are covered.
+ */
 export function requestLogs(
   cursor: ChangeCursor,
   { feed, since, replicasOf, members, deadline }: ChangesPlan,

@@ -19,7 +19,11 @@ import type { Clock, Instant } from "../../ports/clock.ts";
 /** Limit on concurrent reads of keys whose replicas differ. */
 const READS_MAX = 16;
 
-/** A slow replica may have used up a short timeout. Without some time for the reads, such a subscriber would never advance. */
+/**
+ * The minimum time for the reads of keys whose replicas differ. With a timeout of 100 ms, waiting for one slow member's
+ * log can use up the whole request. If the reads then got no time, every retry would fail at the same key, and the
+ * subscriber would never advance.
+ */
 const READS_MS_MIN = 300;
 
 /** When the reads of a request with this deadline must end. */
@@ -50,8 +54,13 @@ export interface ResolvedChanges {
 }
 
 /**
- * Determines a state for each key that later reads will not contradict: what a read would return, and at least as new
- * as anything that a replica reported.
+ * Determines the version that a change feed page delivers for each key.
+ *
+ * That version must be one that later reads do not contradict, and at least as new as anything that a replica reported.
+ * If enough replicas already have the newest version, their metadata suffices. Otherwise the key is read with read
+ * repair. Suppose that a failed write has reached only n1. If the feed delivered it as it is and n1 then lost its disk,
+ * the subscriber would keep a value that no read ever returns. If the feed skipped it, the cursor would pass n1's log
+ * entry although the write can still take effect.
  */
 export async function resolveChanges(
   replicaVersions: readonly ReplicaVersions[],
@@ -80,7 +89,8 @@ export async function resolveChanges(
   const read = async (versions: (typeof toRead)[number]): Promise<void> => {
     const { key, holders, records } = versions;
     try {
-      // A normal read could use fewer replicas, but the version that they agree on might exist only on their disks.
+      // Read from as many replicas as have reported. A read from only R of them might miss the one with the newest
+      // version, or return a version that too few replicas store.
       const found = await readAndRepair(key, Math.max(records.length, holders), until);
       if (!covers(found, versions)) {
         throw new KvError(

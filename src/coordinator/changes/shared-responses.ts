@@ -9,7 +9,11 @@ import type { ChangesRequest, ChangesResult } from "../../ports/operations.ts";
  */
 export class SharedResponses {
   readonly #clock: Clock;
+  /** Counts pages, not bytes: it limits how many are built at a time, fairly among users. */
   readonly #budget: ByteBudget;
+  /**
+   * The responses on which work has not started. A page that has started may miss a change that a new request must see.
+   */
   readonly #waiting = new Map<string, Promise<ChangesResult>>();
 
   constructor(concurrencyMax: number, { clock }: { readonly clock: Clock }) {

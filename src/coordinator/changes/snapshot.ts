@@ -17,10 +17,20 @@ import type { ChangesModules, ChangesPlan, PageAttempt } from "./plan.ts";
 import { coverageOf } from "./read-logs.ts";
 import { readsUntil, resolveChanges } from "./resolve-changes.ts";
 import { bucketWatermark, hidesExpiredLease } from "../../core/mirror/mirror.ts";
+import { assert } from "../../core/assert.ts";
 
-/** Minimum entries requested per replica group. Keys are spread by hash, so a group may have more than its share. */
+// The snapshot of a change feed lists all keys of the bucket in order. A subscriber gets one when it starts, and when
+// too few change logs reach back to its cursor. The cursor takes the members' log positions before the first key is
+// listed, so whatever changes during the snapshot is delivered from the logs afterwards.
+//
+// Invariant: a member stays in the cursor only if it has responded for every page, because its position claims that the
+// subscriber has everything that the member stored before it. Suppose that a write of k has reached only n3 when the
+// positions are taken, and that k's page is built from n1 and n2. The write then reaches n2 and is acknowledged. If n3
+// stayed in the cursor, the logs of n1 and n3 would form a quorum in which k never appears.
+
+/** Minimum entries requested per replica group. Keys are spread by hash, so a group may have more than average. */
 const ENTRIES_MIN = 16;
-/** How many groups one page may query again, for more than their share. */
+/** How often one page may query a replica group again, for a longer run of keys. */
 const REQUERIES_MAX = 4;
 /** Wait longer for stragglers here: a skipped member rejoins later, but then causes duplicate deliveries. */
 const STRAGGLER_MS = 1_000;
@@ -115,6 +125,8 @@ export async function snapshotPage(
   const [failure] = unresolved.values();
   if (failure !== undefined) throw failure;
   const changes = await plan.addValues(all);
+  // After an empty page, `after` would be undefined, which ends the snapshot and skips the remaining keys.
+  assert(changes.length > 0 || all.length === 0, "a page has room for its first change");
   const lastListed = listed.length < entries.length ? listed.at(-1)?.key : through;
   const after = changes.length < all.length ? changes.at(-1)?.key : lastListed;
   const isLastPage = after === undefined;
@@ -128,6 +140,9 @@ export async function snapshotPage(
   return { ...attempt, page };
 }
 
+/**
+ * The next keys of the partitions that share their replicas, each with the metadata from every replica that responded.
+ */
 interface GroupPage extends OrderedPage<readonly (KvRecord | undefined)[]> {
   readonly clock: HlcTimestamp;
   readonly hasQuorum: boolean;
@@ -139,6 +154,7 @@ interface SnapshotQuery {
   readonly plan: ChangesPlan;
 }
 
+/** Requests the next keys from each replica group, in proportion to its number of partitions. */
 async function queryGroups(
   groups: readonly ReplicaGroup[],
   query: SnapshotQuery,
@@ -152,7 +168,8 @@ async function queryGroups(
     }),
   );
   if (feed.partitionSegments === undefined || groups.length === 1) return pages;
-  // The keys of a large partition key are all in one group, whose share would end the page early.
+  // All keys with one partition key are in the same group. The merged page ends where the shortest response ends, so a
+  // long run of such keys would make every page short. Query that group again for a full page.
   for (let count = 0; count < REQUERIES_MAX; count++) {
     const { entries, through } = mergePages(pages);
     const at = pages.findIndex((page) => !page.ended && page.through === through);

@@ -29,6 +29,7 @@ export class WaitingSubscribers {
     }
   }
 
+  /** Registers a subscriber until it calls `end` on the result. */
   begin({ bucket, prefix }: { readonly bucket: BucketName; readonly prefix: Uint8Array }): Watch {
     const ofBucket = this.#byBucket.get(bucket) ?? new Set();
     this.#byBucket.set(bucket, ofBucket);

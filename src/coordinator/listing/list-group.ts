@@ -33,19 +33,23 @@ export interface GroupPlan {
 }
 
 /**
- * The merged listing from R replicas of one group of partitions. Entries are buffered until the page consumes them, so
- * that no replica is queried twice for the same keys.
+ * Lists the keys of the partitions that share one set of replicas, by merging the responses of R of them. `list.ts`
+ * merges all such groups into a page. Entries are buffered until the page consumes them, so that no replica is queried
+ * twice for the same keys.
  */
 export class ListGroup implements OrderedPage<readonly KvRecord[]> {
   readonly partitions: readonly number[];
   /** Keys that the page has not consumed yet, each with the replicas' records. */
   entries: readonly PageEntry<readonly KvRecord[]>[] = [];
   ended = false;
-  /** The minimum number of its own replicas that responded for each key. */
+  /** The fewest replicas that responded to any request, not counting the extra ones of a rebalance. */
   acked = Infinity;
   /** The highest clock reading among the responding replicas. */
   clock: HlcTimestamp = NO_TIMESTAMP;
-  /** The records that one replica has read on average. Each partition of each request counts as one more. */
+  /**
+   * The cost so far: the records that one replica has read on average, plus one per partition and
+   * request.
+   */
   work = 0;
   /** All keys up to this one are known. */
   through: Key | undefined;
@@ -84,6 +88,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
     return this.#replicas.length - this.#plan.n;
   }
 
+  /** The fallback: requests all records, including tombstones, which needs no second round. */
   async #requestAll(entriesMax: number, modules: RoundModules): Promise<GroupListing> {
     const queried = await this.#query(this.#replicas, { entriesMax }, modules);
     if (queried.end !== "met") throw this.#failure(queried);
@@ -100,9 +105,10 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
   }
 
   /**
-   * Requests only live keys, then looks up the keys on which the replicas disagree.
+   * Requests only live keys, so that tombstones need not be sent. If only some replicas list a key, the others have
+   * either missed it or deleted it, so a second round fetches its records.
    *
-   * @returns undefined if too few replicas complete this request
+   * @returns undefined if too few replicas complete either round
    */
   async #requestLiveKeys(
     entriesMax: number,

@@ -4,6 +4,7 @@ import type { ListRequest, ListResult, ReadResult } from "../../ports/operations
 import type { Admission } from "../admission/admission.ts";
 import { readValues, type ReadValuesModules } from "../batching/read-values.ts";
 import type { Listings } from "./listings.ts";
+import { assert } from "../../core/assert.ts";
 
 /** Limit on the value bytes in one page. A page always includes its first value. */
 const VALUES_BYTES_MAX = 4 * 1024 * 1024;
@@ -53,12 +54,16 @@ export async function listValues(
     { bytesMax, lastBatchAt: begun + timeoutMs / 2, endsAt: begun + timeoutMs },
     modules,
   ).catch((error: unknown) => {
+    // If the first key came with its value, a short page is better than an error.
     if (listedValues[0] === undefined || !(error instanceof KvError)) throw error;
     return [];
   });
   const rest = read.values();
   const all = listed.keys.map((_, at) => listedValues[at] ?? rest.next().value);
+  // The page ends before the first key that has no result. Keys that were deleted since the listing are left out.
   const results = all.includes(undefined) ? all.slice(0, all.indexOf(undefined)) : all;
+  // Without any result, the cursor below would move past all the listed keys.
+  assert(results.length > 0 || listed.keys.length === 0, "a page has the result of its first key");
   const keys = listed.keys.filter((_, at) => hasValue(results[at]));
   const values = results.filter(hasValue);
   const acked = Math.min(listed.quorum.acked, ...values.map(({ quorum }) => quorum.acked));

@@ -24,8 +24,8 @@ const HEDGE_DELAY_MIN_MS = 25;
 /** A page ends with the key that brings its keys to this many bytes. */
 const PAGE_BYTES_MAX = 256 * 1024;
 /**
- * Limit on request rounds for a page that has a key. Tombstones do not fill a page, so it may end with fewer keys than
- * its limit. An empty page goes on for half of its time, because a consumer may take it for an empty queue.
+ * Limit on the request rounds of a page that has at least one key. A long run of tombstones can therefore leave a page
+ * short. A page without keys continues for half of its timeout, because a consumer may take it for an empty queue.
  */
 const ROUNDS_MAX = 16;
 /** Minimum entries per request, so that a few tombstones do not cost another round. */
@@ -68,18 +68,26 @@ export function listHedging(): Hedging {
 }
 
 /**
- * Returns one page of the live keys in a range. R replicas of each partition list their records from the start of the
- * range. The records are merged as in a read, up to the last key that all responses cover, so with R + W > N no page
- * misses an acknowledged write or delete. There is no read repair: a write with an unknown outcome may appear in one
- * listing and not in the next.
+ * Returns one page of the live keys in a range. Keys are placed by hash, so R replicas of every partition list their
+ * next keys, and the page is the merge of these sorted responses. Partitions with the same replicas share their
+ * requests (`ListGroup`).
  *
- * @throws KvError `read-unavailable`, `read-timeout`; a page never omits a partition
+ * Invariant: with R + W > N, a key that is live throughout a listing appears in it. Each key's records are merged as in
+ * a read, so one of the R replicas has its last acknowledged write or delete. But a response proves nothing about the
+ * keys after its own end. So the page, and with it the cursor, stops at the earliest end of any response. Suppose that
+ * n1 has the keys a, b, c and d, that n2 has missed b and d but has e, and that each returns three keys: a, b, c and a,
+ * c, e. A cursor at e would skip d for good. The page therefore ends at c. For the same reason, a page fails if any
+ * partition lacks its quorum.
+ *
+ * There is no read repair: a write with an unknown outcome may appear in one listing and not in the next.
+ *
+ * @throws KvError `read-unavailable`, `read-timeout`
  */
 export async function list(plan: ListPlan, modules: ListModules): Promise<ListedPage> {
   const { clock } = modules;
   const aliveAt = modules.timestamps.reading();
   const { range, deadline, sizes, withValues, replicasOf, rOf } = plan;
-  // Segments of keys are listed in order to work on each key, as a delete by prefix does.
+  // A client that lists a segment without values is about to work on each key, as a delete by prefix does.
   const warmsCache = plan.segment !== undefined && withValues !== true;
   const groups = groupsOf(plan).map((group) => {
     const replicas = replicasOf(group.partitions[0] ?? 0);
@@ -90,7 +98,7 @@ export async function list(plan: ListPlan, modules: ListModules): Promise<Listed
   });
   const halfway = (clock.now() + plan.deadline.at) / 2;
   const page = new Page(plan, modules.timestamps);
-  // The only partition of a range read is in another segment.
+  // This is a range read, and its only partition is outside the requested segment.
   if (groups.length === 0) return Object.assign(page, { acked: 0 });
   for (let rounds = 1; ; rounds++) {
     const isSkewed = rounds > 1 && plan.range.partitionSegments !== undefined;
@@ -128,7 +136,8 @@ async function queryFurther(
   const partitions = groups.reduce((sum, group) => sum + group.partitions.length, 0);
   const results = await Promise.allSettled(
     groups.map(async (group) => {
-      // A group that has run out may be in the middle of a large partition key.
+      // All keys with one partition key are in the same group, so a group whose buffer is empty may have the whole rest
+      // of the page.
       const mayHaveAll = groups.length === 1 || (isSkewed && group.entries.length === 0);
       const share = mayHaveAll ? wanted : (wanted * group.partitions.length) / partitions;
       if (group.ended || group.entries.length >= share) return;

@@ -34,7 +34,10 @@ interface ListingsModules extends ListModules {
   readonly sessions: SessionTokens;
 }
 
-/** Full scans and range reads differ too much in cost to share a concurrency limit or a hedging delay. */
+/**
+ * A scan queries all partitions, and a range read only that of one partition key. Their costs differ too much to share
+ * a concurrency limit or a hedging delay.
+ */
 interface ListingClass {
   readonly concurrency: ConcurrencyLimit;
   readonly modules: ListModules;
@@ -45,7 +48,11 @@ export interface Listed extends ListResult {
   readonly listedValues?: readonly (ReadResult | undefined)[] | undefined;
 }
 
-/** Lists buckets page by page. It keeps no state between pages: the client carries the cursor. */
+/**
+ * The entry point for listing requests. It waits for the cluster configuration, turns the request and its cursor into a
+ * key range, admits it, and has `list.ts` build the page. It keeps no state between pages: the client carries the
+ * cursor.
+ */
 export class Listings {
   readonly #modules: ListingsModules;
   readonly #scans: ListingClass;
@@ -92,6 +99,7 @@ export class Listings {
     const session =
       request.session === undefined ? undefined : sessions.parse(request.session, mirror);
     const rOf = (replicas: ReplicaSet): number => {
+      // A session may require more replicas than R, so that the listing includes its own writes.
       const requested = quorumOf("r", request.r, { properties, replicas });
       return Math.max(requested, Math.min(session?.replicasToReadMax ?? 1, replicas.n));
     };
@@ -101,6 +109,7 @@ export class Listings {
     const leaseWait = needsLease ? admission.awaitLease("not-applied", until, wanted) : undefined;
     if (leaseWait !== undefined) {
       await leaseWait;
+      // The configuration may have changed during the wait, so start again.
       return this.#list(request, begun);
     }
     const facts = {

@@ -25,16 +25,17 @@ interface LogPage {
 }
 
 /**
- * Finds the records of a page that the peer already has. A replica logs what it copies in a rebalance or a resync, so
- * the mirror would otherwise send all of its partitions again.
+ * Finds the records of a page that the mirror's other site, the peer, already has. A replica logs what it copies in a
+ * rebalance or a resync, so without this check the mirror would send all of that replica's partitions again.
  *
- * Invariant: a record is left out only if a majority of its replicas are witnesses. A witness stores exactly this record,
- * and has no entry for the key between the cursor and the end of its log. So it stored the record at the cursor's
- * position, and the peer has received it, or will with the snapshot that is in progress.
+ * Invariant: a record is left out only if a majority of its replicas are witnesses. A witness stores exactly this
+ * record, and has no entry for the key between the cursor and the end of its log. So it already stored the record at
+ * the cursor's position, and the peer has received it, or will with the snapshot that is in progress. For example, n4
+ * joins and logs k, which n1 and n2 store without a new entry: k is left out.
  *
- * - The end of the log is read after the record. Otherwise a write in between would look delivered.
- * - A replica that may have copied the key without an entry is no witness: its log does not count for the partition, or
- *   it is still copying.
+ * - The end of the log is read after the record. Otherwise a write between the two reads would look delivered.
+ * - A replica that may have copied the key without logging it is no witness. That is one whose log does not count for
+ *   the partition, or that is still copying.
  * - One witness is too few, because an old disk can hold an undelivered write before the cursor's position.
  */
 export async function deliveredRecords(
@@ -55,6 +56,7 @@ export async function deliveredRecords(
     const needed = membersNeeded(replicas) - replicas.extra;
     return { each, name: latin1Text(keyOfRecordKey(each.key)), partition, witnesses, needed };
   });
+  // Read on in the logs. Each page can only remove witnesses, until enough of them have reached their end.
   for (let pages = 0, logs = firstLogs; ; pages++) {
     const positions = new Map<NodeId, LogPosition>();
     const names = new Map<NodeId, ReadonlySet<string>>();
@@ -70,6 +72,7 @@ export async function deliveredRecords(
           logs.get(node)?.counts.has(candidate.partition),
       );
       const ended = candidate.witnesses.filter((node) => logs.get(node)?.ended);
+      // The first page of the logs was read before the records, so its end proves nothing.
       if (pages > 0 && ended.length >= candidate.needed) delivered.add(candidate.each);
     }
     candidates = candidates.filter(

@@ -14,14 +14,19 @@ import { snapshotStart } from "../changes/snapshot.ts";
 import { deliveredRecords, type Logs } from "./delivered-records.ts";
 import { readRecords, type ReplicaRecords } from "./read-records.ts";
 
-/** A member that is skipped falls behind the others, and its keys are then sent a second time. */
+/** How long to wait for a slow member. One that is skipped falls behind, and its keys are later sent a second time. */
 const STRAGGLER_MS = 1_000;
 
 /**
- * Like `readLogs`, but with full records, which it appends to `records`. It takes only key names from the logs, and many
- * at a time, so that a key is sent once although the replicas have logged it at different positions.
+ * Builds a page for the other site of a mirror from the members' change logs, and appends its records to `records`.
+ * Unlike `readLogs` for clients, it takes only key names from the logs and then reads the full records. It takes many
+ * names at a time, so that a key is sent once although the replicas have logged it at different positions.
  *
- * @param completeQuorums the quorums of logs that contain every acknowledged write. Those of `plan` may be smaller.
+ * Two quorums apply. The smaller one, in `plan`, suffices to send changes. But the page claims to be current only if it
+ * has reached the end of enough logs to include every acknowledged write.
+ *
+ * @param completeQuorums the quorums of logs that include every acknowledged write
+ * @returns no page if the cursor needs a snapshot, or too few members respond
  * @throws KvError as a read does
  */
 export async function readLogRecords(
@@ -42,7 +47,8 @@ export async function readLogRecords(
   const haveResponded = uncovered
     .map(completeQuorums)
     .every((set) => set.list.filter((node) => responses.has(node)).length >= membersNeeded(set));
-  // A member that is in sync but cannot resume from the cursor rejoins it through a snapshot.
+  // Enough members are up and in sync, but some of their logs do not reach back to the cursor. No page would ever be
+  // current, so have the caller start a snapshot, which takes them into the cursor.
   if (uncovered.length > 0 && haveResponded && (await areInSync(plan, completeQuorums, modules)))
     return { page: undefined, queried, unresponsive };
 
@@ -105,6 +111,7 @@ function hasAnyLog({ size }: Logs): boolean {
   return size > 0;
 }
 
+/** Whether enough members are in sync to start a snapshot. */
 async function areInSync(
   plan: ChangesPlan,
   replicasOf: ChangesPlan["replicasOf"],
@@ -119,7 +126,12 @@ async function areInSync(
   }
 }
 
-/** @returns the part of each log whose records the peer has, or were appended. It ends before a key that its member could not read. */
+/**
+ * Reads the records of the logged keys, and appends those that the peer does not have yet.
+ *
+ * @returns `consumed`: the part of each log that the cursor may pass. It ends before the first key that did not fit
+ * into the page, or that this member could not read. `unreadable`: the members that could not read a key.
+ */
 async function readEntries(
   cursor: ChangeCursor,
   responses: Logs,

@@ -13,7 +13,7 @@ import { queryMembers } from "../changes/query-members.ts";
 import { resolveRecords } from "./read-records.ts";
 import { canSnapshot } from "../changes/snapshot.ts";
 
-/** A member that is skipped leaves the cursor, and may cause another snapshot later. */
+/** How long to wait for a slow member. One that is skipped leaves the cursor, and may cause another snapshot later. */
 const STRAGGLER_MS = 2_000;
 
 /** Requests the next records of one partition from a member, in storage order. */
@@ -24,9 +24,12 @@ export type ScanMember = (
 ) => Promise<ReplicaResponse<ScanPage>>;
 
 /**
- * Like `snapshotPage`, but in storage order and with full records, which it appends to `records`. Both sites then read
- * and write sequentially, whereas a page in key order touches every partition.
+ * The next page of the snapshot with which a mirror copies a bucket to the other site. It scans one partition on its
+ * replicas, and appends the merged records, including tombstones, to `records`. Unlike the clients' `snapshotPage`, it
+ * goes partition by partition, which is the storage order. Both sites then read and write sequentially, whereas a page
+ * in key order touches every partition.
  *
+ * @returns no page if too few replicas respond
  * @throws KvError the error of a key that could not be read
  */
 export async function partitionSnapshotPage(

@@ -15,6 +15,9 @@ import type { ChangesModules, ChangesPlan } from "../changes/plan.ts";
 import { resolveChanges } from "../changes/resolve-changes.ts";
 import { encodeStrong } from "../../core/version/strong/strong-record.ts";
 
+// Reads the full records that a mirror sends to its other site. A key is read from all of its available replicas, in
+// groups with one message per member, and is repaired first if too few of them have the newest version.
+
 export const PAGE_BYTES_MAX = 4 * 1024 * 1024;
 const PAGE_MS_MAX = 1_000;
 /** How many keys with large records are read at a time. */
@@ -32,6 +35,7 @@ interface KeyRead {
 }
 
 interface RecordsPlan extends ChangesPlan {
+  /** The members to read from. */
   readonly queried: readonly NodeId[];
   readonly onRead?: (key: RecordKey, stored: ReplicaRecords) => void;
   readonly onUnreadable?: (node: NodeId, key: RecordKey) => void;
@@ -56,6 +60,8 @@ export async function readRecords(
   while (count === 0 || (bytes < PAGE_BYTES_MAX && clock.now() < until)) {
     if (group.length === 0) group = await readGroup(keys, plan, modules);
     if (group.length === 0) break;
+    // A replica returns only a digest for a large record. Fetch a few of those singly, and leave the rest of the group
+    // for the next turn of the loop, which checks the size of the page again.
     const large = group.filter(({ responses }) => [...responses.values()].some(isDigest));
     const excess = large[LARGE_KEYS_MAX];
     const reads = group.splice(0, excess === undefined ? group.length : group.indexOf(excess));
@@ -116,7 +122,10 @@ async function readGroup(
   return reads;
 }
 
-/** The merge of each key's full records, or the result of a read with repair if too few replicas have that. */
+/**
+ * The record to send for each key: the merge of what the replicas returned if enough of them store that, and otherwise
+ * the result of a read with repair. A version that only one replica stores could be lost here and survive at the peer.
+ */
 export async function resolveRecords(
   all: readonly ReplicaVersions[],
   { replicasOf }: ChangesPlan,
@@ -151,7 +160,9 @@ export async function resolveRecords(
   return [...agreed, ...resolved].map(withoutIntent);
 }
 
-/** A transaction is decided at its own site. The peer gets each version once its key has it. */
+/**
+ * Removes a transaction's pending write. The transaction is decided at this site, and the peer gets only its result.
+ */
 function withoutIntent({ key, record }: KeyedRecord): KeyedRecord {
   if (record.mode !== "strong" || record.intent === undefined) return { key, record };
   const { promised, accepted, registerValue, window } = record;
@@ -169,7 +180,7 @@ function isDigest(found: Found): boolean {
   return found.kind === "ok" && "digest" in found.value;
 }
 
-/** The local replica ignores its deadline while its disk hangs. */
+/** Sends a request with a timer of its own, because the local replica ignores its deadline while its disk hangs. */
 function withTimeout<T>(
   clock: Clock,
   send: (deadline: Instant, onResponse: OnResponse<T>) => void,

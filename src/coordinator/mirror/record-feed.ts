@@ -43,7 +43,14 @@ export interface RecordFeedModules
 
 type FeedPage = Pick<ChangesPage, "isCurrent" | "missingMembers"> & { readonly next: string };
 
-/** The change feed as a mirror reads it: with full records, and with every tombstone. */
+/**
+ * The sending side of a mirror: serves a bucket's change feed to the other site, the peer. It uses the cursors and
+ * rules of the clients' feed (`ChangeFeed`), with three differences. Pages carry full records, with their timestamps.
+ * Snapshots include tombstones, and run in storage order. And a cursor never gets too old, because this site keeps each
+ * tombstone until the peer has it.
+ *
+ * The functions that build a page append its records to a shared `records` array, and return only the cursor.
+ */
 export class RecordFeed {
   readonly #modules: RecordFeedModules;
 
@@ -59,8 +66,10 @@ export class RecordFeed {
   }
 
   /**
-   * A missing or unusable cursor starts a snapshot, which misses no delete because the tombstones are retained. Each
-   * response of a snapshot has one page of new changes, and then at least one page of the snapshot.
+   * The next records after `since`. A missing or unusable cursor starts a snapshot. A snapshot can take long, so each
+   * of its responses begins with one page of new changes.
+   *
+   * @param isDrain read the logs of all replicas, as a planned promotion must
    */
   async changes(
     bucket: BucketName,
@@ -70,7 +79,8 @@ export class RecordFeed {
   ): Promise<RecordPage> {
     const { clock, clusterWatermark } = this.#modules;
     const { inbound, role } = mirror;
-    // Two sites that both reported their capped watermarks would wait for each other.
+    // The peer raises its inbound fence to the watermark that this site reports. A bucket's watermark is normally
+    // capped by its own inbound fence, so in a two-way mirror each site's fence would wait for the other's.
     const isUncapped =
       role === "two-way" && inbound !== undefined && inbound.settled >= inbound.start;
     const records: KeyedRecord[] = [];
@@ -125,7 +135,10 @@ export class RecordFeed {
     });
   }
 
-  /** The next page of the logs or the snapshot. While that waits for members, the other members' changes are sent. */
+  /**
+   * The next page of the logs or of the snapshot. If too few members respond for that, it sends the changes of those
+   * that do, and names the others in `missingMembers`.
+   */
   async #page(
     bucket: BucketName,
     isDrain: boolean,
@@ -163,7 +176,12 @@ export class RecordFeed {
     }
   }
 
-  /** As `readAvailableLogs`. It leaves the reporting of a failure to the page that it accompanies. @returns the cursor */
+  /**
+   * Appends whatever changes the responding members have logged (`readAvailableLogs`). It ignores failures, because the
+   * page that it accompanies reports them.
+   *
+   * @returns the cursor after these changes
+   */
   async #newChanges(bucket: BucketName, since: string, records: KeyedRecord[]): Promise<string> {
     const earlier = records.length;
     try {
@@ -180,6 +198,7 @@ export class RecordFeed {
     }
   }
 
+  /** Runs one read with the current cluster configuration, under a valid configuration lease. */
   async #run<T>(bucket: BucketName, read: (plan: ChangesPlan) => Promise<T>): Promise<T> {
     const { awaitLease, caughtUp, clock, clusterConfig, running } = this.#modules;
     const [outcome, until] = ["not-applied", clock.now() + PAGE_TIMEOUT_MS] as const;
@@ -205,10 +224,11 @@ export class RecordFeed {
 }
 
 /**
- * With an R or W of 1 or N, the bucket's own quorums would stop the mirror when one replica fails.
+ * Replaces the bucket's quorums. With an R or W of 1 or N, these would stop the mirror when one replica fails.
  *
- * @param quorum `complete` includes every acknowledged write. A drain needs `all`, because an unacknowledged write on
- * one replica would later appear at this site alone.
+ * - `majority` suffices to send changes.
+ * - `complete` overlaps every write quorum, which a snapshot and the end of the feed need.
+ * - `all` is for a drain. An unacknowledged write on a skipped replica would later appear at this site alone.
  */
 function withQuorums(basePlan: ChangesPlan, quorum: "majority" | "complete" | "all"): ChangesPlan {
   const replicasOf = (partition: number): ReplicaSet => {
@@ -221,6 +241,7 @@ function withQuorums(basePlan: ChangesPlan, quorum: "majority" | "complete" | "a
   return { ...basePlan, replicasOf };
 }
 
+/** A mirror's cursor: that of the change feed, a dot, and the partition that its snapshot has reached. */
 function textOf(plan: ChangesPlan, cursor: ChangeCursor): string {
   return `${cursorText(plan, cursor)}.${cursor.snapshot?.partition ?? 0}`;
 }

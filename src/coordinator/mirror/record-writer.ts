@@ -28,7 +28,9 @@ import { propertiesOf } from "../target.ts";
 
 /** Groups in flight: enough to overlap the replicas' fsyncs, and few enough not to delay client writes. */
 const GROUPS_MAX = 3;
-/** Groups start at this size, and grow only while they finish in time, so that a backlog does not starve the clients. */
+/**
+ * Groups start at this size, and grow only while they finish in time, so that a backlog does not starve the clients.
+ */
 const GROUP_RECORDS_MIN = 16;
 const GROUP_MS_MAX = 150;
 const TIMEOUT_MS = 5_000;
@@ -66,15 +68,24 @@ interface RecordWrite {
   readonly bucket: BucketName;
   /** The mirror as it was when the records were requested. */
   readonly mirror: Mirror;
-  /** `peer`: the records pass the mirror's fence instead of the write fence, and are not sent back. */
+  /**
+   * `peer`: the records are checked against the inbound fence instead of the write fence, and are not sent back.
+   * `local`: a reseed has given them new timestamps, so they count as this site's own writes.
+   */
   readonly origin: "peer" | "local";
   readonly page: PeerPage;
 }
 
-/** The response that carried the records. It tells late writes from superseded values, as core/mirror/inbound-record.ts explains. */
+/**
+ * What the writer needs to know about the response that carried the records, to tell late writes from superseded
+ * versions.
+ */
 export interface PeerPage {
   readonly requestedAt: Instant;
-  /** When this site found no trace of a version. The writer adds to it, and it is kept until the page is complete. */
+  /**
+   * For each version up to the fence of which this site has no trace, when it found that. The writer adds to it, and
+   * the caller keeps it until the page is complete.
+   */
   readonly unknownSince: Map<string, Instant>;
   /** The writer clears it if it has left out a record. The page must then be requested again. */
   isComplete: boolean;
@@ -87,7 +98,22 @@ interface RecordWriterOptions {
   readonly forgetAfterMs: number;
 }
 
-/** Stores records with their own timestamps, on a majority of their replicas and on at least W. */
+/**
+ * Stores the records that arrive from the other site of a mirror, the peer. They keep their timestamps, so storing one
+ * twice or out of order is harmless. `lww` and `siblings` records are merged into their replicas, and `strong` records
+ * are proposed.
+ *
+ * When `write` resolves, each record is synced on a majority of its replicas and on at least W, unless
+ * `page.isComplete` was cleared. The mirror's cursor then moves on, and the peer never sends the record again.
+ *
+ * Invariant: a version that this site has deleted is never stored again. Replicas normally ensure that by rejecting
+ * writes below the write fence, but mirrored records can be of any age and bypass it. Suppose that the worker on n1
+ * receives k=v at timestamp 100, and stalls. The worker on n2 takes over, and stores v and then its delete at 150. The
+ * mirror's inbound fence, up to which everything has arrived, passes 150, and the tombstone is collected. If n1 now
+ * stored its page, nothing would supersede v. So the writer checks the current inbound fence immediately before it
+ * sends a record to the replicas, and tombstone GC waits for the messages in flight. A version up to the fence is
+ * stored only if it proves to be a late write (`core/mirror/inbound-record.ts`).
+ */
 export class RecordWriter {
   readonly #timeoutMs: number;
   readonly #forgetAfterMs: number;
@@ -135,11 +161,12 @@ export class RecordWriter {
     }
   }
 
-  /** The fence is read in the same step as the records are sent, because the page may have waited for a long time. */
+  /** Filters `lww` or `siblings` records by the inbound fence, and writes the rest to their replicas. */
   async #merge(received: readonly KeyedRecord[], write: RecordWrite): Promise<void> {
     const inbound = this.#inbound(write);
     const group = await this.#filter(received, write, inbound);
-    // Rare, because the fence rises once in minutes.
+    // The filter may have read replicas, so check that its fence still holds. Nothing is awaited from here until the
+    // records are sent. A repeat is rare, because the fence rises once in minutes.
     if (inbound.fence !== this.#inbound(write).fence) return this.#merge(received, write);
     const deadline = new Deadline(this.#modules.clock, this.#timeoutMs);
     const { layout } = this.#modules.clusterConfig();
@@ -162,7 +189,7 @@ export class RecordWriter {
     if (errors[0] !== undefined) throw errors[0];
   }
 
-  /** The records without the versions that this site has superseded, and of which it may have no trace left. */
+  /** The records without the versions that this site has superseded, or that are not yet proven to be late writes. */
   async #filter(
     records: readonly KeyedRecord[],
     write: RecordWrite,
@@ -188,9 +215,11 @@ export class RecordWriter {
   }
 
   /**
-   * Whether the peer has sent these versions again after this site found no trace of them. The finding expires with
-   * its fence and after `forgetAfterMs`. By then another worker could have stored a version, a client superseded it,
-   * and this site collected the proof.
+   * Whether these versions are late writes: the page was requested after this site had found no trace of them. If not,
+   * this notes the time and marks the page as incomplete, so that it is requested again.
+   *
+   * Such a note expires when the fence rises, which is part of its id, and after `forgetAfterMs`. By then another
+   * worker could have stored the version, a client deleted it, and this site collected the tombstone.
    */
   #areLate(ids: readonly string[], { page }: RecordWrite): boolean {
     const now = this.#modules.clock.now();
@@ -205,7 +234,9 @@ export class RecordWriter {
     return areLate;
   }
 
-  /** Finds everything up to the fence, because each page was stored on a majority. */
+  /**
+   * Reads this site's record. A majority has everything up to the fence, because each page was stored on a majority.
+   */
   async #readMajority(plan: SequencerPlan): Promise<KvRecord | undefined> {
     const r = majority(plan.preferenceList.length - plan.extra);
     const none = (): HlcTimestamp => NO_TIMESTAMP;
@@ -213,6 +244,7 @@ export class RecordWriter {
     return (await read({ ...plan, r, readRepair: "blocking" }, modules)).record;
   }
 
+  /** Stores a `strong` record through a proposal, which keeps the version with the higher timestamp. */
   async #propose({ key, record }: KeyedRecord, write: RecordWrite): Promise<void> {
     if (record.mode !== "strong" || record.registerValue === undefined) return;
     const { clock, sequencer } = this.#modules;
@@ -255,7 +287,7 @@ export class RecordWriter {
     };
   }
 
-  /** @throws KvError `mirror-refused` if the records are no longer wanted */
+  /** The mirror's current inbound fence. @throws KvError `mirror-refused` if the records are no longer wanted */
   #inbound({ bucket, mirror: { id, epoch }, origin }: RecordWrite): Fences {
     const mirror = this.#modules.clusterConfig().mirrors?.get(bucket);
     if (mirror?.id === id && mirror.epoch === epoch) {

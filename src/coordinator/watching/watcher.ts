@@ -32,7 +32,11 @@ interface WatcherModules {
   readonly watches: Watches;
 }
 
-/** Reads keys for clients that wait for them to change. */
+/**
+ * Long polling for one key: repeats a normal read until the result differs from what the client has, or the timeout is
+ * near. A commit on this node's replica triggers the next read at once (`Watches`); otherwise it follows after a
+ * second.
+ */
 export class Watcher {
   readonly #modules: WatcherModules;
   readonly #limit: ConcurrencyLimit;
@@ -78,7 +82,7 @@ export class Watcher {
     const notifications = watches.begin(key);
     const deadline = new Deadline(clock, timeoutMs);
     let pauseMs = READ_EVERY_MS;
-    let before: { readonly found: ReadResult } | undefined;
+    let previous: ReadResult | undefined;
     try {
       for (;;) {
         // Reset before the read, because it may miss changes made while it runs.
@@ -86,10 +90,10 @@ export class Watcher {
         const found = await deadline.race(read(), "read");
         if (found === "deadline") {
           // An earlier read found no change, which is a valid result.
-          if (before !== undefined) return before.found;
+          if (previous !== undefined) return previous;
           throw new KvError("read-timeout", "the read did not finish before the deadline");
         }
-        before = { found };
+        previous = found;
         const leftMs = deadline.at - clock.now() - LAST_READ_MS;
         if (isChanged(found) || leftMs <= 0 || watches.isEnded) return found;
         const isNotified = await notifications.wait(clock, Math.min(leftMs, pauseMs));

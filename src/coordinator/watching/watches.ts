@@ -2,7 +2,10 @@ import { latin1Text } from "../../core/encoding/bytes.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { Clock } from "../../ports/clock.ts";
 
-/** The watches on this node: clients that wait for a key to change. */
+/**
+ * The clients on this node that wait for a key to change. The local replica reports each commit here, which wakes them
+ * to read the key again (`Watcher`).
+ */
 export class Watches {
   readonly #byKey = new Map<string, Set<Watch>>();
   #isEnded = false;

@@ -8,11 +8,15 @@ import type { ClusterConfig } from "../layout/cluster-config.ts";
 import { tokenIdentityOf } from "../layout/finalisation.ts";
 import type { LogPosition } from "../messages/changes.ts";
 
+// The cursor of a change feed, and its encoding for clients. Nodes keep no state for a subscriber, so the cursor holds
+// all of its progress: a position in each member's change log, and a timestamp for the logs in which it has no
+// position. `coordinator/changes/change-feed.ts` explains why that misses no change.
+
 /** A subscriber's position in a change feed. */
 export interface ChangeCursor {
   /** The version of the cluster configuration that enabled the bucket's change feed. */
   readonly since: number;
-  /** All changes with a timestamp up to this one have been delivered. */
+  /** All changes up to this timestamp have been delivered. A member that has no position below starts from here. */
   readonly fence: HlcTimestamp;
   /** Each member's state at this log position, or something newer, has been delivered. */
   readonly members: ReadonlyMap<NodeId, LogPosition>;
@@ -203,7 +207,8 @@ function checkIdentity({ finalisation }: CursorScope["clusterConfig"], identity:
 }
 
 /**
- * For cursors without a cluster identity: directory ids are random, so any that this cluster has or had identifies it.
+ * Checks that a cursor without a cluster identity comes from this cluster. The ids of data directories are random, so
+ * it is enough that the cursor names one that this cluster has or had.
  */
 function checkDirectories(
   { removedDirectories, voters }: CursorScope["clusterConfig"],
@@ -240,6 +245,7 @@ function hashOf(id: NodeId): string {
   return hash64(id).slice(0, 2 * MEMBER_HASH_BYTES);
 }
 
+/** Seeds the checksum, so that the cursor of another bucket or prefix fails it. */
 function seedOf({ bucket, prefix }: FeedScope): number {
   return crc32(prefix, crc32(utf8(`${bucket}\0`)));
 }

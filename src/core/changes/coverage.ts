@@ -2,10 +2,13 @@ import type { NodeId } from "../ids.ts";
 import type { ReplicaSet } from "../layout/replica-set.ts";
 import { PARTITION_COUNT } from "../partition.ts";
 
-/** For each member, the partitions for which its log counts towards a quorum. */
+// The quorum arithmetic of the change feed. A page spans all partitions, so it needs a quorum of logs for each of them.
+// In a `ReplicaSet`, `extra` is the number of replicas beyond N while a rebalance moves the partition.
+
+/** For each member, the partitions for which its log is complete, and so counts towards a quorum. */
 export type Coverage = ReadonlyMap<NodeId, ReadonlySet<number>>;
 
-/** The partitions in which an acknowledged write may be missing from all the members that count. */
+/** The partitions with too few complete logs: an acknowledged write may be missing from all of them. */
 export function uncoveredPartitions(
   replicasOf: (partition: number) => ReplicaSet,
   coverage: Coverage,
@@ -20,8 +23,8 @@ export function uncoveredPartitions(
 }
 
 /**
- * The number of replicas needed to intersect every write quorum. While a partition is moving, replicas that have not
- * copied it yet count too, as in every quorum.
+ * How many of a partition's replicas a page must read: N − W + 1 to overlap every write quorum, and at least R to be as
+ * new as a read. A replica that is still copying the partition may respond too, so each one raises the number.
  */
 export function membersNeeded({ n, r, w, extra }: ReplicaSet): number {
   return Math.max(r, n - w + 1) + extra;

@@ -10,14 +10,21 @@ import type { Checkpoint } from "../mirror/checkpoint.ts";
 import type { Handover, Mirror } from "../mirror/mirror.ts";
 import type { SiteState } from "../mirror/site-messages.ts";
 
-// What a mirror's site learns from the cursors of its peer's change feed, and which of them it accepts. See docs/design/015-mirrors.md.
+// Lets change feed subscribers move to the other cluster after a mirror's planned promotion. A cursor normally works
+// only in the cluster that issued it. But the promoted site has all writes of the old source, so it records which feed
+// it took over (`handoverFrom`), and accepts that feed's cursors by starting a snapshot (`handedOverCursor`). See
+// docs/design/015-mirrors.md.
 
 /** The peer's cluster identity, from a cursor of its change feed if that has one. */
 export function peerIdentityOf(local: Mirror, cursor: string | undefined): string | undefined {
   return identityOfCursor(withoutPartition(cursor)) ?? local.peerIdentity;
 }
 
-/** @param checkpoint at the end of the logs of a demoting source */
+/**
+ * What the target records about the source's feed when it has received the source's last write.
+ *
+ * @param checkpoint the target's, at the end of the logs of the read-only source
+ */
 export function handoverFrom(source: SiteState, checkpoint: Checkpoint): Handover | undefined {
   const since = sinceOfCursor(withoutPartition(checkpoint.cursor));
   if (since === undefined) return undefined;
@@ -28,13 +35,17 @@ export function handoverFrom(source: SiteState, checkpoint: Checkpoint): Handove
 }
 
 /**
- * A cursor of the old source, if a snapshot with tombstones brings its subscriber up to date.
+ * Parses a cursor that the old source issued.
  *
- * Invariant: this site has every version that the subscriber has seen or a newer one, and every delete that it has
- * not. A planned promotion guarantees the first, for the feed that it drained and until the next epoch. A forced one
- * does not: the subscriber would keep the keys that never arrived here. The second fails if the old source had
- * collected a tombstone above the cursor's fence before this site copied the bucket.
+ * A snapshot with tombstones repairs the subscriber's copy only under two conditions:
  *
+ * - This site has every version that the subscriber has seen, or a newer one. That holds after a planned promotion,
+ *   until the mirror's next epoch. After a forced one, the subscriber may have a key that never arrived here, and no
+ *   tombstone would remove it.
+ * - This site has every delete that the subscriber has not seen. That fails if the old source had collected a tombstone
+ *   above the cursor's fence before this site copied the bucket.
+ *
+ * @returns undefined if the cursor is not from the old source, or a condition fails
  * @throws KvError `cursor-invalid`
  */
 export function handedOverCursor(

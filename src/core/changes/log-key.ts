@@ -48,7 +48,7 @@ export function parseChangeKey(
   return isBucketName(bucket) ? { bucket, number: numberAt(bytes, end + 1) } : undefined;
 }
 
-/** The stored value of a log entry: the key that changed, with a checksum. */
+/** The stored value of a log entry: the key that changed, with a checksum. @param name the entry's storage key */
 export function changeValue(name: Uint8Array, key: Key): Uint8Array {
   const writer = new ByteWriter(key.length + CHECKSUM_BYTES);
   writer.bytes(key);
@@ -62,7 +62,10 @@ export function parseChangeValue(name: Uint8Array, value: Uint8Array): Key | und
   return value.subarray(0, value.length - CHECKSUM_BYTES) as Key;
 }
 
-/** The checksum of an entry that a two-way mirror must not send covers this name instead, which takes no space. */
+/**
+ * Marks a log entry as one that a two-way mirror must not send back, such as that of a record from the other site. The
+ * mark takes no space: the entry's checksum is computed over this variant of its storage key, and a reader tries both.
+ */
 export function mirroredName(name: Uint8Array): Uint8Array {
   return concatBytes([name, MIRRORED]);
 }

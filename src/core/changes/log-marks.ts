@@ -8,7 +8,12 @@ const ENTRIES_PER_MARK = 256;
 /** Above this count, every second mark in the older half is dropped. */
 const MARKS_MAX = 256;
 
-/** A sparse index of a change log: finds where to start reading to get every change above a given timestamp. */
+/**
+ * A sparse index from timestamps to positions in a member's change log. A subscriber that has no position in this log
+ * knows only that it has everything up to some timestamp, its fence. Entries are in order of arrival, not of timestamp,
+ * so each mark stores the highest timestamp so far. With the marks [300, t=50] and [600, t=90], a subscriber with fence
+ * 70 starts after entry 300.
+ */
 export class LogMarks {
   #marks: LogMark[];
   #highest: HlcTimestamp;

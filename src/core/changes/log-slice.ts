@@ -2,9 +2,13 @@ import { latin1Text } from "../encoding/bytes.ts";
 import type { NodeId } from "../ids.ts";
 import type { LogResponse, LogEntry } from "../messages/changes.ts";
 
+// Decides how much of each member's change log goes into one change feed page. A slice is always a prefix of the
+// member's response, because the cursor has one position per member and cannot skip an entry.
+
 /** The part of one member's log that goes into a page. */
 export interface LogSlice {
   readonly entries: readonly LogEntry[];
+  /** The member's log position after these entries. */
   readonly through: number;
   /** The log has no further entries. */
   readonly ended: boolean;
@@ -35,7 +39,7 @@ export function sliceLogs(
   }
 }
 
-/** Truncates the share before its first entry for any of these keys. */
+/** Ends the slice before its first entry for any of these keys (as latin1 text), so that the next page has them. */
 export function sliceBefore(slice: LogSlice, keys: Pick<ReadonlySet<string>, "has">): LogSlice {
   const at = slice.entries.findIndex(({ key }) => keys.has(latin1Text(key)));
   const first = slice.entries[at];

@@ -5,6 +5,9 @@ import { metadataOf } from "../version/metadata-record.ts";
 import { digestOf, type KvRecord } from "../version/record.ts";
 import { isExpired } from "../version/version.ts";
 
+// Compares what the replicas report for a key of a change feed page. `coordinator/changes/resolve-changes.ts` uses this
+// to decide whether the newest version can be delivered as it is, or must first be read and repaired.
+
 /** The record metadata of one key on several replicas. */
 export interface ReplicaVersions {
   readonly key: RecordKey;
@@ -37,6 +40,10 @@ export function covers(found: KvRecord | undefined, versions: ReplicaVersions): 
   return digestOf(merge(versions.key, metadata, reported)) === digestOf(metadata);
 }
 
+/**
+ * Whether replicas that agree on a `strong` record prove its state. They do not if another proposal may be under way,
+ * or if the value has expired, which only a proposal can decide.
+ */
 function isDecided(record: Extract<KvRecord, { mode: "strong" }>, now: HlcTimestamp): boolean {
   const mayBeUndecided = record.registerValue !== undefined && !record.isUncontested;
   return !mayBeUndecided && !record.versions.some((version) => isExpired(version, now));

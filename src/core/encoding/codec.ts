@@ -2,6 +2,9 @@ import { assert } from "../assert.ts";
 import { crc32 } from "./hash.ts";
 import { Buffer } from "./native/buffer.ts";
 
+// The binary writer and reader behind stored records, peer messages and tokens. They run for every request, so they
+// avoid allocations and calls into native code.
+
 const INITIAL_BYTES = 16 * 1024;
 const DOUBLE = new Float64Array(1);
 const DOUBLE_BYTES = new Uint8Array(DOUBLE.buffer);

@@ -1,4 +1,8 @@
-/** Some editors begin a file with a byte order mark. @throws SyntaxError */
+/**
+ * Parses a JSON file that a person wrote, and that an editor may have begun with a byte order mark.
+ *
+ * @throws SyntaxError
+ */
 export function parseFileJson(text: string): unknown {
   return JSON.parse(text.replace(/^\uFEFF/, ""));
 }

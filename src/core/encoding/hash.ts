@@ -1,6 +1,8 @@
 import { allocateBytes, concatBytes, latin1, utf8 } from "./bytes.ts";
 import { hash as cryptoHash, crc32 as zlibCrc32, timingSafeEqual } from "./native/hashes.ts";
 
+// The hash functions: CRC-32 for checksums and key placement, SHA-256 for digests, and HMAC for the tokens of clients.
+
 /**
  * Up to this length the table is faster than a call of zlib and the view that it needs: eight times for 16
  * bytes, twice for 100 (Node 20). Most messages and keys are that short.

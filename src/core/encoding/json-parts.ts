@@ -5,8 +5,9 @@ const BEGINS = new Uint8Array(256);
 for (const sign of [0x2c, 0x3a, 0x5b, 0x7b]) BEGINS[sign] = 1;
 
 /**
- * Whether the JSON has more than `max` parts. The parser allocates an object per part, so even a short text of empty
- * objects takes it seconds; this scan stops at the first excess part. The result is meaningless for invalid JSON.
+ * Whether the JSON has more than `max` elements, fields, lists and objects. It guards `JSON.parse` against a client's
+ * body: the parser allocates an object per part, so a body full of `{},` can block it for seconds. This scan stops at
+ * the first excess part. The result is meaningless for invalid JSON.
  */
 export function hasMoreJsonParts(json: Uint8Array, max: number): boolean {
   let parts = 0;

@@ -11,6 +11,9 @@ import { readForecasts, type ReadForecast } from "./read-forecast.ts";
 import { dotsOf, recordFacts, type RecordFacts } from "./record-facts.ts";
 import { dotText, type Dot } from "../version/dot.ts";
 
+// Explains the state of one key to an operator. From the responses of all N replicas, it derives which are stale and
+// what a read with each R would return. `coordinator/explain.ts` collects the responses.
+
 /** What each replica stores for a key, how the replicas compare, and what reads would return. */
 export interface Explanation {
   /** In the order of the preference list. */

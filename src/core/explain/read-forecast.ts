@@ -9,6 +9,9 @@ import { dotOf, dotText, type Dot } from "../version/dot.ts";
 import type { KvRecord } from "../version/record.ts";
 import { viewOf } from "../version/view.ts";
 
+// The part of a key's explanation that predicts reads. If n1 has a new value and n2 and n3 an old one, it shows that a
+// read with R=2 returns the old value from {n2, n3}, and the new one, with a read repair, from any pair with n1.
+
 /** Forecasts enumerate all subsets of the replicas, which is too expensive above this number (2^7 subsets). */
 export const FORECAST_REPLICAS_MAX = 7;
 

@@ -7,6 +7,8 @@ import { digestOf, type KvRecord } from "../version/record.ts";
 import { isHidden } from "../version/view.ts";
 import type { Content, Version } from "../version/version.ts";
 
+// The part of a key's explanation that describes one replica's record: its versions, their sizes and their expiry.
+
 /** The clock against which expiry is checked: the replica's or the coordinator's. */
 export type ClockOwner = "replica" | "coordinator";
 

@@ -9,6 +9,9 @@ import {
 import { KEY_BYTES_MAX, type Key } from "../ids.ts";
 import { recordKeyIn, type PlacedBucket } from "../record-key.ts";
 
+// The keys that a listing covers, in three forms: as the client selects them (`KeySelection`), as what remains for the
+// next page (`KeyRange`), and as the storage keys between which a replica scans one partition (`boundsIn`).
+
 /** Keys of one bucket. "After", "before" and "through" always refer to the order in which they are listed. */
 export interface KeyRange extends PlacedBucket {
   /** Their common prefix; empty for all keys. */

@@ -14,7 +14,11 @@ export interface ListedMetadata {
   readonly valueBytes: number | undefined;
 }
 
-/** The value sizes that replicas have listed. They are kept by version, because a stale replica lists another size. */
+/**
+ * Collects the value sizes that replicas report for a listing with metadata. The coordinator merges records without
+ * their values, so it looks up the size afterwards. Sizes are kept by version, because a stale replica reports that of
+ * an older value.
+ */
 export class ListedSizes {
   readonly #sizes = new Map<string, number>();
 

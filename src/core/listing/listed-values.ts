@@ -1,6 +1,9 @@
 import { equalBytes } from "../encoding/bytes.ts";
 import type { KvRecord } from "../version/record.ts";
 
+// A listing with values saves a read per key where it can: replicas send small records in full, and the coordinator
+// returns the value if all R are identical.
+
 /** A listing with values includes records up to this size in full, which saves reading them again. */
 export const LISTED_RECORD_BYTES_MAX = 1_024;
 
@@ -10,8 +13,8 @@ export function isListedInFull(record: KvRecord): boolean {
 }
 
 /**
- * The record that a quorum read would return, if all replicas of the quorum have listed the same one in full. An empty
- * value does not count, because it looks like metadata.
+ * The record that a quorum read would return, if all replicas of the quorum have listed the same one in full. A record
+ * with an empty value does not count, because a large record is listed with its value removed and looks the same.
  *
  * @param records one from each replica of the quorum
  */

@@ -11,9 +11,9 @@ export interface LiveRun<T> {
 }
 
 /**
- * Collects the live keys of a range, partition by partition, and decides where the page ends. The end can move down at
- * any time: keys beyond it are dropped, and nothing has to be read again. Deleted and expired keys are never kept or
- * sorted.
+ * Builds one replica's response to a listing. The replica stores each partition separately, so it scans them one by
+ * one, and adds their live keys here. The page is complete only up to a key that every partition was scanned to. That
+ * end can move to an earlier key at any time: the keys beyond it are dropped, and nothing has to be read again.
  *
  * Keys are spread over partitions by hash, so the first few partitions predict how far `keysMax` live keys extend, and
  * the rest need not be read beyond that.

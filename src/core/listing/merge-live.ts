@@ -41,6 +41,7 @@ export function resolveDisputed<T>(
 ): MergedPages<T> {
   const stored = new Map(lookedUp.entries.map(({ key, values }) => [latin1Text(key), values]));
   const requested = new Set(disputed.map(latin1Text));
+  // A disputed key that the look-up did not find has no record on that quorum.
   const cleared = entries.flatMap(({ key, values }) => {
     const id = latin1Text(key);
     if (!requested.has(id)) return [{ key, values }];

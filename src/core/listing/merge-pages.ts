@@ -2,6 +2,8 @@ import { compareBytes } from "../encoding/bytes.ts";
 import type { Key } from "../ids.ts";
 import type { KeyOrder } from "./key-range.ts";
 
+// Merges sorted pages of keys from several replicas or partitions, for listings, snapshots and scans.
+
 /** Maximum entries requested from a replica at once. */
 export const LIST_ENTRIES_MAX = 1_000;
 
@@ -30,8 +32,8 @@ export interface MergedPages<T> {
 }
 
 /**
- * Merges prefixes of ordered sequences, up to the earliest of their ends. Beyond that key, the shortest page may be
- * missing entries.
+ * Merges prefixes of ordered sequences, up to the earliest of their ends. If one page ends at c and another at e, the
+ * result ends at c: the first sequence may continue with d, which a caller that resumed after e would skip.
  */
 export function mergePages<T>(
   pages: readonly OrderedPage<T>[],

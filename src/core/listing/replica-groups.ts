@@ -8,7 +8,11 @@ export interface ReplicaGroup {
   readonly partitions: readonly number[];
 }
 
-/** @param kindOf partitions of different kinds go into different groups */
+/**
+ * Groups all partitions by their set of replicas.
+ *
+ * @param kindOf separates partitions that have the same replicas but need other quorums, such as by their N
+ */
 export function replicaGroups(
   replicasOf: (partition: number) => readonly NodeId[],
   kindOf: (partition: number) => number = () => 0,

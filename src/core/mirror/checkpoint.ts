@@ -1,7 +1,19 @@
 import { NO_TIMESTAMP, type HlcTimestamp } from "../hlc.ts";
 import type { Handover, Mirror } from "./mirror.ts";
 
-/** A mirror's progress within one epoch. It is stored after its data, so a worker may resume from any checkpoint. */
+/**
+ * How far this site has received the change feed of a mirror's other site, the peer. The member that runs the mirror,
+ * its worker, stores the checkpoint on a majority of the members, so that another one can take over.
+ *
+ * Invariant: `cursor` and `watermark` cover only records that are already durable on a majority of their replicas. So a
+ * worker may resume from any checkpoint of the mirror's epoch, however old: it only receives some records twice.
+ * Suppose instead that n1 stored the cursor first, and crashed before it stored that page, which deletes key k. n2
+ * would resume after the page. The peer would see the watermark pass k's tombstone and collect it, and k would stay
+ * here for ever.
+ *
+ * `ceiling` is the opposite: a majority stores it before the records that it covers. A forced promotion assigns
+ * timestamps above it, so it must cover even a page that a crashed worker has stored only in part.
+ */
 export interface Checkpoint {
   readonly mirrorId: string;
   readonly epoch: number;
@@ -9,15 +21,19 @@ export interface Checkpoint {
   readonly sequence: number;
   /** The position in the peer's change feed. */
   readonly cursor?: string | undefined;
-  /** No received record has a higher timestamp. Unlike the rest, it is stored before the data. */
+  /** No received record has a higher timestamp. */
   readonly ceiling: HlcTimestamp;
   /** This site has everything that the peer's clients wrote up to this timestamp. */
   readonly watermark: HlcTimestamp;
-  /** The revision of the promotion in which this site last reached the end of every replica's log. */
+  /**
+   * The mirror's revision when, during a planned promotion, this site last reached the end of all of the peer's logs.
+   * It tells the source that it can stop accepting writes.
+   */
   readonly drainedRevision?: number | undefined;
+  /** Set once this site has reached that end again, after the source became read-only. */
   readonly drained?: Drained | undefined;
   readonly receivedRecords: number;
-  /** Of this site's copy, and of the peer's. */
+  /** Up to when this site's copy is complete, and the peer's. */
   readonly complete?: CompletePoint | undefined;
   readonly peerComplete?: CompletePoint | undefined;
   /** How far the peer's wall clock, and its timestamps, are ahead of this site's wall clock. */
@@ -25,7 +41,10 @@ export interface Checkpoint {
   readonly timestampOffsetMs?: number | undefined;
   /** The true clock offset is within this of `clockOffsetMs`. */
   readonly clockOffsetErrorMs?: number | undefined;
-  /** Grows with this site's progress, across epochs. A majority of the members has stored at least `storedMark`. */
+  /**
+   * A counter that detects a restore from older disks (`node/mirror/restore-check.ts`). It grows with this site's
+   * progress, across epochs. A majority of the members has stored at least `storedMark`.
+   */
   readonly mark?: number | undefined;
   readonly storedMark?: number | undefined;
   /** The highest `storedMark` that the peer has shown, and the id of its mirror. */
@@ -52,7 +71,10 @@ export interface CompletePoint {
   readonly localMs: number;
 }
 
-/** The newest of the checkpoints that belong to the mirror's current epoch, with the highest ceiling and marks. */
+/**
+ * Merges the members' checkpoints. The progress is that of the newest one in the mirror's current epoch. The ceiling
+ * and the marks must never fall, so each is the highest of any; marks also count from earlier epochs.
+ */
 export function newestCheckpoint(
   { id, epoch, peerId }: Mirror,
   checkpoints: readonly (Checkpoint | undefined)[],
@@ -83,7 +105,7 @@ export function newestCheckpoint(
   return { ...newest, mark, storedMark, peerMark };
 }
 
-/** Whether the other site remembers a mark that this checkpoint has not reached. */
+/** Whether the site of the first checkpoint has lost a mark that the site of the second one has seen from it. */
 export function isRolledBack(
   { mirrorId, mark = -1 }: Checkpoint,
   { peerMark }: Checkpoint,

@@ -1,5 +1,9 @@
 import type { MirrorStatus } from "./status.ts";
 
+// The offset between the wall clocks of a mirror's two sites, which every request to the peer measures. It matters
+// because each site expires values by its own clock, and because timestamps decide between the writes of a two-way
+// mirror. A large offset is reported, and blocks a planned promotion.
+
 /** How far the peer's wall clock is ahead. The true offset is within `errorMs` of `offsetMs`. */
 export interface SiteOffset {
   readonly offsetMs: number;

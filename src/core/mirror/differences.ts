@@ -10,6 +10,10 @@ import { isExpired, type Version } from "../version/version.ts";
 import type { KeyedRecord } from "./site-messages.ts";
 import type { CollectedDeletes } from "./mirror.ts";
 
+// Compares the records of a mirror's two sites key by key. `kv mirror verify` reports the differences, and a reseed
+// saves them before it deletes one site's copy. In a two-way mirror, the site that keeps its copy first takes over the
+// other's changes (`reconcile`).
+
 export interface RecordPair {
   readonly key: RecordKey;
   readonly local: KvRecord | undefined;
@@ -68,8 +72,14 @@ export interface ReconcileLimits {
 }
 
 /**
- * What the kept site of a two-way mirror writes to take over the other site's change of a key. It gets the lowest
- * timestamp that the write fence allows, so that a concurrent client write still wins.
+ * What this site writes to take over the peer's change of a key, before a reseed deletes the peer's copy:
+ *
+ * - the peer's value or tombstone if it is newer, or if this site lacks the key and has not deleted it;
+ * - a tombstone if the peer lacks the key because it has deleted it.
+ *
+ * An `lww` record gets the lowest timestamp that the write fence allows, so that a concurrent client write still wins.
+ *
+ * @returns undefined if there is nothing to write
  */
 export function reconcile(
   { key, local, peer }: RecordPair,
@@ -90,6 +100,9 @@ export function reconcile(
   return encodeRecord(key, { ...local.version, ...tombstone }, local.recent);
 }
 
+/**
+ * Whether a site that lacks this version once had it: the version is old enough to have arrived, or was written there.
+ */
 function wasDeleted(
   { timestamp, actor }: Version,
   { upTo, directories }: CollectedDeletes,

@@ -9,16 +9,21 @@ import { withChanges } from "../version/siblings/siblings.ts";
 import { staleSiblings, withOmitted } from "../version/stale-siblings.ts";
 import type { InboundFence } from "./mirror.ts";
 
-// A site has had everything that the peer had up to the inbound fence. A version up to the fence of which it has no
-// trace is therefore one of two things:
+// Decides what a site stores of an `lww` or `siblings` record that arrives from the other site of its mirror, the peer.
 //
-// - Superseded here, and the proof is pruned or collected. The page that carries it was delayed for that long.
-// - A late write: never acknowledged, and brought back to the peer by an old disk after the fence had passed it.
+// This site has already received everything that the peer had up to a timestamp, the inbound fence. So a version above
+// the fence is simply merged. A version up to the fence of which this site has no trace is one of two things:
 //
-// Storing the first resurrects a value. Dropping the second makes the sites differ, and its discards would remove a
-// value without a successor. The record does not show which it is, but the peer does: a proof goes only after a majority
-// of the peer's replicas have it. So a version is late if the peer sends it in response to a request that was made
-// after this site had found no trace of it.
+// - Superseded. A page with k=v at timestamp 100 is delayed. Meanwhile another worker stores v and then its delete, the
+//   fence rises to 200, and the tombstone is collected. Storing v now would resurrect it.
+// - A late write. k=v at 100 reached only one of the peer's replicas, which went down and returns after the fence has
+//   reached 200. Dropping v would make the sites differ for ever. With siblings, a later record would also discard the
+//   values that v superseded, without bringing v.
+//
+// The record does not show which it is, but a second request does. This site collects a tombstone only after a majority
+// of the peer's replicas have it, so from then on the peer cannot send the superseded version. A version is therefore a
+// late write if the peer sends it in response to a request that was made after this site had found no trace of it. This
+// file finds such versions, and `coordinator/mirror/record-writer.ts` has them requested again.
 
 interface InboundLimits extends Pick<InboundFence, "start" | "fence"> {
   /** Up to which this site prunes the bucket's version vectors. */
@@ -34,7 +39,9 @@ export interface FilteredRecord {
 
 const NOTHING: FilteredRecord = { record: undefined, unknown: [] };
 
-/** Whether {@link filterInbound} depends on the local record. It does not for a record that is entirely above the fence. */
+/**
+ * Whether {@link filterInbound} depends on the local record. It does not for a record that is entirely above the fence.
+ */
 export function needsLocalRecord(
   record: LwwRecord | SiblingsRecord,
   { start, fence, pruneUpTo }: InboundLimits,
@@ -49,7 +56,7 @@ export function needsLocalRecord(
 }
 
 /**
- * What a site stores of a record from its peer.
+ * What this site stores of a record from its peer.
  *
  * @param local what a majority of this site's replicas store, if {@link needsLocalRecord}
  */
@@ -75,6 +82,7 @@ function filterSiblings(
   local: SiblingsRecord | undefined,
   { start, fence, pruneUpTo }: InboundLimits,
 ): FilteredRecord {
+  // The peer's values up to the fence that are not here. Those for whose absence this site knows no reason are unknown.
   const missing = staleSiblings(record, local, fence);
   const unknown = missing.filter(
     (value) =>
@@ -88,10 +96,11 @@ function filterSiblings(
     return NOTHING;
   const omitted = missing.filter((value) => !unknown.includes(value));
   const remaining = withOmitted(key, record, omitted);
-  // The entry of a late write may be due for pruning, but must first discard the local value.
+  // A late write's version vector entry may be old enough to prune. Keep it if it discards a local value, which would
+  // otherwise survive the merge.
   if (remaining.prunedUpTo === undefined || discardsLocal(prunedEntries(remaining, pruneUpTo)))
     return { record: remaining, unknown };
-  // A target sequences no writes, so nothing else would prune its records.
+  // Version vectors are normally pruned by client writes. A target has none, so it prunes here.
   return {
     record: withChanges(key, remaining, { prunedUpTo: pruneUpTo ?? remaining.prunedUpTo }),
     unknown,

@@ -5,6 +5,14 @@ import { bucketOfRecordKey, type RecordKey } from "../record-key.ts";
 import { versionWithTtl, type KvRecord } from "../version/record.ts";
 import { isExpired } from "../version/version.ts";
 
+// A mirror replicates one bucket asynchronously between two independent clusters, the sites. The other site is the
+// peer. In a one-way mirror the source accepts writes and the target is read-only; in a two-way mirror both accept
+// writes.
+//
+// This file has the state that each site stores for a mirror, its half, and what that state means for the rest of the
+// node: whether the bucket can be read and written, and which of its tombstones can be collected. `transitions.ts` has
+// the changes of state. See docs/design/015-mirrors.md.
+
 export type MirrorRole = "source" | "target" | "two-way";
 
 export type MirrorPhase =
@@ -25,7 +33,11 @@ export type MirrorPhase =
   /** Only `inbound` and `timestampFloor` still apply, until the GC watermark has passed them. */
   | "removed";
 
-/** What replaces the write fence for mirrored records, which can be of any age. */
+/**
+ * Keeps deleted values from coming back through a mirror. Tombstone GC normally relies on the write fence, below which
+ * replicas reject writes. Mirrored records can be of any age and must pass it, so a receiving bucket has this second
+ * fence, and collects tombstones only up to `settled`.
+ */
 export interface InboundFence {
   /** The value of `fence` when this site began to receive. */
   readonly start: HlcTimestamp;
@@ -37,7 +49,10 @@ export interface InboundFence {
   readonly settlesAt?: HlcTimestamp | undefined;
 }
 
-/** Describes the values that a detached site has had. If it lacks one, it has deleted it and collected the tombstone. */
+/**
+ * Describes the values that a detached site once had. A detached site collects tombstones that its peer has not seen,
+ * so a missing key was either deleted there or never arrived. A value that this describes counts as deleted.
+ */
 export interface CollectedDeletes {
   /** It may have received any value up to this timestamp. */
   readonly upTo: HlcTimestamp;
@@ -55,7 +70,7 @@ export interface Handover {
   readonly collectedUpTo: HlcTimestamp;
 }
 
-/** One site's half of a mirror, as stored in its cluster configuration. See docs/design/015-mirrors.md. */
+/** One site's half of a mirror, as stored in its cluster configuration. */
 export interface Mirror {
   /** Random, so that a rebuilt cluster or a mirror that was added again is not mistaken for the peer. */
   readonly id: string;
@@ -68,10 +83,12 @@ export interface Mirror {
   /** Raised by every promotion and reseed. Records flow only between sites of the same epoch. */
   readonly epoch: number;
   readonly peerUrls: readonly string[];
+  /** The `id` of the peer's half. This site exchanges records with no other. */
   readonly peerId?: string | undefined;
   /** The identity of the peer's cluster, once this site has been its target. */
   readonly peerIdentity?: string | undefined;
   readonly handover?: Handover | undefined;
+  /** The `site` of the peer's half. */
   readonly peerSite?: string | undefined;
   /** The peer's revision to which the current phase responds. */
   readonly peerRevision: number;
@@ -85,7 +102,7 @@ export interface Mirror {
   readonly isPeerRestored?: boolean | undefined;
   /** The size of the tombstones and expired values that a member keeps for the peer before it detaches. */
   readonly retainedBytesMax: number;
-  /** Client writes get a higher timestamp. */
+  /** Client writes get a timestamp above this, and so above the peer's inbound fence and its fencing tokens. */
   readonly timestampFloor: HlcTimestamp;
   readonly inbound?: InboundFence | undefined;
   /** Where the peer starts in this site's change feed; undefined: with a snapshot. */
@@ -96,7 +113,10 @@ export interface Mirror {
   readonly collected?: CollectedDeletes | undefined;
   /** While clearing: the old copy is still intact, because its records may be in flight. */
   readonly keepsOldCopy?: boolean | undefined;
-  /** As in `MirrorStatus`, at the last promotion or at the end of the first copy. */
+  /**
+   * The copy had every write up to this time, in Unix milliseconds, at the last promotion or when it was first
+   * complete.
+   */
   readonly completeUpToMs?: number | undefined;
   /** When this site last changed from a target to accepting writes, by its wall clock. */
   readonly promotedAtMs?: number | undefined;
@@ -141,9 +161,10 @@ export function isWritable(mirror: Mirror | undefined): boolean {
 }
 
 /**
- * Whether a read-only site must hide this record's value by its wall clock. Elsewhere a requested lease is visible until
- * its tombstone is written, but only a source writes that, and it may be gone. Hiding stores nothing, so after a
- * promotion the lease still lasts until its timers end.
+ * Whether the record has a lease that has expired by the clock, and that this read-only site must therefore hide. On a
+ * writable site a lease stays visible until its tombstone is written. A target cannot write one, and its source may be
+ * down, so the lease would be visible for ever. Hiding stores nothing, so after a promotion the lease still lasts until
+ * its timers end.
  */
 export function hidesExpiredLease(
   mirror: Mirror | undefined,
@@ -163,6 +184,7 @@ export function isReceiving({ role, phase, isDetached }: Mirror): boolean {
   return phase === "copying" || phase === "active" || phase === "promoting";
 }
 
+/** Whether the members are deleting the bucket's records, to make room for a new copy. */
 export function isPurging(mirror: Mirror | undefined): boolean {
   return mirror?.phase === "clearing" && mirror.keepsOldCopy !== true;
 }
@@ -188,6 +210,7 @@ export function prunableUpTo(
   return retainsTombstones(mirror) && mirror.peerFence < capped ? mirror.peerFence : capped;
 }
 
+/** {@link bucketWatermark} for the key's bucket. */
 export function keyWatermark(
   config: MirrorConfig,
   key: RecordKey,

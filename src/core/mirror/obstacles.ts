@@ -1,14 +1,18 @@
 import { isWritable, type Mirror } from "./mirror.ts";
 import { restoreProblem } from "./restore.ts";
 
-// What keeps two sites from replicating, and the commands that end it. A reseed is advised only where the peer is the
-// origin of the copy that it would replace.
+// Explains to an operator why a mirror does not replicate, and which commands fix that. `local` is this site's state of
+// the mirror, and `peer` the other site's. A reseed deletes this site's keys, so it is advised only if the peer is the
+// site that they were copied from or to (`isOrigin`), and never if it may be a rebuilt, empty cluster.
 
 export const LOST_SITE_DOC = "'Replace a lost site' in docs/operate/failover.md";
 /** Begins the problem of a site that waits for a source which does not poll it. */
 export const SOURCE_IS_TAKEN = "the peer's mirror already follows another site";
 
-/** Whether the peer is the half to which this one was pinned, or a later half of the same bucket in the same cluster. */
+/**
+ * Whether `peer` is the mirror with which `local` was paired, or one that was added again to the same bucket of the
+ * same cluster.
+ */
 export function isOrigin(local: Mirror, peer: Mirror): boolean {
   return local.peerId === peer.id || (local.peerSite !== undefined && local.peerSite === peer.site);
 }
@@ -73,7 +77,12 @@ export function unrelatedPeerText(bucket: string, local: Mirror): string {
   return `the peer is not the site that this copy came from, so this may be the only copy. Check the address. If the peer was rebuilt, run ${first}${rm} and '${add} --from URLS${twoWay}' there (${LOST_SITE_DOC})`;
 }
 
-/** @param kept the half that was not added again, which is `where` */
+/**
+ * For a mirror that was removed and added again at one site.
+ *
+ * @param kept the state at the other site
+ * @param where which site that is
+ */
 export function readdedText(bucket: string, kept: Mirror, where: "here" | "there"): string {
   const cause = `the mirror was removed and added again ${where === "here" ? "at the peer" : "here"}`;
   return kept.role === "source" && isWritable(kept)

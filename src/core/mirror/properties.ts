@@ -1,5 +1,8 @@
 import type { BucketProperties } from "../buckets/bucket.ts";
 
+// The bucket properties that a mirror's target copies from its source when the mirror is added. Later changes are not
+// replicated, so the status reports where the sites differ.
+
 /** The properties that clients notice after a failover. Quorums and quotas depend on the site. */
 const COPIED = [
   "mode",

@@ -4,9 +4,14 @@ import { isReceiving, type Mirror } from "./mirror.ts";
 import type { SiteState } from "./site-messages.ts";
 import { arePaired, enterPhase } from "./transitions.ts";
 
-// What follows when a site finds that it was restored from older data directories.
+// What a mirror does after `node/mirror/restore-check.ts` has found that this whole site was restored from older data
+// directories. A target may simply catch up from its old checkpoint. Any other site becomes read-only until an operator
+// decides which copy to keep. `local` is this site's state of the mirror, and `peer` the other site's.
 
-/** Whether this is a target whose source still has every tombstone that the restored copy lacks. */
+/**
+ * Whether this is a target whose source still has every tombstone that the restored copy lacks. Otherwise, a key that
+ * was deleted after the backup would stay here for ever.
+ */
 export function canCatchUp(
   local: Mirror,
   { complete, watermark }: Checkpoint,
@@ -15,18 +20,23 @@ export function canCatchUp(
 ): boolean {
   if (local.role !== "target" || !isReceiving(local) || !arePaired(local, peer.mirror))
     return false;
-  // A target that has lost a phase would have its next steps ignored as stale.
+  // The source ignores revisions that it has already seen, so a target whose revision went back could not continue.
   if (local.revision < peer.mirror.peerRevision || peer.mirror.role !== "source") return false;
   if (watermark >= peer.mirror.peerFence) return true;
   // A pause can outlast any time limit.
   if (local.isPaused || peer.mirror.isPaused) return false;
-  // The change feed keeps tombstones too, but not the entries of version vectors. Half of its time is left to catch up.
+  // The source no longer keeps the missing tombstones for the mirror, but its change feed does for
+  // `deletesKeptSeconds`. Require that half of that time is left to catch up. The feed does not keep the version
+  // vectors of siblings.
   const keptSeconds = [properties, peer.properties].map((each) => each?.deletesKeptSeconds ?? 0);
-  const keptSinceMs = peer.wallMs - 500 * Math.min(...keptSeconds);
+  const keptSinceMs = peer.wallMs - (1_000 * Math.min(...keptSeconds)) / 2;
   return peer.properties.mode !== "siblings" && (complete?.senderMs ?? 0) >= keptSinceMs;
 }
 
-/** Read-only, so that nothing overwrites the peer's only copy of the later writes, and no lock is granted twice. */
+/**
+ * Makes the restored site read-only, so that it neither overwrites the later writes, which only the peer still has, nor
+ * grants a lock twice.
+ */
 export function markRestored(local: Mirror, peer: SiteState): Mirror {
   // The peer ignores revisions that it has seen before.
   const revision = Math.max(local.revision, peer.mirror.peerRevision);

@@ -5,13 +5,16 @@ import type { KvRecord } from "../version/record.ts";
 import type { Checkpoint } from "./checkpoint.ts";
 import type { Mirror, MirrorRole } from "./mirror.ts";
 
-// The messages between two sites. `messages/mirror.ts` encodes them.
+// The requests that one site of a mirror sends to the other, and their responses. All of them only read: a site polls
+// its peer's state and pulls its records. `core/messages/mirror.ts` encodes them.
 
 export interface SiteRequest {
   /**
-   * `changes` reads the change feed from a cursor, and `drain` does so from every replica if all are available. `scan`
-   * reads all keys in order, after a key in base64url. `buckets`, which releases up to 0.7.0 reject, lists all buckets
-   * whichever bucket it is sent for.
+   * - `state` requests no records.
+   * - `changes` reads the change feed from the cursor in `after`.
+   * - `drain` does the same from every replica, if all are available. A planned promotion uses it.
+   * - `scan` reads all keys in order, after the key in `after` (base64url).
+   * - `buckets` lists all buckets, whichever bucket it is sent for. Releases up to 0.7.0 reject it.
    */
   readonly kind: "state" | "changes" | "drain" | "scan" | "buckets";
   readonly after?: string | undefined;

@@ -3,9 +3,14 @@ import type { BucketName } from "../ids.ts";
 import { generationOf } from "../buckets/removals.ts";
 import { isWritable, mirrorOf, type Mirror, type MirrorConfig } from "./mirror.ts";
 
-// How a client with several sites finds the one that accepts a bucket's writes, and keeps its requests from the other.
+// The node's side of client failover between the two sites of a mirror. The client requests a `SiteReport` from each
+// site to find the one that accepts the bucket's writes. It then names that site's mirror and epoch in a header of its
+// requests, and a site that is not that writable site rejects them (`mirrorRefusal`).
 
-/** A request header with a value from {@link mirrorCondition}. Not `KV-*`, which a node of 0.7.0 would reject. */
+/**
+ * A request header with a value from {@link mirrorCondition}. Its name does not begin with `KV-`, because older nodes
+ * reject unknown headers that do.
+ */
 export const MIRROR_HEADER = "quorate-mirror";
 
 /** In place of a mirror's id, from a client that knows of no mirror. */
@@ -32,7 +37,10 @@ export interface SiteReport {
   readonly mirror?: MirrorHalf | undefined;
 }
 
-/** The `site` of this cluster's half. A bucket that does not exist yet gets the generation of the next creation. */
+/**
+ * Identifies this bucket of this cluster, so that a rebuilt cluster or a recreated bucket is not mistaken for it. A
+ * bucket that does not exist yet gets the generation that its creation will give it.
+ */
 export function siteOf(config: SiteConfig, bucket: BucketName): string | undefined {
   const generation = generationOf(config, bucket) ?? config.removals?.released ?? 0;
   return config.finalisation && `${config.finalisation.identity}/${generation}`;
@@ -54,9 +62,12 @@ export function mirrorCondition(bucket: string, half: MirrorHalf | undefined): s
 }
 
 /**
- * A planned promotion starts only after every member of the source is read-only. So a read that passes this check began
- * before the other site accepted its first write. But a coordinator-only node whose configuration lease has expired may
- * learn of the promotion only while it renews the lease for the read. So a read is checked again when it ends.
+ * Checks a request's {@link MIRROR_HEADER}.
+ *
+ * In a planned promotion, the target accepts writes only after every member of the source is read-only. So a read that
+ * passes this check began before the other site's first write, and is not stale. The exception is a coordinator-only
+ * node whose configuration lease has expired: it may learn of the promotion only while it renews the lease for this
+ * read. So the caller checks a read again when it ends.
  *
  * @param header one condition, or for a transaction one per bucket, separated by commas
  * @returns `bucket-read-only` unless each bucket is writable, with this mirror and at least this epoch

@@ -1,14 +1,23 @@
 import type { MirrorPhase, MirrorRole } from "./mirror.ts";
 import type { PropertyDifference } from "./properties.ts";
 
+// The JSON types of the operator's API for mirrors, which replicate a bucket between two clusters (this site and its
+// peer): the status, and the actions of `kv mirror`.
+
 /** One site's view of a mirror. It is the JSON of `/v1/mirrors/{bucket}`. */
 export interface MirrorStatus {
   readonly bucket: string;
-  /** The ids of the mirror's halves here and at the peer, which is null until it has joined. Releases up to 0.7.0 omit them. */
+  /**
+   * The ids of the mirror's halves here and at the peer, which is null until it has joined. Releases up to 0.7.0 omit
+   * them.
+   */
   readonly id?: string;
   readonly peerId?: string | null;
   readonly role: MirrorRole;
-  /** An `active` or `copying` mirror shows as `detached` or `paused` if either site is, and as `detached` if the peer was restored. */
+  /**
+   * An `active` or `copying` mirror shows as `detached` or `paused` if either site is, and as `detached` if the peer
+   * was restored.
+   */
   readonly state: Exclude<MirrorPhase, "removed"> | "detached" | "paused";
   readonly writable: boolean;
   readonly peerUrls: readonly string[];

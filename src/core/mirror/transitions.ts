@@ -10,11 +10,27 @@ import {
 } from "./mirror.ts";
 import type { SiteState } from "./site-messages.ts";
 
-// The state machine of one site. Each site changes only its own state, in response to an operator or to the peer's.
+// The state machine of a mirror, as pure functions from a site's state to its next one. `local` is this site's state,
+// and `peer` what it last polled from the other site. A site changes only its own state, in response to an operator or
+// to the peer. The two main sequences are:
+//
+//     a new copy            the new site                  the site with the data
+//                           joining               ──▶     active, in a new epoch (`acceptPeer`)
+//                           clearing              ◀──
+//                           copying, then active
+//
+//     a planned promotion   the target                    the source
+//                           promoting             ──▶     demoting, and so read-only
+//                           active, as source     ◀──     (once the target has its last write)
+//                                                 ──▶     active, as target (`becomeTarget`)
+//
+// Each change of phase raises `revision`, and a reaction stores the peer's revision that caused it in `peerRevision`.
+// So a delayed response cannot complete a promotion that was cancelled and started again.
 
 /** What a site must do about its peer's state. */
 export type Reaction = "accept" | "clear" | "demote" | "cancel-demotion" | "follow" | "diverge";
 
+/** @returns undefined if the peer is not paired with this site, or its state requires nothing */
 export function reactionTo(local: Mirror, peer: Mirror): Reaction | undefined {
   // A node of the peer may respond from an older configuration.
   const isStale = peer.id === local.peerId && peer.revision <= local.peerRevision;
@@ -28,6 +44,7 @@ export function reactionTo(local: Mirror, peer: Mirror): Reaction | undefined {
   if (local.phase === "joining") return isResponse ? "clear" : undefined;
   if (local.phase === "clearing" || local.phase === "diverged") return undefined;
   if (peer.epoch > local.epoch) {
+    // The peer has moved on. Unless this site has handed over to it, this site may have writes that the peer lacks.
     const isHandover = local.phase === "demoting" && isResponse && peer.epoch === local.epoch + 1;
     return isHandover ? "follow" : "diverge";
   }
@@ -45,7 +62,10 @@ export function canReplicate(sender: Mirror, receiver: Mirror): boolean {
   return arePaired(sender, receiver) && isSending(sender) && isReceiving(receiver) && !isPaused;
 }
 
-/** Enters a phase. A pass that began in the earlier phase settles nothing. */
+/**
+ * Enters a phase, and raises the revision. It also restarts the wait for the inbound fence to settle, so that only an
+ * anti-entropy pass that begins in the new phase counts.
+ */
 export function enterPhase(
   mirror: Mirror,
   phase: MirrorPhase,
@@ -84,7 +104,10 @@ function newEpoch(
   };
 }
 
-/** The fence of a site that has data. The peer writes only above `start`, which the GC watermark has not reached. */
+/**
+ * The inbound fence with which a site that already has data begins to receive. It starts at the site's current
+ * timestamp, which its GC watermark has not reached. The peer then writes only above that (`floorAbove`).
+ */
 function inboundFrom({ inbound }: Mirror, timestamp: HlcTimestamp): InboundFence {
   const start = highest(timestamp, inbound?.fence);
   return { start, fence: start, settled: inbound?.settled ?? start };
@@ -94,7 +117,11 @@ export function highest(...timestamps: readonly (number | undefined)[]): HlcTime
   return Math.max(NO_TIMESTAMP, ...timestamps.map((each) => each ?? 0)) as HlcTimestamp;
 }
 
-/** Above the peer's inbound fence, and above its fencing tokens. */
+/**
+ * The timestamp above which this site's clients must write. If the peer receives from this site, that is the start of
+ * its inbound fence, or it would drop the writes. In a `strong` bucket it is also above the peer's timestamps, because
+ * they serve as fencing tokens, which must keep growing.
+ */
 function floorAbove(
   local: Mirror,
   { mirror, properties, timestamp }: SiteState,
@@ -109,7 +136,7 @@ function floorAbove(
   );
 }
 
-/** Starts keeping tombstones for a joining peer. */
+/** Accepts a joining peer in a new epoch. From now on, this site keeps its tombstones until the peer has them. */
 export function acceptPeer(local: Mirror, peer: SiteState, timestamp: HlcTimestamp): Mirror {
   const mayHaveIssuedTokens =
     peer.properties.mode === "strong" && peer.mirror.collected !== undefined;
@@ -123,6 +150,7 @@ export function acceptPeer(local: Mirror, peer: SiteState, timestamp: HlcTimesta
   });
 }
 
+/** The joining site, once the peer has accepted it. @param keepsOldCopy the bucket has records, to be purged later */
 export function startClearing(local: Mirror, peer: SiteState, keepsOldCopy: boolean): Mirror {
   return enterPhase(local, "clearing", {
     ...newEpoch(peer.mirror.epoch, peer.mirror),
@@ -132,6 +160,7 @@ export function startClearing(local: Mirror, peer: SiteState, keepsOldCopy: bool
   });
 }
 
+/** The source becomes read-only for a planned promotion, and prepares to receive from the new source. */
 export function startDemoting(local: Mirror, peer: Mirror, timestamp: HlcTimestamp): Mirror {
   const inbound = inboundFrom(local, timestamp);
   return enterPhase(local, "demoting", { peerRevision: peer.revision, inbound });
@@ -185,7 +214,10 @@ export function becomeTarget(local: Mirror, peer: SiteState): Mirror {
   });
 }
 
-/** Also pins the peer, so that a reseed copies from the site with which the differences were saved. */
+/**
+ * Makes this site read-only, because it may have writes that the peer lacks. It also records the peer's id, so that a
+ * reseed copies from the same site against which the differences were saved.
+ */
 export function markDiverged(local: Mirror, peer: Mirror): Mirror {
   const pinned = { peerId: peer.id, peerSite: peer.site, peerRevision: 0 };
   if (local.role !== "source") return enterPhase(local, "diverged", pinned);
@@ -197,6 +229,7 @@ export function markDiverged(local: Mirror, peer: Mirror): Mirror {
   });
 }
 
+/** Makes this site a writable source without the peer's consent. Writes that it has not received are lost. */
 export function promoteByForce(
   local: Mirror,
   checkpoint: Checkpoint,
@@ -204,7 +237,8 @@ export function promoteByForce(
 ): Mirror {
   return enterPhase(local, "waiting", {
     role: "source",
-    // Above the epoch of a planned promotion that the peer may have completed.
+    // The new epoch must be above the peer's, so that the peer yields. If this site was demoting at epoch 4, the peer
+    // may have completed its promotion and be at 5.
     epoch: local.epoch + (local.phase === "active" || local.phase === "promoting" ? 1 : 2),
     isPaused: false,
     isRestored: undefined,

@@ -24,13 +24,22 @@ import type { MirrorModules } from "./modules.ts";
 const RETAINED_BYTES_MAX = 1024 ** 3;
 const PEER_URLS_MAX = 16;
 const URL_LENGTH_MAX = 300;
-/** A peer message holds the siblings of this many replicas. */
+/** In a two-way mirror, the replicas of both sites can add siblings to a key. A peer message has room for this many. */
 const SIBLINGS_REPLICAS_MAX = 7;
 /** A site has polled its peer's current address, and reported the result, within this time. */
 const PEER_POLL_MS_MAX = 2_000;
 
 type Add = Extract<MirrorAction, { action: "add" }>;
 
+/**
+ * `kv mirror add`, which an operator runs at both sites of a new mirror:
+ *
+ * - With `to`, at the site that has the data. The mirror then waits for the other site, the peer.
+ * - With `from`, at the site that gets the copy. It creates the bucket, and joins the peer. If the bucket already has
+ *   keys, it needs `replace`, and the mirror stays `diverged` until a reseed has saved them.
+ *
+ * Repeating the command changes nothing, except that it completes an interrupted one.
+ */
 export async function addMirror(
   bucket: BucketName,
   action: Add,
@@ -94,11 +103,14 @@ export async function addMirror(
 }
 
 /**
- * Invariant: a site deletes its keys only in favour of the half that `peerId` names, and while it has any, `peerId`
- * moves only to another half of the same site. The exceptions are `add --replace`, and a peer that is copied from this
- * site. Otherwise a source that returns with empty disks, and is added again, would replace the only copy with nothing.
+ * Refuses to replace this site's keys with those of an unrelated peer.
  *
- * A reseed pins the peer in `freeze`. The later steps, up to the last request before the purge, require that same half.
+ * Invariant: a site deletes its keys only in favour of the mirror that its `peerId` names. While it has keys, `peerId`
+ * moves only to another mirror of the same bucket in the same cluster. The exceptions are `add --replace`, and a peer
+ * that is copied from this site. Suppose that the source loses all its disks, and is rebuilt and added again under the
+ * same URLs. A reseed of the target would then replace the only copy with an empty bucket.
+ *
+ * A reseed sets `peerId` in `freeze`. The later steps, up to the last request before the purge, require that same peer.
  */
 export async function checkOrigin(
   bucket: BucketName,
@@ -110,7 +122,10 @@ export async function checkOrigin(
     throw mirrorRefused(unrelatedPeerText(bucket, local));
 }
 
-/** A source that has lost its peer may be joined by a replacement, and one that still has it would never respond. */
+/**
+ * The source's state, unless it still replicates to another target. It would never accept this site then, so the
+ * command fails instead of waiting. A source that has lost its target may be joined by a replacement.
+ */
 async function availableSource(
   bucket: BucketName,
   local: Mirror,
@@ -126,6 +141,7 @@ async function availableSource(
   throw mirrorRefused(`${pairedElsewhereText(bucket, second.mirror)}, and repeat this command`);
 }
 
+/** The error for a bucket that has keys here. It offers to discard them only if the peer has keys too. */
 async function hasKeysText(
   bucket: BucketName,
   local: Mirror,
@@ -144,7 +160,10 @@ async function hasKeysText(
   return `the bucket already has keys at this site, and none at the peer. ${keep}`;
 }
 
-/** An existing bucket is made read-only first, so that no write arrives between the check and the deletion. */
+/**
+ * Lets an existing but empty bucket join without a reseed. The bucket is read-only on every member before the check, so
+ * that no write can arrive between the check and the purge.
+ */
 async function joinIfEmpty(bucket: BucketName, modules: MirrorModules): Promise<void> {
   const { localSite } = modules;
   const local = localSite.mirror(bucket);

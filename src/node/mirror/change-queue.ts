@@ -12,8 +12,9 @@ interface Queued {
 }
 
 /**
- * Group commit for changes of mirrors. A change of the cluster configuration takes several rounds, and all mirrors of a
- * site tend to change at the same moment.
+ * Group commit for changes to the mirrors' state in the cluster configuration. A configuration change takes several
+ * rounds, and all mirrors of a site tend to change at the same moment. So the changes that arrive during one are
+ * committed together in the next.
  */
 export class ChangeQueue {
   readonly #changes: Pick<ConfigChanges, "change">;

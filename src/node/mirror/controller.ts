@@ -29,14 +29,23 @@ import type { TombstoneGcOptions } from "../tombstone-gc/tombstone-gc.ts";
 import { siteOf } from "../../core/mirror/site-report.ts";
 import type { MirrorWorkerModules } from "./modules.ts";
 
-/** Each step of a fence is a configuration change, which clears the proposers' caches. */
+/**
+ * A fence rises at most this many times per `forgetAfterMs`, because each step is a configuration change, which clears
+ * the proposers' caches.
+ */
 const FENCE_STEPS = 4;
 /** A long merge is interrupted this often, so that the worker polls the peer again. */
 const MERGE_MS_MAX = 1_000;
 /** How long a bucket stays read-only at both sites while it waits for the others of its promotion. */
 const DRAINED_MS_MAX = 30_000;
 
-/** Determines a mirror's next state, and does the work that must precede it. Any member can repeat that work. */
+/**
+ * Drives one site's state machine of a mirror (`core/mirror/transitions.ts`). The mirror's worker calls `react` after
+ * each poll of the other site, the peer, and `advance` periodically. Both do the work that must precede a change of
+ * state, and return the next state, which the worker stores by compare-and-set. Any member can repeat that work.
+ *
+ * In this file, `local` is this site's current state of the mirror.
+ */
 export class Controller {
   readonly #bucket: BucketName;
   readonly #options: TombstoneGcOptions;
@@ -44,6 +53,7 @@ export class Controller {
   readonly #fenceStep: number;
   #drainedSince: { readonly revision: number; readonly since: number } | undefined;
   #clearingSince: { readonly id: string; readonly since: number } | undefined;
+  /** How far `#mergeFrom` has got. `id` names the revisions of both sites, so that a change restarts it. */
   #merge:
     | ({ readonly id: string; after: Key | undefined } & Pick<PeerPage, "unknownSince">)
     | undefined;
@@ -55,7 +65,17 @@ export class Controller {
     this.#fenceStep = timestampOfMs(options.forgetAfterMs / FENCE_STEPS);
   }
 
-  /** Clears the bucket or advances its fence. @returns `local` if none is due, and undefined to delete a removed mirror */
+  /**
+   * The steps that the peer's state does not trigger. Mostly they advance the inbound fence, which lets this site
+   * collect the bucket's tombstones. That is a cycle of three changes:
+   *
+   * 1. Raise `fence` to the checkpoint's watermark. Older records from the peer are no longer stored.
+   * 2. Once every member knows that, set `settlesAt` above all of their write fences.
+   * 3. When the cluster GC watermark reaches `settlesAt`, a complete anti-entropy pass has run since step 1. All
+   *    replicas are then equal up to `fence`, so it becomes `settled`, and tombstones up to it can be collected.
+   *
+   * @returns `local` if no step is due, and undefined to delete a removed mirror
+   */
   async advance(local: Mirror): Promise<Mirror | undefined> {
     if (local.phase === "clearing") return this.#clear(local);
     if (this.#isPromotionStuck(local)) return enterPhase(local, "active");
@@ -139,7 +159,15 @@ export class Controller {
     return clock.now() - this.#drainedSince.since > DRAINED_MS_MAX;
   }
 
-  /** Replicas reject every write while they clear, and keep doing so until all operations on the old copy have ended. */
+  /**
+   * Deletes this site's old copy of the bucket before a new one is made.
+   *
+   * Invariant: the purge begins only after every operation on the old copy has ended, and only if the peer has just
+   * confirmed that it can send the new one. Replicas reject all writes in this phase, and the purge waits out the
+   * longest request timeout (or `forgetAfterMs`, if that is shorter). Otherwise a read repair that was in flight could
+   * store an old record after the purge, and nothing in the new copy would delete it. And if the peer had been lost
+   * during that wait, the purge would delete the only copy.
+   */
   async #clear(local: Mirror): Promise<Mirror> {
     const { clock, localSite, peerSite } = this.#modules;
     if (isPurging(local)) {
@@ -161,11 +189,18 @@ export class Controller {
     );
     if (source !== undefined && arePaired(local, source) && isSending(source))
       return { ...local, keepsOldCopy: false };
-    // This may be the only copy now. Waiting in this phase would block repairs, and with them all tombstone collection.
+    // The peer cannot send, so keep the old copy and join again. Waiting in this phase would block repairs, and with
+    // them all tombstone collection.
     return enterPhase(local, "joining");
   }
 
-  /** Takes over the changes of a two-way peer before it deletes its copy. @returns whether that is complete */
+  /**
+   * Before this site accepts a two-way peer that is being reseeded, it takes over the changes that only the peer has,
+   * because the peer will then delete its copy. It works for a limited time, and continues at the next call.
+   *
+   * @param frozen the peer's state, which is read-only
+   * @returns whether the merge is complete, or none is needed
+   */
   async #mergeFrom(local: Mirror, frozen: Mirror): Promise<boolean> {
     const { collected } = frozen;
     // Without a common epoch the changes are already merged, or there is no way to distinguish them from stale keys.

@@ -40,7 +40,12 @@ export interface SiteSummary extends MemberState {
   readonly checkpoint: Checkpoint;
 }
 
-/** This site's state of its mirrors: the part in the cluster configuration, and the part on the members. */
+/**
+ * Reads and changes this cluster's state of its mirrors, from any node. That state has two parts. The role and phase
+ * (`Mirror`) are in the cluster configuration, and change by compare-and-set. The checkpoint and the worker's report
+ * change too often for that, so each member keeps them (`MirrorMember`), and this class queries a majority or all of
+ * the members.
+ */
 export class LocalSite {
   readonly #modules: LocalSiteModules;
   readonly #queue: ChangeQueue;
@@ -57,7 +62,11 @@ export class LocalSite {
     throw new KvError("mirror-not-found", `bucket '${bucket}' has no mirror`);
   }
 
-  /** @throws KvError `mirror-refused` if the mirror is no longer `expected`, and as a configuration change */
+  /**
+   * Compare-and-set of one mirror.
+   *
+   * @throws KvError `mirror-refused` if the mirror is no longer `expected`, and as a configuration change
+   */
   change(
     name: BucketName,
     expected: Mirror | undefined,
@@ -100,7 +109,12 @@ export class LocalSite {
     return summaryOf(mirror, await this.#query(request, majority(length)));
   }
 
-  /** Waits until every member acts on the current configuration. @throws KvError `members-missing` */
+  /**
+   * Waits until every member has the current configuration, and has finished the writes that it admitted under earlier
+   * ones.
+   *
+   * @throws KvError `members-missing`
+   */
   async barrier(
     bucket: BucketName,
     mirror: Mirror,
@@ -115,14 +129,17 @@ export class LocalSite {
   }
 
   /**
-   * A barrier for a worker's scan of the bucket. Its timeout is long, because all workers may scan at once, and a retry
-   * would only compete with the scan that timed out.
+   * Whether no member has a record of the bucket; with `purge`, after each has deleted some. The timeout is long,
+   * because the workers of all mirrors may scan at once, and a retry would only compete with the scan that timed out.
    */
   async isEmpty(bucket: BucketName, mirror: Mirror, records: "check" | "purge"): Promise<boolean> {
     return (await this.barrier(bucket, mirror, records, SCAN_TIMEOUT_MS)).isEmpty === true;
   }
 
-  /** Which of the values that this site lacks count as deleted here. */
+  /**
+   * Which of the peer's values count as deleted here if this site lacks them, for the reseed of a two-way mirror. None
+   * do unless this site is detached, because it otherwise still has their tombstones.
+   */
   collectedDeletes(
     bucket: BucketName,
     { isDetached, seededUpTo }: Mirror,
@@ -142,6 +159,7 @@ export class LocalSite {
     return { upTo, directories: [...(voters?.values() ?? []), ...removedDirectories] };
   }
 
+  /** Sends the request to all members, and resolves with the first `needed` responses. */
   #query(
     query: MemberRequest,
     needed: number,

@@ -44,11 +44,17 @@ export interface WorkerReport {
 /** A request between the nodes of one site, as JSON. */
 export interface MemberRequest {
   readonly bucket: BucketName;
-  /** Refused unless the member has this configuration. It responds once no earlier write can still be committed. */
+  /**
+   * A configuration version. The member refuses unless it has that version, and responds once no earlier write can
+   * still be committed.
+   */
   readonly barrier?: number | undefined;
   /**
-   * Refused while records are being copied to the member. `check` also sets `isEmpty` in the response, which takes a scan
-   * of every partition, and `purge` first deletes some records. Release 0.7.0 takes `settled` for `check`.
+   * With any value, the member refuses while a resync or a rebalance is copying records to it.
+   *
+   * - `settled` requires only that. Release 0.7.0 takes it for `check`.
+   * - `check` also sets `isEmpty` in the response, which takes a scan of every partition.
+   * - `purge` first deletes some of the bucket's records.
    */
   readonly records?: "settled" | "check" | "purge" | undefined;
   /** To be stored. */
@@ -70,13 +76,15 @@ export interface MemberState {
 interface MirrorMemberModules {
   readonly clock: Clock;
   readonly clusterConfig: () => ClusterConfig;
+  /** This member's write fence, below which it rejects writes. */
   readonly fence: () => HlcTimestamp;
   readonly timestamp: () => HlcTimestamp;
   /** No resync or rebalance is copying records to this member, and no message to a peer is overdue. */
   readonly isQuiescent: () => boolean;
   readonly areCoordinatorsLagging: () => boolean;
-  /** As `IntentRecovery.drain`. */
+  /** Ends the transactions that have locked keys of the bucket. @returns false if some remain */
   readonly drainIntents: (bucket: BucketName) => Promise<boolean>;
+  /** The size of the tombstones and expired values that this member keeps only for the other site. */
   readonly retainedBytes: (bucket: BucketName) => number;
   readonly store: Pick<Store, "commits" | "put" | "renewActor" | "storage">;
   readonly telemetry: Telemetry;
@@ -92,7 +100,12 @@ interface BucketState {
   readonly reports: Map<NodeId, { readonly report: WorkerReport; readonly at: Instant }>;
 }
 
-/** What every member does for the mirrors' workers: it stores their checkpoints and reports, and clears buckets. */
+/**
+ * Every member's part in the mirrors of its cluster. One member, the worker, runs each mirror, and sends its requests
+ * to all members through `LocalSite`. This class serves them. It stores the worker's checkpoint and remembers its
+ * report, so that another member can take over. It confirms barriers. And before a new copy is made, it deletes the
+ * bucket's records.
+ */
 export class MirrorMember {
   readonly #modules: MirrorMemberModules;
   readonly #buckets = new Map<BucketName, BucketState>();
@@ -172,13 +185,15 @@ export class MirrorMember {
     // Not validated further: the peer is authenticated.
     const { bucket, barrier, records, checkpoint, report } = parseJson(bytes) as MemberRequest;
     if (clusterConfig().version < (barrier ?? 0)) return OUTDATED;
-    // A lagging coordinator-only node still takes this site for the source, and would serve stale `strong` reads after the promotion.
+    // A planned promotion must wait for coordinator-only nodes too. One that still takes this site for the source would
+    // serve stale `strong` reads afterwards.
     const isDraining =
       records === "settled" && clusterConfig().mirrors?.get(bucket)?.phase === "demoting";
     if (isDraining && this.#modules.areCoordinatorsLagging()) return OUTDATED;
     if (barrier !== undefined) await store.commits.betweenCommits(async () => {});
     if (isDraining) {
-      // The end of a transaction passes a read-only bucket, so its version could appear after the target's last read.
+      // A committed transaction may still apply its writes to a read-only bucket. End them all now, or one could appear
+      // after the target's last read.
       if (!(await this.#modules.drainIntents(bucket))) return BUSY;
       await store.commits.betweenCommits(async () => {});
     }
@@ -200,7 +215,8 @@ export class MirrorMember {
       records === "purge"
         ? await this.#purge(bucket)
         : records === "check" && (await this.#keys(bucket, 1)).length === 0;
-    // Checked after the purge, because a resync or a rebalance cannot store the bucket's records and waits until they are gone.
+    // A resync or a rebalance could copy records back to this member, so its response proves nothing while one runs.
+    // That is checked only after the purge, because they cannot finish until the records are deleted.
     if (records !== undefined && !(wasQuiescent && isQuiescent()))
       return { kind: "refused", reason: "resynchronising" };
     return { kind: "ok", value: encodeMeta(EMPTY_BYTES, { ...this.state(bucket), isEmpty }) };
@@ -225,7 +241,10 @@ export class MirrorMember {
     return true;
   }
 
-  /** An actor must have all of its `siblings` versions on its own disk (see `ActorTrust`), and a purge removes them. */
+  /**
+   * Takes a new writer identity before a `siblings` bucket is purged. A replica's version vector entry claims that it
+   * knows all earlier writes of its actor, which relies on having them on its own disk. The purge removes them.
+   */
   async #renewActor(bucket: BucketName): Promise<void> {
     const { buckets, mirrors } = this.#modules.clusterConfig();
     const [mirror, state] = [mirrors?.get(bucket), this.#bucket(bucket)];
@@ -239,14 +258,23 @@ export class MirrorMember {
     state.renewedIn = mirror.revision;
   }
 
-  /** Deletes records for a limited time. @returns whether the bucket is empty */
+  /**
+   * Deletes the bucket's records on this member, without tombstones, for a limited time.
+   *
+   * Invariant: a record is deleted only while the configuration says that the bucket is being purged. The commit queue
+   * checks that for each key (`canPurge`). Otherwise a delayed request from a stalled worker could delete records of
+   * the new copy, which the peer would not send again.
+   *
+   * @returns whether the bucket is empty
+   */
   async #purge(bucket: BucketName): Promise<boolean> {
     const { clock, clusterConfig, store } = this.#modules;
     const canPurge = (): boolean => isPurging(clusterConfig().mirrors?.get(bucket));
     const state = this.#bucket(bucket);
     const until = clock.now() + PURGE_MS_MAX;
     do {
-      // Starting again each time would have to skip everything that is deleted but not yet compacted.
+      // Resume after the last deleted key, because a scan from the start must skip all deleted entries until they are
+      // compacted. Only a scan from the start that finds nothing proves that the bucket is empty.
       const after = state.purgedThrough;
       const keys = await this.#keys(bucket, PURGE_KEYS_MAX, after);
       if (keys.length === 0 && after === undefined) return true;

@@ -33,7 +33,10 @@ const PAGES_MAX = 64;
 const ATTEMPTS_MAX = 4;
 const LEASE_MS_MAX = 2_000;
 
-/** Serves operators and the other sites, on any node. */
+/**
+ * The API of mirrors, on any node. It runs the operator's commands (`kv mirror`), and `serve` responds to the other
+ * site, the peer, which polls this site's state and pulls its records. `MirrorWorker` is the side that polls and pulls.
+ */
 export class MirrorService implements Mirrors {
   readonly #modules: MirrorModules;
   readonly #limit: ConcurrencyLimit;
@@ -46,6 +49,7 @@ export class MirrorService implements Mirrors {
     );
   }
 
+  /** The status of each mirror as this member knows it, without a request. */
   latest(): readonly MirrorStatus[] {
     const { configLease, configManager, localSite } = this.#modules;
     // The disk may be from before a promotion, so even the role is unknown.
@@ -112,6 +116,7 @@ export class MirrorService implements Mirrors {
     return { differences, compared: page.compared, hidden: page.hidden, next: page.next };
   }
 
+  /** Responds to a request from the peer with this site's state and, if requested, a page of records. */
   async serve(
     bucket: BucketName,
     bytes: Uint8Array,
@@ -130,16 +135,18 @@ export class MirrorService implements Mirrors {
     const mirror = localSite.mirror(bucket);
     // The peer takes its timestamp floor and its recovery point from this node's clock.
     this.#modules.checkClock();
-    // Without all members the mirror continues as usual, and the worker reports why the promotion waits.
+    // A drain needs a barrier on all members. If that fails, the request is served as a normal one for changes, so
+    // replication continues while the promotion waits.
     const all =
       request.kind === "drain"
-        ? await this.#settle(bucket, mirror).catch(() => undefined)
+        ? await this.#drainBarrier(bucket, mirror).catch(() => undefined)
         : undefined;
     const { checkpoint, report, timestamp } =
       all ?? localSite.cached(bucket, mirror) ?? (await localSite.quorum(mirror, { bucket }));
     const wallMs = clock.wallMs();
     let page = await this.#page(bucket, mirror, request, all !== undefined);
     const { id, revision } = localSite.mirror(bucket);
+    // The response shows the earlier state of the mirror, so it must not carry records that were read in a later one.
     if (id !== mirror.id || revision !== mirror.revision) {
       if (request.kind === "scan")
         throw new KvError("mirror-refused", `the mirror of '${bucket}' has just changed; retry`);
@@ -153,7 +160,7 @@ export class MirrorService implements Mirrors {
         properties,
         wallMs,
         timestamp,
-        checkpoint: await this.#forPeer(bucket, checkpoint),
+        checkpoint: await this.#checkpointForPeer(bucket, checkpoint),
         problem,
         reachesPeer: report?.peer && report.peer.id === mirror.peerId,
         ...page,
@@ -162,15 +169,22 @@ export class MirrorService implements Mirrors {
     );
   }
 
-  /** Ending an intent can copy it to a member that has just passed the barrier, so a demoting source needs two. */
-  async #settle(bucket: BucketName, mirror: Mirror): Promise<SiteSummary> {
+  /**
+   * Waits until no member can commit an earlier write. On a demoting source, the barrier also ends open transactions.
+   * That can copy a transaction's intent to a member that has already responded, so it runs twice.
+   */
+  async #drainBarrier(bucket: BucketName, mirror: Mirror): Promise<SiteSummary> {
     const { localSite } = this.#modules;
     if (mirror.phase === "demoting") await localSite.barrier(bucket, mirror, "settled");
     return localSite.barrier(bucket, mirror, "settled");
   }
 
-  /** The source stops accepting writes when it sees `drainedRevision`, so no bucket of a promotion shows it before all do. */
-  async #forPeer(bucket: BucketName, checkpoint: Checkpoint): Promise<Checkpoint> {
+  /**
+   * Hides that this bucket is ready for its promotion until all buckets of that promotion are. The source stops
+   * accepting writes when it sees `drainedRevision`, and would otherwise be read-only while the slowest bucket catches
+   * up.
+   */
+  async #checkpointForPeer(bucket: BucketName, checkpoint: Checkpoint): Promise<Checkpoint> {
     const { clusterConfig, localSite } = this.#modules;
     const others = [...promotedWith(clusterConfig(), bucket)].filter(([name]) => name !== bucket);
     const areReady = await Promise.all(
@@ -200,6 +214,7 @@ export class MirrorService implements Mirrors {
     );
   }
 
+  /** Repeats an operator's action if it was refused and one of the mirrors has changed meanwhile. */
   async #retrying(buckets: readonly BucketName[], act: () => Promise<void>): Promise<void> {
     const text = (): string =>
       JSON.stringify(buckets.map((bucket) => this.#modules.clusterConfig().mirrors?.get(bucket)));

@@ -9,6 +9,10 @@ import { arePaired } from "../../core/mirror/transitions.ts";
 import type { MirrorModules } from "./modules.ts";
 import type { SiteSummary } from "./local-site.ts";
 
+/**
+ * What `kv mirror status` shows for one bucket. It combines this site's state in the cluster configuration with the
+ * members' checkpoint and the worker's last report, which includes what the worker has seen of the other site.
+ */
 export function statusOf(
   bucket: BucketName,
   mirror: Mirror,
@@ -29,7 +33,9 @@ export function statusOf(
       state = "detached";
     else if (sites.some(({ isPaused }) => isPaused)) state = "paused";
   }
+  // The other site was promoted while this source was still writable.
   const wasReplaced = role === "source" && phase === "diverged";
+  // A report on an earlier revision may name a problem that has been solved.
   const current = report?.revision === revision ? report : undefined;
   const peerProblem = current?.peerProblem && `the peer reports: ${current.peerProblem}`;
   const [properties, peerProperties] = [

@@ -26,8 +26,15 @@ const LOW_DISK_BYTES_MAX = 64 * 1024 * 1024;
 type Task = "poll" | "pull" | "advance" | "report";
 
 /**
- * Runs one mirror on this member, unless a member before it does. There is no election, because two workers do no harm:
- * records merge, any checkpoint is valid, and every change of state is a compare-and-set.
+ * Runs one mirror in the background, as four loops:
+ *
+ * - `poll` requests the state of the other site, the peer, and reacts to it (`Controller`, `RestoreCheck`).
+ * - `pull` copies the peer's changes (`Puller`).
+ * - `advance` takes the steps that are due at this site, and detaches the mirror if its tombstones take too much space.
+ * - `report` sends the checkpoint and any problem to the other members.
+ *
+ * Every member has this object, but normally only one works (`#isWorker`). There is no election, because two workers do
+ * no harm: records merge, any checkpoint is valid, and every change of state is a compare-and-set.
  */
 export class MirrorWorker {
   readonly #bucket: BucketName;
@@ -94,6 +101,10 @@ export class MirrorWorker {
     return new Worker(clock, { run });
   }
 
+  /**
+   * The bucket's name orders the live members. The first one always works, and each of the next two does unless one
+   * before it has recently reported success.
+   */
   get #isWorker(): boolean {
     const { clock, clusterConfig, isUp, member, self } = this.#modules;
     const members = clusterConfig().layout.members.map(({ id }) => id);
@@ -136,6 +147,7 @@ export class MirrorWorker {
     return this.#change(local, next);
   }
 
+  /** Records the peer's clock offset, restore mark and progress in the checkpoint. */
   #notePeer(
     local: Mirror,
     { mirror, checkpoint: { complete, storedMark }, clockOffset, timestamp }: PeerResponse,
@@ -173,8 +185,9 @@ export class MirrorWorker {
   async #advance(local: Mirror): Promise<number> {
     const { isDiskLow, member, telemetry } = this.#modules;
     const { retainedBytes } = member.state(this.#bucket);
-    // Every member watches its own disk. A site that is read-only retains no further tombstones.
-    // A reseed could not tell which siblings a detached site has superseded, so such a mirror never detaches.
+    // A peer that is down must not fill this disk with the tombstones kept for it. So any member, not just the worker,
+    // can detach the mirror, after which it needs a reseed. A `siblings` mirror never detaches, because that reseed
+    // could not tell which siblings were superseded here.
     if (
       local.phase === "active" &&
       this.#modules.clusterConfig().buckets.get(this.#bucket)?.mode !== "siblings" &&
@@ -192,6 +205,7 @@ export class MirrorWorker {
     return this.#isWorker ? this.#change(local, await this.#controller.advance(local)) : TICK_MS;
   }
 
+  /** Stores the next state by compare-and-set. @returns the pause before the next run */
   async #change(local: Mirror, next: Mirror | undefined): Promise<number> {
     if (next === local || this.#isStopped) return TICK_MS;
     await this.#modules.localSite.change(this.#bucket, local, next);

@@ -7,6 +7,9 @@ import { addMirror, settingsOf } from "./add-mirror.ts";
 import { cancelPromotion, extrapolatedFloor, forcePromotion, startPromotion } from "./promotion.ts";
 import { freeze, reseed } from "./reseed.ts";
 
+// Dispatches the commands of `kv mirror` that change a mirror. `MirrorService` calls these once the node has the
+// current cluster configuration, and repeats them if a worker changes the mirror at the same time.
+
 /** Runs an operator's request against the current state. @throws KvError as `Mirrors.apply` */
 export async function applyAction(
   bucket: BucketName,
@@ -45,6 +48,10 @@ export function applyPromotion(
   return (action.force === true ? forcePromotion : startPromotion)(buckets, modules);
 }
 
+/**
+ * Ends the mirror at this site, which keeps its keys and becomes writable. The worker deletes the state later, when
+ * tombstone GC no longer needs it.
+ */
 export async function removeMirror(bucket: BucketName, modules: MirrorModules): Promise<void> {
   const { localSite } = modules;
   const local = localSite.mirror(bucket);

@@ -47,13 +47,20 @@ export interface PeerResponse extends SiteResponse {
 
 interface ComparedPage {
   readonly differences: readonly RecordPair[];
+  /** The number of keys with a live value at either site. */
   readonly compared: number;
+  /** The number of keys with a value that was not compared, because it has expired by only one site's clock. */
   readonly hidden: number;
+  /** The key after which the next page starts; undefined at the end. */
   readonly next: Key | undefined;
   readonly peer: Mirror;
 }
 
-/** Reads the state and the records of a mirror's other site. */
+/**
+ * The client for a mirror's other site, the peer. It requests the peer's state and records over the `MirrorLink`,
+ * validates them, and measures the clock offset. It also compares the two sites' keys, for `kv mirror verify` and
+ * reseeds.
+ */
 export class PeerSite {
   readonly #modules: PeerSiteModules;
 
@@ -88,7 +95,10 @@ export class PeerSite {
     });
   }
 
-  /** Proxies forward only a bucket's replication route, so this uses that of the bucket that always exists. */
+  /**
+   * Lists the peer's buckets. Proxies forward only the replication route of a bucket, so this uses the default
+   * bucket's.
+   */
   buckets(urls: readonly string[]): Promise<readonly PeerBucket[]> {
     return this.#send({ bucket: DEFAULT_BUCKET, urls }, { kind: "buckets" }, decodePeerBuckets);
   }
@@ -135,7 +145,8 @@ export class PeerSite {
     const [next] = [ours, theirs]
       .flatMap((page) => (page.next === undefined ? [] : [fromBase64url(page.next) as Key]))
       .toSorted(compareBytes);
-    // A site drops values that have expired by its clock. A frozen site's values must be saved whatever the peer's says.
+    // Normally, ignore values that have expired by either clock, because that site may have dropped them. Before a
+    // reseed, ignore only those that have expired by both, so that no live value is left out of the saved file.
     const clocks = [clock.wallMs(), theirs.wallMs];
     const isFrozen = mirror.phase === "diverged" || theirs.mirror.phase === "joining";
     const now = timestampOfMs(isFrozen ? Math.min(...clocks) : Math.max(...clocks));

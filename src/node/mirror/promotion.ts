@@ -19,8 +19,22 @@ import { FEATURES } from "../../core/releases/features.ts";
 import type { MirrorModules } from "./modules.ts";
 import type { MirrorUpdate } from "./local-site.ts";
 
-// An operator's part in a promotion. Each action is one change of the cluster configuration, so it applies to all of
-// its buckets or to none. The workers do the rest (`Puller`).
+// Promotion makes a mirror's read-only target the writable source. This file has the operator's actions. Each is one
+// change of the cluster configuration, so it applies to all of its buckets or to none. In a planned promotion, the
+// workers of the two sites do the rest (`Controller` and `Puller`):
+//
+// 1. The target enters `promoting`, and reads the change logs of all of the source's replicas to their end.
+// 2. The source enters `demoting`, which is read-only, and waits until no member can commit an earlier write.
+// 3. The target reads all logs to their end again, and becomes the source in a new epoch.
+// 4. The old source sees that, and becomes the target.
+//
+// Invariant: in a planned promotion, the two sites never accept writes at the same time, and the new source has every
+// write of the old one. Without the wait in step 2, n1 and n2 could commit and acknowledge a write just after the
+// target had read their logs. And a quorum of logs is not enough in step 3: if n3 alone stored a failed write, a repair
+// would later spread it at the old source, which no longer sends, and the sites would differ for ever.
+//
+// A forced promotion skips all of this, because the source may be lost. Writes that have not arrived are missing, and a
+// source that is only partitioned keeps accepting writes until it sees the higher epoch.
 
 /** Neither site accepts writes while a planned promotion drains the backlog. */
 const PROMOTION_LAG_MS_MAX = 30_000;
@@ -58,6 +72,7 @@ export async function startPromotion(
   );
 }
 
+/** Makes the buckets writable at once, without contacting the peer. */
 export async function forcePromotion(
   buckets: readonly BucketName[],
   modules: MirrorModules,
@@ -78,7 +93,7 @@ export async function forcePromotion(
   await localSite.changeAll(updates);
 }
 
-/** Also cancels it for the buckets that are being promoted together with these. */
+/** Cancels a planned promotion of these buckets, and of all that are being promoted together with them. */
 export async function cancelPromotion(
   buckets: readonly BucketName[],
   { clusterConfig, localSite }: Pick<MirrorModules, "clusterConfig" | "localSite">,
@@ -97,7 +112,10 @@ export async function cancelPromotion(
   );
 }
 
-/** @throws KvError `mirror-refused` if it cannot be promoted, even by force */
+/**
+ * @returns false if the bucket is already writable
+ * @throws KvError `mirror-refused` if it cannot be promoted, even by force
+ */
 function needsPromotion(local: Mirror): boolean {
   if (local.role === "two-way")
     throw mirrorRefused("both sites of a two-way mirror already accept writes");
@@ -109,6 +127,7 @@ function needsPromotion(local: Mirror): boolean {
   );
 }
 
+/** @throws KvError `mirror-refused` unless the mirror is running, the clocks agree and the lag is small */
 async function checkCaughtUp(
   bucket: BucketName,
   local: Mirror,
@@ -137,7 +156,11 @@ async function checkCaughtUp(
     );
 }
 
-/** @throws the failure of a single bucket as it is, and otherwise one that names the failed buckets by cause */
+/**
+ * Runs the check for every bucket, and returns the results that are not undefined.
+ *
+ * @throws the failure of a single bucket as it is, and otherwise one that names the failed buckets by cause
+ */
 async function checkAll<T>(
   buckets: readonly BucketName[],
   check: (bucket: BucketName) => Promise<T | undefined>,
@@ -160,7 +183,11 @@ async function checkAll<T>(
   throw new KvError(first.error.code, `no bucket was promoted. ${detail}`);
 }
 
-/** A floor above the fencing tokens of a source that cannot be queried, unless its clocks have jumped since. */
+/**
+ * The timestamp above which a target must write when it becomes writable without its source. In a `strong` bucket,
+ * timestamps are fencing tokens, so they must exceed even those that the source issued but never sent. This estimates
+ * the source's current timestamp from the offset at the last poll, which holds unless its clocks have jumped since.
+ */
 export function extrapolatedFloor(
   bucket: BucketName,
   local: Mirror,

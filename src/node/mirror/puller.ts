@@ -14,12 +14,13 @@ import {
 } from "../../core/mirror/transitions.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { MirrorWorkerModules } from "./modules.ts";
+import { assert } from "../../core/assert.ts";
 
 /** The interval between requests at the end of the feed. A shorter one would cost both sites more for each write. */
 const POLL_MS = 200;
 const IDLE_POLL_MS = 500;
 const IDLE_AFTER_MS = 10_000;
-/** The ceiling is raised this far beyond a page, so that few pages wait for it to be stored. */
+/** The checkpoint's ceiling is raised this far beyond a page's timestamps, so that most pages need not wait for it. */
 const CEILING_STEP = timestampOfMs(2_000);
 
 interface PulledPage extends SiteResponse, PeerPage {
@@ -29,7 +30,19 @@ interface PulledPage extends SiteResponse, PeerPage {
   readonly localCheckpoint: Checkpoint;
 }
 
-/** Copies the peer's changes within one revision of a mirror. After a failure, a new one resumes from the checkpoint. */
+/**
+ * The receiving side of a mirror: requests pages of the other site's change feed, and stores them here. One puller
+ * serves one revision of the mirror. After a failure, the worker creates a new one, which resumes from the checkpoint.
+ *
+ * Each page takes three steps, and their order protects the data:
+ *
+ * 1. Raise the checkpoint's ceiling above the page's timestamps, on a majority of the members.
+ * 2. Store the records on a majority of their replicas.
+ * 3. Advance the checkpoint's cursor. This changes only the member's memory; the worker's next report stores it.
+ *
+ * A crash between any two steps only repeats the page. If step 3 came before step 2, the next worker would resume after
+ * records that were never stored, and the peer would not send them again.
+ */
 export class Puller {
   /** Why the copy is not known to be complete, although changes are arriving. */
   warning: string | undefined;
@@ -39,7 +52,7 @@ export class Puller {
   #position: Pick<Checkpoint, "cursor"> | undefined;
   /** The next page, which is requested while the current one is stored. */
   #prefetched: Promise<PulledPage> | undefined;
-  /** As in `PeerPage`. It has only versions from the page at the current cursor. */
+  /** Kept across the requests for one page, so that the writer can recognise late writes (see `PeerPage`). */
   readonly #unknownSince = new Map<string, Instant>();
   #storedCeiling = NO_TIMESTAMP;
   #receivedAt: number;
@@ -84,6 +97,7 @@ export class Puller {
       this.#prefetched.catch(() => {});
     }
     await this.#store(page);
+    // The writer has left out a record that may be a late write. A second request for the same page decides that.
     if (!page.isComplete) {
       this.#prefetched = undefined;
       return 1;
@@ -143,7 +157,8 @@ export class Puller {
     await writer.write(records, { bucket, mirror, origin: "peer", page });
   }
 
-  #advance({ records, next, end, requestedMs }: PulledPage): Checkpoint {
+  #advance({ records, next, end, requestedMs, isComplete }: PulledPage): Checkpoint {
+    assert(isComplete, "the cursor passes only a page of which no record was left out");
     return this.#modules.member.updateCheckpoint(this.#bucket, this.#mirror, (before) => ({
       cursor: next,
       receivedRecords: before.receivedRecords + records.length,
@@ -165,7 +180,7 @@ export class Puller {
       page.mirror.peerRevision === mirror.revision;
     if (mirror.phase !== "copying" && !isDrained) return;
     await localSite.quorum(mirror, { bucket, checkpoint });
-    // No client has written here yet, so the peer needs nothing before this cursor.
+    // This site may soon send to the peer. Everything in its log so far came from the peer, which can start after that.
     const cursor = await feed.end(bucket);
     const local = localSite.mirror(bucket);
     if (!this.isFor(local)) return;
@@ -186,7 +201,8 @@ export class Puller {
   }
 
   /**
-   * Whichever worker finds every bucket of the promotion drained makes all of them writable, in one change.
+   * Completes a planned promotion if all of its buckets have received their source's last write. Each bucket has its
+   * own worker, and the last one to get here makes all of them writable in one change.
    *
    * Invariant: a bucket becomes writable only while the source is read-only and this site has all of its writes.
    * Another worker's checkpoint proves that however old it is, provided that it names the bucket's current revision:

@@ -4,6 +4,16 @@ import { markDiverged, enterPhase } from "../../core/mirror/transitions.ts";
 import type { MirrorModules } from "./modules.ts";
 import { checkOrigin, writablePeer } from "./add-mirror.ts";
 
+// A reseed deletes this site's copy of a mirrored bucket, and copies it again from the other site, the peer. `kv mirror
+// reseed` calls `freeze`, saves the keys that differ to a file, and then calls `reseed`. The mirror's worker does the
+// purge and the copy (`Controller`).
+//
+// Invariant: every write that the purge destroys is at the peer or in that file. So the site is read-only on every
+// member before the comparison starts, and `reseed` requires the revision that `freeze` left. Otherwise someone could
+// promote this site while the file is being written, and a client's write to a key that had already been compared would
+// be deleted without a trace.
+
+/** Makes this site read-only, and returns once no member can commit another write. */
 export async function freeze(
   bucket: BucketName,
   local: Mirror,
@@ -13,18 +23,21 @@ export async function freeze(
   if (isPurging(local)) throw mirrorRefused("a reseed is already in progress");
   const { mirror: source } = await writablePeer(bucket, local, modules);
   await checkOrigin(bucket, { local, peer: source }, modules);
+  // Fail while the site is still writable if a member is down.
   await localSite.barrier(bucket, local);
   if (local.phase === "diverged" && local.peerId === source.id) return;
   await localSite.change(bucket, local, markDiverged(local, source));
   await localSite.barrier(bucket, local);
 }
 
+/** Starts to replace the frozen copy. @param revision the mirror's revision after `freeze` */
 export async function reseed(
   bucket: BucketName,
   local: Mirror,
   revision: number,
   { localSite }: MirrorModules,
 ): Promise<void> {
+  // A repeated request: the reseed has already begun.
   if (["joining", "clearing", "copying"].includes(local.phase) && local.revision > revision) return;
   if (local.phase !== "diverged" || local.revision !== revision)
     throw mirrorRefused(

@@ -9,11 +9,18 @@ import { FEATURES } from "../../core/releases/features.ts";
 import type { MirrorWorkerModules } from "./modules.ts";
 
 /**
- * Detects that this whole site runs on older copies of its data directories.
+ * Detects that this whole site runs on older copies of its data directories, as after a restore of all disks from
+ * snapshots. The members cannot notice that, because they agree with each other. But a source that is back at Monday's
+ * state would grant Tuesday's locks again, and a target would keep keys whose tombstones its source has since
+ * collected.
  *
- * Invariant: the peer remembers only marks that a majority of this site's members had stored. So if no member has the
- * remembered mark, that majority has lost data, which a crash or a single disk cannot cause. A site raises its mark only
- * after the peer has echoed it, so a restored site cannot reach the remembered mark however long it runs alone.
+ * So the mirror's other site, the peer, serves as a witness. This site has a counter, its mark, which it raises as
+ * replication progresses. It stores mark 7 on a majority of its members, and only then shows it to the peer, which
+ * stores and echoes it. If the peer later echoes 7 while no member here has more than 3, this site was restored.
+ *
+ * Invariant: the peer remembers only marks that a majority of this site's members had stored. So a crash or one lost
+ * disk cannot look like a restore. And a site raises its mark only after the peer has echoed the current one. Otherwise
+ * the restored site could count from 3 to 7 by itself, and the restore would go unnoticed.
  */
 export class RestoreCheck {
   readonly #bucket: BucketName;
@@ -26,7 +33,7 @@ export class RestoreCheck {
     this.#modules = modules;
   }
 
-  /** @returns `local` unless a restore of either site must be recorded */
+  /** Compares the marks after a poll of the peer. @returns `local` unless a restore of either site must be recorded */
   async react(local: Mirror, peer: SiteState): Promise<Mirror> {
     const isPeer = peer.mirror.id === local.peerId;
     const isStale = isPeer && peer.mirror.revision < local.peerRevision;
@@ -36,6 +43,7 @@ export class RestoreCheck {
     if (!isRolledBack(this.#checkpoint(local), peer.checkpoint)) return local;
     const { clusterConfig, localSite, member, telemetry } = this.#modules;
     const bucket = this.#bucket;
+    // This member's checkpoint may merely be stale, so get those of all members.
     const all = await localSite.barrier(bucket, local).catch((error: unknown) => {
       if (!hasCode(error, "members-missing")) throw error;
       const detail = `this site may have been restored from older data directories; ${error.message}`;
@@ -44,12 +52,13 @@ export class RestoreCheck {
     member.remember(bucket, all.checkpoint);
     const checkpoint = this.#checkpoint(local);
     if (!isRolledBack(checkpoint, peer.checkpoint)) return local;
-    // A salvage keeps no checkpoint, so a site without any mark cannot tell.
+    // A salvage of a corrupt database drops the checkpoint, so having no mark at all does not prove a restore.
     if (checkpoint.mark !== undefined && local.isRestored !== true) {
       const catchesUp = canCatchUp(local, checkpoint, clusterConfig().buckets.get(bucket), peer);
       telemetry.log.warn({ bucket, catchesUp }, "this site runs on older data directories");
       if (!catchesUp && !isPurging(local)) return markRestored(local, peer);
     }
+    // The restore is harmless, already recorded or unproven. Adopt the peer's mark, so that replication can resume.
     await this.#store(local, peer.checkpoint.peerMark?.mark ?? 0);
     return local;
   }
@@ -67,6 +76,7 @@ export class RestoreCheck {
     this.#progressAtMark = progress;
   }
 
+  /** Stores the mark on a majority, and only then sets `storedMark`, which is what the peer echoes. */
   async #store(local: Mirror, mark: number): Promise<void> {
     const { localSite, member } = this.#modules;
     const bucket = this.#bucket;

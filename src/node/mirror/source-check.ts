@@ -30,15 +30,21 @@ interface SourceCheckModules {
 type Sites = Pick<MirrorModules, "localSite" | "peerSite">;
 
 /**
- * The target of a one-way mirror may have been promoted while this node was down, frozen or without its configuration
- * lease. So the node then polls the peer once, before it coordinates writes or `strong` reads of a source's bucket.
- * Every node polls for itself, because it cannot tell whether the rest of its site was away too.
+ * Keeps a mirror's old source from accepting writes after a failover that it has missed. Suppose that this site loses
+ * power, an operator promotes the other site by force, and this site comes back. Its configuration still says "source",
+ * so until its worker's first poll it would accept writes that a reseed must discard, and grant locks that the new
+ * source grants too.
+ *
+ * So whenever a node was down, frozen or without its configuration lease, it polls the other site once before it
+ * coordinates writes or `strong` reads of a source's bucket. Every node polls for itself, because it cannot tell
+ * whether the rest of its site was away too. If the other site does not respond in time, the node serves the bucket.
  */
 export class SourceCheck extends Worker {
   readonly #modules: SourceCheckModules;
   readonly #pending = new Map<BucketName, Promise<unknown>>();
   #sites: Sites | undefined;
   #lastObserved = { at: -Infinity, wallMs: -Infinity };
+  /** At the last observation, this node had its configuration lease and was not waiting for a missed configuration. */
   #isConfirmed = false;
   #attemptMs = START_ATTEMPT_MS;
 
@@ -64,6 +70,8 @@ export class SourceCheck extends Worker {
   }
 
   /**
+   * Holds back a request while the poll for its bucket is running.
+   *
    * @returns undefined if the request need not wait
    * @throws KvError `starting-or-draining` with this outcome if the check has not ended by `until`
    */
@@ -115,6 +123,7 @@ export class SourceCheck extends Worker {
     if (this.#isConfirmed) this.#attemptMs = ATTEMPT_MS;
   }
 
+  /** Polls the other site at all of its URLs, and marks this site as diverged if the other has been promoted. */
   async #check(bucket: BucketName, mirror: Mirror, { localSite, peerSite }: Sites): Promise<void> {
     const current = (): Mirror | undefined => {
       const local = this.#modules.clusterConfig().mirrors?.get(bucket);

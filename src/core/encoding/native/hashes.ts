@@ -1,6 +1,8 @@
-// Node.js 20.18 has two functions that some later versions lack. Importing them by name would fail there.
 import * as crypto from "node:crypto";
 import * as zlib from "node:zlib";
+
+// Node's native hash functions. Browser bundles replace this file with `plain/hashes.ts`. Some supported versions of
+// Node.js lack `zlib.crc32` or `crypto.hash`, so importing those by name would fail.
 
 export { timingSafeEqual } from "node:crypto";
 

@@ -1,6 +1,8 @@
 import { Buffer } from "./buffer.ts";
 import { sha256 } from "./sha256.ts";
 
+// Replaces `native/hashes.ts` in browser bundles, where node:crypto and node:zlib do not exist.
+
 export function hash(_: "sha256", data: string | Uint8Array, encoding: "hex" | "binary"): string {
   return Buffer.from(sha256(bytesOf(data))).toString(encoding);
 }

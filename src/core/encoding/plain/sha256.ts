@@ -19,7 +19,9 @@ const ROUNDS = Int32Array.from([
   0x748f82ee, 0x78a5636f, 0x84c87814, 0x8cc70208, 0x90befffa, 0xa4506ceb, 0xbef9a3f7, 0xc67178f2,
 ]);
 
-/** SHA-256 (FIPS 180-4), with the names of the standard. */
+/**
+ * SHA-256 (FIPS 180-4), with the names of the standard. It is for browsers, whose own implementation is asynchronous.
+ */
 export function sha256(message: Uint8Array): Uint8Array {
   const blocks = Math.ceil((message.length + ENDING_BYTES) / BLOCK_BYTES);
   const padded = new Uint8Array(blocks * BLOCK_BYTES);

@@ -4,6 +4,8 @@ import { messageOf } from "../../../core/errors.ts";
 import { LOST_SITE_DOC } from "../../../core/mirror/obstacles.ts";
 import { tlsFailureOf } from "../../../core/tls-failure.ts";
 
+// Turns a failed request to the other site of a mirror into one line for `kv mirror status`, with the likely fix.
+
 const CAUSE_LENGTH_MAX = 300;
 
 /** Explains a response that is not a replication response. The body of another service is never quoted. */

@@ -4,6 +4,10 @@ import { KvError } from "../../../core/errors.ts";
 import { redactUrl } from "../../../core/redact-url.ts";
 import { proxyFailureCause, proxyRefusalCause } from "./failure-causes.ts";
 
+// Connects to the other site of a mirror, either directly or, with `--mirror-proxy env`, through the forward proxy in
+// HTTPS_PROXY or HTTP_PROXY. It uses undici's proxy agent, and works around the places where that differs from curl or
+// hides the cause of a failure.
+
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 /** The proxy variables, as undici takes them. An empty string means unset. */
@@ -63,7 +67,10 @@ export class SiteConnection {
   /** Whether the latest attempt to connect has succeeded. */
   hasConnected: boolean = false;
   isDestroyed: boolean = false;
-  /** The current client of the peer. undici's agent drops the reason for `destroy`, and forgets a client that reconnects. */
+  /**
+   * The current client of the peer. undici's agent drops the reason for `destroy`, and forgets a client that
+   * reconnects.
+   */
   #client: Client | undefined;
 
   constructor(url: string, tls: PeerTls, settings: ProxySettings | undefined) {

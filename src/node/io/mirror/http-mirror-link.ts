@@ -46,7 +46,10 @@ interface LinkModules extends WatchedFilesModules {
   readonly certificates?: Pick<Certificates, "credentials"> | undefined;
 }
 
-/** Not a pool of undici's, because that cannot abort one request while it connects. */
+/**
+ * A connection and the settings that it was opened with. The link pools these itself, because undici's pool cannot
+ * abort one request while it connects.
+ */
 interface Connection {
   readonly client: SiteConnection;
   readonly url: string;
@@ -61,7 +64,10 @@ interface Attempt {
   readonly timeoutMs: number;
 }
 
-/** Sends replication requests to the client ports of other sites. */
+/**
+ * Sends a mirror's requests to the other site, as HTTP POSTs to its client port. A site has several URLs. The link
+ * starts with the one that last worked for the bucket, and keeps idle connections for reuse.
+ */
 export class HttpMirrorLink implements MirrorLink {
   readonly #modules: LinkModules;
   readonly #watched: WatchedFiles<MirrorCredentials> | undefined;
@@ -98,7 +104,13 @@ export class HttpMirrorLink implements MirrorLink {
       client.destroy(new Error(STOPPING));
   }
 
-  /** Any failure leads to the next URL, because even the users and the release can differ between nodes. */
+  /**
+   * Tries the URLs in turn. Even a refusal leads to the next one, because the peer's nodes may differ in their users
+   * and their release.
+   *
+   * @param timeoutMs how long each URL may stay silent
+   * @throws KvError `mirror-peer-failed`, with the cause for each URL
+   */
   async request(
     { bucket, urls }: MirrorPeer,
     body: Uint8Array,

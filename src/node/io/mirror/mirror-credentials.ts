@@ -6,6 +6,9 @@ import { KvError, messageOf } from "../../../core/errors.ts";
 import { checkCaBundle } from "../certificates.ts";
 import { firstContent, WatchedFiles, type WatchedFilesModules } from "../files/watched-files.ts";
 
+// Reads the files with which a node connects to the other sites of its mirrors: the bearer tokens (`--mirror-tokens`)
+// and the CA (`--mirror-ca`). They are reloaded when they change, so rotating them needs no restart.
+
 export type MirrorFiles = Partial<Pick<Config, "mirrorCa" | "mirrorTokens">>;
 
 export interface MirrorCredentials {

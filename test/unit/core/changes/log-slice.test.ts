@@ -1,4 +1,4 @@
-// A change feed page combines the change logs of several members. A member's share is the prefix of
+// A change feed page combines the change logs of several members. A member's slice is the prefix of
 // its log that fits in the page; `through` is the entry number after which the next page resumes,
 // and `ended` means that the log has no further entries.
 
