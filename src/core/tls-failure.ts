@@ -1,5 +1,5 @@
 /** Why a TLS connection failed. */
-export interface TlsFailure {
+interface TlsFailure {
   /** `untrusted`: the other side's certificate; `own`: this side's files; `protocol`: all else. */
   readonly kind: "untrusted" | "own" | "protocol";
   readonly detail: string;

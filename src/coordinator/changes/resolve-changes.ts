@@ -47,7 +47,7 @@ interface ResolvePlan {
   readonly until?: Instant;
 }
 
-export interface ResolvedChanges {
+interface ResolvedChanges {
   readonly changes: readonly Change[];
   /** Keys whose state cannot be determined at the moment, with the cause. */
   readonly unresolved: ReadonlyMap<RecordKey, KvError>;

@@ -31,7 +31,7 @@ const ROUNDS_MAX = 16;
 /** Minimum entries per request, so that a few tombstones do not cost another round. */
 const ENTRIES_MIN = 16;
 
-export interface ListPlan extends Omit<GroupPlan, "aliveAt" | "n" | "r" | "warmsCache"> {
+interface ListPlan extends Omit<GroupPlan, "aliveAt" | "n" | "r" | "warmsCache"> {
   readonly limit: number;
   /** Set for a range read: the only partition that has keys of the range. */
   readonly partition?: number | undefined;
@@ -47,7 +47,7 @@ export interface ListModules extends RoundModules {
   readonly timestamps: Timestamps;
 }
 
-export interface ListedPage {
+interface ListedPage {
   /** In the range's order. */
   readonly keys: readonly Key[];
   /** For each key, if the plan has `sizes`; otherwise empty. */

@@ -67,7 +67,8 @@ export class Watcher {
   }
 
   /**
-   * Re-reads the key whenever it may have changed, until `isChanged` accepts the result or no time is left for another read.
+   * Re-reads the key whenever it may have changed, until `isChanged` accepts the result or no time is left for another
+   * read.
    *
    * @returns the last result
    * @throws as a read does

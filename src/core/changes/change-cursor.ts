@@ -36,7 +36,7 @@ export interface SnapshotProgress {
 }
 
 /** The keys that a change feed covers. */
-export interface FeedScope {
+interface FeedScope {
   readonly bucket: BucketName;
   readonly prefix: Uint8Array;
 }

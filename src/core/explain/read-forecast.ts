@@ -16,7 +16,7 @@ import { viewOf } from "../version/view.ts";
 export const FORECAST_REPLICAS_MAX = 7;
 
 /** What a read would return, or the error with which it would fail. */
-export type ReadOutcome =
+type ReadOutcome =
   | "found"
   | "siblings"
   | "deleted"
@@ -41,7 +41,7 @@ export interface ReadForecast {
   readonly results: readonly ReadResult[];
 }
 
-export interface ForecastInput {
+interface ForecastInput {
   readonly key: RecordKey;
   readonly n: number;
   /** Each R that a client can request. */

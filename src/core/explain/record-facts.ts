@@ -10,7 +10,7 @@ import type { Content, Version } from "../version/version.ts";
 // The part of a key's explanation that describes one replica's record: its versions, their sizes and their expiry.
 
 /** The clock against which expiry is checked: the replica's or the coordinator's. */
-export type ClockOwner = "replica" | "coordinator";
+type ClockOwner = "replica" | "coordinator";
 
 /** A description of a replica's record, without the value bytes. */
 export interface RecordFacts {
@@ -37,7 +37,7 @@ interface ContentFacts {
   readonly contentEncoding: string | undefined;
 }
 
-export type ExpiryClocks = Readonly<Record<ClockOwner, HlcTimestamp>>;
+type ExpiryClocks = Readonly<Record<ClockOwner, HlcTimestamp>>;
 
 export function recordFacts(record: KvRecord, clocks: ExpiryClocks): RecordFacts {
   return {

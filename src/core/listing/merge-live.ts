@@ -3,7 +3,7 @@ import type { Key } from "../ids.ts";
 import type { KeyOrder } from "./key-range.ts";
 import { LIST_ENTRIES_MAX, mergePages, type MergedPages, type OrderedPage } from "./merge-pages.ts";
 
-export interface MergedLive<T> extends MergedPages<T> {
+interface MergedLive<T> extends MergedPages<T> {
   /** Keys that only some replicas list as live. The others may be missing the key, or may have a tombstone for it. */
   readonly disputed: readonly Key[];
 }

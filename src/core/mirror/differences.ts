@@ -64,7 +64,7 @@ function isSameWrite(a: Version, b: Version): boolean {
   return a.timestamp === b.timestamp && a.actor === b.actor && a.writeId === b.writeId;
 }
 
-export interface ReconcileLimits {
+interface ReconcileLimits {
   readonly local: CollectedDeletes;
   readonly peer: CollectedDeletes;
   /** This site's write fence. */

@@ -30,7 +30,7 @@ interface InboundLimits extends Pick<InboundFence, "start" | "fence"> {
   readonly pruneUpTo: HlcTimestamp | undefined;
 }
 
-export interface FilteredRecord {
+interface FilteredRecord {
   /** undefined if there is nothing to store. */
   readonly record: KvRecord | undefined;
   /** Its versions up to the fence of which this site has no trace. It may be stored only if these are late writes. */

@@ -28,7 +28,7 @@ import type { SiteState } from "./site-messages.ts";
 // So a delayed response cannot complete a promotion that was cancelled and started again.
 
 /** What a site must do about its peer's state. */
-export type Reaction = "accept" | "clear" | "demote" | "cancel-demotion" | "follow" | "diverge";
+type Reaction = "accept" | "clear" | "demote" | "cancel-demotion" | "follow" | "diverge";
 
 /** @returns undefined if the peer is not paired with this site, or its state requires nothing */
 export function reactionTo(local: Mirror, peer: Mirror): Reaction | undefined {

@@ -29,7 +29,7 @@ export const TAKEOVER_MS = 3_000;
 const PURGE_KEYS_MAX = 500;
 const PURGE_MS_MAX = 3_000;
 
-export interface WorkerReport {
+interface WorkerReport {
   readonly node: NodeId;
   /** The revision of the mirror to which the report refers. */
   readonly revision: number;

@@ -17,7 +17,7 @@ export interface ProxySettings {
   readonly noProxy: string;
 }
 
-export interface PeerTls {
+interface PeerTls {
   readonly ca: string | undefined;
   readonly cert: string | undefined;
   readonly key: string | undefined;
