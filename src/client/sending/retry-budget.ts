@@ -1,3 +1,5 @@
+import { TokenBucket, type TokenRate } from "../../core/limits/token-bucket.ts";
+
 /** Enough for a client with little traffic, which probes a failed endpoint at most once a second. */
 const EARNED_PER_SECOND = 1;
 
@@ -10,12 +12,11 @@ const EARNED_PER_SECOND = 1;
  */
 export class RetryBudget {
   readonly #ratio: number;
-  readonly #burst: number;
+  readonly #rate: TokenRate;
+  readonly #bucket: TokenBucket;
   readonly #now: () => number;
   readonly #reserveMax: number;
-  #saved: number;
   #reserve: number;
-  #earnedAt: number;
 
   /** @param now milliseconds on a monotonic clock */
   constructor(
@@ -23,23 +24,18 @@ export class RetryBudget {
     now: () => number,
   ) {
     this.#ratio = ratio;
-    this.#burst = burst;
+    this.#rate = { tokens: EARNED_PER_SECOND, everyMs: 1_000, capacity: burst };
+    this.#bucket = new TokenBucket({ tokens: burst, refilledAt: now() });
     this.#now = now;
-    this.#saved = burst;
     this.#reserveMax = reserve;
     this.#reserve = reserve;
-    this.#earnedAt = now();
   }
 
   earn(): void {
-    const now = this.#now();
-    const seconds = (now - this.#earnedAt) / 1_000;
-    this.#earnedAt = now;
-    const earned = this.#ratio + seconds * EARNED_PER_SECOND;
-    const total = this.#saved + earned;
-    this.#saved = Math.min(this.#burst, total);
-    if (total <= this.#burst) return;
-    this.#reserve = Math.min(this.#reserveMax, this.#reserve + total - this.#burst);
+    const { capacity } = this.#rate;
+    const total = this.#bucket.refill(this.#now(), this.#rate, this.#ratio);
+    if (total <= capacity) return;
+    this.#reserve = Math.min(this.#reserveMax, this.#reserve + total - capacity);
   }
 
   /** Like {@link spend}, after an attempt that was part of a batch. */
@@ -51,8 +47,6 @@ export class RetryBudget {
 
   /** @returns false if the budget is exhausted; the call then fails with its last error. */
   spend(): boolean {
-    if (this.#saved < 1) return false;
-    this.#saved -= 1;
-    return true;
+    return this.#bucket.tryTake();
   }
 }

@@ -2,6 +2,7 @@ import type { Instant } from "../../ports/clock.ts";
 import { SerialQueue } from "../serial-queue.ts";
 import type { ClientLoad } from "./client-load.ts";
 import type { Worker } from "./worker.ts";
+import { TokenBucket } from "../../core/limits/token-bucket.ts";
 
 /** The pause after a step, as a multiple of the time that the step took, and its limit. */
 const ROUTINE = { factor: 9, pauseMsMax: 5_000 };
@@ -44,9 +45,8 @@ export class Pacer {
   readonly #pace: Pace;
   readonly #yielding = new SerialQueue();
   #yieldsUntil: Instant = -Infinity;
-  /** Negative after a step, whose cost is not known in advance. */
-  #tokens = 0;
-  #refilledAt: Instant = -Infinity;
+  /** A step's cost is known only afterwards, so the step overdraws the bucket, and the next one waits out the debt. */
+  readonly #bucket = new TokenBucket();
 
   constructor(worker: Worker, pace: Pace) {
     this.#worker = worker;
@@ -57,6 +57,9 @@ export class Pacer {
     return this.#pace.perSecond?.() ?? Infinity;
   }
 
+  /**
+   * Clients were busy within the last second, on this node or another that takes part, so urgent work slows down too.
+   */
   get isYielding(): boolean {
     return this.#worker.clock.now() < this.#yieldsUntil;
   }
@@ -69,7 +72,7 @@ export class Pacer {
   /** Pauses after a step. By default, the step is all that the worker has done since its last pause. */
   async pace(units = 0, tookMs = this.#worker.clock.now() - this.#worker.resumedAt): Promise<void> {
     this.#refill(this.#worker.clock.now() - tookMs);
-    this.#tokens -= units;
+    this.#bucket.take(units);
     await this.#worker.pause(Math.max(this.#pauseAfter(tookMs), this.#checkDebtMs()));
     await this.#awaitTokens();
   }
@@ -81,7 +84,7 @@ export class Pacer {
       const begun = clock.now();
       const result = await work();
       const { units, weight } = costOf(result);
-      this.#tokens -= units;
+      this.#bucket.take(units);
       await this.#worker.pause(this.#pauseAfter((clock.now() - begun) * weight));
       return result;
     };
@@ -107,15 +110,15 @@ export class Pacer {
       await this.#worker.pause(ms);
   }
 
+  /** How long to pause for the bucket's debt. It is not positive if there is no debt or no rate limit. */
   #checkDebtMs(): number {
     this.#refill(this.#worker.clock.now());
-    return Math.min(Math.ceil((-1_000 * this.#tokens) / this.perSecond), RATE_POLL_MS) || 0;
+    return Math.min(Math.ceil((-1_000 * this.#bucket.tokens) / this.perSecond), RATE_POLL_MS) || 0;
   }
 
   #refill(until: Instant): void {
     const perMs = this.perSecond / 1_000;
-    if (until <= this.#refilledAt) return;
-    this.#tokens = Math.min(this.#tokens + (until - this.#refilledAt) * perMs, BURST_MS * perMs);
-    this.#refilledAt = until;
+    if (until <= this.#bucket.refilledAt) return;
+    this.#bucket.refill(until, { tokens: perMs, everyMs: 1, capacity: BURST_MS * perMs });
   }
 }
