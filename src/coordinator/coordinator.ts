@@ -8,29 +8,7 @@ import type { CursorTokens } from "../core/listing/cursor-tokens.ts";
 import { bucketOfRecordKey, partitionOfRecordKey, type RecordKey } from "../core/record-key.ts";
 import type { KvRecord } from "../core/version/record.ts";
 import type { Content } from "../core/version/version.ts";
-import type {
-  AtomicReadRequest,
-  BatchRequest,
-  TransactionRequest,
-  TransactionResult,
-  BatchResult,
-  ChangesRequest,
-  ChangesResult,
-  ExplainRequest,
-  ExplainResult,
-  ListRequest,
-  ListResult,
-  Operations,
-  Placement,
-  QuorumChoice,
-  ReadRequest,
-  ReadResult,
-  Received,
-  SentRequest,
-  ValueLimits,
-  WriteRequest,
-  WriteResult,
-} from "../ports/operations.ts";
+import type { AtomicReadRequest, BatchRequest, TransactionRequest, TransactionResult, BatchResult, ChangesRequest, ChangesResult, ExplainRequest, ExplainResult, ListRequest, ListResult, Operations, Placement, ReadRequest, ReadResult, SentRequest, ValueLimits, WriteRequest, WriteResult } from "../ports/operations.ts";
 import type { Instant } from "../ports/clock.ts";
 import type { Rng } from "../ports/rng.ts";
 import {
@@ -42,7 +20,7 @@ import {
 } from "./admission/admission.ts";
 import { LeadingSlashLog } from "./admission/leading-slash-log.ts";
 import { Quotas, type QuotasModules } from "./admission/quotas.ts";
-import { WriteBudget } from "./admission/write-budget.ts";
+import { WriteBudget, type BudgetReservation } from "./admission/write-budget.ts";
 import { Batches } from "./batching/batches.ts";
 import { ChangeFeed } from "./changes/change-feed.ts";
 import type { WaitingSubscribers } from "./changes/waiting-subscribers.ts";
@@ -67,6 +45,8 @@ import { Transactions } from "./transactions/transactions.ts";
 import { assert } from "../core/assert.ts";
 import { hex } from "../core/encoding/bytes.ts";
 
+const WRITE_ID_PREFIX_BYTES = 12;
+
 export interface CoordinatorOptions extends AdmissionOptions {
   readonly backgroundRepairsMax: number;
   /** How many processes coordinate for this node: a member and its workers. Default: 1. */
@@ -83,7 +63,12 @@ export interface CoordinatorModules
   readonly watches: Watches;
 }
 
-/** Coordinates client operations over the preference list of their key, on any node. */
+/**
+ * Runs client operations against the replicas of their keys. Every node has one, and it can coordinate any key.
+ *
+ * `#coordinate` shows the steps of a read or write of one key. Listings, batches, transactions, change feeds and
+ * watches have classes of their own, which this one creates and delegates to.
+ */
 export class Coordinator implements Operations {
   readonly waitingWrites: WaitingWrites;
   readonly #modules: CoordinatorModules & ProtocolModules;
@@ -111,7 +96,9 @@ export class Coordinator implements Operations {
     this.#listings = new Listings(shared);
     const read = (request: ReadRequest): Promise<ReadResult> => this.read(request);
     this.#quotas = new Quotas(options.processes ?? 1, { ...shared, read });
-    const write = (request: WriteRequest): Promise<WriteResult> => this.#write(request, request);
+    // A batch has acquired the quotas and the byte budget for all of its writes.
+    const write = async (request: WriteRequest): Promise<WriteResult> =>
+      await this.#coordinate(keyWriteOf(request, request.timeoutMs));
     this.#batches = new Batches(options, {
       ...this.#modules,
       ...shared,
@@ -132,8 +119,7 @@ export class Coordinator implements Operations {
     this.waitingWrites = new WaitingWrites({
       ...this.#modules,
       ...shared,
-      write: (request) =>
-        this.#quotas.write(request, request, (admitted, left) => this.#write(admitted, left)),
+      write: (request) => this.#write(request),
     });
     this.#watcher = new Watcher({ ...shared, operations: this });
   }
@@ -144,146 +130,124 @@ export class Coordinator implements Operations {
   }
 
   async read(request: ReadRequest): Promise<ReadResult> {
-    const { timeoutMs } = request;
-    const begun = this.#modules.clock.now();
-    const until = this.#admission.endOf(begun, timeoutMs);
-    const refused = "not-applied";
-    const wanted = { op: "read", bucket: request.bucket } as const;
-    const configWait = this.#admission.caughtUp(refused, until, wanted);
+    const { bucket, timeoutMs } = request;
+    return await this.#coordinate({ op: "read", bucket, request, timeoutMs, refused: "not-applied" });
+  }
+
+  write(request: WriteRequest): Promise<WriteResult> {
+    if (request.content !== undefined) this.#leadingSlashes.observe(request);
+    // A write with `wait` queues for its key first, and comes back to `#write` when it is its turn.
+    return request.wait === undefined ? this.#write(request) : this.waitingWrites.write(request);
+  }
+
+  /** Acquires what only writes need, coordinates the write, and releases in reverse order. Most writes need neither. */
+  async #write(request: WriteRequest): Promise<WriteResult> {
+    const { content, user, wait } = request;
+    const quota = this.#quotas.appliesTo(request) ? await this.#quotas.acquire(request) : undefined;
+    const admitted = quota?.request ?? request;
+    let { timeoutMs } = admitted;
+    let budget: BudgetReservation | undefined;
+    let isDone = false;
+    try {
+      const size = content?.value.length ?? 0;
+      // A write that has waited for its key does not queue again.
+      if (wait === undefined && this.#writeBudget.appliesTo(size)) {
+        const refused = refusedOutcome(request);
+        budget = await this.#writeBudget.acquire({ size, timeoutMs, refused, user });
+        ({ timeoutMs } = budget);
+      }
+      const result = await this.#coordinate(keyWriteOf(admitted, timeoutMs));
+      isDone = true;
+      return result;
+    } catch (error) {
+      throw quota === undefined ? error : this.#quotas.errorOf(quota, error);
+    } finally {
+      if (budget !== undefined) this.#writeBudget.release(budget, { isDone });
+      if (quota !== undefined) this.#quotas.release(quota);
+    }
+  }
+
+  /**
+   * The steps of every read and write of one key. Each wait is undefined unless it is needed, so that a request normally
+   * reaches its replicas synchronously. All steps share one timeout.
+   */
+  #coordinate(operation: KeyRead): Promise<ReadResult>;
+  #coordinate(operation: KeyWrite): Promise<WriteResult>;
+  async #coordinate(operation: KeyRead | KeyWrite): Promise<ReadResult | WriteResult> {
+    const { op, request, timeoutMs, refused } = operation;
+    const { clock, clusterConfig, reusedNames, telemetry } = this.#modules;
+    const admission = this.#admission;
+    const begun = clock.now();
+    const until = admission.endOf(begun, timeoutMs);
+
+    // 1. Wait for a newer cluster configuration, if this node knows of one.
+    const configWait = admission.caughtUp(refused, until, operation);
     if (configWait !== undefined) await configWait;
-    let resolved = this.#resolve(request, "r", request.r);
-    const leaseWait = this.#leaseFor(resolved, refused, until, wanted);
+    // Just after a bucket's name was reused, a write waits to see whether its client has abandoned it.
+    const closeWait = op === "read" ? undefined : reusedNames.settled(request);
+    if (closeWait !== undefined) await closeWait;
+
+    // 2. Pick the replicas and the quorum size. The configuration may change during a wait for its lease.
+    let route = routeOf(operation, clusterConfig());
+    const leaseWait = route.needsLease ? admission.awaitLease(refused, until, operation) : undefined;
     if (leaseWait !== undefined) {
       await leaseWait;
-      resolved = this.#resolve(request, "r", request.r);
+      route = routeOf(operation, clusterConfig());
     }
-    const { target, size: r } = resolved;
-    const { properties, key } = target;
+    const { properties, key } = route.target;
     const { mode } = properties;
-    const facts = { op: "read", mode, key, request, timeoutMs, begun, refused } as const;
-    const result = await this.#admission.run(facts, async (deadline) => {
-      const found = await PROTOCOLS[mode].read({ request, target, r, deadline }, this.#modules);
-      const leaseCheck = this.#checkLease(resolved, refused, deadline);
-      if (leaseCheck !== undefined) await leaseCheck;
-      return found;
-    });
-    measureRead(mode, result, this.#modules.telemetry.metrics);
+
+    // 3. Check a write against its bucket, which may have changed while the value was received or queued.
+    if (op !== "read") {
+      checkWritable(clusterConfig(), request.bucket, refused);
+      checkSize(request.content, properties);
+      measureWrite(request.attempt, request.content, telemetry.metrics);
+    }
+
+    // 4. Count the operation as in flight. Nothing may be awaited between step 2 and this: see `Admission.begin`.
+    const admitted = admission.begin({ op, mode, key, request, timeoutMs, begun, refused });
+    try {
+      // 5. Run the rounds against the replicas.
+      const result = await this.#runProtocol(operation, route, admitted.deadline);
+      admission.succeed(admitted);
+      if ("siblings" in result) measureRead(mode, result, telemetry.metrics);
+      return result;
+    } catch (error) {
+      throw admission.fail(admitted, error);
+    }
+  }
+
+  /** Runs the protocol of the bucket's mode. Its result counts only if the configuration lease is still valid afterwards. */
+  async #runProtocol(
+    { op, request }: KeyRead | KeyWrite,
+    { target, quorum, needsLease, version }: Route,
+    deadline: Deadline,
+  ): Promise<ReadResult | WriteResult> {
+    const modules = this.#modules;
+    const protocol = PROTOCOLS[target.properties.mode];
+    const result =
+      op === "read"
+        ? await protocol.read({ request, target, r: quorum, deadline }, modules)
+        : await protocol.write({ request, content: request.content, target, w: quorum, deadline }, modules);
+    if (!needsLease) return result;
+    const outcome = op === "read" ? "not-applied" : "unknown";
+    const leaseWait = checkLease({ version, outcome, until: deadline.endsAt }, modules);
+    if (leaseWait !== undefined) await leaseWait;
     return result;
+  }
+
+  checkPut(request: Omit<WriteRequest, "content">): ValueLimits | Promise<ValueLimits> {
+    const { clock, clusterConfig } = this.#modules;
+    const { bucket, timeoutMs } = request;
+    const until = this.#admission.endOf(clock.now(), timeoutMs);
+    const refused = refusedOutcome(request);
+    const configWait = this.#admission.caughtUp(refused, until, { op: "write", bucket });
+    if (configWait === undefined) return valueLimitsOf(request, clusterConfig(), timeoutMs);
+    return configWait.then(() => valueLimitsOf(request, clusterConfig(), Math.max(1, until - clock.now())));
   }
 
   watch(request: ReadRequest, isChanged: (found: ReadResult) => boolean): Promise<ReadResult> {
     return this.#watcher.watch(request, isChanged);
-  }
-
-  write(request: WriteRequest): Promise<WriteResult> {
-    return this.#writeWithinBudget(request, request);
-  }
-
-  async put(
-    request: Omit<WriteRequest, "content">,
-    receive: (bounds: ValueLimits) => Promise<Received>,
-  ): Promise<WriteResult> {
-    const { clock } = this.#modules;
-    let { timeoutMs } = request;
-    const until = this.#admission.endOf(clock.now(), timeoutMs);
-    const refused = refusedOutcome(request);
-    const wanted = { op: "write", bucket: request.bucket } as const;
-    const configWait = this.#admission.caughtUp(refused, until, wanted);
-    if (configWait !== undefined) {
-      await configWait;
-      timeoutMs = Math.max(1, until - clock.now());
-    }
-    const { valueBytesMax: bytesMax } = bucketFor(this.#modules.clusterConfig(), request);
-    return this.#writeWithinBudget(request, await receive({ bytesMax, timeoutMs, refused }));
-  }
-
-  #writeWithinBudget(
-    request: Omit<WriteRequest, "content">,
-    { content, timeoutMs }: Received,
-  ): Promise<WriteResult> {
-    if (content !== undefined) this.#leadingSlashes.observe(request);
-    if (request.wait !== undefined) {
-      return this.waitingWrites.write({ ...request, content, timeoutMs });
-    }
-    const size = content?.value.length ?? 0;
-    const refused = refusedOutcome(request);
-    return this.#quotas.write(request, { content, timeoutMs }, (admitted, left) =>
-      this.#writeBudget.run(
-        { size, timeoutMs: left.timeoutMs, refused, user: request.user },
-        (leftMs) => this.#write(admitted, { content, timeoutMs: leftMs }),
-      ),
-    );
-  }
-
-  /** Uses the current cluster configuration, because receiving the value or queueing may have taken a long time. */
-  async #write(
-    request: Omit<WriteRequest, "content">,
-    { content, timeoutMs }: Received,
-  ): Promise<WriteResult> {
-    const refused = refusedOutcome(request);
-    const begun = this.#modules.clock.now();
-    const until = this.#admission.endOf(begun, timeoutMs);
-    const op = labelOfWrite(content, request.update);
-    const wanted = { op, bucket: request.bucket } as const;
-    const configWait = this.#admission.caughtUp(refused, until, wanted);
-    if (configWait !== undefined) await configWait;
-    const closeWait = this.#modules.reusedNames.settled(request);
-    if (closeWait !== undefined) await closeWait;
-    let resolved = this.#resolve(request, "w", request.w);
-    const leaseWait = this.#leaseFor(resolved, refused, until, wanted);
-    if (leaseWait !== undefined) {
-      await leaseWait;
-      resolved = this.#resolve(request, "w", request.w);
-    }
-    const { target, size: w } = resolved;
-    const { properties, key } = target;
-    const { mode } = properties;
-    checkWritable(this.#modules.clusterConfig(), request.bucket, refused);
-    checkSize(content, properties);
-    measureWrite(request.attempt, content, this.#modules.telemetry.metrics);
-    const facts = { op, mode, key, request, timeoutMs, begun, refused } as const;
-    return await this.#admission.run(facts, async (deadline) => {
-      const requested = { request, content, target, w, deadline };
-      const written = await PROTOCOLS[mode].write(requested, this.#modules);
-      const leaseCheck = this.#checkLease(resolved, "unknown", deadline);
-      if (leaseCheck !== undefined) await leaseCheck;
-      return written;
-    });
-  }
-
-  /**
-   * Resolves replicas and quorum size from the current configuration.
-   *
-   * @throws KvError as {@link targetOf} and {@link quorumOf}
-   */
-  #resolve(
-    request: Parameters<typeof targetOf>[1],
-    name: "r" | "w",
-    choice: QuorumChoice | undefined,
-  ): ResolvedRequest {
-    const clusterConfig = this.#modules.clusterConfig();
-    const target = targetOf(clusterConfig, request);
-    return { target, size: quorumOf(name, choice, target), version: clusterConfig.version };
-  }
-
-  /** Checks the configuration lease after an operation whose quorum depends on it. @returns as {@link checkLease} */
-  #checkLease(
-    { target, size, version }: ResolvedRequest,
-    outcome: Outcome,
-    { endsAt }: Deadline,
-  ): Promise<void> | undefined {
-    if (!dependsOnConfig(size, target.replicas)) return undefined;
-    return checkLease({ version, outcome, until: endsAt }, this.#modules);
-  }
-
-  #leaseFor(
-    { target, size }: ResolvedRequest,
-    outcome: Outcome,
-    until: Instant,
-    wanted: AdmissionRequest,
-  ): Promise<void> | undefined {
-    if (!dependsOnConfig(size, target.replicas)) return undefined;
-    return this.#admission.awaitLease(outcome, until, wanted);
   }
 
   list(request: ListRequest): Promise<ListResult> {
@@ -406,12 +370,55 @@ export class Coordinator implements Operations {
   }
 }
 
-/** The replicas of a request and its quorum size. */
-interface ResolvedRequest {
+interface KeyOperation extends AdmissionRequest {
+  /** What is left of the client's timeout; undefined if it set none. */
+  readonly timeoutMs: number | undefined;
+  /** The outcome to report if this attempt is rejected. */
+  readonly refused: Outcome;
+}
+
+interface KeyRead extends KeyOperation {
+  readonly op: "read";
+  readonly request: ReadRequest;
+}
+
+interface KeyWrite extends KeyOperation {
+  readonly op: "write" | "delete";
+  readonly request: WriteRequest;
+}
+
+/** Where an operation goes, according to one version of the cluster configuration. */
+interface Route {
   readonly target: Target;
-  readonly size: number;
-  /** The version of the cluster configuration from which they were taken. */
+  /** R or W. */
+  readonly quorum: number;
+  /** The quorum is valid only while this node has the configuration lease. */
+  readonly needsLease: boolean;
   readonly version: number;
+}
+
+function keyWriteOf(request: WriteRequest, timeoutMs: number | undefined): KeyWrite {
+  const { bucket, content, update } = request;
+  const op = labelOfWrite(content, update);
+  return { op, bucket, request, timeoutMs, refused: refusedOutcome(request) };
+}
+
+/** @throws KvError as {@link targetOf} and {@link quorumOf} */
+function routeOf({ op, request }: KeyRead | KeyWrite, config: ClusterConfig): Route {
+  const target = targetOf(config, request);
+  const quorum = op === "read" ? quorumOf("r", request.r, target) : quorumOf("w", request.w, target);
+  const needsLease = dependsOnConfig(quorum, target.replicas);
+  return { target, quorum, needsLease, version: config.version };
+}
+
+/** @throws KvError as {@link bucketFor} */
+function valueLimitsOf(
+  request: Omit<WriteRequest, "content">,
+  config: ClusterConfig,
+  timeoutMs: number | undefined,
+): ValueLimits {
+  const { valueBytesMax: bytesMax } = bucketFor(config, request);
+  return { bytesMax, timeoutMs, refused: refusedOutcome(request) };
 }
 
 /**
@@ -429,8 +436,6 @@ function checkSize(content: Content | undefined, { valueBytesMax }: BucketProper
   throw new KvError("value-too-large", detail);
 }
 
-const PREFIX_BYTES = 12;
-
 /** Generates ids for writes that have none. They are unique across nodes and restarts. */
 class WriteIds {
   #prefix = "";
@@ -438,7 +443,7 @@ class WriteIds {
 
   /** Must be called before the first id is generated. */
   start(rng: Rng): void {
-    this.#prefix = hex(rng.bytes(PREFIX_BYTES));
+    this.#prefix = hex(rng.bytes(WRITE_ID_PREFIX_BYTES));
   }
 
   next(): WriteId {

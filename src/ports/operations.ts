@@ -100,14 +100,11 @@ export type SentRequest = Pick<WriteRequest, "arrival" | "bucket" | "sentAfter">
 /** The limits on a value that the client has yet to send. */
 export interface ValueLimits {
   readonly bytesMax: number;
-  /** The client's timeout. A large value may have to wait before it is read. */
+  /** What is left of the client's timeout. A large value may have to wait before it is read. */
   readonly timeoutMs: number | undefined;
   /** The outcome to report if the value is rejected. */
   readonly refused: Outcome;
 }
-
-/** A received value, and the remainder of the client's timeout. */
-export type Received = Pick<WriteRequest, "content" | "timeoutMs">;
 
 /** The quorum that an operation reached. */
 export interface QuorumFacts {
@@ -328,13 +325,12 @@ export interface Operations {
   watch(request: ReadRequest, isChanged: (found: ReadResult) => boolean): Promise<ReadResult>;
   write(request: WriteRequest): Promise<WriteResult>;
   /**
-   * Writes a value that the client has not sent yet. `receive` is called only after all other checks have passed, so
-   * that the client does not upload a value for a request that is rejected anyway.
+   * Checks a put before its value is read, so that the client does not upload a value that would be rejected anyway.
+   * It reserves nothing, and `write` repeats the checks.
+   *
+   * @returns a promise only if the node must first wait for a newer cluster configuration
    */
-  put(
-    request: Omit<WriteRequest, "content">,
-    receive: (bounds: ValueLimits) => Promise<Received>,
-  ): Promise<WriteResult>;
+  checkPut(request: Omit<WriteRequest, "content">): ValueLimits | Promise<ValueLimits>;
   /**
    * One page of a bucket's live keys. R replicas confirm the page, and that no key lies between it and the next page.
    */

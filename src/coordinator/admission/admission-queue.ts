@@ -21,7 +21,8 @@ export interface AdmissionQueueModules {
   readonly telemetry: Telemetry;
 }
 
-export interface Waits {
+/** A request for a part of the budget. */
+export interface Claim {
   /** How much of the budget the work needs. */
   readonly size: number;
   /** The client's timeout; undefined if it set none. */
@@ -49,29 +50,33 @@ export class AdmissionQueue {
     this.#modules = modules;
   }
 
-  /**
-   * Calls `work` with the remainder of the client's timeout.
-   *
-   * @throws KvError `overloaded` if the queue is full or the wait times out
-   */
-  async run<T>(waits: Waits, work: (timeoutMs: number | undefined) => Promise<T>): Promise<T> {
-    const { size, timeoutMs, user } = waits;
-    let leftMs = timeoutMs;
-    if (!this.#budget.enter(size, user)) {
-      const waitedMs = await this.#waitForCapacity(waits);
-      if (timeoutMs !== undefined) leftMs = Math.max(1, timeoutMs - waitedMs);
-    }
+  /** Calls `work` with the remainder of the client's timeout, between {@link acquire} and {@link release}. */
+  async run<T>(claim: Claim, work: (timeoutMs: number | undefined) => Promise<T>): Promise<T> {
+    const queued = this.acquire(claim);
+    const leftMs = queued === undefined ? claim.timeoutMs : await queued;
     try {
       return await work(leftMs);
     } finally {
-      this.#budget.leave(size, user);
+      this.release(claim);
     }
   }
 
-  #waitForCapacity({ size, timeoutMs, refused, user }: Waits): Promise<number> {
+  /**
+   * @returns undefined if the claim is granted at once; otherwise the remainder of the client's timeout after the wait
+   * @throws KvError `overloaded` if the queue is full or the wait times out
+   */
+  acquire(claim: Claim): Promise<number | undefined> | undefined {
+    return this.#budget.enter(claim.size, claim.user) ? undefined : this.#waitForCapacity(claim);
+  }
+
+  release({ size, user }: Claim): void {
+    this.#budget.leave(size, user);
+  }
+
+  #waitForCapacity({ size, timeoutMs, refused, user }: Claim): Promise<number | undefined> {
     const { clock } = this.#modules;
     const { requestTimeoutMaxMs, what } = this.#options;
-    const cameAt = clock.now();
+    const queuedAt = clock.now();
     return new Promise((resolve, reject) => {
       if (!this.#waiting.admits(user, 1, WAITING_MAX)) {
         reject(
@@ -97,7 +102,8 @@ export class AdmissionQueue {
       const onAdmit = (): void => {
         this.#waiting.add(user, -1);
         timer.cancel();
-        resolve(clock.now() - cameAt);
+        const waitedMs = clock.now() - queuedAt;
+        resolve(timeoutMs === undefined ? undefined : Math.max(1, timeoutMs - waitedMs));
       };
       const giveUp = this.#budget.wait(size, onAdmit, user);
     });

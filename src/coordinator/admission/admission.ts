@@ -10,7 +10,7 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 import { Deadline } from "../rounds/deadline.ts";
 import { OperationLog, type OperationLogOptions } from "./operation-log.ts";
 import { OVERLOAD_RETRY_AFTER_MS } from "./concurrency-limit.ts";
-import type { RunningOperations } from "./running-operations.ts";
+import type { RunningOperations, Cohort } from "./running-operations.ts";
 import { TenantShares } from "../../core/limits/tenant-shares.ts";
 import { BatchPacer } from "./batch-pacer.ts";
 import type { OperationLabel } from "../../core/key-operations.ts";
@@ -38,7 +38,7 @@ export interface AdmissionModules {
   readonly caughtUp: (
     outcome: Outcome,
     until: Instant,
-    wanted?: AdmissionRequest,
+    request?: AdmissionRequest,
   ) => Promise<void> | undefined;
   /**
    * Waits for the configuration lease: a majority's confirmation that this node's cluster configuration is current.
@@ -78,15 +78,27 @@ interface OperationFacts extends Pick<AdmissionRequest, "op"> {
   readonly refused: Outcome;
 }
 
+/** An operation between {@link Admission.begin} and its end. */
+interface AdmittedOperation {
+  readonly facts: OperationFacts;
+  readonly deadline: Deadline;
+  /** How many operations it counted as when it began. */
+  readonly weight: number;
+  readonly cohort: Cohort;
+}
+
 const WRITING: ReadonlySet<AdmissionRequest["op"]> = new Set(["write", "delete", "transaction"]);
 
-/** Admits client operations to this node and counts those in flight. */
+/**
+ * Admission control, which every client operation passes. It provides the waits for the cluster configuration and its
+ * lease, limits the operations in flight to `operationsMax`, gives each its deadline, and records how it ended.
+ */
 export class Admission {
   readonly pacer: BatchPacer;
   readonly #options: AdmissionOptions;
   readonly #modules: AdmissionModules;
   readonly #log: OperationLog;
-  /** The operations of authenticated users. A group counts in full until it ends. */
+  /** The operations in flight per authenticated user. The keys of a batch's group all count until the group ends. */
   readonly #shares = new TenantShares();
   #inflight = 0;
   #onIdle: (() => void)[] = [];
@@ -114,33 +126,33 @@ export class Admission {
   /**
    * Waits for the current cluster configuration; see {@link AdmissionModules.caughtUp}.
    *
-   * @param wanted the request to count in metrics if the wait fails; undefined if it is not an operation on keys
+   * @param request the request to count in metrics if the wait fails; undefined if it is not an operation on keys
    */
-  caughtUp(outcome: Outcome, until: Instant, wanted?: AdmissionRequest): Promise<void> | undefined {
-    return this.#counted(this.#modules.caughtUp(outcome, until, wanted), wanted);
+  caughtUp(outcome: Outcome, until: Instant, request?: AdmissionRequest): Promise<void> | undefined {
+    return this.#counted(this.#modules.caughtUp(outcome, until, request), request);
   }
 
   /** Waits for the configuration lease; see {@link AdmissionModules.awaitLease}. */
   awaitLease(
     outcome: Outcome,
     until: Instant,
-    wanted: AdmissionRequest,
+    request: AdmissionRequest,
   ): Promise<void> | undefined {
     const { awaitLease, caughtUp, clusterConfig } = this.#modules;
-    // A regained lease makes a mirror's source check its peer, and the requests that waited for it must not skip that.
+    // The other site of a mirror may have been promoted while this node had no lease. `caughtUp` waits for that check.
     const wait = awaitLease(outcome, until)?.then(() =>
-      clusterConfig().mirrors?.has(wanted.bucket) ? caughtUp(outcome, until, wanted) : undefined,
+      clusterConfig().mirrors?.has(request.bucket) ? caughtUp(outcome, until, request) : undefined,
     );
-    return this.#counted(wait, wanted);
+    return this.#counted(wait, request);
   }
 
   /** Counts a failed wait in the request metrics, like any other failed operation. */
-  #counted(wait: Promise<void> | undefined, wanted?: AdmissionRequest): Promise<void> | undefined {
-    if (wait === undefined || wanted === undefined) return wait;
+  #counted(wait: Promise<void> | undefined, request?: AdmissionRequest): Promise<void> | undefined {
+    if (wait === undefined || request === undefined) return wait;
     return wait.catch((error: unknown) => {
       const { clusterConfig, telemetry } = this.#modules;
-      const mode = clusterConfig().buckets.get(wanted.bucket)?.mode ?? "unknown";
-      telemetry.metrics.requests.with(wanted.op, mode, resultOf(error)).add();
+      const mode = clusterConfig().buckets.get(request.bucket)?.mode ?? "unknown";
+      telemetry.metrics.requests.with(request.op, mode, resultOf(error)).add();
       throw error;
     });
   }
@@ -163,18 +175,32 @@ export class Admission {
     this.#inflight -= 1;
   }
 
+  /** Runs `operation` between {@link begin} and its end. */
+  async run<T>(facts: OperationFacts, operation: (deadline: Deadline) => Promise<T>): Promise<T> {
+    const admitted = this.begin(facts);
+    try {
+      const result = await operation(admitted.deadline);
+      this.succeed(admitted);
+      return result;
+    } catch (error) {
+      throw this.fail(admitted, error);
+    }
+  }
+
   /**
-   * Admits the operation, creates its deadline and records its result in metrics and the log. A rebalance waits for this
-   * call, so the operation's replicas must be picked inside it, or in the same synchronous step.
+   * Admits an operation and starts its deadline. The caller must end it with {@link succeed} or {@link fail}.
+   *
+   * The operation must pick its replicas after this call, or in the same synchronous step. Otherwise a rebalance would
+   * not wait for it: see {@link RunningOperations}.
+   *
+   * @throws KvError `overloaded`, `clock-unsafe`
    */
-  async run<T>(
-    { op, mode, key, keys, request, timeoutMs: requestedMs, begun, refused }: OperationFacts,
-    operation: (deadline: Deadline) => Promise<T>,
-  ): Promise<T> {
+  begin(facts: OperationFacts): AdmittedOperation {
+    const { op, mode, keys, request, begun, refused } = facts;
     const { clock, running, telemetry } = this.#modules;
     const { metrics } = telemetry;
     const { operationsMax, requestTimeoutMaxMs } = this.#options;
-    const timeoutMs = this.timeoutMs(requestedMs);
+    const timeoutMs = this.timeoutMs(facts.timeoutMs);
     const { user } = request;
     const weight = keys?.count ?? 1;
     if (this.#inflight >= operationsMax && !this.#hasHeadroom(user, weight)) {
@@ -203,22 +229,40 @@ export class Admission {
       this.pacer.noteOperation(user, begun);
     }
     metrics.inflightRequests.with().set(this.#inflight);
-    const cohort = running.begin();
-    let failure: unknown;
+    const admitted = { facts, deadline, weight, cohort: running.begin() };
     try {
       // `explain` is a diagnostic, so it must also work while the clock is unsafe.
       if (op !== "explain") this.#modules.checkClock();
-      const result = await operation(deadline);
-      running.checkNotOvertaken(cohort, WRITING.has(op) ? "unknown" : refused);
-      return result;
     } catch (error) {
-      failure = refused === "unknown" ? inDoubt(error) : error;
-      throw failure;
-    } finally {
+      throw this.fail(admitted, error);
+    }
+    return admitted;
+  }
+
+  /** @throws KvError as {@link RunningOperations.checkNotOvertaken}; the caller must then call {@link fail} */
+  succeed(admitted: AdmittedOperation): void {
+    const { op, refused } = admitted.facts;
+    this.#modules.running.checkNotOvertaken(admitted.cohort, WRITING.has(op) ? "unknown" : refused);
+    this.#end(admitted, undefined);
+  }
+
+  /** @returns the error for the client. The outcome of a retry is unknown, because an earlier attempt may have applied. */
+  fail(admitted: AdmittedOperation, error: unknown): unknown {
+    const failure = admitted.facts.refused === "unknown" ? inDoubt(error) : error;
+    this.#end(admitted, failure);
+    return failure;
+  }
+
+  /** Releases what {@link begin} took, and records the result in the span, the metrics and the log. */
+  #end({ facts, deadline, weight, cohort }: AdmittedOperation, failure: unknown): void {
+    const { op, mode, key, keys, request, begun } = facts;
+    const { clock, running, telemetry } = this.#modules;
+    const { metrics } = telemetry;
+    const { user } = request;
       running.end(cohort);
       deadline.cancel();
       const error = failure ?? keys?.errors[0];
-      span?.end(error === undefined ? undefined : resultOf(error));
+      deadline.span?.end(error === undefined ? undefined : resultOf(error));
       this.#inflight -= keys?.count ?? 1;
       if (user !== undefined) this.#shares.add(user, -weight);
       const durationMs = clock.now() - begun;
@@ -230,7 +274,6 @@ export class Admission {
       this.#log.ended({ op, mode, key, keys: keys?.count, request, durationMs, deadline, error });
       metrics.inflightRequests.with().set(this.#inflight);
       if (this.#inflight === 0) for (const resolve of this.#onIdle.splice(0)) resolve();
-    }
   }
 
   #hasHeadroom(user: string | undefined, weight: number): boolean {
@@ -243,7 +286,7 @@ function resultOf(failure: unknown): string {
   return failure instanceof KvError ? failure.code : "internal";
 }
 
-interface Ended {
+interface LeaseCheck {
   /** The version of the cluster configuration with which the operation started. */
   readonly version: number;
   readonly outcome: Outcome;
@@ -251,15 +294,19 @@ interface Ended {
 }
 
 /**
- * Checks at the end of an operation that this node still has its configuration lease. If it does not, the machine may
- * have been suspended mid-operation, and the operation may have used an outdated configuration.
+ * Checks at the end of an operation that this node still has its configuration lease, because the machine may have been
+ * suspended in between.
+ *
+ * For example, n1 picks the replicas of a write and is suspended. Its lease expires, and the other members change the
+ * configuration twice without it, which moves the key. When n1 resumes, a quorum of the old replicas need not overlap
+ * the quorums of later reads. So an operation that has lost the lease waits for a new one, and fails if the
+ * configuration has advanced by more than one version. Nodes with a lease may differ by one version anyway.
  *
  * @returns undefined if the lease is valid
- * @throws KvError `starting-or-draining` if the lease is not renewed, or the configuration has advanced by more than
- * one version
+ * @throws KvError `starting-or-draining`
  */
 export function checkLease(
-  { version, outcome, until }: Ended,
+  { version, outcome, until }: LeaseCheck,
   {
     clusterConfig,
     awaitLease,

@@ -14,21 +14,14 @@ import {
   type RequestedWrite,
 } from "../../core/usage/reserve-writes.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
-import type {
-  BatchItem,
-  BatchRequest,
-  BatchResult,
-  Operations,
-  Received,
-  WriteRequest,
-  ReadResult,
-} from "../../ports/operations.ts";
+import type { BatchItem, BatchRequest, BatchResult, Operations, WriteRequest, ReadResult } from "../../ports/operations.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Admission } from "./admission.ts";
 import { BucketQuota } from "./bucket-quota.ts";
 import { ConcurrencyLimit, OVERLOAD_RETRY_AFTER_MS } from "./concurrency-limit.ts";
 import { msOfTimestamp } from "../../core/hlc.ts";
 import { RECENT_MS } from "../../core/version/recent-writes.ts";
+import type { Tenant } from "../../core/limits/tenant-shares.ts";
 
 /** Limit on the requests that wait for a measurement. */
 const WAITING_MAX = 4_096;
@@ -48,20 +41,39 @@ export interface QuotasModules {
 
 type Modules = QuotasModules & Pick<Operations, "read">;
 
-type Write = Omit<WriteRequest, "content">;
+type SizedWrite = Omit<WriteRequest, "timeoutMs">;
 
-/** `unless-growing`: the key's sequencer decides. `full`: rejected, unless the bucket has space after all. */
+/**
+ * - `unless-growing`: the write runs with `mustNotGrow`, and the key's sequencer rejects it if it would enlarge the
+ *   key.
+ * - `full`: the quota is used up, and the write would add bytes.
+ * - An error: the check itself failed.
+ */
 type Verdict = "admitted" | "unless-growing" | "full" | KvError;
 
 /** The quota check of one request. */
 interface Check {
-  readonly user: Write["user"];
+  readonly user: Tenant;
   readonly until: Instant;
   /** To be released when the request ends. */
   readonly reserved: (readonly [quota: BucketQuota, bytes: number])[];
 }
 
-/** Enforces the buckets' size quotas. It comes before the node's shared queues, so that its waits hold up no other bucket. */
+/** One write's part of its bucket's quota, from {@link Quotas.acquire} until {@link Quotas.release}. */
+interface QuotaReservation extends Pick<Check, "reserved"> {
+  /** The write to run: it has what is left of the client's timeout, and in a full bucket possibly `mustNotGrow`. */
+  readonly request: WriteRequest;
+}
+
+/**
+ * Enforces the buckets' size quotas for single writes, batches and transactions.
+ *
+ * A write reserves its bytes in the bucket's `BucketQuota`, and may have to wait there for a new measurement of the
+ * bucket's size. If the bucket is full, the write can still pass as a lease, which has a small quota of its own, or
+ * because it does not enlarge its key.
+ *
+ * This check comes before the node's shared queues, so that its waits hold up no other bucket.
+ */
 export class Quotas {
   readonly #processes: number;
   readonly #modules: Modules;
@@ -78,38 +90,34 @@ export class Quotas {
     this.#waiting = new ConcurrencyLimit(about, modules);
   }
 
-  /** Calls `write` with the remainder of the client's timeout. @throws KvError `quota-exceeded`, `overloaded` */
-  write<T>(
-    request: Write,
-    received: Received,
-    write: (request: Write, received: Received) => Promise<T>,
-  ): Promise<T> {
-    return this.#bytesOf(request, received.content) === 0
-      ? write(request, received)
-      : this.#writeLimited(request, received, write);
+  /** Whether the write's bucket has a quota, and the write could add bytes to it. */
+  appliesTo(write: WriteRequest): boolean {
+    return this.#bytesOf(write) > 0;
   }
 
-  async #writeLimited<T>(
-    request: Write,
-    { content, timeoutMs }: Received,
-    write: (request: Write, received: Received) => Promise<T>,
-  ): Promise<T> {
-    const check = this.#begin(request.user, timeoutMs);
+  /** Reserves the bytes of a single write until {@link release}. @throws KvError `quota-exceeded`, `overloaded` */
+  async acquire(write: WriteRequest): Promise<QuotaReservation> {
+    const check = this.#begin(write.user, write.timeoutMs);
     try {
-      const [verdict = "full"] = await this.#admit(
-        request.bucket,
-        [{ ...request, content }],
-        check,
-      );
-      if (verdict === "full" || verdict instanceof KvError) throw this.#rejection(verdict, request);
-      const left = { content, timeoutMs: this.#leftOf(timeoutMs, check.until) };
-      if (verdict === "admitted") return await write(request, left);
-      return await write({ ...request, mustNotGrow: true }, left).catch((error: unknown) => {
-        throw hasCode(error, "quota-exceeded") ? this.#rejection("full", request) : error;
-      });
-    } finally {
-      for (const [quota, bytes] of check.reserved) quota.leave(bytes);
+      const [verdict = "full"] = await this.#admit(write.bucket, [write], check);
+      if (verdict === "full" || verdict instanceof KvError) throw this.#rejection(verdict, write);
+      const request = { ...write, timeoutMs: this.#leftOf(write.timeoutMs, check.until) };
+      if (verdict === "unless-growing") request.mustNotGrow = true;
+      return { request, reserved: check.reserved };
+    } catch (error) {
+      this.release(check);
+      throw error;
     }
+  }
+
+  release({ reserved }: Pick<Check, "reserved">): void {
+    for (const [quota, bytes] of reserved) quota.leave(bytes);
+  }
+
+  /** The error for the client. If a sequencer rejected the write for growing its key, this adds the bucket's sizes. */
+  errorOf({ request }: QuotaReservation, error: unknown): unknown {
+    const hasGrown = request.mustNotGrow === true && hasCode(error, "quota-exceeded");
+    return hasGrown ? this.#rejection("full", request) : error;
   }
 
   /** Calls `run` with the items that no quota rejects. */
@@ -143,7 +151,7 @@ export class Quotas {
         return { kind: "failed", error: this.#rejection("full", item) };
       });
     } finally {
-      for (const [quota, bytes] of check.reserved) quota.leave(bytes);
+      this.release(check);
     }
   }
 
@@ -153,7 +161,7 @@ export class Quotas {
     timeoutMs: number | undefined,
     run: (writes: readonly WriteRequest[], timeoutMs: number | undefined) => Promise<T>,
   ): Promise<T> {
-    if (writes.every((write) => this.#bytesOf(write, write.content) === 0))
+    if (writes.every((write) => this.#bytesOf(write) === 0))
       return run(writes, timeoutMs);
     const items = writes.map((write) => ({ ...write, kind: "write" }) as const);
     const byBucket = this.#limitedWrites(items);
@@ -172,7 +180,7 @@ export class Quotas {
         throw hasGrown && limited !== undefined ? this.#rejection("full", limited) : error;
       });
     } finally {
-      for (const [quota, bytes] of check.reserved) quota.leave(bytes);
+      this.release(check);
     }
   }
 
@@ -195,17 +203,18 @@ export class Quotas {
     writes: readonly SizedWrite[],
     check: Check,
   ): Promise<readonly Verdict[]> {
-    // What a full bucket accepts need not wait for a new measurement, but a rejection must.
+    // If the bucket was full a moment ago, the writes that a full bucket accepts can pass without a new measurement.
+    // A rejection needs one, because the client may just have deleted keys.
     const isFull = this.#quotas.all.get(bucket)?.isFull(this.#quotaOf(bucket) ?? Infinity);
-    const early = isFull === true ? await this.#admitToFull(bucket, writes, check) : undefined;
-    // A `strong` write that is left to its proposer has already passed a read.
+    const whileFull = isFull === true ? await this.#admitToFull(bucket, writes, check) : undefined;
+    // In a `strong` bucket, `unless-growing` comes after a read that showed no growth, so it will probably succeed.
     const isStrong = this.#modules.clusterConfig().buckets.get(bucket)?.mode === "strong";
     const passes = (verdict: Verdict): boolean =>
       verdict === "admitted" || (isStrong && verdict === "unless-growing");
-    if (early?.every(passes) === true) return early;
+    if (whileFull?.every(passes) === true) return whileFull;
     const verdict = await this.#reserve({ bucket, part: "all", writes }, check);
     if (verdict !== "full") return writes.map(() => verdict);
-    return early ?? (await this.#admitToFull(bucket, writes, check));
+    return whileFull ?? (await this.#admitToFull(bucket, writes, check));
   }
 
   /** A full bucket accepts leases up to their own allowance, and writes that add no bytes. */
@@ -219,26 +228,27 @@ export class Quotas {
     const mode = config.buckets.get(bucket)?.mode;
     const isSiblings = mode === "siblings";
     const hasGrowthChecks = mode !== "lww" && isFinal(config, FEATURES["growth-checks"].since);
-    // A read would let concurrent writes each replace the same sibling, and all be kept.
+    // A read cannot decide this. Ten concurrent writes would each seem to replace the same sibling, and all ten would
+    // be kept as siblings.
     if (isSiblings && hasGrowthChecks) return writes.map(() => "unless-growing");
     // Without the proposer's check, nothing would keep the leases within their allowance.
     const leases = new Set(hasGrowthChecks ? writes.filter(isLeaseWrite) : []);
-    const leased = new Set([...leases].map(({ key }) => latin1Text(key)));
-    const ofLeases =
+    const leaseKeys = new Set([...leases].map(({ key }) => latin1Text(key)));
+    const leaseVerdict =
       leases.size === 0
         ? "full"
         : await this.#reserve({ bucket, part: "leases", writes: [...leases] }, check);
     // The other half of the time is left for the writes.
     const readUntil = (clock.now() + check.until) / 2;
     const verdictOf = async (write: SizedWrite): Promise<Verdict> => {
-      if (leases.has(write) && ofLeases === "admitted") return "admitted";
+      if (leases.has(write) && leaseVerdict === "admitted") return "admitted";
       // A read would not show the lease that the same batch takes.
-      if (!leases.has(write) && leased.has(latin1Text(write.key))) return "full";
+      if (!leases.has(write) && leaseKeys.has(latin1Text(write.key))) return "full";
       if (isSiblings && write.attempt === 1) return "full";
       if (clock.now() > readUntil) return this.#timedOut(bucket);
       const verdict = await this.#compareWithStored(write, isSiblings, check.until);
       if (verdict === "admitted" && hasGrowthChecks) return "unless-growing";
-      return verdict === "full" && leases.has(write) ? ofLeases : verdict;
+      return verdict === "full" && leases.has(write) ? leaseVerdict : verdict;
     };
     const verdicts: Verdict[] = [];
     for (let at = 0; at < writes.length; at += READS_MAX)
@@ -256,7 +266,7 @@ export class Quotas {
     try {
       const timeoutMs = Math.max(1, until - clock.now());
       const found = await read({ bucket, key, r: undefined, requestId, timeoutMs, user });
-      const fits = isSiblings ? isStored(write, found, clock.wallMs()) : fitsStored(write, found);
+      const fits = isSiblings ? isStoredRetry(write, found, clock.wallMs()) : fitsStored(write, found);
       return fits ? "admitted" : "full";
     } catch (error) {
       if (error instanceof KvError) return error;
@@ -267,7 +277,7 @@ export class Quotas {
   #limitedWrites(items: readonly BatchItem[]): ReadonlyMap<BucketName, readonly SizedWrite[]> {
     const byBucket = new Map<BucketName, SizedWrite[]>();
     for (const item of items) {
-      if (item.kind === "read" || this.#bytesOf(item, item.content) === 0) continue;
+      if (item.kind === "read" || this.#bytesOf(item) === 0) continue;
       const writes = byBucket.get(item.bucket) ?? [];
       writes.push(item);
       byBucket.set(item.bucket, writes);
@@ -276,11 +286,11 @@ export class Quotas {
   }
 
   /** The most that a write can add to its bucket; 0 if no quota applies to it. */
-  #bytesOf(write: Omit<Write, "timeoutMs">, content: Received["content"]): number {
-    const { bucket, key, ttlSeconds, update } = write;
+  #bytesOf({ bucket, content, key, ttlSeconds, update }: SizedWrite): number {
     if (this.#quotaOf(bucket) === undefined) return 0;
     if (content !== undefined) return key.length + content.value.length;
-    // Such a touch adds nothing, but may make a lease an ordinary value: see `addsNothing`.
+    // A touch adds no bytes. But one with a long TTL turns a lease, which a full bucket accepts, into an ordinary
+    // value, so it must be checked too: see `addsNothing`.
     const touch = fitsExclusiveLease(ttlSeconds) ? 0 : 1;
     return { delete: 0, touch, increment: key.length + COUNTER_BYTES }[update?.kind ?? "delete"];
   }
@@ -303,7 +313,7 @@ export class Quotas {
     const bucketBytes = this.#quotaOf(bucket);
     if (bucketBytes === undefined) return "admitted";
     const quotaBytes = part === "all" ? bucketBytes : leaseAllowanceOf(bucketBytes);
-    const bytes = writes.reduce((sum, write) => sum + this.#bytesOf(write, write.content), 0);
+    const bytes = writes.reduce((sum, write) => sum + this.#bytesOf(write), 0);
     const quota = this.#quotas[part].get(bucket) ?? this.#track(bucket, part);
     try {
       const verdict = quota.enter(bytes, quotaBytes)
@@ -339,7 +349,7 @@ export class Quotas {
     return new KvError("overloaded", detail, { retryAfterMs: OVERLOAD_RETRY_AFTER_MS });
   }
 
-  #rejection(verdict: "full" | KvError, write: Pick<Write, "attempt" | "bucket">): KvError {
+  #rejection(verdict: "full" | KvError, write: Pick<WriteRequest, "attempt" | "bucket">): KvError {
     const error = verdict === "full" ? this.#exceeded(write.bucket) : verdict;
     return write.attempt > 1 ? inDoubt(error) : error;
   }
@@ -357,7 +367,7 @@ export class Quotas {
     return new KvError("quota-exceeded", detail);
   }
 
-  #begin(user: Write["user"], timeoutMs: number | undefined): Check {
+  #begin(user: Tenant, timeoutMs: number | undefined): Check {
     const { admission, clock } = this.#modules;
     return { user, until: admission.endOf(clock.now(), timeoutMs), reserved: [] };
   }
@@ -367,8 +377,6 @@ export class Quotas {
     return timeoutMs === undefined ? undefined : Math.max(1, until - this.#modules.clock.now());
   }
 }
-
-type SizedWrite = Omit<WriteRequest, "timeoutMs">;
 
 /** Whether the write acquires or renews a lock, an election or a registration. */
 function isLeaseWrite(write: SizedWrite): boolean {
@@ -392,7 +400,7 @@ function requestedBy(write: SizedWrite): RequestedWrite {
  * Whether a retry finds its own sibling, which may be what filled the bucket. The replicas then recognise its write id.
  * The checks of age and size keep a client from storing more under an id that they have forgotten.
  */
-function isStored(write: SizedWrite, { siblings }: ReadResult, wallMs: number): boolean {
+function isStoredRetry(write: SizedWrite, { siblings }: ReadResult, wallMs: number): boolean {
   return siblings.some(
     ({ writeId, timestamp, content }) =>
       writeId === write.writeId &&

@@ -1,6 +1,6 @@
 import { VALUE_BYTES_MAX } from "../../core/buckets/bucket.ts";
 import { ByteBudget } from "../../core/limits/byte-budget.ts";
-import { AdmissionQueue, type AdmissionQueueModules, type Waits } from "./admission-queue.ts";
+import { AdmissionQueue, type AdmissionQueueModules, type Claim } from "./admission-queue.ts";
 
 const MiB = 1024 * 1024;
 /** Limit on the value bytes in one batch response. Reads in flight when it is reached may exceed it. */
@@ -29,12 +29,12 @@ export class ResponseBudget {
 
   /** @throws KvError `overloaded` if the queue is full or the wait times out */
   run<T>(
-    { reads, ...waits }: Omit<Waits, "size"> & { readonly reads: number },
+    { reads, ...claim }: Omit<Claim, "size"> & { readonly reads: number },
     work: (timeoutMs: number | undefined) => Promise<T>,
   ): Promise<T> {
-    if (reads === 0) return work(waits.timeoutMs);
+    if (reads === 0) return work(claim.timeoutMs);
     const size = Math.min(RESPONSE_BYTES_MAX, Math.ceil(reads * this.#expectedBytes));
-    return this.#queue.run({ ...waits, size }, work);
+    return this.#queue.run({ ...claim, size }, work);
   }
 
   /** Updates the estimate with the bytes that a batch read from one key. */

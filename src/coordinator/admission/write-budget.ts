@@ -1,6 +1,6 @@
 import { ByteBudget } from "../../core/limits/byte-budget.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
-import { AdmissionQueue, type AdmissionQueueModules, type Waits } from "./admission-queue.ts";
+import { AdmissionQueue, type AdmissionQueueModules, type Claim } from "./admission-queue.ts";
 
 const MiB = 1024 * 1024;
 /** Writes up to this size bypass the budget; only `operationsMax` limits them. */
@@ -17,6 +17,14 @@ const SLOW_SHARE = 0.25;
 interface WriteBudgetOptions {
   readonly requestTimeoutMs: number;
   readonly requestTimeoutMaxMs: number;
+}
+
+/** One write's part of the budget, from {@link WriteBudget.acquire} until {@link WriteBudget.release}. */
+export interface BudgetReservation {
+  readonly claim: Claim;
+  /** What the wait has left of the client's timeout. */
+  readonly timeoutMs: number | undefined;
+  readonly begunAt: Instant;
 }
 
 /**
@@ -39,14 +47,30 @@ export class WriteBudget {
     this.#queue = new AdmissionQueue({ ...options, ...about }, this.#budget, modules);
   }
 
+  appliesTo(bytes: number): boolean {
+    return bytes > SMALL_BYTES_MAX;
+  }
+
   /**
-   * Calls `write` with the remainder of the client's timeout, as soon as the budget has capacity for its bytes.
+   * Waits until the budget has capacity for the claim's bytes.
    *
    * @throws KvError `overloaded` if the queue is full or the wait times out
    */
-  run<T>(waits: Waits, write: (timeoutMs: number | undefined) => Promise<T>): Promise<T> {
-    if (waits.size <= SMALL_BYTES_MAX) return write(waits.timeoutMs);
-    return this.#queue.run(waits, async (leftMs) => {
+  async acquire(claim: Claim): Promise<BudgetReservation> {
+    const queued = this.#queue.acquire(claim);
+    const timeoutMs = queued === undefined ? claim.timeoutMs : await queued;
+    return { claim, timeoutMs, begunAt: this.#clock.now() };
+  }
+
+  release({ claim, begunAt }: BudgetReservation, { isDone }: { readonly isDone: boolean }): void {
+    this.#adapt(claim.size, { begunAt, isDone });
+    this.#queue.release(claim);
+  }
+
+  /** For batches and transactions: reserves the bytes while `write` runs, and gives it the remainder of the timeout. */
+  run<T>(claim: Claim, write: (timeoutMs: number | undefined) => Promise<T>): Promise<T> {
+    if (!this.appliesTo(claim.size)) return write(claim.timeoutMs);
+    return this.#queue.run(claim, async (leftMs) => {
       const begunAt = this.#clock.now();
       let isDone = false;
       try {
@@ -54,7 +78,7 @@ export class WriteBudget {
         isDone = true;
         return written;
       } finally {
-        this.#adapt(waits.size, { begunAt, isDone });
+        this.#adapt(claim.size, { begunAt, isDone });
       }
     });
   }

@@ -39,8 +39,10 @@ const CHANGES = { ...LIST, since: undefined, waitMs: 0, withValues: false };
 const OPERATIONS: Readonly<Record<string, (operations: Operations) => Promise<unknown>>> = {
   read: (operations) => operations.read(READ),
   write: (operations) => operations.write({ ...WRITE, content: CONTENT }),
-  put: (operations) =>
-    operations.put(WRITE, async ({ timeoutMs }) => ({ content: CONTENT, timeoutMs })),
+  put: async (operations) => {
+    const { timeoutMs } = await operations.checkPut(WRITE);
+    return operations.write({ ...WRITE, content: CONTENT, timeoutMs });
+  },
   list: (operations) => operations.list(LIST),
   changes: (operations) => operations.changes(CHANGES),
 };

@@ -92,7 +92,13 @@ interface HttpApiModules {
     | undefined;
 }
 
-/** The client port: serves API v1 over HTTP or HTTPS, or over both with --tls-optional. */
+/**
+ * The client port: serves API v1 over HTTP or HTTPS, or over both with --tls-optional.
+ *
+ * Two parsers deliver requests: the fast path in `direct/` for simple requests, and node:http for all others. Both call
+ * `#serve`, and `#handle` shows the steps from there to the route. The rest of the class manages connections: their
+ * limits, malformed input, worker processes and the drain at shutdown.
+ */
 export class HttpApi {
   readonly #options: HttpApiOptions;
   readonly #modules: RouteModules & HttpApiModules;
@@ -103,8 +109,8 @@ export class HttpApi {
   #relayServer: Server | undefined;
   /** The connections on which workers relay requests. */
   readonly #fromWorkers = new Set<Duplex>();
-  /** How many connections a worker still has to give up. */
-  #excess = 0;
+  /** In a worker: how many more connections to close, so that their clients reconnect to other workers. */
+  #connectionsToShed = 0;
   /** Undefined without TLS. */
   readonly #handshakes: Handshakes | undefined;
   readonly #clientBytes: ClientBytes;
@@ -116,8 +122,7 @@ export class HttpApi {
   readonly #parseErrors = new ParseErrors({ headerBytesMax: HEADER_BYTES_MAX });
   /** Each open connection with its latest request, whose response is sent last. */
   readonly #connections = new Map<Duplex, Exchange | undefined>();
-  /** The number of queued responses per connection. */
-  readonly #waiting = new WeakMap<Duplex, number>();
+  readonly #queuedResponses = new WeakMap<Duplex, number>();
   /** Connections whose client certificate was rejected, with the reason. */
   readonly #certificateRejections = new WeakMap<Duplex, string>();
   #draining = false;
@@ -171,6 +176,165 @@ export class HttpApi {
       this.#refuse(new Error("CONNECT"), socket);
     });
     this.#server.on("clientError", (error, socket) => this.#refuse(error, socket));
+  }
+
+  static async open(options: HttpApiOptions, modules: HttpApiModules): Promise<HttpApi> {
+    const api = new HttpApi(options, modules);
+    if (modules.member === undefined && modules.isAdopting !== true)
+      await listen(api.#listener, options.address);
+    // node:http starts to check request timeouts at this event.
+    if (!api.#server.listening) api.#server.emit("listening");
+    api.#sendTimes.start();
+    if (modules.workers !== undefined) await api.#startWorkers(modules.workers);
+    return api;
+  }
+
+  /** Wraps a parsed request in an `Exchange`, and begins it as soon as the earlier requests on its connection allow. */
+  #serve(request: IncomingMessage | BufferedRequest, response: HttpResponder): void {
+    // The parser continues with buffered bytes even after the socket is destroyed.
+    if (request.socket.destroyed || !this.#admitPipelined(request.socket, response)) return;
+    if (!request.socket.writable) return this.#discard(request);
+    const { dates, workers } = this.#modules;
+    const relayed = workers && RELAYED_CLIENTS.get(request.socket);
+    const exchange = new Exchange({
+      dates,
+      request,
+      response,
+      requestId: relayed?.requestId ?? requestIdOf(request) ?? this.#nextRequestId(),
+      arrival: relayed?.arrival,
+      lastOnConnection: relayed === undefined ? this.#endsConnection : this.#isStopping,
+      clientBytes: this.#clientBytes,
+      sendTimes: this.#sendTimes,
+      corsHeaders: this.#cors.headersFor(request),
+    });
+    const before = this.#connections.get(request.socket);
+    this.#connections.set(request.socket, exchange);
+    if (this.#draining && relayed !== undefined) exchange.endStream();
+    else if (this.#draining) this.#endAfter(exchange);
+    if (before === undefined || exchange.mayOverlap(before)) this.#begin(exchange);
+    else {
+      before.onceSent(() => {
+        // The previous response may have closed the connection.
+        if (request.socket.writable) this.#begin(exchange);
+      });
+    }
+  }
+
+  /** Handles the request, turns any error into a response, and releases the body's share of the byte budget. */
+  #begin(exchange: Exchange): void {
+    exchange.hasBegun = true;
+    const fail = (error: unknown): void => exchange.fail(error, this.#modules.telemetry);
+    try {
+      const handled = this.#handle(exchange);
+      if (!(handled instanceof Promise)) return;
+      void handled.then(
+        () => exchange.releaseBody(),
+        (error: unknown) => {
+          fail(error);
+          exchange.releaseBody();
+        },
+      );
+    } catch (error) {
+      fail(error);
+    }
+  }
+
+  /** The steps of every request. @throws KvError at the first check that fails */
+  #handle(exchange: Exchange): Promise<void> | void {
+    const { request } = exchange;
+    const { method = "" } = request;
+    const url = originForm(request.url ?? "");
+    request.url = url;
+    if (!hasBody(request)) exchange.endWithHead();
+    const relay = this.#relay;
+    const rejection = this.#certificateRejectionOf(exchange);
+    // In a worker process, a request that needs the member goes there unchecked.
+    if (relay !== undefined && !this.#isForWorker(request)) return relay.relay(exchange, rejection);
+
+    // 1. Find the route.
+    checkHost(request);
+    checkCluster(exchange, this.#modules.view);
+    if (url.length > TARGET_LENGTH_MAX) {
+      throw new KvError(
+        "uri-too-long",
+        `the request target has more than ${TARGET_LENGTH_MAX} characters`,
+      );
+    }
+    const route = routeOf(url) ?? this.#modules.console?.routeOf(url);
+    if (route === undefined || !isEnabled(route, this.#modules)) {
+      const all = ROUTES.filter((one) => isEnabled(one, this.#modules)).map(({ path }) => path);
+      throw new KvError(
+        "route-not-found",
+        `no route matches the path of the request; the routes are ${all.join(", ")}`,
+      );
+    }
+    const preflight = this.#cors.preflight(request, route.methods);
+    if (preflight !== undefined) return exchange.respond(204, preflight);
+    const { tracer } = this.#modules.telemetry;
+    if (tracer?.samples(exchange.traceparent) === true && isTraced(route))
+      exchange.trace(tracer, route.path);
+
+    // 2. Identify the user. The route checks what the user may do, because only it knows the bucket.
+    if (route.isOpen !== true) this.#authenticate(exchange, route.path, rejection);
+    // Only the member enforces rate limits, so that they hold however a user's connections are spread over workers.
+    if (relay !== undefined && exchange.access.user.requestsPerSecond !== undefined)
+      return relay.relay(exchange, rejection);
+
+    // 3. Check what is the same for all routes.
+    if (!route.methods.some((allowed) => allowed === method)) {
+      const allow = route.methods.join(", ");
+      throw new KvError("method-not-allowed", `this route accepts only ${allow}`, { allow });
+    }
+    if (route.isOpen !== true) this.#checkOrigin(exchange, route.path);
+    checkBody(request);
+    const condition = request.headers[MIRROR_HEADER];
+    if (condition !== undefined && route.isOpen !== true) {
+      const { view } = this.#modules;
+      exchange.siteRefusal = () => mirrorRefusal(view.clusterConfig, String(condition));
+      exchange.checkSite();
+    }
+
+    // 4. The route parses the rest, runs the operation and responds.
+    return route.handle(exchange, this.#modules);
+  }
+
+  #isForWorker({ method, url = "" }: Exchange["request"]): boolean {
+    if (routeOf(url)?.isForWorkers !== true) return false;
+    if ((method === "GET" || method === "HEAD") && MEMBER_QUERY.test(url)) return false;
+    return this.#modules.member?.canCoordinate() === true;
+  }
+
+  #certificateRejectionOf({ request: { socket } }: Exchange): string | undefined {
+    if (this.#options.tlsClients !== "verified") return undefined;
+    return (
+      RELAYED_CLIENTS.get(socket)?.certificateRejection ?? this.#certificateRejections.get(socket)
+    );
+  }
+
+  #checkOrigin({ request, requestId }: Exchange, route: string): void {
+    try {
+      this.#originGuard.check(request);
+    } catch (error) {
+      if (error instanceof KvError) this.#audit.denied({ request, requestId, route }, error);
+      throw error;
+    }
+  }
+
+  /** @throws KvError `forbidden` for a rejected certificate, `unauthenticated` */
+  #authenticate(exchange: Exchange, route: string, rejection: string | undefined): void {
+    const { request, requestId } = exchange;
+    if (rejection !== undefined) {
+      const error = new KvError("forbidden", rejection);
+      this.#audit.denied({ request, requestId, route }, error);
+      throw error;
+    }
+    const { users } = this.#modules;
+    if (users === undefined) return;
+    exchange.access = new UserAccess(
+      { request, requestId, route },
+      { users, audit: this.#audit, rates: this.#rates },
+    );
+    exchange.user = exchange.access.user.name;
   }
 
   #createServer(certificates: Certificates | undefined): Server {
@@ -237,6 +401,7 @@ export class HttpApi {
     });
   }
 
+  /** Responds to input that is not a valid request, or to a failed TLS handshake, and closes the connection. */
   #refuse(error: Error, socket: Duplex): void {
     const target = this.#connections.has(socket)
       ? socket
@@ -258,17 +423,6 @@ export class HttpApi {
   #nextRequestId(): string {
     this.#requestCount += 1;
     return `${this.#modules.view.id}-${this.#requestCount.toString(36)}`;
-  }
-
-  static async open(options: HttpApiOptions, modules: HttpApiModules): Promise<HttpApi> {
-    const api = new HttpApi(options, modules);
-    if (modules.member === undefined && modules.isAdopting !== true)
-      await listen(api.#listener, options.address);
-    // node:http starts to check request timeouts at this event.
-    if (!api.#server.listening) api.#server.emit("listening");
-    api.#sendTimes.start();
-    if (modules.workers !== undefined) await api.#startWorkers(modules.workers);
-    return api;
   }
 
   async #startWorkers(workers: Workers): Promise<void> {
@@ -296,7 +450,7 @@ export class HttpApi {
 
   /** Closes the next `count` connections that get a response. */
   shed(count: number): void {
-    this.#excess = count;
+    this.#connectionsToShed = count;
   }
 
   get address(): Address {
@@ -345,43 +499,17 @@ export class HttpApi {
     this.#modules.telemetry.metrics.clientConnections.with().set(clients);
   }
 
-  #serve(request: IncomingMessage | BufferedRequest, response: HttpResponder): void {
-    // The parser continues with buffered bytes even after the socket is destroyed.
-    if (request.socket.destroyed || !this.#admitPipelined(request.socket, response)) return;
-    if (!request.socket.writable) return this.#discard(request);
-    const { dates, workers } = this.#modules;
-    const relayed = workers && RELAYED_CLIENTS.get(request.socket);
-    const exchange = new Exchange({
-      dates,
-      request,
-      response,
-      requestId: relayed?.requestId ?? requestIdOf(request) ?? this.#nextRequestId(),
-      arrival: relayed?.arrival,
-      lastOnConnection: relayed === undefined ? this.#endsConnection : this.#isStopping,
-      clientBytes: this.#clientBytes,
-      sendTimes: this.#sendTimes,
-      corsHeaders: this.#cors.headersFor(request),
-    });
-    const before = this.#connections.get(request.socket);
-    this.#connections.set(request.socket, exchange);
-    if (this.#draining && relayed !== undefined) exchange.endStream();
-    else if (this.#draining) this.#endAfter(exchange);
-    if (before === undefined || exchange.mayOverlap(before)) this.#begin(exchange);
-    else {
-      before.onceSent(() => {
-        // The previous response may have closed the connection.
-        if (request.socket.writable) this.#begin(exchange);
-      });
-    }
-  }
-
   readonly #isStopping = (): boolean => this.#modules.view.state === "draining";
 
-  /** A member serves clients itself only while no worker can, and then sends them back to the workers. */
+  /**
+   * Whether the next response closes its connection, so that the client reconnects elsewhere. That is so if this worker
+   * is shedding connections, if the node is draining, or if this member took the connection while no worker was
+   * available and one is now.
+   */
   readonly #endsConnection = (): boolean => {
-    if (this.#excess === 0)
+    if (this.#connectionsToShed === 0)
       return this.#isStopping() || this.#modules.workers?.isAvailable === true;
-    this.#excess -= 1;
+    this.#connectionsToShed -= 1;
     return true;
   };
 
@@ -390,36 +518,18 @@ export class HttpApi {
     if (request instanceof IncomingMessage) request.resume();
   }
 
-  #begin(exchange: Exchange): void {
-    exchange.hasBegun = true;
-    const fail = (error: unknown): void => exchange.fail(error, this.#modules.telemetry);
-    try {
-      const handled = this.#dispatch(exchange);
-      if (!(handled instanceof Promise)) return;
-      void handled.then(
-        () => exchange.releaseBody(),
-        (error: unknown) => {
-          fail(error);
-          exchange.releaseBody();
-        },
-      );
-    } catch (error) {
-      fail(error);
-    }
-  }
-
   /** Limits pipelining, because queued responses use memory for as long as the client does not read them. */
   #admitPipelined(socket: Duplex, response: HttpResponder): boolean {
     // No earlier response on this connection is pending.
     if (response.socket !== null) return true;
-    const waiting = (this.#waiting.get(socket) ?? 0) + 1;
+    const waiting = (this.#queuedResponses.get(socket) ?? 0) + 1;
     if (waiting > PIPELINED_MAX) {
       this.#modules.telemetry.metrics.refused.with("pipelinedMax").add();
       socket.destroy();
       return false;
     }
-    this.#waiting.set(socket, waiting);
-    response.once("finish", () => this.#waiting.set(socket, (this.#waiting.get(socket) ?? 1) - 1));
+    this.#queuedResponses.set(socket, waiting);
+    response.once("finish", () => this.#queuedResponses.set(socket, (this.#queuedResponses.get(socket) ?? 1) - 1));
     return true;
   }
 
@@ -430,97 +540,12 @@ export class HttpApi {
       if (this.#connections.get(socket) === exchange) socket.destroySoon();
     });
   }
-
-  #dispatch(exchange: Exchange): Promise<void> | void {
-    const { request } = exchange;
-    const { method = "" } = request;
-    const url = originForm(request.url ?? "");
-    request.url = url;
-    if (!hasBody(request)) exchange.endWithHead();
-    const relay = this.#relay;
-    const rejection = this.#certificateRejectionOf(exchange);
-    if (relay !== undefined && !this.#isForWorker(request)) return relay.relay(exchange, rejection);
-    checkHost(request);
-    checkCluster(exchange, this.#modules.view);
-    if (url.length > TARGET_LENGTH_MAX) {
-      throw new KvError(
-        "uri-too-long",
-        `the request target has more than ${TARGET_LENGTH_MAX} characters`,
-      );
-    }
-    const route = routeOf(url) ?? this.#modules.console?.routeOf(url);
-    if (route === undefined || !isHere(route, this.#modules)) {
-      const all = ROUTES.filter((one) => isHere(one, this.#modules)).map(({ path }) => path);
-      throw new KvError(
-        "route-not-found",
-        `no route matches the path of the request; the routes are ${all.join(", ")}`,
-      );
-    }
-    const preflight = this.#cors.preflight(request, route.methods);
-    if (preflight !== undefined) return exchange.respond(204, preflight);
-    const { tracer } = this.#modules.telemetry;
-    if (tracer?.samples(exchange.traceparent) === true && isTraced(route))
-      exchange.trace(tracer, route.path);
-    if (route.isOpen !== true) this.#authenticate(exchange, route.path, rejection);
-    // The member has the only token bucket, so the limit holds however the user's connections are spread.
-    if (relay !== undefined && exchange.access.user.requestsPerSecond !== undefined)
-      return relay.relay(exchange, rejection);
-    if (!route.methods.some((allowed) => allowed === method)) {
-      const allow = route.methods.join(", ");
-      throw new KvError("method-not-allowed", `this route accepts only ${allow}`, { allow });
-    }
-    if (route.isOpen !== true) this.#checkOrigin(exchange, route.path);
-    checkBody(request);
-    const condition = request.headers[MIRROR_HEADER];
-    if (condition !== undefined && route.isOpen !== true) {
-      const { view } = this.#modules;
-      exchange.siteRefusal = () => mirrorRefusal(view.clusterConfig, String(condition));
-      exchange.checkSite();
-    }
-    return route.handle(exchange, this.#modules);
-  }
-
-  #isForWorker({ method, url = "" }: Exchange["request"]): boolean {
-    if (routeOf(url)?.isForWorkers !== true) return false;
-    if ((method === "GET" || method === "HEAD") && MEMBER_QUERY.test(url)) return false;
-    return this.#modules.member?.canCoordinate() === true;
-  }
-
-  #certificateRejectionOf({ request: { socket } }: Exchange): string | undefined {
-    if (this.#options.tlsClients !== "verified") return undefined;
-    return (
-      RELAYED_CLIENTS.get(socket)?.certificateRejection ?? this.#certificateRejections.get(socket)
-    );
-  }
-
-  #checkOrigin({ request, requestId }: Exchange, route: string): void {
-    try {
-      this.#originGuard.check(request);
-    } catch (error) {
-      if (error instanceof KvError) this.#audit.denied({ request, requestId, route }, error);
-      throw error;
-    }
-  }
-
-  /** @throws KvError `forbidden` for a rejected certificate, `unauthenticated` */
-  #authenticate(exchange: Exchange, route: string, rejection: string | undefined): void {
-    const { request, requestId } = exchange;
-    if (rejection !== undefined) {
-      const error = new KvError("forbidden", rejection);
-      this.#audit.denied({ request, requestId, route }, error);
-      throw error;
-    }
-    const { users } = this.#modules;
-    if (users === undefined) return;
-    exchange.access = new UserAccess(
-      { request, requestId, route },
-      { users, audit: this.#audit, rates: this.#rates },
-    );
-    exchange.user = exchange.access.user.name;
-  }
 }
 
-/** It comes before authentication, because a client would not retry another cluster's 401 on its own nodes. */
+/**
+ * Rejects a request whose `Quorate-Cluster` header names another cluster, as after an address was reassigned. This
+ * comes before authentication, because the client must try its other nodes, which it would not do after a 401.
+ */
 function checkCluster({ request }: Exchange, view: NodeView): void {
   const expected = request.headers[CLUSTER_HEADER];
   if (expected === undefined) return;
@@ -534,8 +559,8 @@ function isTraced({ path }: Route): boolean {
   return path.startsWith("/v1/") && !path.endsWith("/replication");
 }
 
-function isHere(route: Route, modules: RouteModules): boolean {
-  return route.isHere?.(modules) !== false;
+function isEnabled(route: Route, modules: RouteModules): boolean {
+  return route.isEnabled?.(modules) !== false;
 }
 
 /**

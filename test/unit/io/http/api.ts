@@ -118,14 +118,13 @@ export function startApi(overrides: {
         read: () => Promise.reject(new Error("read is not stubbed")),
         watch: () => Promise.reject(new Error("watch is not stubbed")),
         write,
-        put: async (request, receive) => {
+        checkPut: (request) => {
           const { bucket, timeoutMs } = request;
           const properties = bucketOf(bucket);
           if (properties === undefined) throw bucketNotFound(bucket);
           checkModeCompatibility(bucket, properties.mode, request);
           const { valueBytesMax: bytesMax } = properties;
-          const value = await receive({ bytesMax, timeoutMs, refused: "not-applied" });
-          return write({ ...request, ...value });
+          return { bytesMax, timeoutMs, refused: "not-applied" };
         },
         list: () => Promise.reject(new Error("list is not stubbed")),
         changes: () => Promise.reject(new Error("changes is not stubbed")),

@@ -66,15 +66,20 @@ export interface KeyRouteModules {
   readonly diagnostics: Pick<Diagnostics, "hotKeys">;
 }
 
-const HANDLERS: Readonly<Record<KeyOperation, typeof getKey>> = {
-  get: getKey,
-  put: putKey,
-  delete: deleteKey,
-  touch: touchKey,
-  increment: incrementKey,
-};
+/** A PUT sets these two fields once its body has arrived, which is cheaper than copying the request. */
+interface ParsedWrite extends WriteRequest {
+  content: WriteRequest["content"];
+  timeoutMs: WriteRequest["timeoutMs"];
+}
 
-/** `/v1/kv/{bucket}/{key}` and `/v1/kv64/{bucket}/{base64url}`. */
+const OPERATION_BY_METHOD: ReadonlyMap<string | undefined, KeyOperation> = new Map(
+  KEY_OPERATION_NAMES.map((name) => [KEY_OPERATIONS[name].method, name]),
+);
+
+/**
+ * `/v1/kv/{bucket}/{key}` and `/v1/kv64/{bucket}/{base64url}`. Authorizes and rate-limits a request for one key. The
+ * handler of its method then parses the rest, calls the coordinator and formats the result.
+ */
 export function handleKey(exchange: Exchange, modules: KeyRouteModules): Promise<void> {
   const { method, url = "" } = exchange.request;
   const target = parseKeyTarget(url);
@@ -83,11 +88,25 @@ export function handleKey(exchange: Exchange, modules: KeyRouteModules): Promise
   exchange.access.authorize({ role: isWrite ? "writer" : "reader", bucket, key });
   exchange.access.charge(1, allowanceOf(exchange.request, target));
   modules.diagnostics.hotKeys.count(bucket, key, isWrite ? "writes" : "reads");
-  const op = KEY_OPERATION_NAMES.find((name) => KEY_OPERATIONS[name].method === method);
-  return HANDLERS[op ?? "get"](exchange, target, modules);
+  // HEAD is a get whose body is not sent.
+  switch (OPERATION_BY_METHOD.get(method) ?? "get") {
+    case "get":
+      return getKey(exchange, target, modules);
+    case "put":
+      return putKey(exchange, target, modules);
+    case "delete":
+      return deleteKey(exchange, target, modules);
+    case "touch":
+      return touchKey(exchange, target, modules);
+    case "increment":
+      return incrementKey(exchange, target, modules);
+  }
 }
 
-/** How closely the request resembles the renewal of a lease. */
+/**
+ * Which of the user's rate limits the request counts against. Requests that look like the renewal or release of a lease
+ * have their own, so that a burst of other requests does not cost a client its locks.
+ */
 function allowanceOf({ method, headers }: RequestHead, { query }: KeyTarget): Allowance {
   if (headers["if-match"] === undefined) return "general";
   const hasLabel = isLabelled(headers["content-type"]);
@@ -201,19 +220,21 @@ async function putKey(
   rejectPartialWrite(request);
   const requested = writeRequestOf(exchange, target, parseQuery(target.query, "put"));
   checkLeaseCondition(requested.lease, requested.condition);
+  const checked = operations.checkPut(requested);
+  const limits = checked instanceof Promise ? await checked : checked;
+  const contentType = contentHeaderOf(request, "content-type");
+  const contentEncoding = contentHeaderOf(request, "content-encoding");
+
   // The body is read after all other checks, so that a client waiting for `100 Continue` does not upload a value that
   // would be rejected.
-  const writing = operations.put(requested, async (limits) => {
-    const contentType = contentHeaderOf(request, "content-type");
-    const contentEncoding = contentHeaderOf(request, "content-encoding");
-    exchange.timing.begin("body");
-    const value = await readBody(exchange, limits);
-    checkDigests(request, value);
-    exchange.timing.begin("quorum");
-    const content = { value, contentType, contentEncoding };
-    return { content, timeoutMs: exchange.remainingOf(limits.timeoutMs) };
-  });
-  respondWritten(exchange, await safeForProxies(requested, writing));
+  exchange.timing.begin("body");
+  const value = await readBody(exchange, limits);
+  checkDigests(request, value);
+  requested.content = { value, contentType, contentEncoding };
+  requested.timeoutMs = exchange.remainingOf(limits.timeoutMs);
+
+  exchange.timing.begin("quorum");
+  respondWritten(exchange, await safeForProxies(requested, operations.write(requested)));
 }
 
 async function deleteKey(
@@ -267,8 +288,11 @@ async function incrementKey(
 }
 
 /**
- * A node that was paused during a write may return 503 although the write was applied. Proxies resend a request
- * unchanged after a 503, as a first attempt, so the next node could report `not-applied` or count an increment twice.
+ * Turns a 503 with an unknown outcome into `write-unknown`, which proxies do not retry.
+ *
+ * A node that was paused during a write may return 503 although the write was applied. A proxy resends the request
+ * unchanged after a 503, still as a first attempt, so the next node could report `not-applied` or count an increment
+ * twice.
  */
 function safeForProxies<T>({ attempt }: WriteRequest, writing: Promise<T>): Promise<T> {
   return writing.catch((error: unknown) => {
@@ -284,7 +308,7 @@ function writeRequestOf(
   exchange: Exchange,
   { bucket, key }: KeyTarget,
   { w, timeoutMs, durability, ttlSeconds, wait, lease }: Parameters,
-): WriteRequest {
+): ParsedWrite {
   const { request, requestId, traceparent, span, user } = exchange;
   checkKvHeaders(request);
   return {

@@ -62,7 +62,7 @@ export interface Route {
   /** A worker serves it. It relays all other routes to its member. */
   readonly isForWorkers?: true;
   /** Whether this node has the route. Undefined: every node has it. */
-  readonly isHere?: (modules: RouteModules) => boolean;
+  readonly isEnabled?: (modules: RouteModules) => boolean;
 }
 
 const READ = ["GET", "HEAD"] as const;
@@ -98,7 +98,7 @@ export const ROUTES: readonly Route[] = [
     path: "/v1/dev/{node}",
     methods: ["POST"],
     handle: handleDev,
-    isHere: ({ dev }) => dev.all !== undefined,
+    isEnabled: ({ dev }) => dev.all !== undefined,
   },
   { path: "/v1/batch", methods: ["POST"], handle: handleBatch, isForWorkers: true },
   { path: "/v1/transaction", methods: ["POST"], handle: handleTransaction, isForWorkers: true },

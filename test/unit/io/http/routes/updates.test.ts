@@ -35,9 +35,7 @@ async function request(query: string, overrides: Partial<RawRequest> = {}, error
     if (error !== undefined) throw error;
     return { version, quorum, context: undefined, counter: -7 };
   };
-  api = await startApi({
-    operations: { write, put: (head) => write({ ...head, content: undefined }) },
-  });
+  api = await startApi({ operations: { write } });
   const target = `/v1/kv/b/k${query}`;
   const response = await send({ port: api.address.port, method: "POST", target, ...overrides });
   return { ...response, written };
