@@ -8,7 +8,27 @@ import type { CursorTokens } from "../core/listing/cursor-tokens.ts";
 import { bucketOfRecordKey, partitionOfRecordKey, type RecordKey } from "../core/record-key.ts";
 import type { KvRecord } from "../core/version/record.ts";
 import type { Content } from "../core/version/version.ts";
-import type { AtomicReadRequest, BatchRequest, TransactionRequest, TransactionResult, BatchResult, ChangesRequest, ChangesResult, ExplainRequest, ExplainResult, ListRequest, ListResult, Operations, Placement, ReadRequest, ReadResult, SentRequest, ValueLimits, WriteRequest, WriteResult } from "../ports/operations.ts";
+import type {
+  AtomicReadRequest,
+  BatchRequest,
+  TransactionRequest,
+  TransactionResult,
+  BatchResult,
+  ChangesRequest,
+  ChangesResult,
+  ExplainRequest,
+  ExplainResult,
+  ListRequest,
+  ListResult,
+  Operations,
+  Placement,
+  ReadRequest,
+  ReadResult,
+  SentRequest,
+  ValueLimits,
+  WriteRequest,
+  WriteResult,
+} from "../ports/operations.ts";
 import type { Instant } from "../ports/clock.ts";
 import type { Rng } from "../ports/rng.ts";
 import {
@@ -131,7 +151,13 @@ export class Coordinator implements Operations {
 
   async read(request: ReadRequest): Promise<ReadResult> {
     const { bucket, timeoutMs } = request;
-    return await this.#coordinate({ op: "read", bucket, request, timeoutMs, refused: "not-applied" });
+    return await this.#coordinate({
+      op: "read",
+      bucket,
+      request,
+      timeoutMs,
+      refused: "not-applied",
+    });
   }
 
   write(request: WriteRequest): Promise<WriteResult> {
@@ -189,7 +215,9 @@ export class Coordinator implements Operations {
 
     // 2. Pick the replicas and the quorum size. The configuration may change during a wait for its lease.
     let route = routeOf(operation, clusterConfig());
-    const leaseWait = route.needsLease ? admission.awaitLease(refused, until, operation) : undefined;
+    const leaseWait = route.needsLease
+      ? admission.awaitLease(refused, until, operation)
+      : undefined;
     if (leaseWait !== undefined) {
       await leaseWait;
       route = routeOf(operation, clusterConfig());
@@ -228,7 +256,10 @@ export class Coordinator implements Operations {
     const result =
       op === "read"
         ? await protocol.read({ request, target, r: quorum, deadline }, modules)
-        : await protocol.write({ request, content: request.content, target, w: quorum, deadline }, modules);
+        : await protocol.write(
+            { request, content: request.content, target, w: quorum, deadline },
+            modules,
+          );
     if (!needsLease) return result;
     const outcome = op === "read" ? "not-applied" : "unknown";
     const leaseWait = checkLease({ version, outcome, until: deadline.endsAt }, modules);
@@ -243,7 +274,9 @@ export class Coordinator implements Operations {
     const refused = refusedOutcome(request);
     const configWait = this.#admission.caughtUp(refused, until, { op: "write", bucket });
     if (configWait === undefined) return valueLimitsOf(request, clusterConfig(), timeoutMs);
-    return configWait.then(() => valueLimitsOf(request, clusterConfig(), Math.max(1, until - clock.now())));
+    return configWait.then(() =>
+      valueLimitsOf(request, clusterConfig(), Math.max(1, until - clock.now())),
+    );
   }
 
   watch(request: ReadRequest, isChanged: (found: ReadResult) => boolean): Promise<ReadResult> {
@@ -406,7 +439,8 @@ function keyWriteOf(request: WriteRequest, timeoutMs: number | undefined): KeyWr
 /** @throws KvError as {@link targetOf} and {@link quorumOf} */
 function routeOf({ op, request }: KeyRead | KeyWrite, config: ClusterConfig): Route {
   const target = targetOf(config, request);
-  const quorum = op === "read" ? quorumOf("r", request.r, target) : quorumOf("w", request.w, target);
+  const quorum =
+    op === "read" ? quorumOf("r", request.r, target) : quorumOf("w", request.w, target);
   const needsLease = dependsOnConfig(quorum, target.replicas);
   return { target, quorum, needsLease, version: config.version };
 }

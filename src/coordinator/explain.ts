@@ -1,18 +1,14 @@
 import { explain } from "../core/explain/explanation.ts";
 import type { ReadResponse } from "../core/messages/response.ts";
 import type { ExplainResult } from "../ports/operations.ts";
-import type { Timestamps } from "../ports/timestamps.ts";
 import type { Deadline } from "./rounds/deadline.ts";
-import { Round, type RoundModules } from "./rounds/round.ts";
+import { Round } from "./rounds/round.ts";
 import type { Target } from "./target.ts";
 import type { ReplicaResponse } from "../core/response.ts";
 import { assert } from "../core/assert.ts";
 import type { NodeId } from "../core/ids.ts";
 import type { Verdict } from "../core/quorum/tally.ts";
-
-interface ExplainModules extends RoundModules {
-  readonly timestamps: Timestamps;
-}
+import type { ProtocolModules } from "./protocol.ts";
 
 /**
  * Requests the record from all N replicas and explains those that arrive by the deadline. This is not a read: no quorum
@@ -21,7 +17,7 @@ interface ExplainModules extends RoundModules {
 export async function explainKey(
   target: Target,
   deadline: Deadline,
-  modules: ExplainModules,
+  modules: ProtocolModules,
 ): Promise<ExplainResult> {
   const { key, preferenceList, extra } = target;
   const { n, r, w } = target.replicas;

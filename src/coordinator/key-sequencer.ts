@@ -4,6 +4,10 @@ import type { KvError } from "../core/errors.ts";
 import type { ForwardPlan } from "./rounds/forward.ts";
 import { writeFailure } from "./rounds/replicate.ts";
 
+/**
+ * A forwarded write as the key's sequencer runs it. The sequencer is the one replica that orders the writes of a key in
+ * a `siblings` or `strong` bucket; `sequencing/local-sequencer.ts` builds this plan from the coordinator's request.
+ */
 export interface SequencerPlan extends ForwardPlan {
   /** The key as text, for use in Maps. */
   readonly keyId: string;
@@ -12,6 +16,11 @@ export interface SequencerPlan extends ForwardPlan {
   readonly configVersion: number;
 }
 
+/**
+ * The error for a write that its sequencer could not run, so that it certainly was not applied.
+ *
+ * @param why completes the sentence "the replica that sequences the write …"
+ */
 export function notSequenced(plan: ForwardPlan, why: string): KvError {
   const isOutOfSpace = why === reasonText("no-space");
   const detail = `the replica that sequences the write ${why}; nothing was written`;

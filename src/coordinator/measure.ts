@@ -2,6 +2,8 @@ import type { Mode } from "../core/buckets/bucket.ts";
 import type { ReadResult, WriteRequest } from "../ports/operations.ts";
 import type { Metrics } from "../ports/telemetry.ts";
 
+// The metrics that single requests and the grouped keys of a batch record alike.
+
 /** Records value sizes. In `siblings` mode without siblings, `version` is deleted or expired, so no value was read. */
 export function measureRead(
   mode: Mode,

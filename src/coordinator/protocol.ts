@@ -21,13 +21,15 @@ import { FEATURES } from "../core/releases/features.ts";
 import type { StepModules } from "./intents/steps.ts";
 
 /**
- * The replication protocol of a bucket mode. All mode-specific behaviour of the coordinator is behind this interface.
+ * The replication protocol of a bucket mode: `lww`, `siblings` or `strong`, each in the folder of that name. The
+ * coordinator calls it once it has picked the replicas and admitted the operation. All mode-specific behaviour is
+ * behind this interface.
  */
 export interface Protocol {
   /** @throws KvError `session-invalid`, `read-unavailable`, `read-timeout`, `read-unconfirmed` */
   read(operation: ReadOperation, modules: ProtocolModules): Promise<ReadResult>;
   /**
-   * The result of a read without a session, from the responses to a round that it shared with other keys.
+   * Decides one read of a batch, whose keys share one round of messages. Not for reads with a session.
    *
    * @returns undefined if these responses do not decide it, so that it needs `read`
    */
@@ -52,7 +54,10 @@ export interface Protocol {
   readonly forwarding?: Forwarding;
 }
 
-/** The steps of `write` before and after the forward, for a write without a session. */
+/**
+ * `write` of a mode with a sequencer, split into its steps, so that a batch can forward many writes in one message. Not
+ * for writes with a session.
+ */
 export interface Forwarding {
   /** @throws KvError if the request is invalid */
   planOf(operation: WriteOperation, modules: ProtocolModules): ForwardPlan;
@@ -106,7 +111,11 @@ export function checkNotDelayed(
   throw new KvError("starting-or-draining", detail, { reason: "paused", outcome });
 }
 
-/** @throws KvError as {@link checkNotDelayed} */
+/**
+ * Fills in a write's defaults and its write id, which is the first step of `write` in every mode.
+ *
+ * @throws KvError as {@link checkNotDelayed}
+ */
 export function writePlanOf(
   { request, content, target, w, deadline }: WriteOperation,
   modules: Pick<ProtocolModules, "clock" | "clusterConfig" | "generateWriteId" | "reusedNames">,
@@ -115,7 +124,7 @@ export function writePlanOf(
   checkNotDelayed(request, modules);
   const { properties, key, preferenceList, extra, replicas } = target;
   const writeId = request.writeId ?? modules.generateWriteId();
-  const isChecked = isFinal(modules.clusterConfig(), FEATURES.attempts.since);
+  const checksAttemptAge = isFinal(modules.clusterConfig(), FEATURES.attempts.since);
   return {
     key,
     content,
@@ -124,7 +133,7 @@ export function writePlanOf(
     bucketTtlSeconds: properties.ttlSeconds,
     identity: writeIdentity({ writeId, content, ttlSeconds, update }),
     attempt,
-    sentAfter: isChecked ? (request.sentAfter ?? modules.clock.now()) : undefined,
+    sentAfter: checksAttemptAge ? (request.sentAfter ?? modules.clock.now()) : undefined,
     isRetry: attempt > 1,
     durability: request.durability ?? properties.durability,
     preferenceList,

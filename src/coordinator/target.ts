@@ -11,6 +11,9 @@ import type { Placement, QuorumChoice } from "../ports/operations.ts";
 import { checkReadable, type Mirror } from "../core/mirror/mirror.ts";
 import { KEY_OPERATIONS } from "../core/key-operations.ts";
 
+// Routing: looks up a request's bucket, replicas and quorum size in the cluster configuration, before any replica is
+// contacted.
+
 /** A key's bucket and replicas, resolved from the cluster configuration. */
 export interface Target {
   readonly properties: Bucket;
@@ -19,6 +22,7 @@ export interface Target {
   readonly preferenceList: readonly NodeId[];
   /** Replicas beyond N while the partition is moving. R, W and other quorum sizes exclude them. */
   readonly extra: number;
+  /** The number of the layout from which the replicas were taken. */
   readonly epoch: number;
   readonly mirror?: Mirror | undefined;
 }
@@ -81,7 +85,8 @@ export function propertiesOf({ buckets }: ClusterConfig, bucket: BucketName): Bu
 }
 
 /**
- * R or W of one request. While N changes, quorums are counted by the smaller N.
+ * R or W of one request: the client's choice, or else the bucket's. While a rebalance changes N, `quorum` and `all`
+ * refer to the smaller of the old and the new N.
  *
  * @throws KvError `parameter-invalid`
  */

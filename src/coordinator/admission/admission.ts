@@ -128,7 +128,11 @@ export class Admission {
    *
    * @param request the request to count in metrics if the wait fails; undefined if it is not an operation on keys
    */
-  caughtUp(outcome: Outcome, until: Instant, request?: AdmissionRequest): Promise<void> | undefined {
+  caughtUp(
+    outcome: Outcome,
+    until: Instant,
+    request?: AdmissionRequest,
+  ): Promise<void> | undefined {
     return this.#counted(this.#modules.caughtUp(outcome, until, request), request);
   }
 
@@ -259,21 +263,21 @@ export class Admission {
     const { clock, running, telemetry } = this.#modules;
     const { metrics } = telemetry;
     const { user } = request;
-      running.end(cohort);
-      deadline.cancel();
-      const error = failure ?? keys?.errors[0];
-      deadline.span?.end(error === undefined ? undefined : resultOf(error));
-      this.#inflight -= keys?.count ?? 1;
-      if (user !== undefined) this.#shares.add(user, -weight);
-      const durationMs = clock.now() - begun;
-      const durations = metrics.requestDuration.with(op, mode);
-      for (let at = 0; at < (keys?.count ?? 1); at++) {
-        metrics.requests.with(op, mode, resultOf(keys?.errors[at] ?? failure)).add();
-        durations.observe(durationMs / 1_000);
-      }
-      this.#log.ended({ op, mode, key, keys: keys?.count, request, durationMs, deadline, error });
-      metrics.inflightRequests.with().set(this.#inflight);
-      if (this.#inflight === 0) for (const resolve of this.#onIdle.splice(0)) resolve();
+    running.end(cohort);
+    deadline.cancel();
+    const error = failure ?? keys?.errors[0];
+    deadline.span?.end(error === undefined ? undefined : resultOf(error));
+    this.#inflight -= keys?.count ?? 1;
+    if (user !== undefined) this.#shares.add(user, -weight);
+    const durationMs = clock.now() - begun;
+    const durations = metrics.requestDuration.with(op, mode);
+    for (let at = 0; at < (keys?.count ?? 1); at++) {
+      metrics.requests.with(op, mode, resultOf(keys?.errors[at] ?? failure)).add();
+      durations.observe(durationMs / 1_000);
+    }
+    this.#log.ended({ op, mode, key, keys: keys?.count, request, durationMs, deadline, error });
+    metrics.inflightRequests.with().set(this.#inflight);
+    if (this.#inflight === 0) for (const resolve of this.#onIdle.splice(0)) resolve();
   }
 
   #hasHeadroom(user: string | undefined, weight: number): boolean {

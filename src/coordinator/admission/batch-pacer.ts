@@ -18,8 +18,9 @@ interface Turn {
 }
 
 /**
- * Shares the event loop. A request that is admitted immediately still waits, in each of its rounds, for the CPU time of
- * all running batches. While a light user is active, the batches of heavy users therefore take turns in small slices.
+ * Keeps one user's large batches from slowing other users' requests. Admission limits cannot do that: an admitted
+ * request still waits, in each of its rounds, for the CPU time of all running batches. So while a light user is active,
+ * the batches of heavy users run in slices of 64 items, one slice at a time.
  */
 export class BatchPacer {
   readonly #clock: Clock;

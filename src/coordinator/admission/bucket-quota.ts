@@ -3,7 +3,7 @@ import type { BucketSize } from "../../core/usage/quota.ts";
 
 /** Writes wait for a new measurement once the last is this old. From half this age it is renewed in the background. */
 const AGE_MS_MAX = 1_000;
-/** The minimum time between measurements, and the same while the bucket is full or cannot be measured. */
+/** The minimum time between measurements. The longer one applies while the bucket is full or cannot be measured. */
 const INTERVAL_MS = 5;
 const BLOCKED_INTERVAL_MS = 50;
 /** How long the first writes wait for members that are still counting, before an estimate must do. */
@@ -19,9 +19,13 @@ interface BucketQuotaModules {
 }
 
 /**
- * One coordinator's view of a bucket's size. It admits an allowance of bytes that no measurement includes yet, which
- * limits the overshoot at any write rate. A write may replace a value, so a spent allowance only delays it: nothing but
- * a measurement rejects a write.
+ * One coordinator's view of the size of one bucket with a quota, for `Quotas`.
+ *
+ * The size is measured by querying the members, so it always lags behind the writes. Between measurements, the
+ * coordinator admits only a small allowance of bytes, which limits the overshoot at any write rate. With a quota of 1
+ * GiB that is 16 to 64 MiB per node. Once it is spent, writes wait for the next measurement. They are not rejected,
+ * because the admitted writes may have replaced values and added nothing: only a measurement can show that the bucket
+ * is full.
  */
 export class BucketQuota {
   readonly #processes: number;
@@ -64,13 +68,16 @@ export class BucketQuota {
     return true;
   }
 
-  /** `full` comes from a measurement that began after this call, so the client's earlier deletes count. */
+  /**
+   * Waits for measurements until the bytes can be reserved. `full` comes only from a measurement that began after this
+   * call, so that the client's earlier deletes count.
+   */
   wait(
     bytes: number,
     { quotaBytes, until }: { readonly quotaBytes: number; readonly until: Instant },
   ): Promise<"reserved" | "full" | "timed-out"> {
     const { clock } = this.#modules;
-    const cameAt = clock.now();
+    const queuedAt = clock.now();
     return new Promise((resolve) => {
       const end = (verdict: "reserved" | "full" | "timed-out"): void => {
         timer.cancel();
@@ -79,14 +86,15 @@ export class BucketQuota {
       };
       const onMeasured = (): void => {
         if (this.#reserve(bytes, quotaBytes)) end("reserved");
-        else if (this.#usedBytes >= quotaBytes && this.#measuredAt >= cameAt) end("full");
+        else if (this.#usedBytes >= quotaBytes && this.#measuredAt >= queuedAt) end("full");
       };
-      const timer = clock.after(Math.max(0, until - cameAt), () => end("timed-out"));
+      const timer = clock.after(Math.max(0, until - queuedAt), () => end("timed-out"));
       this.#waiting.add(onMeasured);
       if (!this.#isMeasuring) void this.#measure(quotaBytes);
     });
   }
 
+  /** Call this when a write has ended. Its bytes count against the allowance until a measurement includes them. */
   leave(bytes: number): void {
     this.#runningBytes -= bytes;
     this.#endedBytes += bytes;

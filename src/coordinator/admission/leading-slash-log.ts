@@ -1,20 +1,18 @@
 import type { BucketProperties } from "../../core/buckets/bucket.ts";
 import { hasLeadingSlash, LeadingSlashes } from "../../core/buckets/leading-slashes.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { WriteRequest } from "../../ports/operations.ts";
-import type { RoundModules } from "../rounds/round.ts";
+import type { AdmissionModules } from "./admission.ts";
 
-interface LeadingSlashModules extends Pick<RoundModules, "telemetry"> {
-  readonly clusterConfig: () => ClusterConfig;
-}
-
-/** Logs a warning if the keys that clients write to a bucket share one partition key because of a leading slash. */
+/**
+ * Warns once per bucket about a common mistake with partition keys. In a bucket that is partitioned by its first
+ * segment, `/users/1` and `/orders/2` both have an empty first segment, so all such keys land in one partition.
+ */
 export class LeadingSlashLog {
   /** By the bucket's properties, so that a removed bucket is forgotten, and a changed one is reported again. */
   readonly #buckets = new WeakMap<BucketProperties, LeadingSlashes | "reported">();
-  readonly #modules: LeadingSlashModules;
+  readonly #modules: Pick<AdmissionModules, "clusterConfig" | "telemetry">;
 
-  constructor(modules: LeadingSlashModules) {
+  constructor(modules: Pick<AdmissionModules, "clusterConfig" | "telemetry">) {
     this.#modules = modules;
   }
 

@@ -11,7 +11,7 @@ import type { Deadline, Phase } from "../rounds/deadline.ts";
 import type { OperationLabel } from "../../core/key-operations.ts";
 
 const LINES_PER_SECOND = 10;
-const LINES_AT_ONCE = 50;
+const LINES_BURST = 50;
 const TOO_MANY_REQUESTS = 429;
 const SERVER_ERRORS = 500;
 /** A replica is named as slow if one round waited for it for this share of the operation's duration. */
@@ -42,7 +42,7 @@ export interface EndedOperation {
 export class OperationLog {
   readonly #slowOperationMs: number;
   readonly #modules: { readonly clock: Clock; readonly telemetry: Telemetry };
-  readonly #budget = new LogRateLimiter({ perSecond: LINES_PER_SECOND, burst: LINES_AT_ONCE });
+  readonly #limiter = new LogRateLimiter({ perSecond: LINES_PER_SECOND, burst: LINES_BURST });
 
   constructor(
     { slowOperationMs }: OperationLogOptions,
@@ -54,10 +54,10 @@ export class OperationLog {
 
   ended(operation: EndedOperation): void {
     const { error, durationMs } = operation;
-    const failed = error !== undefined && isOurs(error);
+    const failed = error !== undefined && isServerError(error);
     if (!failed && durationMs < this.#slowOperationMs) return;
     const { clock, telemetry } = this.#modules;
-    const suppressed = this.#budget.take(clock.now());
+    const suppressed = this.#limiter.take(clock.now());
     if (suppressed === undefined) {
       telemetry.metrics.refused.with("operationLinesMax").add();
       return;
@@ -76,7 +76,7 @@ export class OperationLog {
   }
 }
 
-function isOurs(error: unknown): boolean {
+function isServerError(error: unknown): boolean {
   if (!(error instanceof KvError)) return true;
   return error.status === TOO_MANY_REQUESTS || error.status >= SERVER_ERRORS;
 }

@@ -14,7 +14,14 @@ import {
   type RequestedWrite,
 } from "../../core/usage/reserve-writes.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
-import type { BatchItem, BatchRequest, BatchResult, Operations, WriteRequest, ReadResult } from "../../ports/operations.ts";
+import type {
+  BatchItem,
+  BatchRequest,
+  BatchResult,
+  Operations,
+  WriteRequest,
+  ReadResult,
+} from "../../ports/operations.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Admission } from "./admission.ts";
 import { BucketQuota } from "./bucket-quota.ts";
@@ -161,8 +168,7 @@ export class Quotas {
     timeoutMs: number | undefined,
     run: (writes: readonly WriteRequest[], timeoutMs: number | undefined) => Promise<T>,
   ): Promise<T> {
-    if (writes.every((write) => this.#bytesOf(write) === 0))
-      return run(writes, timeoutMs);
+    if (writes.every((write) => this.#bytesOf(write) === 0)) return run(writes, timeoutMs);
     const items = writes.map((write) => ({ ...write, kind: "write" }) as const);
     const byBucket = this.#limitedWrites(items);
     const check = this.#begin(items[0]?.user, timeoutMs);
@@ -266,7 +272,9 @@ export class Quotas {
     try {
       const timeoutMs = Math.max(1, until - clock.now());
       const found = await read({ bucket, key, r: undefined, requestId, timeoutMs, user });
-      const fits = isSiblings ? isStoredRetry(write, found, clock.wallMs()) : fitsStored(write, found);
+      const fits = isSiblings
+        ? isStoredRetry(write, found, clock.wallMs())
+        : fitsStored(write, found);
       return fits ? "admitted" : "full";
     } catch (error) {
       if (error instanceof KvError) return error;

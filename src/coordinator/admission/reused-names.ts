@@ -8,7 +8,14 @@ const CLOSE_WAIT_MS = 20;
 
 /**
  * Recognises a client's request that may have been meant for an earlier bucket of the same name
- * (docs/design/002-buckets.md). The write ids of that bucket are gone, so nothing else would stop a delayed attempt.
+ * (docs/design/002-buckets.md).
+ *
+ * For example, a PUT waits in the socket of a paused node, and its client retries it elsewhere. An operator then
+ * removes the bucket and creates it again. When the node resumes, the PUT would put an old value into the new bucket,
+ * and its write id cannot stop it, because the old bucket's ids are gone.
+ *
+ * A request is refused if it may have been sent before this node learned of the new bucket, and there is also a sign of
+ * delay: it was received before that, the process was paused, or its client has closed the connection.
  */
 export class ReusedNames {
   readonly #clock: Clock;
@@ -31,13 +38,20 @@ export class ReusedNames {
     this.#config = config;
   }
 
-  /** Waits until `isDelayed` can tell. @returns undefined if it can already */
+  /**
+   * Waits until a client's close would have been read, which {@link isDelayed} needs.
+   *
+   * @returns undefined unless the request may be older than its bucket
+   */
   settled(request: SentRequest): Promise<void> | undefined {
-    const isOpen = this.#mayPredate(request) && request.arrival !== undefined;
-    return isOpen ? sleep(this.#clock, CLOSE_WAIT_MS) : undefined;
+    const isUndecided = this.#mayPredate(request) && request.arrival !== undefined;
+    return isUndecided ? sleep(this.#clock, CLOSE_WAIT_MS) : undefined;
   }
 
-  /** `sentAfter` alone would also refuse the first request on each connection after a creation. */
+  /**
+   * Needs a sign of delay, because `sentAfter` is only a lower bound. By itself it would refuse the first request on
+   * every connection that is older than the bucket.
+   */
   isDelayed(request: SentRequest): boolean {
     if (!this.#mayPredate(request)) return false;
     const { arrival, bucket } = request;

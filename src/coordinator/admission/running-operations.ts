@@ -11,8 +11,16 @@ export interface Cohort {
 }
 
 /**
- * Counts this node's running operations by the layout from which they took their replicas. A rebalance copies and
- * deletes nothing while an operation of an earlier layout runs anywhere (docs/design/006-members.md).
+ * Counts this node's running operations by the layout from which they took their replicas. Heartbeats report the oldest
+ * such layout, and a rebalance copies and deletes nothing while an operation of an earlier layout runs on any node
+ * (docs/design/006-members.md).
+ *
+ * Otherwise an acknowledged write could be lost. A write picks the replicas n1, n2 and n3, and stalls. A rebalance
+ * copies the partition from them to n4, n5 and n6. The write then reaches n1 and n2 and succeeds, but the new replicas
+ * lack it, and the old ones delete the partition.
+ *
+ * Removals of buckets are counted in the same way, so that an operation on a removed bucket cannot write into a new
+ * bucket of the same name (docs/design/002-buckets.md).
  */
 export class RunningOperations {
   readonly #isMember: boolean;
@@ -48,15 +56,18 @@ export class RunningOperations {
     return layout.epoch.number;
   }
 
-  /** No operation that runs now, or begins later, began before a removal up to this number. */
+  /**
+   * Removals of buckets are numbered. Every operation that runs now, or begins later, knows of those up to this one.
+   */
   get drainedRemovals(): number {
     for (const { count, lastRemoval } of this.#cohorts) if (count > 0) return lastRemoval;
     return this.#clusterConfig().removals?.last ?? 0;
   }
 
   /**
-   * Call this before an operation succeeds. A rebalance may have removed every member that knew this coordinator-only
-   * node, and then the next rebalance has not waited for its operations.
+   * Call this before an operation succeeds. It concerns only coordinator-only nodes: a rebalance waits for their
+   * operations through the members that know them. If one rebalance has removed all of those members, the next one has
+   * not waited, so an operation that began two epochs ago must fail.
    *
    * @throws KvError `starting-or-draining` with this outcome
    */

@@ -94,8 +94,8 @@ export class WriteBudget {
       if (!isDone) return;
       // Slow start: until the first slow write, the budget doubles with each round of writes. After that it grows by
       // one write per round.
-      const isFirstRise = this.#shrunkAt === Number.NEGATIVE_INFINITY;
-      const more = isFirstRise ? bytes : bytes * Math.min(1, bytes / bytesMax);
+      const isSlowStart = this.#shrunkAt === Number.NEGATIVE_INFINITY;
+      const more = isSlowStart ? bytes : bytes * Math.min(1, bytes / bytesMax);
       this.#budget.resize(Math.min(BUDGET_BYTES_MAX, bytesMax + more));
     } else if (begunAt >= this.#shrunkAt) {
       this.#shrunkAt = now;

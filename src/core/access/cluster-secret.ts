@@ -11,7 +11,7 @@ export class ClusterSecret {
   /** The current secret, followed by the previous one if it is still accepted. */
   readonly accepted: readonly [Secret, ...Secret[]];
   /** Members known to have only the previous secret. */
-  readonly #behind = new Set<NodeId>();
+  readonly #membersOnPrevious = new Set<NodeId>();
 
   constructor(current: Secret, ...previous: readonly Secret[]) {
     this.accepted = [current, ...previous];
@@ -19,23 +19,27 @@ export class ClusterSecret {
 
   /** The index in `accepted` of the secret that currently signs tokens. */
   get signer(): number {
-    return this.#behind.size === 0 ? 0 : 1;
+    return this.#membersOnPrevious.size === 0 ? 0 : 1;
   }
 
-  /** @param instead the text to use in place of a missing secret */
+  /** The accepted secrets as MAC keys. @param instead the text to use in place of a missing secret */
   textsOr(instead: string): readonly [string, ...string[]] {
     const [current = instead, ...others] = this.accepted;
     return [current, ...others.map((other) => other ?? instead)];
   }
 
-  /** @param accepted the index of the secret that the member has; 0 if it has both */
+  /**
+   * Records which secret a member has proved to have.
+   *
+   * @param accepted the index of that secret; 0 if the member has both
+   */
   found(member: NodeId, accepted: number): void {
-    if (accepted === 0) this.#behind.delete(member);
-    else this.#behind.add(member);
+    if (accepted === 0) this.#membersOnPrevious.delete(member);
+    else this.#membersOnPrevious.add(member);
   }
 
   /** Called when the member has left the cluster. */
   forget(member: NodeId): void {
-    this.#behind.delete(member);
+    this.#membersOnPrevious.delete(member);
   }
 }

@@ -3,7 +3,10 @@ import { fieldsOf, textIn } from "../encoding/json-fields.ts";
 import { KvError } from "../errors.ts";
 import { isBucketName, type BucketName } from "../ids.ts";
 
-/** A token for another site, and where it may be sent. */
+/**
+ * One entry of `--mirror-tokens`: the bearer token with which this cluster authenticates to another site of its
+ * mirrors. It is sent only to these origins, and only for these buckets.
+ */
 export interface MirrorToken {
   readonly origins: readonly string[];
   /** undefined: all buckets. */

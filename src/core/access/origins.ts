@@ -1,6 +1,9 @@
 import { KvError } from "../errors.ts";
 import { redactEntry } from "../redact-url.ts";
 
+// Web origins and host names: parses `--cors-origins` and `--public-names`, and has the comparisons with which the HTTP
+// API blocks cross-site requests and DNS rebinding.
+
 /** Top-level domains that cannot be registered publicly: special-use names and those common in private networks. */
 const PRIVATE_ENDINGS: ReadonlySet<string> = new Set(
   "arpa consul corp docker home internal intranet lan local localhost private svc test".split(" "),

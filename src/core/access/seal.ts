@@ -5,7 +5,7 @@ import { KvError, type ErrorCode } from "../errors.ts";
 import { equalMacs, Mac } from "../encoding/hash.ts";
 import { IDENTITY_BYTES } from "../ids.ts";
 
-/** Releases before 0.6.0 read no other version. */
+/** The format versions: without and with the cluster's identity. Releases before 0.6.0 read only the first. */
 const UNBOUND = 1;
 const BOUND = 2;
 const MAC_BYTES = 32;
@@ -36,13 +36,13 @@ export interface SealOptions {
 }
 
 /**
- * Signs and verifies tokens that clients carry and must not be able to forge:
+ * Signs and verifies the tokens that clients carry and must not be able to forge, such as sessions and causal contexts:
  *
- *     base64url(version 1 | body | HMAC-SHA-256 over purpose and `about`, 32)
- *     base64url(version 2 | cluster identity, 8 | body | HMAC-SHA-256 over version, identity, purpose and `about`, 32)
+ *     base64url(version 1 | body | HMAC-SHA-256 over purpose and `signedData`, 32)
+ *     base64url(version 2 | cluster identity, 8 | body | HMAC-SHA-256 over version, identity, purpose, `signedData`, 32)
  *
  * The identity distinguishes a lost cluster from its replacement, which has the same name and usually the same secret.
- * `about` holds the body and everything else that the token is bound to. Its encoding must be unambiguous,
+ * `signedData` holds the body and everything else that the token is bound to. Its encoding must be unambiguous,
  * so that no two tokens share a MAC.
  */
 export class Seal {
@@ -56,18 +56,18 @@ export class Seal {
     this.#macs = options.secrets.map((secret) => new Mac(secret));
   }
 
-  seal(body: Uint8Array, about: readonly Uint8Array[]): string {
+  seal(body: Uint8Array, signedData: readonly Uint8Array[]): string {
     const signer = this.#macs[this.#options.signer?.() ?? 0];
     assert(signer !== undefined, "one of the secrets signs");
     const head = headOf(this.#options.identity?.().issued);
-    return base64url(concatBytes([head, body, signer.of(this.#signed(head, about))]));
+    return base64url(concatBytes([head, body, signer.of(this.#signed(head, signedData))]));
   }
 
   /**
    * @returns the body.
    * @throws KvError of the code given
    */
-  open(token: string, aboutOf: (body: Uint8Array) => readonly Uint8Array[]): Uint8Array {
+  open(token: string, signedDataOf: (body: Uint8Array) => readonly Uint8Array[]): Uint8Array {
     const bytes = fromBase64url(token);
     const macAt = (bytes?.length ?? 0) - MAC_BYTES;
     if (bytes === undefined || macAt < 1) throw this.refusal("it is malformed");
@@ -77,7 +77,7 @@ export class Seal {
     const bodyAt = isBound ? 1 + IDENTITY_BYTES : 1;
     if (macAt < bodyAt) throw this.refusal("it is malformed");
     const body = bytes.subarray(bodyAt, macAt);
-    const signed = this.#signed(bytes.subarray(0, bodyAt), aboutOf(body));
+    const signed = this.#signed(bytes.subarray(0, bodyAt), signedDataOf(body));
     const mac = bytes.subarray(macAt);
     if (!this.#macs.some((accepted) => equalMacs(accepted.of(signed), mac))) {
       throw this.refusal(`it was issued ${this.#options.madeFor}`);
@@ -90,8 +90,10 @@ export class Seal {
     return new KvError(this.#options.code, `${why}; ${this.#options.advice}`);
   }
 
-  #signed(head: Uint8Array, about: readonly Uint8Array[]): readonly Uint8Array[] {
-    return head[0] === BOUND ? [head, this.#purpose, ...about] : [this.#purpose, ...about];
+  #signed(head: Uint8Array, signedData: readonly Uint8Array[]): readonly Uint8Array[] {
+    return head[0] === BOUND
+      ? [head, this.#purpose, ...signedData]
+      : [this.#purpose, ...signedData];
   }
 
   #checkIdentity(identity: string): void {
@@ -103,7 +105,7 @@ export class Seal {
   }
 }
 
-/** What a token says of itself, which anyone may have forged; undefined if it names no cluster. */
+/** The cluster identity and body that a token claims, without a check of its MAC. Undefined if it names no cluster. */
 export function unverified(token: string): { identity: string; body: Uint8Array } | undefined {
   const bytes = fromBase64url(token);
   const bodyAt = 1 + IDENTITY_BYTES;

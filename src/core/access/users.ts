@@ -4,6 +4,9 @@ import { parseFileJson, withoutExcerpt } from "../encoding/file-json.ts";
 import { Mac } from "../encoding/hash.ts";
 import { isBucketName, type BucketName, type Key } from "../ids.ts";
 
+// The users file of `--users`: its format, and the rules for what each role may do. Authentication is in
+// `node/io/http/access`.
+
 /** What a user may do. Each role includes those before it. */
 export const ROLES = ["reader", "writer", "operator"] as const;
 export type Role = (typeof ROLES)[number];

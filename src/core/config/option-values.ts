@@ -1,5 +1,8 @@
 import { KvError, excerpt } from "../errors.ts";
 
+// Parsers for the values of node options. Each throws KvError `option-invalid`, to which the caller adds the option's
+// name.
+
 export interface Limits {
   readonly min: number;
   readonly max: number;

@@ -20,15 +20,15 @@ export type OptionTexts = ReadonlyMap<string, string>;
  *
  * @throws KvError `option-invalid`, `secret-required`; the detail names the option and its source
  */
-export function parseConfig(origins: {
+export function parseConfig(sources: {
   flags: OptionTexts;
   variables: OptionTexts;
   file: OptionTexts;
 }): Config {
   const layers = [
-    { texts: origins.flags, spelled: flagOf },
-    { texts: origins.variables, spelled: variableOf },
-    { texts: origins.file, spelled: (name: OptionName) => `'${name}' in the file` },
+    { texts: sources.flags, displayName: flagOf },
+    { texts: sources.variables, displayName: variableOf },
+    { texts: sources.file, displayName: (name: OptionName) => `'${name}' in the file` },
   ];
   for (const { texts } of layers) {
     for (const name of texts.keys()) {
@@ -50,7 +50,7 @@ export function parseConfig(origins: {
       if (!(error instanceof KvError)) throw error;
       throw new KvError(
         "option-invalid",
-        `${layer.spelled(name)}: ${error.message}`,
+        `${layer.displayName(name)}: ${error.message}`,
         {},
         { cause: error },
       );
@@ -78,12 +78,12 @@ export function parseConfig(origins: {
   const config = Object.fromEntries(values) as unknown as Config;
   checkRelations(config);
   if (config.role === "coordinator") return config;
-  const hasNone = config.secret === undefined && config.secretFile === undefined;
-  if (hasNone || config.secretFormer === NO_SECRET) {
-    const why = hasNone ? "no secret is set" : `${flagOf("secretFormer")} ${NO_SECRET} is set`;
+  const hasNoSecret = config.secret === undefined && config.secretFile === undefined;
+  if (hasNoSecret || config.secretFormer === NO_SECRET) {
+    const why = hasNoSecret ? "no secret is set" : `${flagOf("secretFormer")} ${NO_SECRET} is set`;
     checkWithoutSecret(config, why, (name) => {
       const layer = layers.find(({ texts }) => texts.has(name));
-      return layer?.spelled(name) ?? flagOf(name);
+      return layer?.displayName(name) ?? flagOf(name);
     });
   }
   return config;
@@ -176,20 +176,20 @@ function checkSecrets(config: Config): void {
  * Checks that running without a secret is safe: anyone who reaches the peer port can then read and write everything.
  *
  * @param why the reason that peers need no secret, for the error message
- * @param spelled how an option was given, since a variable may have been meant for another command
+ * @param displayName how an option was given, since a variable may have been meant for another command
  */
 function checkWithoutSecret(
   { peerListen, tlsClients, users }: Config,
   why: string,
-  spelled: (name: OptionName) => string,
+  displayName: (name: OptionName) => string,
 ): void {
   const port = `${flagOf("peerListen")} ${addressText(peerListen)}`;
   if (!isLoopback(peerListen)) {
     throw new KvError("secret-required", `${port} can be reached from other machines, but ${why}`);
   }
   const guards = [
-    ...(users === undefined ? [] : [`${spelled("users")} (${users})`]),
-    ...(tlsClients === "verified" ? [`${spelled("tlsClients")} (verified)`] : []),
+    ...(users === undefined ? [] : [`${displayName("users")} (${users})`]),
+    ...(tlsClients === "verified" ? [`${displayName("tlsClients")} (verified)`] : []),
   ];
   if (guards.length === 0) return;
   throw new KvError(

@@ -1,6 +1,9 @@
 import { KvError, excerpt } from "../errors.ts";
 import { parseNodeId, type NodeId } from "../ids.ts";
 
+// The option `--workers`, and the ids of workers. A worker is a child process that coordinates client requests for its
+// member, so that the node uses more than one core.
+
 export const WORKERS_MAX = 16;
 /** Behind workers, a GET costs the member about a fifth of what it costs a worker, so more would wait for the member. */
 const AUTO_MAX = 4;

@@ -1,3 +1,6 @@
+// The limits of `POST /v1/batch`. The coordinator runs a batch in groups: keys with the same bucket and quorum, which
+// share one message per replica.
+
 /** Maximum operations in one batch. */
 export const BATCH_ITEMS_MAX = 256;
 /** Maximum body size of a batch request. */

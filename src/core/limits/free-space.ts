@@ -21,7 +21,10 @@ const DELETE_FRACTION = 1 / 8;
  * could take the space without which nothing is ever freed.
  */
 const DELETE_COMPACTIONS = 9 / 8;
-/** Something else may have filled the disk that far. So deletes may then still write this fraction of a compaction. */
+/**
+ * The overdraft. If another program has filled the disk below the floor for deletes, they may still write this fraction
+ * of a compaction, so that there is some garbage to free.
+ */
 const OVERDRAFT_COMPACTIONS = 1 / 32;
 /** Large records leave this multiple of a compaction free, so that the overdraft still fits after them. */
 const LARGE_COMPACTIONS = 1 + 2 * OVERDRAFT_COMPACTIONS;
@@ -61,7 +64,7 @@ export interface DiskShortfall {
   readonly deleteBytes: number;
 }
 
-interface Measured {
+interface DiskMeasurement {
   readonly freeBytes: number;
   readonly totalBytes: number;
   readonly headroomBytes?: number;
@@ -71,15 +74,25 @@ interface Measured {
 }
 
 /**
- * Decides which writes the free disk space allows. A node stops accepting client writes while it can still do
- * everything else, because LevelDB cannot even be opened on a full disk.
+ * Decides which writes the free disk space allows. LevelDB cannot even be opened on a full disk, and a delete frees
+ * space only after a compaction that itself needs some. So a node gives up its writes in stages, and keeps the last
+ * space for those that lead back to a healthy state. With a watermark of 256 MiB:
+ *
+ *     free space below      the node rejects
+ *     256 MiB (1)           client writes, other than deletes and leases
+ *     64 MiB (1/4)          also repairs and leases
+ *     32 MiB (1/8)          also deletes
+ *     16 MiB (1/16)         everything
+ *
+ * If a compaction is large compared with the watermark, repairs and deletes stop earlier, so that one still fits. Free
+ * inodes have a watermark with the same stages.
  *
  * Between measurements, the bytes written are subtracted. Only a measurement can show that space was freed, and client
  * writes resume only well above the watermark, so that the node does not flap.
  */
 export class FreeSpace {
   readonly #bytesMin: number | undefined;
-  #disk: Measured = {
+  #disk: DiskMeasurement = {
     freeBytes: Infinity,
     totalBytes: 0,
     freeFiles: Infinity,
@@ -95,7 +108,7 @@ export class FreeSpace {
     this.#bytesMin = diskFreeBytesMin;
   }
 
-  measured(disk: Measured): void {
+  measured(disk: DiskMeasurement): void {
     this.#disk = disk;
     if (!this.#isBelowDeleteFloor) this.#overdraftBytes = 0;
     if (this.hasFreeSpace) [this.#readOnly, this.#reopenedAtBytes] = [false, 0];
@@ -116,13 +129,13 @@ export class FreeSpace {
 
   admits(write: WriteClass): boolean {
     if (write === "client") return !this.#readOnly;
-    if (write === "upkeep") return this.#share >= LAST_FRACTION;
+    if (write === "upkeep") return this.#freeRatio >= LAST_FRACTION;
     if (write === "delete")
-      return this.#share >= DELETE_FRACTION && this.#overdraftBytes <= this.#overdraftBytesMax;
+      return this.#freeRatio >= DELETE_FRACTION && this.#overdraftBytes <= this.#overdraftBytesMax;
     const { min, max } = REPAIR_FRACTION;
     const { compactionBytes = 0, freeBytes } = this.#disk;
     const keptBytes = Math.min(compactionBytes * REPAIR_COMPACTIONS, this.#watermarkBytes * max);
-    return this.#share >= min && (keptBytes === 0 || freeBytes >= keptBytes);
+    return this.#freeRatio >= min && (keptBytes === 0 || freeBytes >= keptBytes);
   }
 
   /** The most that the next batch may write in large records, whatever their class. */
@@ -138,7 +151,7 @@ export class FreeSpace {
 
   /** Whether a storage that has run out of space should be reopened. */
   get mayReopen(): boolean {
-    return this.#disk.freeBytes >= this.#reopenBytes && this.#shareOfFiles >= RESUME_FACTOR;
+    return this.#disk.freeBytes >= this.#reopenBytes && this.#filesRatio >= RESUME_FACTOR;
   }
 
   reopened(): void {
@@ -169,12 +182,12 @@ export class FreeSpace {
 
   /** The scarcer resource, relative to its watermark. */
   get scarcest(): DiskLack {
-    return this.#shareOfFiles < this.#shareOfBytes ? "files" : "space";
+    return this.#filesRatio < this.#bytesRatio ? "files" : "space";
   }
 
   /** Whether enough is free to accept client writes again. */
   get hasFreeSpace(): boolean {
-    return this.#share >= RESUME_FACTOR;
+    return this.#freeRatio >= RESUME_FACTOR;
   }
 
   /**
@@ -194,7 +207,7 @@ export class FreeSpace {
     return this.#deleteFloorBytes > 0 && this.#disk.freeBytes < this.#deleteFloorBytes;
   }
 
-  /** 0 if the watermark has no room for a compaction. */
+  /** The free space that deletes leave for a compaction; 0 if the watermark has no room for one. */
   get #deleteFloorBytes(): number {
     const { compactionBytes = 0 } = this.#disk;
     const floorBytes = Math.min(
@@ -209,12 +222,12 @@ export class FreeSpace {
   }
 
   /** How much is free, as a multiple of the watermark. */
-  get #share(): number {
-    return Math.min(this.#shareOfBytes, this.#shareOfFiles);
+  get #freeRatio(): number {
+    return Math.min(this.#bytesRatio, this.#filesRatio);
   }
 
-  get #shareOfBytes(): number {
-    return shareOf(this.#disk.freeBytes, this.#watermarkBytes);
+  get #bytesRatio(): number {
+    return ratioOf(this.#disk.freeBytes, this.#watermarkBytes);
   }
 
   get #watermarkBytes(): number {
@@ -226,17 +239,17 @@ export class FreeSpace {
     );
   }
 
-  get #shareOfFiles(): number {
+  get #filesRatio(): number {
     const { freeFiles, totalFiles } = this.#disk;
-    return shareOf(freeFiles, Math.min(WATERMARK_FILES, totalFiles * WATERMARK_FRACTION));
+    return ratioOf(freeFiles, Math.min(WATERMARK_FILES, totalFiles * WATERMARK_FRACTION));
   }
 
   #updateReadOnly(): void {
-    if (this.#share < 1) this.#readOnly = true;
+    if (this.#freeRatio < 1) this.#readOnly = true;
   }
 }
 
 /** A watermark of 0 disables the check. */
-function shareOf(free: number, watermark: number): number {
+function ratioOf(free: number, watermark: number): number {
   return watermark === 0 ? Infinity : free / watermark;
 }

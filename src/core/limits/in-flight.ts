@@ -3,19 +3,19 @@ export const NOT_IN_FLIGHT = 2 ** 32 - 1;
 /** Numbers fit into four bytes, and start again from 0 after the last. */
 const NUMBER_COUNT = NOT_IN_FLIGHT;
 /** A power of two, like every later number of slots: two numbers with different slots never share one after growing. */
-const SLOTS_FIRST = 64;
+const SLOTS_INITIAL = 64;
 
 /**
- * A table of items in flight, each under a number that is not reused for a long time, so that a response to an
- * abandoned request finds nothing.
+ * Matches responses to requests: it stores each request in flight under a number, which the response repeats. A number
+ * is not reused for a long time, so that a response to an abandoned request finds nothing.
  *
  * It is not a Map because of the high turnover. V8 links each outgrown table of a Map to the next one, so once the
  * first is in the old generation, all past entries survive until a major garbage collection. That took seven times the
  * CPU time.
  */
 export class InFlight<T> {
-  #values: (T | undefined)[] = Array.from({ length: SLOTS_FIRST });
-  #numbers = new Uint32Array(SLOTS_FIRST);
+  #values: (T | undefined)[] = Array.from({ length: SLOTS_INITIAL });
+  #numbers = new Uint32Array(SLOTS_INITIAL);
   #next = 0;
   #size = 0;
 

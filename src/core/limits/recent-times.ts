@@ -1,13 +1,13 @@
 import { assert } from "../assert.ts";
 
-/** The latest measured durations, in milliseconds; new ones replace the oldest. */
+/** Statistics over a sliding window of durations in milliseconds, such as a peer's latest response times. */
 export class RecentTimes {
   readonly #times: number[] = [];
   readonly #max: number;
   #oldest = 0;
 
   constructor(max: number) {
-    assert(max >= 1, "a window has room");
+    assert(max >= 1, "a window holds at least one duration");
     this.#max = max;
   }
 
@@ -25,7 +25,7 @@ export class RecentTimes {
   }
 
   mean(): number {
-    assert(this.count > 0, "there is something to take the mean of");
+    assert(this.count > 0, "a mean needs at least one duration");
     return this.#times.reduce((sum, ms) => sum + ms, 0) / this.count;
   }
 
@@ -38,8 +38,11 @@ export class RecentTimes {
 
   /** The smallest duration that `share` of all durations do not exceed. Fast for a share near 1. */
   quantile(share: number): number {
-    assert(this.count > 0 && share > 0 && share <= 1, "a quantile of something");
-    /** The longest so far, in order. */
+    assert(
+      this.count > 0 && share > 0 && share <= 1,
+      "a quantile needs a duration and a share in (0, 1]",
+    );
+    // An insertion sort that keeps only the durations from the quantile upwards, shortest first.
     const longest = new Float64Array(this.count - Math.ceil(share * this.count) + 1).fill(-1);
     for (const ms of this.#times) {
       if (ms <= (longest[0] ?? 0)) continue;

@@ -1,3 +1,4 @@
+/** The default of `--storage-memory-bytes`, the one option from which the sizes of all storage caches derive. */
 export const STORAGE_MEMORY_BYTES = 256 * 1024 * 1024;
 
 export interface StorageMemory {

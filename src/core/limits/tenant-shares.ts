@@ -5,8 +5,9 @@ export type Tenant = string | undefined;
 const HEADROOM = 0.25;
 
 /**
- * Tracks how much of a limited resource each tenant holds. One tenant may use the whole limit, and running work cannot
- * be preempted. The others therefore get headroom above the limit, as long as each stays within an equal share of it.
+ * Tracks how much of a limited resource each tenant holds, to share it fairly. One tenant may use the whole limit, and
+ * running work cannot be preempted. The others therefore get headroom above the limit, as long as each stays within an
+ * equal share of it. With a limit of 100 that A has filled, B may still take 25.
  */
 export class TenantShares {
   readonly #held = new Map<Tenant, number>();

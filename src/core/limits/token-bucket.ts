@@ -15,7 +15,10 @@ export class TokenBucket {
   #refilledAt: number;
 
   /** By default, the first refill fills the bucket. */
-  constructor({ tokens = 0, refilledAt = -Infinity }: { tokens?: number; refilledAt?: number } = {}) {
+  constructor({
+    tokens = 0,
+    refilledAt = -Infinity,
+  }: { tokens?: number; refilledAt?: number } = {}) {
     this.#tokens = tokens;
     this.#refilledAt = refilledAt;
   }

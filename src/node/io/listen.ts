@@ -9,7 +9,11 @@ const LOOPBACK = new Map([
   ["::", "::1"],
 ]);
 
-/** @throws KvError `address-in-use`, `option-invalid` when the address is not this machine's. */
+/**
+ * Starts the server, and explains the cause if that fails.
+ *
+ * @throws KvError `address-in-use`; `option-invalid` if the address is not this machine's
+ */
 export async function listen(server: Server, address: Address): Promise<void> {
   const error = await new Promise<Error | undefined>((resolve) => {
     server.once("error", resolve);

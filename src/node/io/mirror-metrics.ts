@@ -2,7 +2,10 @@ import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { METRICS, type MetricName } from "../../ports/metrics.ts";
 import type { SystemTelemetry } from "./telemetry.ts";
 
-/** An unknown value has no series, because 0 would look healthy. */
+/**
+ * The gauges that each mirror has, labelled by its bucket. An unknown value has no series, because 0 would look
+ * healthy.
+ */
 const GAUGES: readonly (readonly [MetricName, (mirror: MirrorStatus) => number | null])[] = [
   ["mirrorLag", ({ lagSeconds }) => lagSeconds],
   ["mirrorProblem", ({ problem }) => Number(problem !== null)],

@@ -3,7 +3,11 @@ import { addressText, type Address } from "../../core/address.ts";
 import type { ProcessView } from "../../ports/node-view.ts";
 import type { StorageSpace } from "../../ports/storage.ts";
 
-/** @param space undefined on a node without a data directory, or if the disk could not be measured */
+/**
+ * The facts about this process and its disk in a node's status report.
+ *
+ * @param space undefined on a node without a data directory, or if the disk could not be measured
+ */
 export function processView(
   listen: Address,
   space: StorageSpace | undefined,

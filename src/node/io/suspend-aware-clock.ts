@@ -1,20 +1,20 @@
 import type { Clock } from "../../ports/clock.ts";
 
 /** A smaller forward jump of the wall clock is treated as an adjustment, not as a suspend. */
-const SET_MS_MAX = 1_000;
+const ADJUSTMENT_MS_MAX = 1_000;
 
 /**
  * A clock whose `now` includes time during which the machine was suspended, estimated from the wall clock. Deadlines
  * therefore expire immediately after a resume, instead of continuing as if no time had passed.
  */
 export function suspendAwareClock(clock: Clock): Clock {
-  let aheadMs = clock.wallMs() - clock.now();
+  let lastOffsetMs = clock.wallMs() - clock.now();
   let suspendedMs = 0;
   const now = (): number => {
     const monotonic = clock.now();
-    const ahead = clock.wallMs() - monotonic;
-    if (ahead - aheadMs > SET_MS_MAX) suspendedMs += ahead - aheadMs;
-    aheadMs = ahead;
+    const offsetMs = clock.wallMs() - monotonic;
+    if (offsetMs - lastOffsetMs > ADJUSTMENT_MS_MAX) suspendedMs += offsetMs - lastOffsetMs;
+    lastOffsetMs = offsetMs;
     return monotonic + suspendedMs;
   };
   return {

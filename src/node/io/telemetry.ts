@@ -7,6 +7,10 @@ import { UNLOGGED, type Metrics, type Telemetry } from "../../ports/telemetry.ts
 import { PlainHistogram } from "./plain-histogram.ts";
 import { RequestCounts } from "./traffic/request-counts.ts";
 
+// The production implementation of the telemetry port: JSON log lines through pino, and Prometheus metrics through
+// prom-client. A member adds the metrics and log lines of its worker processes to its own, so the node has one log and
+// one `/metrics`.
+
 export interface SystemTelemetry extends Telemetry {
   /** The requests since the node started, summed from the request metrics for the traffic log and `kv top`. */
   readonly requests: Pick<RequestCounts, "ofReplica" | "total">;

@@ -11,6 +11,8 @@ import { METRICS } from "../../ports/metrics.ts";
 import { MIRROR_METRIC_NAMES } from "./mirror-metrics.ts";
 import type { SystemTelemetry } from "./telemetry.ts";
 
+// Publishes the sizes of buckets as gauges, and hides them from the users that have no access to the bucket.
+
 /** Limits the cardinality of the label `bucket`. The buckets with the least data share one series. */
 const BUCKETS_MAX = 100;
 /** Not a valid bucket name. */

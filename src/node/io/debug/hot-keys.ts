@@ -30,7 +30,10 @@ interface Measurement {
   readonly segmentsOf: SegmentsOf;
 }
 
-/** Finds the most requested keys and partition keys. It counts only during a measurement, and retains none afterwards. */
+/**
+ * Finds the most requested keys and partition keys for `kv top`. The routes report every request here, but it counts
+ * them only during a measurement, and retains no key afterwards.
+ */
 export class HotKeys {
   readonly #measurements = new Set<Measurement>();
 

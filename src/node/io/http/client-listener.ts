@@ -3,7 +3,10 @@ import type { HotKeyCounts } from "../debug/hot-keys.ts";
 import type { RelayAddress } from "./relay.ts";
 import type { SharedArrival } from "./request/send-times.ts";
 
-/** A member's worker processes, as its client port uses them. */
+/**
+ * A member's worker processes, as its client port uses them. With `--workers`, the member accepts client connections
+ * and hands each to a worker, so that the node uses more than one core. `workers/worker-pool.ts` implements this.
+ */
 export interface Workers {
   /** How many run when none has failed. */
   readonly count: number;
@@ -15,11 +18,11 @@ export interface Workers {
   start(owner: { readonly relay: RelayAddress; readonly onChange: () => void }): void;
   /** @returns false if no worker is available */
   handOver(socket: Socket, arrival: SharedArrival): boolean;
-  /** What the ready workers leave to the member of the byte budget. */
+  /** The member's share of the byte budget: the total, minus the shares of the ready workers. */
   clientBytesLeft(total: number): number;
   /** Brings the member's metrics up to date with the workers'. */
   collectMetrics(): Promise<void>;
-  /** Starts to count. @returns a function that ends the count, and gives each worker's result */
+  /** Starts to count requests per key. @returns a function that ends the count, and gives each worker's result */
   measureHotKeys(): () => Promise<readonly HotKeyCounts[]>;
   /** A fault for tests. */
   killOne(): void;
@@ -43,15 +46,15 @@ export function createClientListener(
   connectionsMax: number,
   { workers, arrival, serve }: ClientListenerModules,
 ): Server {
-  let own = 0;
+  let servedHere = 0;
   const server = createServer({ pauseOnConnect: true, allowHalfOpen: true, noDelay: true });
   return server.on("connection", (socket) => {
-    if (own + workers.connections >= connectionsMax) {
+    if (servedHere + workers.connections >= connectionsMax) {
       socket.destroy();
       server.emit("drop");
     } else if (!workers.handOver(socket, arrival())) {
-      own += 1;
-      serve(socket.once("close", () => (own -= 1)).resume());
+      servedHere += 1;
+      serve(socket.once("close", () => (servedHere -= 1)).resume());
     }
   });
 }

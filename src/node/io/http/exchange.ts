@@ -30,11 +30,17 @@ export const VALUE_SECURITY_HEADERS: readonly string[] = Object.entries({
   "Cross-Origin-Resource-Policy": "same-origin",
 }).flat();
 
-/** One HTTP request and its response. */
+/**
+ * One HTTP request and its response, as the routes see them. It hides which of the two parsers read the request: the
+ * fast path, whose `BufferedRequest` has its whole body, or node:http, whose body is a stream.
+ *
+ * It also does what every response needs: it adds the common headers, counts large bodies against the byte budget,
+ * checks again that the user may see the result of a read, and turns errors into problem documents.
+ */
 export class Exchange {
   readonly request: RequestHead;
   readonly requestId: string;
-  /** The client sent the request later than this. */
+  /** A lower bound on when the client sent the request: see {@link SendTimes}. */
   readonly sentAfter: Instant;
   readonly receivedAt: Instant;
   /** The request's trace context, if it is valid. */
@@ -48,7 +54,10 @@ export class Exchange {
   user: string | undefined;
   /** The security headers for a response with a body. */
   securityHeaders = VALUE_SECURITY_HEADERS;
-  /** For a request with `Quorate-Mirror`: why this site may not serve it now. */
+  /**
+   * Set if the request has `Quorate-Mirror`, with which a client of several sites demands the one that accepts the
+   * writes of a mirror. It returns an error if this site does not accept them now.
+   */
   siteRefusal: (() => KvError | undefined) | undefined;
   /** The request is no longer waiting for earlier requests on its connection. */
   hasBegun = false;
@@ -64,8 +73,9 @@ export class Exchange {
   #bodyBytes = 0;
   #releaseBudget: (() => void) | undefined;
   #waitedMs = 0;
-  #refused = false;
-  #closes: boolean;
+  /** {@link refuse} has responded, so the handler's own response must be dropped. */
+  #isRefused = false;
+  #closesConnection: boolean;
   #needsBudget = true;
   /** The request has no body, or the body has been read completely. */
   #bodyTaken: boolean;
@@ -93,7 +103,7 @@ export class Exchange {
     this.#bodyTaken = this.#incoming === undefined;
     // After a request that offers an upgrade, node:http drops the bytes that arrived with it and reports no parse error
     // in the next request. The client would wait for a response that never comes.
-    this.#closes = this.#incoming?.headers.upgrade !== undefined;
+    this.#closesConnection = this.#incoming?.headers.upgrade !== undefined;
     this.requestId = opts.requestId;
     this.traceparent = traceparentOf(request);
     this.#response = opts.response;
@@ -168,7 +178,7 @@ export class Exchange {
     return socket.readableEnded || socket.destroyed;
   }
 
-  /** As in `RequestArrival`. */
+  /** The request may be stale: it may have waited while this process was paused, or its client has given up. */
   get showsDelay(): boolean {
     return this.#isAfterPause || this.hasClientClosed;
   }
@@ -182,7 +192,7 @@ export class Exchange {
    */
   requestBody(): void {
     const { headers, httpVersion } = this.request;
-    if (headers.expect !== undefined && httpVersion !== "1.0") this.#ofNodeHttp.writeContinue();
+    if (headers.expect !== undefined && httpVersion !== "1.0") this.#serverResponse.writeContinue();
   }
 
   /**
@@ -275,7 +285,7 @@ export class Exchange {
 
   /** Closes the connection after this response, for example because the input after this request is invalid. */
   closeAfterwards(): void {
-    this.#closes = true;
+    this.#closesConnection = true;
   }
 
   /**
@@ -284,8 +294,9 @@ export class Exchange {
    */
   respond(status: number, headers: string[], body?: Uint8Array | string): void {
     // The request was already rejected as malformed or too slow, without the handler's knowledge.
-    if (this.#refused) return;
-    // Any read may have waited. A write has taken effect by now, so its client must get the result.
+    if (this.#isRefused) return;
+    // The user or the site may have lost its rights while a read waited. A write is not checked again: it has taken
+    // effect by now, so its client must get the result.
     if (status < 400 && this.#isRead) {
       this.access.recheck();
       this.checkSite();
@@ -301,18 +312,18 @@ export class Exchange {
   /** Sends the member's response to a relayed request. Only a request that node:http has parsed can get a stream. */
   respondRelayed(status: number, headers: string[], body: Uint8Array | IncomingMessage): void {
     const isStream = body instanceof IncomingMessage;
-    if (this.#refused) return isStream ? void body.destroy() : undefined;
+    if (this.#isRefused) return isStream ? void body.destroy() : undefined;
     if (!isStream && body.length > UNCOUNTED_BYTES_MAX && this.#isRead) this.checkCapacity();
-    if (!this.#isRequestComplete) this.#closes = true;
+    if (!this.#isRequestComplete) this.#closesConnection = true;
     this.#incoming?.unpipe().resume();
     if (!this.#isRequestComplete) this.#discardBody();
     this.#sendTimes.responding(this.request.socket);
-    if (this.#closes || this.#lastOnConnection()) headers.push("Connection", "close");
+    if (this.#closesConnection || this.#lastOnConnection()) headers.push("Connection", "close");
     this.#response.writeHead(status, headers);
     if (!isStream) return this.#end(body);
-    if (!body.complete) this.#ofNodeHttp.flushHeaders();
+    if (!body.complete) this.#serverResponse.flushHeaders();
     // After a failure on either side, both are destroyed.
-    pipeline(body, this.#ofNodeHttp, () => {});
+    pipeline(body, this.#serverResponse, () => {});
   }
 
   /**
@@ -320,11 +331,11 @@ export class Exchange {
    * @param headers as for {@link respond}
    */
   openStream(headers: string[]): ResponseStream {
-    if (!this.#refused) {
+    if (!this.#isRefused) {
       this.#writeHead(200, [...headers, ...VALUE_SECURITY_HEADERS]);
-      this.#ofNodeHttp.flushHeaders();
+      this.#serverResponse.flushHeaders();
     }
-    this.#stream = new ResponseStream(this.#ofNodeHttp, {
+    this.#stream = new ResponseStream(this.#serverResponse, {
       socket: this.request.socket,
       clientBytes: this.#clientBytes,
       user: this.user,
@@ -333,7 +344,7 @@ export class Exchange {
     return this.#stream;
   }
 
-  get #ofNodeHttp(): ServerResponse {
+  get #serverResponse(): ServerResponse {
     if (this.#response instanceof ServerResponse) return this.#response;
     throw new Error("a buffered request cannot have a streamed response");
   }
@@ -350,7 +361,7 @@ export class Exchange {
   }
 
   /** The request is a retried write, so an earlier attempt may have been applied even if this one fails. */
-  get #isRepeated(): boolean {
+  get #isRetriedWrite(): boolean {
     return !this.#isRead && Number(this.request.headers["kv-attempt"]) >= 2;
   }
 
@@ -360,7 +371,7 @@ export class Exchange {
     // node:http's cached date can be slightly old, and Last-Modified must not be later than Date.
     headers.push("Date", this.#dates.now());
     if (this.traceparent !== undefined) headers.push("traceparent", this.traceparent);
-    if (this.#closes || this.#lastOnConnection()) headers.push("Connection", "close");
+    if (this.#closesConnection || this.#lastOnConnection()) headers.push("Connection", "close");
     if (this.#corsHeaders.length > 0) headers.push(...this.#corsHeaders);
     if (body !== undefined) {
       headers.push(...this.securityHeaders);
@@ -397,15 +408,15 @@ export class Exchange {
 
   /** Sends an error on behalf of the handler, which is still waiting for the rest of the request. */
   refuse(error: KvError): void {
-    this.#problem(error);
-    this.#refused = true;
+    this.#respondWithProblem(error);
+    this.#isRefused = true;
     // The handler may never finish, because node:http emits no more request events after the response.
     this.releaseBody();
   }
 
   /** Sends an error response. Anything but a KvError is a bug: it is logged in full, and the client gets `internal`. */
   fail(error: unknown, { log, metrics }: Telemetry): void {
-    if (this.#refused) return;
+    if (this.#isRefused) return;
     const known =
       error instanceof KvError
         ? error
@@ -416,29 +427,29 @@ export class Exchange {
       log.error({ err: error, requestId, traceparent, ...traceFields(span, traceparent) }, "bug");
     }
     if (this.#response.headersSent) this.#response.destroy();
-    else if (this.#isRequestComplete) this.#problem(known);
+    else if (this.#isRequestComplete) this.#respondWithProblem(known);
     else {
       // Wait one event loop turn, so that a body that arrived with the headers is parsed and the connection can stay
       // open.
       setImmediate(() => {
-        if (!this.#refused) this.#problem(known);
+        if (!this.#isRefused) this.#respondWithProblem(known);
       });
     }
   }
 
-  #problem(raised: KvError): void {
+  #respondWithProblem(raised: KvError): void {
     this.respondOverBudget();
-    // That a key has no value is the result of a read too.
+    // A 404 is the result of a read too, so it needs the same check of the site as a value.
     const cause =
       (raised.code === "key-not-found" && this.#isRead && this.siteRefusal?.()) || raised;
-    const error = this.#isRepeated ? inDoubt(cause) : cause;
+    const error = this.#isRetriedWrite ? inDoubt(cause) : cause;
     this.#errorCode = error.code;
     const headers = [...problemHeaders(error), "Content-Type", PROBLEM_TYPE];
     const body = problemBody(error, this.requestId);
     // The rest of this request is discarded, so the connection cannot be reused.
-    if (!this.#isRequestComplete) this.#closes = true;
-    // After a failover, the address may lead a new connection to the other site.
-    if (error.code === "bucket-read-only") this.#closes = true;
+    if (!this.#isRequestComplete) this.#closesConnection = true;
+    // After a mirror's failover, DNS or a load balancer may send a new connection to the site that accepts writes.
+    if (error.code === "bucket-read-only") this.#closesConnection = true;
     this.respond(error.status, headers, body);
   }
 

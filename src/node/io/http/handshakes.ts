@@ -3,8 +3,9 @@ import { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 
 /**
- * Connections whose TLS handshake is not finished yet. node:tls does not show which of these sockets
- * became which TLS socket, so they are matched by the client's address.
+ * The client connections whose TLS handshake has not finished. `HttpApi` needs their raw sockets to close them in a
+ * drain, and to tell a client that it sent plain HTTP to the TLS port. node:tls does not show which raw socket became
+ * which TLS socket, so they are matched by the client's address.
  */
 export class Handshakes {
   readonly #sockets = new Map<string, Socket>();

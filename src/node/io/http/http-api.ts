@@ -7,12 +7,9 @@ import type { Config } from "../../../core/config/config.ts";
 import { KvError } from "../../../core/errors.ts";
 import { MIRROR_HEADER, mirrorRefusal } from "../../../core/mirror/site-report.ts";
 import { CLUSTER_HEADER } from "../../../core/node-routes.ts";
-import type { DevNodes } from "../../../ports/dev-nodes.ts";
 import type { NodeView } from "../../../ports/node-view.ts";
-import type { Operations } from "../../../ports/operations.ts";
 import { certificateRejection, type Certificates } from "../certificates.ts";
 import { listen } from "../listen.ts";
-import type { SystemTelemetry } from "../telemetry.ts";
 import { AuditLog } from "./access/audit-log.ts";
 import { UserAccess } from "./access/request-access.ts";
 import { ClientBytes } from "./request/client-bytes.ts";
@@ -27,7 +24,8 @@ import { HttpDates } from "./response/http-dates.ts";
 import type { KnownUsers } from "./access/known-users.ts";
 import { OriginGuard } from "./access/origin-guard.ts";
 import { requestIdOf } from "./request/parameters.ts";
-import { routeOf, ROUTES, type Route, type RouteModules } from "./routes/routes.ts";
+import type { Route, RouteModules } from "./routes/route.ts";
+import { routeOf, ROUTES } from "./routes/routes.ts";
 import { checkBody, checkHost, hasBody } from "./request/request-head.ts";
 import { originForm } from "./request/target.ts";
 import { ParseErrors } from "./parse-errors.ts";
@@ -64,18 +62,9 @@ export interface HttpApiOptions extends Pick<
   readonly requestTimeoutMaxMs: number;
 }
 
-interface HttpApiModules {
-  readonly operations: Operations;
+interface HttpApiModules extends Omit<RouteModules, "dates" | "requestTimeoutMaxMs"> {
   /** The clock of `operations`. */
   readonly clock: Clock;
-  readonly change: RouteModules["change"];
-  readonly mirrors: RouteModules["mirrors"];
-  readonly dev: DevNodes;
-  readonly diagnostics: RouteModules["diagnostics"];
-  readonly view: NodeView;
-  readonly telemetry: SystemTelemetry;
-  readonly traffic: RouteModules["traffic"];
-  readonly process: RouteModules["process"];
   /** Undefined if the node has no console. */
   readonly console?: Pick<Console, "routeOf"> | undefined;
   /** Undefined: HTTP without TLS. */
@@ -84,8 +73,6 @@ interface HttpApiModules {
   readonly users?: Pick<KnownUsers, "isCurrent" | "userOf"> | undefined;
   /** The caller listens on the address, and passes each connection to `adopt`. */
   readonly isAdopting?: boolean;
-  /** Set on a member that has workers. */
-  readonly workers?: Workers | undefined;
   /** Set in a worker, which gets its connections from its member, and relays some requests to it. */
   readonly member?:
     | { readonly relay: RelayAddress; readonly canCoordinate: () => boolean }
@@ -529,7 +516,9 @@ export class HttpApi {
       return false;
     }
     this.#queuedResponses.set(socket, waiting);
-    response.once("finish", () => this.#queuedResponses.set(socket, (this.#queuedResponses.get(socket) ?? 1) - 1));
+    response.once("finish", () =>
+      this.#queuedResponses.set(socket, (this.#queuedResponses.get(socket) ?? 1) - 1),
+    );
     return true;
   }
 

@@ -6,6 +6,7 @@ import { PROBLEM_TYPE, problemBody } from "./response/problem.ts";
 
 interface Connection {
   readonly socket: Socket;
+  /** The latest valid request. It and earlier ones may still be waiting for their responses. */
   readonly newest: Exchange | undefined;
   readonly requestId: string;
 }
@@ -22,10 +23,7 @@ export class ParseErrors {
     this.#headerBytesMax = headerBytesMax;
   }
 
-  /**
-   * @param newest the latest valid request; it and earlier ones may still be waiting for their responses
-   * @returns the error that was sent to the client, if any
-   */
+  /** @returns the error that was sent to the client, if any */
   refuse(error: Error, { socket, newest, requestId }: Connection): KvError | undefined {
     // The connection was already rejected, so further input is ignored.
     if (this.#refused.has(socket)) return undefined;
@@ -48,7 +46,7 @@ export class ParseErrors {
       return undefined;
     }
     if (newest?.response === "awaits-body") newest.refuse(problem);
-    else end(socket, problem, requestId);
+    else sendProblemAndClose(socket, problem, requestId);
     return problem;
   }
 
@@ -70,7 +68,8 @@ export class ParseErrors {
   }
 }
 
-function end(socket: Socket, problem: KvError, requestId: string): void {
+/** Writes to the socket itself, because there is no request to respond to. */
+function sendProblemAndClose(socket: Socket, problem: KvError, requestId: string): void {
   const body = problemBody(problem, requestId);
   const headers = Object.entries({
     Date: new Date().toUTCString(),

@@ -13,9 +13,10 @@ interface BodyLimits {
 }
 
 /**
- * The whole body, at most `bytesMax`.
- * @throws KvError `value-too-large`, or the error of `tooLarge`, as soon as the body is certain to
- * be too large; `overloaded`. The rest of the body is not read then.
+ * Reads a request's whole body, at most `bytesMax`. A large body first waits for the byte budget (`ClientBytes`).
+ *
+ * @throws KvError `value-too-large`, or the error of `tooLarge`, as soon as the body is certain to be too large;
+ * `overloaded`. The rest of the body is not read then.
  */
 export async function readBody(exchange: Exchange, limits: BodyLimits): Promise<Uint8Array> {
   const { bytesMax } = limits;
@@ -37,11 +38,12 @@ export async function readBody(exchange: Exchange, limits: BodyLimits): Promise<
   // The request was rejected while its body was arriving. Later chunks were discarded, so the body is incomplete.
   if (exchange.response === "sent")
     throw new KvError("request-timeout", "the request was rejected while its body was arriving");
-  // The client decides how long its body takes to arrive.
+  // A client can send its body slowly, and the user may have lost access in the meantime.
   exchange.access.recheck();
   return body;
 }
 
+/** Reads a body that has not arrived completely yet from its stream. */
 function collect(
   exchange: Exchange,
   {

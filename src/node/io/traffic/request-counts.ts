@@ -9,16 +9,22 @@ type Series = () => ArrayLike<number>;
 
 const READS: ReadonlySet<string> = new Set(["read", "list"]);
 const WRITES: ReadonlySet<string> = new Set(["write", "delete", "transaction"]);
-/** The round `mint` is in neither set, because it includes the response times of other replicas. */
+/**
+ * The values of the label `round`. `mint`, a forwarded write, is in neither set, because its time includes that of
+ * other replicas.
+ */
 const REPLICA_READS: ReadonlySet<string> = new Set(["read", "learn", "list"]);
 const REPLICA_WRITES: ReadonlySet<string> = new Set(["write", "write-back", "promise", "accept"]);
 
-/** Sums the existing request metrics, so that it adds no cost per request. */
+/**
+ * Latency histograms of reads and writes, and the number of failures, for the console and `kv top`. They are sums over
+ * the series of the Prometheus request metrics, computed on demand, so they add no cost per request.
+ */
 export class RequestCounts {
   readonly #clients = new Sum();
   readonly #replicas = new Map<string, Sum>();
 
-  /** To be called for every new combination of labels of every metric. */
+  /** Registers a new series of any metric. Those that do not count requests are ignored. */
   add(metric: string, labels: readonly string[], series: Series): void {
     if (metric === "requests" || metric === "requestDuration") {
       const [op = "", , result = ""] = labels;

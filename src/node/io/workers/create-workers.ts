@@ -27,7 +27,12 @@ interface WorkersModules {
   readonly member: () => Member;
 }
 
-/** @returns undefined if the node has no workers */
+/**
+ * Decides how many worker processes a member gets for `--workers`, and derives their options from the member's. A
+ * worker is a coordinator-only node in a child process (docs/design/018-workers.md).
+ *
+ * @returns undefined if the node has no workers
+ */
 export function createWorkers(config: Config, modules: WorkersModules): WorkerPool | undefined {
   const { appliedFiles, mainFile, member, secret, telemetry } = modules;
   const count = config.workers === "auto" ? autoCount(config, telemetry) : config.workers;
@@ -54,6 +59,7 @@ function autoCount(config: Config, { log }: SystemTelemetry): number {
   return workers;
 }
 
+/** Why no worker may run now; undefined if they may. */
 function obstacleOf({ clusterConfig, memberStatus }: Member): string | undefined {
   if (!memberStatus.isMember) return "it is not a member";
   const { since } = FEATURES.workers;
@@ -65,13 +71,14 @@ function obstacleOf({ clusterConfig, memberStatus }: Member): string | undefined
 function workerConfig(config: Config, count: number, { accepted }: ClusterSecret): Config {
   const shareOf = (total: number): number => Math.max(1, Math.floor(total / count));
   // With TLS, the member's certificate names only the address in the list.
-  const own = config.tlsCert === undefined ? reachableAddress(config.peerListen) : undefined;
+  const localAddress =
+    config.tlsCert === undefined ? reachableAddress(config.peerListen) : undefined;
   return {
     ...config,
     role: "coordinator",
     console: "off",
     peers: config.peers.map((peer) =>
-      peer.id === config.id ? { ...peer, address: own ?? peer.address } : peer,
+      peer.id === config.id ? { ...peer, address: localAddress ?? peer.address } : peer,
     ),
     clientBytesMax: shareOf(config.clientBytesMax / 2),
     // The member's share is no larger, because a worker needs room for whole batches.

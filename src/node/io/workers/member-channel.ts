@@ -21,7 +21,10 @@ interface WorkerParts {
   readonly onStopAnnounced: () => void;
 }
 
-/** A worker's end of the IPC channel to its member. */
+/**
+ * A worker process's end of the IPC channel to the member that started it. The worker gets its options and its client
+ * connections over it, and sends back its log lines and metrics. `WorkerProcess` is the other end.
+ */
 export class MemberChannel {
   readonly start: WorkerStart;
   readonly #measurements = new Map<number, () => HotKeyCounts>();
@@ -49,7 +52,10 @@ export class MemberChannel {
     throw new KvError("option-invalid", detail);
   }
 
-  /** The member writes the lines, so that they cannot interleave. It reports changes of state itself. */
+  /**
+   * Sends a log line to the member, which writes all lines so that they cannot interleave. Info lines that concern no
+   * request are dropped, because the member logs the same changes of state itself.
+   */
   log(line: string): void {
     const isRoutine = line.startsWith('{"level":"info"') && !line.includes('"requestId":');
     if (isRoutine && this.start.config.logLevel !== "debug") return;

@@ -6,22 +6,24 @@ import type { Resources } from "../../../core/config/workers.ts";
 const CGROUPS = "/sys/fs/cgroup";
 
 /**
- * The machine's cores and memory, reduced to this process's CPU affinity and to the limits of its cgroups (v1 or v2).
+ * The cores and memory that `--workers auto` may use: the machine's, reduced to this process's CPU affinity and to the
+ * limits of its cgroups (v1 or v2).
+ *
  * @param read returns the text of a file, or "" if there is none
  */
 export function resourcesOfProcess(
   machine: Resources = { cores: availableParallelism(), memoryBytes: totalmem() },
   read: (file: string) => string = textOf,
 ): Resources {
-  const own = read("/proc/self/cgroup");
-  const cores = foldersOf("cpu", own).map((folder) => {
+  const membership = read("/proc/self/cgroup");
+  const cores = foldersOf("cpu", membership).map((folder) => {
     const version1 = (): readonly string[] =>
       ["cpu.cfs_quota_us", "cpu.cfs_period_us"].map((name) => read(join(folder, name)));
     const version2 = read(join(folder, "cpu.max"));
     const [quota, period] = version2 === "" ? version1() : version2.split(" ");
     return Number(quota) / Number(period);
   });
-  const bytes = foldersOf("memory", own).flatMap((folder) =>
+  const bytes = foldersOf("memory", membership).flatMap((folder) =>
     ["memory.max", "memory.high", "memory.limit_in_bytes"].map((name) =>
       Number(read(join(folder, name))),
     ),
@@ -35,11 +37,13 @@ export function resourcesOfProcess(
 }
 
 /** The process's cgroup and its ancestors. Any of them may have a limit, and a container may see only the root. */
-function foldersOf(controller: string, own: string): readonly string[] {
-  const version1 = new RegExp(`^\\d+:(?:\\w+,)*${controller}(?:,\\w+)*:(/.*)$`, "m").exec(own)?.[1];
+function foldersOf(controller: string, membership: string): readonly string[] {
+  const version1 = new RegExp(`^\\d+:(?:\\w+,)*${controller}(?:,\\w+)*:(/.*)$`, "m").exec(
+    membership,
+  )?.[1];
   const root = version1 === undefined ? CGROUPS : join(CGROUPS, controller);
   const folders = [root];
-  for (let path = version1 ?? /^0::(\/.*)$/m.exec(own)?.[1] ?? "/"; path !== "/";) {
+  for (let path = version1 ?? /^0::(\/.*)$/m.exec(membership)?.[1] ?? "/"; path !== "/";) {
     folders.push(join(root, path));
     path = dirname(path);
   }

@@ -34,7 +34,10 @@ interface WorkerPoolModules {
   readonly telemetry: SystemTelemetry;
   /** Why no worker may run now; undefined if they may. */
   readonly obstacle: () => string | undefined;
-  /** Tells all members that this worker's process no longer exists. Never rejects. */
+  /**
+   * Reports to all members that this worker's process no longer exists, so that changes of the cluster configuration
+   * need not wait for its configuration lease to expire. Never rejects.
+   */
   readonly release: (worker: NodeId) => Promise<void>;
 }
 
@@ -48,7 +51,11 @@ interface Slot {
   failures: number;
 }
 
-/** Keeps a member's workers running, and spreads client connections over them. See docs/design/018-workers.md. */
+/**
+ * Supervises a member's worker processes, and spreads client connections over them (docs/design/018-workers.md). Once a
+ * second it kills the workers that hang, collects metrics, and starts a worker in each empty slot whose backoff has
+ * passed.
+ */
 export class WorkerPool implements Workers {
   readonly #options: WorkerPoolOptions;
   readonly #modules: WorkerPoolModules;
@@ -59,7 +66,7 @@ export class WorkerPool implements Workers {
   #timer: NodeJS.Timeout | undefined;
   #obstacle: string | undefined;
   #isStopping = false;
-  #turn = 0;
+  #roundRobin = 0;
   #measurements = 0;
 
   constructor(options: WorkerPoolOptions, modules: WorkerPoolModules) {
@@ -126,8 +133,8 @@ export class WorkerPool implements Workers {
   }
 
   /**
-   * What the ready workers leave to the member of `--operations-max`. Before the start all count as ready, so that the
-   * member's batch budget, which is fixed then, fits its smallest share.
+   * The member's share of `--operations-max`: the total, minus the shares of the ready workers. Before the start all
+   * workers count as ready, because the member sizes its batch budget then, and that must fit its smallest share.
    */
   operationsLeft(total: number): number {
     let left = total;
@@ -143,8 +150,8 @@ export class WorkerPool implements Workers {
     const available = this.#available;
     const fewest = Math.min(...available.map(({ connections }) => connections));
     const candidates = available.filter(({ connections }) => connections === fewest);
-    this.#turn += 1;
-    const worker = candidates[this.#turn % candidates.length];
+    this.#roundRobin += 1;
+    const worker = candidates[this.#roundRobin % candidates.length];
     worker?.handOver(socket, arrival);
     return worker !== undefined;
   }
@@ -168,8 +175,8 @@ export class WorkerPool implements Workers {
 
   killOne(): void {
     const ready = this.#ready;
-    this.#turn += 1;
-    ready[this.#turn % ready.length]?.kill();
+    this.#roundRobin += 1;
+    ready[this.#roundRobin % ready.length]?.kill();
   }
 
   /** From now on, each response asks its client to close the connection. */
@@ -201,7 +208,7 @@ export class WorkerPool implements Workers {
 
   #tick(): void {
     const { release, telemetry } = this.#modules;
-    // Again, because a member may have read the last heartbeat of a worker after the first release.
+    // Each lease is released a second time, because a member may have read the worker's last heartbeat after the first.
     for (const id of this.#ended.splice(0)) void release(id);
     for (const worker of this.#running) {
       worker.silentTicks += 1;

@@ -39,7 +39,7 @@ export class WorkerProcess {
   /** It has received SIGTERM. */
   isTerminated = false;
   connections = 0;
-  /** The supervisor counts them, and any response resets them. */
+  /** The seconds since its last response, as `WorkerPool` counts them. */
   silentTicks = 0;
   readonly #child: ChildProcess;
   readonly #modules: WorkerProcessModules;
@@ -142,7 +142,10 @@ export class WorkerProcess {
     }
   }
 
-  /** An earlier call is left over if its socket was lost, because the worker had no file descriptor for it. */
+  /**
+   * Resolves the call `last`, and all earlier ones that got no response. A hand-over gets none if the worker had no
+   * file descriptor for the socket.
+   */
   #resolveUpTo(last: number, response: WorkerResponse): void {
     for (const [call, { hasSocket, resolve }] of this.#calls) {
       if (call > last) return;

@@ -21,7 +21,11 @@ export interface AuditedRequest {
 
 type WriteLine = (suppressed: number) => void;
 
-/** Logs operators' requests and denials. docs/operate/security.md describes the lines. */
+/**
+ * Logs operators' requests and all denials; docs/operate/security.md describes the lines. An operator's change is
+ * always logged. Other lines are rate-limited per kind, such as one user's denials on one route, and the omitted ones
+ * are counted in a later line.
+ */
 export class AuditLog {
   readonly #log: Logger;
   readonly #limiters = new Map<string, LogRateLimiter>();

@@ -18,7 +18,7 @@ export class Cors {
     this.#origins = new Set(corsOrigins);
   }
 
-  names({ headers }: RequestHead): boolean {
+  isListedOrigin({ headers }: RequestHead): boolean {
     return headers.origin !== undefined && this.#origins.has(headers.origin);
   }
 
@@ -29,7 +29,7 @@ export class Cors {
   headersFor(request: RequestHead): readonly string[] {
     if (this.#origins.size === 0) return [];
     // Vary is needed even without an Origin, so that a cache does not reuse this response for a cross-origin request.
-    if (!this.names(request)) return ["Vary", "Origin"];
+    if (!this.isListedOrigin(request)) return ["Vary", "Origin"];
     return Object.entries({
       Vary: "Origin",
       "Access-Control-Allow-Origin": String(request.headers.origin),
@@ -42,7 +42,7 @@ export class Cors {
   preflight(request: RequestHead, methods: readonly string[]): string[] | undefined {
     const { method, headers } = request;
     const isPreflight = headers["access-control-request-method"] !== undefined;
-    if (method !== "OPTIONS" || !isPreflight || !this.names(request)) return undefined;
+    if (method !== "OPTIONS" || !isPreflight || !this.isListedOrigin(request)) return undefined;
     const allowed = ["Access-Control-Allow-Methods", methods.join(", ")];
     allowed.push("Access-Control-Max-Age", String(PREFLIGHT_SECONDS));
     const requested = headers["access-control-request-headers"];

@@ -28,12 +28,12 @@ const BEARER = /^bearer +([\w.~+/-]+=*)$/i;
 /** Authenticates requests against the users file, which is reloaded while the node runs. */
 export class KnownUsers {
   readonly #watched: WatchedFiles<string>;
-  readonly #certified = new WeakMap<Socket, string>();
+  readonly #certificateNames = new WeakMap<Socket, string>();
   readonly #secret: ClusterSecret;
   readonly #log: Logger;
   #byName: Users = new Map();
   /** One fingerprint of the users per accepted secret. */
-  #marks: readonly string[] = [];
+  #fingerprints: readonly string[] = [];
   #byToken: ReadonlyMap<string, User> = new Map();
 
   private constructor(file: string, text: string, modules: KnownUsersModules) {
@@ -70,9 +70,11 @@ export class KnownUsers {
     }
   }
 
-  /** A fingerprint that is equal on nodes with the same users. */
+  /**
+   * A fingerprint that is equal on nodes with the same users, so that operators can find a node with an outdated file.
+   */
   get mark(): string | undefined {
-    return this.#marks[this.#secret.signer];
+    return this.#fingerprints[this.#secret.signer];
   }
 
   watch(): void {
@@ -120,10 +122,10 @@ export class KnownUsers {
 
   /** The common name in the connection's certificate, or empty. Cached, because it cannot change on a connection. */
   #nameOf(socket: Socket): string {
-    let name = this.#certified.get(socket);
+    let name = this.#certificateNames.get(socket);
     if (name === undefined) {
       name = certificateNameOf(socket) ?? "";
-      this.#certified.set(socket, name);
+      this.#certificateNames.set(socket, name);
     }
     return name;
   }
@@ -138,7 +140,7 @@ export class KnownUsers {
 
   #apply(text: string): void {
     this.#byName = parseUsers(text);
-    this.#marks = this.#secret.textsOr("").map((secret) => markOf(this.#byName, secret));
+    this.#fingerprints = this.#secret.textsOr("").map((secret) => markOf(this.#byName, secret));
     this.#byToken = new Map(
       [...this.#byName.values()].flatMap((user) =>
         user.tokenSha256 === undefined ? [] : [[user.tokenSha256, user]],

@@ -35,7 +35,7 @@ export class OriginGuard {
     const { origin, "sec-fetch-site": site } = headers;
     if (origin === undefined && site === undefined && !looksLikeBrowser(headers)) return;
     const { cors, isOpen } = this.#modules;
-    if (cors.names(request)) return;
+    if (cors.isListedOrigin(request)) return;
     const isProxied = cameThroughProxy(request);
     // A browser sends a cross-origin POST without a preflight. PUT and DELETE need one, which a proxy may have allowed.
     if (method === "POST" || (isWrite(method) && !isProxied)) checkOrigin(request);

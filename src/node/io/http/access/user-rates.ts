@@ -10,6 +10,7 @@ import type { Telemetry } from "../../../../ports/telemetry.ts";
  */
 const LEASE_PRIORITIES = ["renewal", "release-or-ttl", "conditional-delete"] as const;
 
+/** Which of a user's two token buckets a request draws from, and with which priority. */
 export type Allowance = "general" | (typeof LEASE_PRIORITIES)[number];
 
 interface UserState {
@@ -18,7 +19,7 @@ interface UserState {
   readonly lines: LogRateLimiter;
 }
 
-/** Enforces the users' rate limits on this node. */
+/** Enforces `requestsPerSecond` of the users file on this node. */
 export class UserRates {
   readonly #telemetry: Telemetry;
   /** A changed users file has new objects, so its limits apply at once and removed users leave nothing behind. */

@@ -5,10 +5,10 @@ import { dirname, extname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { Logger } from "../../../../ports/telemetry.ts";
 import { codingFor, compressed, type Coding } from "../response/content-coding.ts";
-import { readerHas } from "../request/conditions.ts";
+import { clientHasVersion } from "../request/conditions.ts";
 import { splitTarget } from "../request/target.ts";
 import type { Exchange } from "../exchange.ts";
-import type { Route } from "../routes/routes.ts";
+import type { Route } from "../routes/route.ts";
 
 const TYPES: ReadonlyMap<string, string> = new Map([
   [".css", "text/css; charset=utf-8"],
@@ -96,7 +96,7 @@ async function respondWithFile(exchange: Exchange, file: ConsoleFile): Promise<v
     "Cache-Control": file.isImmutable ? "public, max-age=31536000, immutable" : "no-cache",
     Vary: "Accept-Encoding",
   }).flat();
-  if (readerHas(request, file.etag)) return exchange.respond(304, headers);
+  if (clientHasVersion(request, file.etag)) return exchange.respond(304, headers);
   const coding = codingFor(request);
   const body = coding === undefined ? file.content : await file.coded(coding);
   headers.push("Content-Type", file.type);

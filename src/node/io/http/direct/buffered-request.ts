@@ -5,6 +5,9 @@ import { UNCOUNTED_BYTES_MAX } from "../request/client-bytes.ts";
 import type { RequestHead } from "../request/request-head.ts";
 import { WRITE_METHODS } from "../../../../core/key-operations.ts";
 
+// The parser of the fast path (`direct-connection.ts`). It accepts only a strict subset of HTTP/1.1 that every server
+// reads in the same way, and leaves everything else to node:http.
+
 /** A header block in the strict syntax that all HTTP servers parse identically. */
 const PLAIN = /^(?:[A-Za-z0-9-]+: [\x21-\x7e](?:[\x20-\x7e]*[\x21-\x7e])?\r\n)+\r\n$/;
 /** Headers that affect message framing or connection handling, and are therefore left to node:http. */
@@ -32,7 +35,7 @@ const EMPTY_LINE = "\r\n\r\n";
 interface Parts {
   readonly method: string;
   readonly url: string;
-  readonly known: KnownHeaders;
+  readonly parsed: ParsedHeaders;
   /** The complete body. */
   readonly body: Uint8Array;
 }
@@ -42,16 +45,16 @@ export class BufferedRequest implements RequestHead {
   readonly httpVersion = "1.1";
   readonly method: string;
   url: string;
-  readonly headers: KnownHeaders["headers"];
+  readonly headers: ParsedHeaders["headers"];
   readonly rawHeaders: string[];
   readonly socket: Socket;
   #body: Uint8Array;
 
-  constructor(socket: Socket, { method, url, known, body }: Parts) {
+  constructor(socket: Socket, { method, url, parsed, body }: Parts) {
     this.method = method;
     this.url = url;
-    this.headers = known.headers;
-    this.rawHeaders = known.rawHeaders;
+    this.headers = parsed.headers;
+    this.rawHeaders = parsed.rawHeaders;
     this.socket = socket;
     this.#body = body;
   }
@@ -68,17 +71,17 @@ export class BufferedRequest implements RequestHead {
 export class RequestReader {
   readonly #socket: Socket;
   #headerText = "";
-  #known: KnownHeaders | undefined;
+  #parsed: ParsedHeaders | undefined;
 
   constructor(socket: Socket) {
     this.#socket = socket;
   }
 
   /**
-   * @returns `begun` if only the rest of a short body is missing; undefined unless the bytes are exactly one
+   * @returns `incomplete` if only the rest of a short body is missing; undefined unless the bytes are exactly one
    * unambiguous request
    */
-  read(bytes: Uint8Array): BufferedRequest | "begun" | undefined {
+  read(bytes: Uint8Array): BufferedRequest | "incomplete" | undefined {
     const text = latin1Text(
       bytes.length > HEAD_LENGTH_MAX ? bytes.subarray(0, HEAD_LENGTH_MAX) : bytes,
     );
@@ -87,33 +90,33 @@ export class RequestReader {
     if (lineEnd < 0 || headersEnd < EMPTY_LINE.length) return undefined;
     const [, method, url] = REQUEST_LINE.exec(text.slice(0, lineEnd)) ?? [];
     if (method === undefined || url === undefined) return undefined;
-    const known = this.#headersOf(text.slice(lineEnd + 2, headersEnd));
-    if (known === undefined) return undefined;
+    const parsed = this.#headersOf(text.slice(lineEnd + 2, headersEnd));
+    if (parsed === undefined) return undefined;
     // Left to node:http: a large body, one of unknown length, and one that is missing or unexpected.
     const hasBody = method === "PUT" || (method === "POST" && !url.startsWith("/v1/kv"));
-    if (known.bodyBytes > 0 !== hasBody || known.bodyBytes > UNCOUNTED_BYTES_MAX) {
+    if (parsed.bodyBytes > 0 !== hasBody || parsed.bodyBytes > UNCOUNTED_BYTES_MAX) {
       return undefined;
     }
-    const missing = known.bodyBytes - (bytes.length - headersEnd);
-    if (missing !== 0) return missing > 0 ? "begun" : undefined;
+    const missing = parsed.bodyBytes - (bytes.length - headersEnd);
+    if (missing !== 0) return missing > 0 ? "incomplete" : undefined;
     return new BufferedRequest(this.#socket, {
       method,
       url,
-      known,
+      parsed,
       body: bytes.subarray(headersEnd),
     });
   }
 
-  #headersOf(text: string): KnownHeaders | undefined {
-    if (text === this.#headerText) return this.#known;
+  #headersOf(text: string): ParsedHeaders | undefined {
+    if (text === this.#headerText) return this.#parsed;
     this.#headerText = text;
-    this.#known = knownHeaders(text);
-    return this.#known;
+    this.#parsed = parseHeaders(text);
+    return this.#parsed;
   }
 }
 
 /** Request headers in the form that node:http provides. */
-interface KnownHeaders {
+interface ParsedHeaders {
   readonly headers: IncomingHttpHeaders;
   /** Names as they were sent, each followed by its value. */
   readonly rawHeaders: string[];
@@ -125,7 +128,7 @@ interface KnownHeaders {
  * @param text from the first header up to and including the empty line
  * @returns undefined if node:http must handle the request
  */
-function knownHeaders(text: string): KnownHeaders | undefined {
+function parseHeaders(text: string): ParsedHeaders | undefined {
   if (!PLAIN.test(text)) return undefined;
   const headers: Record<string, string> = {};
   const rawHeaders: string[] = [];

@@ -11,7 +11,10 @@ interface ResponseModules {
   readonly onSent: (isLast: boolean) => void;
 }
 
-/** The response to a `BufferedRequest`. The headers and a short body are sent in one write. */
+/**
+ * The fast path's replacement for node:http's `ServerResponse`. It writes directly to the socket, with the headers and
+ * a short body in one write.
+ */
 export class BufferedResponse implements HttpResponder {
   readonly #modules: ResponseModules;
   readonly socket: Socket;

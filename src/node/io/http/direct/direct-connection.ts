@@ -51,22 +51,23 @@ export function readDirectly(opts: DirectOptions, { server, serve }: DirectModul
   });
 }
 
+/** One connection on the fast path. It serves one request at a time, and enforces the same timeouts as node:http. */
 class DirectConnection {
   readonly #opts: DirectOptions;
   readonly #modules: ConnectionModules;
   readonly #reader: RequestReader;
   readonly #responses: ConstructorParameters<typeof BufferedResponse>[0];
   readonly #listeners = {
-    data: (bytes: Uint8Array): void => this.#take(bytes),
-    end: (): void => this.#end(),
+    data: (bytes: Uint8Array): void => this.#onData(bytes),
+    end: (): void => this.#onEnd(),
     timeout: (): void => this.#onTimeout(),
   };
   /** A request whose body is still incomplete. */
-  #begun: Uint8Array | undefined;
+  #partial: Uint8Array | undefined;
   /** The latest request has no response yet, or the client has not read it. */
   #isBusy = false;
   /** The socket is paused with pipelined input waiting in it. */
-  #isHeld = false;
+  #isPaused = false;
   #hasRequested = false;
   /** The socket's current inactivity timeout. */
   #timeoutMs = 0;
@@ -83,7 +84,7 @@ class DirectConnection {
       heads,
       socket,
       keepAlive: `\r\nConnection: keep-alive\r\nKeep-Alive: timeout=${seconds}\r\n\r\n`,
-      onSent: (isLast) => this.#sent(isLast),
+      onSent: (isLast) => this.#onSent(isLast),
     };
   }
 
@@ -96,30 +97,31 @@ class DirectConnection {
     socket.on("error", () => {});
   }
 
-  #close(): void {
+  #removeListeners(): void {
     const { socket } = this.#modules;
     for (const [event, listener] of Object.entries(this.#listeners)) socket.off(event, listener);
   }
 
-  #take(bytes: Uint8Array): void {
+  #onData(bytes: Uint8Array): void {
     const { socket, serve } = this.#modules;
     if (this.#isBusy) {
-      this.#isHeld = true;
+      this.#isPaused = true;
       socket.pause();
       socket.unshift(bytes);
       return;
     }
-    const begun = this.#begun;
-    const all = begun === undefined ? this.#fromRequestLine(bytes) : concatBytes([begun, bytes]);
+    const partial = this.#partial;
+    const all =
+      partial === undefined ? this.#fromRequestLine(bytes) : concatBytes([partial, bytes]);
     if (all.length === 0) return;
     const request = this.#reader.read(all);
-    if (request === "begun" && begun === undefined) {
-      this.#begun = all;
+    if (request === "incomplete" && partial === undefined) {
+      this.#partial = all;
       this.#setTimeout(BODY_MS_MAX);
       return;
     }
-    if (request === undefined || request === "begun") return this.#handOver(all);
-    this.#begun = undefined;
+    if (request === undefined || request === "incomplete") return this.#handOver(all);
+    this.#partial = undefined;
     this.#isBusy = true;
     this.#hasRequested = true;
     this.#resetInactivity();
@@ -137,27 +139,28 @@ class DirectConnection {
     return start === 0 ? bytes : bytes.subarray(start);
   }
 
+  /** Gives the connection to node:http for good, with the bytes that were read but not served. */
   #handOver(bytes: Uint8Array): void {
     const { socket, toNodeHttp } = this.#modules;
-    this.#close();
+    this.#removeListeners();
     socket.unshift(bytes);
     toNodeHttp(socket);
   }
 
   /** The client sends nothing more, but may still wait for the response in progress. */
-  #end(): void {
-    if (this.#begun !== undefined) this.#refuse("HPE_INVALID_EOF_STATE");
+  #onEnd(): void {
+    if (this.#partial !== undefined) this.#refuse("HPE_INVALID_EOF_STATE");
     else if (!this.#isBusy) this.#modules.socket.end();
   }
 
   /** Reports unparsable input the way node:http does. */
   #refuse(code: string): void {
     const { server, socket } = this.#modules;
-    this.#close();
+    this.#removeListeners();
     server.emit("clientError", Object.assign(new Error("no request"), { code }), socket);
   }
 
-  #sent(isLast: boolean): void {
+  #onSent(isLast: boolean): void {
     const { socket } = this.#modules;
     if (isLast || socket.readableEnded) {
       socket.destroySoon();
@@ -165,8 +168,8 @@ class DirectConnection {
     }
     this.#isBusy = false;
     this.#resetInactivity();
-    if (!this.#isHeld) return;
-    this.#isHeld = false;
+    if (!this.#isPaused) return;
+    this.#isPaused = false;
     socket.resume();
   }
 
@@ -187,7 +190,7 @@ class DirectConnection {
 
   #onTimeout(): void {
     const { server, socket } = this.#modules;
-    if (this.#begun !== undefined) return this.#handOver(this.#begun);
+    if (this.#partial !== undefined) return this.#handOver(this.#partial);
     if (!this.#hasRequested) return this.#refuse("ERR_HTTP_REQUEST_TIMEOUT");
     this.#inactiveMs += this.#timeoutMs;
     const { clientIdleTimeoutMs, stuckMs } = this.#opts;

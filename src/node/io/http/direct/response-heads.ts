@@ -13,8 +13,8 @@ interface Line {
 }
 
 /**
- * Serialises status lines and headers. Most headers equal those at the same position in the previous response with the
- * same status, so they are reused without being validated or concatenated again.
+ * Serialises status lines and headers for the fast path. Most headers equal those at the same position in the previous
+ * response with the same status, so they are reused without being validated or concatenated again.
  */
 export class ResponseHeads {
   readonly #byStatus = new Map<number, { readonly first: string; readonly lines: Line[] }>();

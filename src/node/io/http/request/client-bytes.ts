@@ -28,8 +28,12 @@ interface LargeBody {
 }
 
 /**
- * The byte budget for memory whose lifetime clients control: the bodies of requests in progress, and responses that
- * clients have not read yet.
+ * Limits the memory whose lifetime clients control: the bodies of requests in progress, and responses that clients have
+ * not read yet. It has two limits, both shared fairly between users:
+ *
+ * - `#held` counts the bytes that are in memory. At `clientBytesMax`, further large bodies and responses are rejected.
+ * - `#bodies` is a smaller budget in which a large body reserves its announced size before it is read. Bodies wait for
+ *   it, so that a burst of uploads is slowed down instead of rejected.
  */
 export class ClientBytes {
   #max: number;
@@ -59,15 +63,15 @@ export class ClientBytes {
   }
 
   /**
-   * Returns an error if the budget is exhausted, not counting the `own` bytes that this request already holds.
+   * Returns an error if the budget is exhausted, not counting the `ownBytes` that this request already holds.
    * @param outcome the outcome to report in the error
    */
-  refusal(outcome: Outcome, user: Tenant, own = 0): KvError | undefined {
-    if (this.#held.admits(user, 1 - own, this.#max)) return undefined;
-    return this.#full(outcome);
+  refusal(outcome: Outcome, user: Tenant, ownBytes = 0): KvError | undefined {
+    if (this.#held.admits(user, 1 - ownBytes, this.#max)) return undefined;
+    return this.#overloaded(outcome);
   }
 
-  #full(outcome: Outcome): KvError {
+  #overloaded(outcome: Outcome): KvError {
     this.#telemetry.metrics.refused.with("clientBytesMax").add();
     return new KvError(
       "overloaded",
@@ -88,13 +92,13 @@ export class ClientBytes {
     const refusal = this.refusal(body.refused, user);
     if (refusal !== undefined) throw refusal;
     if (!this.#bodies.enter(body.bytes, user)) await this.#waitForBudget(request, body, user);
-    let isIn = true;
+    let isReserved = true;
     const leave = (): void => {
-      clearTimeout(slow);
-      if (isIn) this.#bodies.leave(body.bytes, user);
-      isIn = false;
+      clearTimeout(slowTimer);
+      if (isReserved) this.#bodies.leave(body.bytes, user);
+      isReserved = false;
     };
-    const slow = setTimeout(() => {
+    const slowTimer = setTimeout(() => {
       if (!request.complete) leave();
     }, ARRIVAL_MS_MAX);
     return leave;
@@ -108,19 +112,19 @@ export class ClientBytes {
     return new Promise((resolve, reject) => {
       const end = (): void => {
         clearTimeout(timer);
-        request.off("close", gone);
+        request.off("close", onClose);
         giveUp();
       };
-      const gone = (): void => {
+      const onClose = (): void => {
         end();
         reject(new KvError("request-invalid", "the client disconnected before its body was read"));
       };
-      const late = (): void => {
+      const onTimeout = (): void => {
         end();
-        reject(this.#full(refused));
+        reject(this.#overloaded(refused));
       };
-      const timer = setTimeout(late, Math.min(timeoutMs ?? Infinity, this.#timeoutMsMax));
-      request.once("close", gone);
+      const timer = setTimeout(onTimeout, Math.min(timeoutMs ?? Infinity, this.#timeoutMsMax));
+      request.once("close", onClose);
       const onAdmit = (): void => {
         end();
         resolve();

@@ -3,6 +3,9 @@ import { KvError } from "../../../../core/errors.ts";
 import type { Condition } from "../../../../core/version/strong/condition.ts";
 import type { RequestHead } from "./request-head.ts";
 
+// Conditional requests (RFC 9110, section 13). On a write, If-Match and If-None-Match become a condition that a
+// `strong` bucket checks atomically. On a read, If-None-Match and If-Modified-Since decide between 200 and 304.
+
 /** The longest header that the proxies allow. The same limit applies to conditions in a batch. */
 const ETAGS_LENGTH_MAX = 8 * 1024;
 /** RFC 9110, section 8.8.3. An ETag of some other server may contain a comma. */
@@ -92,7 +95,11 @@ export function namesVersion({ headers }: RequestHead): boolean {
  * Whether the client already has this version. Its date is used only if it sent no ETag (RFC 9110, section 13.1.3).
  * @param modifiedMs undefined if the response has no `Last-Modified`
  */
-export function readerHas({ headers }: RequestHead, etag: string, modifiedMs?: number): boolean {
+export function clientHasVersion(
+  { headers }: RequestHead,
+  etag: string,
+  modifiedMs?: number,
+): boolean {
   const header = headers["if-none-match"];
   if (header === undefined) {
     const since = modifiedMs === undefined ? undefined : sinceOf(headers);

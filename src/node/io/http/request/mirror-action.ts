@@ -3,6 +3,9 @@ import { excerpt, KvError } from "../../../../core/errors.ts";
 import { MIRRORS_MAX } from "../../../../core/layout/bucket-change.ts";
 import type { MirrorAction, SiteAction } from "../../../../core/mirror/status.ts";
 
+// Validates the JSON bodies of `POST /v1/mirrors/{bucket}`, an action on one mirror, and of `POST /v1/mirrors`, an
+// action on the whole site. The tables list each action's fields.
+
 interface FieldType {
   readonly expected: string;
   readonly accepts: (value: unknown) => boolean;

@@ -16,6 +16,10 @@ import {
 } from "../../../../core/key-operations.ts";
 import { PARTITION_COUNT, type ListSegment } from "../../../../core/partition.ts";
 
+// Parses the query parameters and the KV-* headers of all routes. Each kind of request has a list of the parameters
+// that it takes, and any other is rejected, so that a misspelt one is never silently ignored.
+
+/** The query parameters of all routes. Those that a request does not take have their defaults. */
 export interface Parameters {
   readonly r: QuorumChoice | undefined;
   readonly w: QuorumChoice | undefined;
@@ -146,7 +150,7 @@ const HEADER_TEXT = /^[\x20-\x7e]*$/;
 
 type RequestKind = KeyOperation | keyof typeof ALLOWED;
 
-/** A client sends the same timeout with most of its requests. */
+/** The latest query of each kind, parsed. It is usually repeated, because a client sends the same timeout each time. */
 const lastQueries = new Map<RequestKind, { readonly query: string; readonly parsed: Parameters }>();
 
 /** @throws KvError `parameter-invalid` naming the parameter */
@@ -219,7 +223,9 @@ function parseSeconds(text: string | undefined): number | undefined {
   );
 }
 
-/** A flag that its name alone turns on. Those that can lose data need an explicit `true`. */
+/**
+ * A boolean that its name alone turns on, as in `?wait`. Those that can lose data use `parseFlag`, and need `=true`.
+ */
 function parseSwitch(name: string, text: string | undefined): boolean {
   return text === "" || parseFlag(name, text);
 }

@@ -3,6 +3,9 @@ import { hasCode, KvError } from "../../../../core/errors.ts";
 import type { PlanChange } from "../../../../core/layout/plan.ts";
 import { parsePlan } from "../../../../core/layout/plan-json.ts";
 
+// Parses the body of `POST /v1/plan`. A plan is one rebalance: members that join, leave or are declared dead, changes
+// of their zones or weights, and changes of buckets' N.
+
 /** The parsed body of `POST /v1/plan`. */
 export interface PlanRequest {
   readonly change: PlanChange;
@@ -15,13 +18,13 @@ const NODE = '"ID"';
 const LISTS = {
   join: {
     fields: ["id", "address", "zone", "weight"],
-    looks: '{"id": "ID", "address": "HOST:PORT", "zone": "NAME" or null, "weight": 1 to 100}',
+    format: '{"id": "ID", "address": "HOST:PORT", "zone": "NAME" or null, "weight": 1 to 100}',
   },
-  leave: { fields: undefined, looks: NODE },
-  dead: { fields: undefined, looks: NODE },
+  leave: { fields: undefined, format: NODE },
+  dead: { fields: undefined, format: NODE },
   adjust: {
     fields: ["id", "zone", "weight"],
-    looks: '{"id": "ID", "zone": "NAME" or null, "weight": 1 to 100}',
+    format: '{"id": "ID", "zone": "NAME" or null, "weight": 1 to 100}',
   },
 } as const;
 const SIZES = '{"n": 1 to 999}, with optional "r" and "w"';
@@ -33,11 +36,11 @@ const FIELDS = [...Object.keys(LISTS), "sizes", "acceptDataLoss", "dryRun"];
  */
 export function parsePlanRequest(body: unknown): PlanRequest {
   const json = knownFields(body, FIELDS, "the plan");
-  for (const [name, { fields, looks }] of Object.entries(LISTS)) {
+  for (const [name, { fields, format }] of Object.entries(LISTS)) {
     for (const item of listIn(json, name)) {
       if (fields !== undefined) knownFields(item, fields, `each item of ${name}`);
       if (asRequestError(() => parsePlan({ [name]: [item] })) === undefined) {
-        throw invalid(`each item of ${name} must be ${looks}, not ${shown(item)}`);
+        throw invalid(`each item of ${name} must be ${format}, not ${shown(item)}`);
       }
     }
   }
@@ -51,20 +54,20 @@ export function parsePlanRequest(body: unknown): PlanRequest {
   const acceptsLoss = flagIn(json, "acceptDataLoss");
   const plan = asRequestError(() => parsePlan({ ...Object.fromEntries(json), acceptsLoss }));
   if (plan === undefined) throw invalid(`the plan is invalid; its fields are ${FIELDS.join(", ")}`);
-  checkSense(plan);
+  checkConsistent(plan);
   return { change: plan, isDry };
 }
 
-function checkSense({ acceptsLoss, adjust, dead, join, leave, sizes }: PlanChange): void {
+function checkConsistent({ acceptsLoss, adjust, dead, join, leave, sizes }: PlanChange): void {
   const ids = [...leave, ...dead, ...[...join, ...adjust].map(({ id }) => id)];
   if (ids.length + sizes.size === 0)
     throw invalid(`the plan contains no change; its fields are ${FIELDS.join(", ")}`);
   const twice = ids.find((id, at) => ids.indexOf(id) !== at);
   if (twice !== undefined)
     throw invalid(`${twice} is named twice: a plan can make only one change to each member`);
-  const idle = adjust.find(({ weight, zone }) => weight === undefined && zone === undefined);
-  if (idle !== undefined)
-    throw invalid(`the entry for ${idle.id} in adjust needs a zone or a weight`);
+  const emptyEntry = adjust.find(({ weight, zone }) => weight === undefined && zone === undefined);
+  if (emptyEntry !== undefined)
+    throw invalid(`the entry for ${emptyEntry.id} in adjust needs a zone or a weight`);
   if (acceptsLoss && dead.length === 0) {
     throw invalid("acceptDataLoss requires at least one member in dead");
   }

@@ -1,6 +1,8 @@
 import type { IncomingMessage } from "node:http";
 import { KvError, excerpt } from "../../../../core/errors.ts";
 
+// The request line and headers, and the checks of their HTTP syntax that apply to every route.
+
 /** A request without its body, as parsed by either node:http or a `DirectConnection`. */
 export type RequestHead = Pick<
   IncomingMessage,

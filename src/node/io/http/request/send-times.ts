@@ -30,26 +30,34 @@ export function sharedArrival(
   { receivedAt, sentAfter, showsDelay }: Arrival,
   now: Instant,
 ): SharedArrival {
-  const sharedAtMs = machineMs();
+  const sharedAtMs = machineMonotonicMs();
   const receivedAtMs = sharedAtMs - (now - receivedAt);
   return { receivedAtMs, sentAfterMs: sharedAtMs - (now - sentAfter), sharedAtMs, showsDelay };
 }
 
 /** Either process may have been paused while the arrival was passed on. */
 export function receivedArrival(shared: SharedArrival, now: Instant): Arrival {
-  const nowMs = machineMs();
+  const nowMs = machineMonotonicMs();
   const showsDelay = shared.showsDelay || nowMs - shared.sharedAtMs >= PAUSE_MS_MIN;
   const receivedAt = now - (nowMs - shared.receivedAtMs);
   return { receivedAt, sentAfter: now - (nowMs - shared.sentAfterMs), showsDelay };
 }
 
-function machineMs(): number {
+function machineMonotonicMs(): number {
   return Number(process.hrtime.bigint()) / 1e6;
 }
 
 /**
- * Gives each request an instant before which its client had not sent it. A request may have waited in a socket for
- * as long as this process was frozen, and its client may have retried it elsewhere (docs/design/017-write-ids.md).
+ * Gives each request a lower bound on when its client sent it, `sentAfter` (docs/design/017-write-ids.md).
+ *
+ * Replicas remember write ids for a limited time, so they must know how old an attempt may be. For example, a PUT
+ * arrives while this process is frozen. Its client times out, retries it on another node, and later overwrites the key.
+ * An hour later the process resumes and reads the PUT. If that counted as new, no replica would recognise its id, and
+ * it would overwrite the later value.
+ *
+ * The time at which a request is read says nothing about this. But a request was sent after the previous response on
+ * its connection, and a new connection was opened after this process last read all of its sockets. A tick every second
+ * tracks the latter, and detects pauses.
  */
 export class SendTimes extends Worker {
   readonly #connections = new WeakMap<Duplex, Instant>();
@@ -89,7 +97,10 @@ export class SendTimes extends Worker {
     this.#connections.set(socket, this.clock.now());
   }
 
-  /** On an idle connection, this allows for a delay in the network as long as the one between two attempts. */
+  /**
+   * The time of the connection's previous response. For a connection that has been idle for long, the bound is raised
+   * to `RETRY_HORIZON_MS` before the sockets were last read, which allows for that much delay in the network.
+   */
   sentAfter(socket: Duplex): Instant {
     const usedAt = this.#connections.get(socket) ?? this.#readAt;
     return Math.max(usedAt, this.#readAt - RETRY_HORIZON_MS);

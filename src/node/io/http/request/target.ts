@@ -2,6 +2,9 @@ import { fromBase64url, EMPTY_BYTES, latin1 } from "../../../../core/encoding/by
 import { KvError } from "../../../../core/errors.ts";
 import { parseBucketName, parseKey, type BucketName, type Key } from "../../../../core/ids.ts";
 
+// Parses the request target, which is the path and query of the request line, into a bucket and a key. A key is bytes:
+// it is percent-encoded under /v1/kv/, and base64url under /v1/kv64/.
+
 /** Bucket, key and the raw query of a key route's request target. */
 export interface KeyTarget {
   readonly bucket: BucketName;

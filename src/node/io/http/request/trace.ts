@@ -2,6 +2,8 @@ import { performance } from "node:perf_hooks";
 import type { RequestHead } from "./request-head.ts";
 import { parseTraceparent } from "../../../../core/trace-context.ts";
 
+// The two headers with which a client follows a request: `traceparent` (W3C Trace Context) and `Server-Timing`.
+
 /** Version, trace id, parent id and flags. Versions after 00 may append fields (W3C Trace Context, 3.2). */
 const TRACEPARENT =
   /^(?!ff)([0-9a-f]{2})-((?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2})(-.*)?$/;

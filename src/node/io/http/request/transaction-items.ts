@@ -9,6 +9,9 @@ import type {
 } from "../../../../ports/operations.ts";
 import { BatchItemParser, isObject } from "./batch-items.ts";
 
+// Parses the items in the bodies of `POST /v1/transaction` and `POST /v1/transaction/read`. Unlike in a batch, one
+// invalid item rejects the whole request.
+
 const KEY_FIELDS = ["bucket", "key", "key64"];
 const CHECK_FIELDS = ["op", ...KEY_FIELDS, "ifMatch", "ifNoneMatch"];
 /** The fields of each operation. They mean what they do in a batch, whose parser reads them. */
@@ -58,7 +61,10 @@ export function parseKeys(items: readonly unknown[]): KeyAddress[] {
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** The index is not in the error's data, where it would mean a rejection that holds for all attempts. */
+/**
+ * Puts the index of an invalid item into the error's message. It must not be in the error's data: to a client, `index`
+ * there means that the transaction was rejected and no attempt of it has committed.
+ */
 function parseEach<T>(
   items: readonly unknown[],
   noun: string,

@@ -3,6 +3,9 @@ import { timestampOfEtag } from "../../../../core/version/etag.ts";
 import type { Increment, Touch } from "../../../../core/version/update.ts";
 import type { Parameters } from "./parameters.ts";
 
+// Builds the two writes that change a stored value in place, a touch and an increment, from the parameters of a single
+// request or a batch item.
+
 /** What the client says about earlier attempts of an increment. */
 export interface Attempts {
   readonly writeId: string | undefined;
@@ -42,6 +45,7 @@ export function incrementOf(
   return { kind: "increment", delta, min, max, attempt: attemptKindOf(attempts), after };
 }
 
+/** `unmarked`: the request has a write id but no attempt number, so it may be a first attempt or a retry. */
 function attemptKindOf({ writeId, attempt }: Attempts): Increment["attempt"] {
   if (attempt === undefined) return writeId === undefined ? "first" : "unmarked";
   if (attempt === 1) return "first";

@@ -8,7 +8,9 @@ import { problemJson } from "./problem.ts";
 import { isConflict } from "./sibling-responses.ts";
 import { addValue, type EntryJson } from "./value-json.ts";
 
-/** The body of a batch's 207 response. */
+/**
+ * The body of a batch's 207 response: one entry per operation, with the status that a single request would have got.
+ */
 export function batchBody(results: readonly BatchResult[], requestId: string): Promise<Uint8Array> {
   // Results without values are small, and one call serialises them in half the time.
   if (results.every((one) => one.kind === "write")) {

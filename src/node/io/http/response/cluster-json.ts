@@ -12,6 +12,9 @@ import { requestedBy } from "../../../../core/plans/requested-changes.ts";
 import { FORMAT_RELEASE } from "../../../../core/releases/features.ts";
 import type { NodeView, SalvageLoss } from "../../../../ports/node-view.ts";
 
+// Formats this node's view of the cluster for `GET /v1/cluster` and `GET /v1/nodes`. The field names are public API,
+// described in docs/openapi.yaml.
+
 export interface ClusterJson {
   readonly [field: string]: unknown;
   readonly salvageLoss?: SalvageLoss | undefined;

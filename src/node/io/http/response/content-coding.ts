@@ -2,6 +2,8 @@ import { promisify } from "node:util";
 import { brotliCompress, constants, gzip } from "node:zlib";
 import type { RequestHead } from "../request/request-head.ts";
 
+// Compression of the console's files and of status reports. Stored values are never compressed here.
+
 /** In order of preference. */
 const CODINGS = ["br", "gzip"] as const;
 export type Coding = (typeof CODINGS)[number];

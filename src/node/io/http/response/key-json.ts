@@ -1,7 +1,7 @@
 import { isUtf8 } from "node:buffer";
 import { base64url } from "../../../../core/encoding/bytes.ts";
 
-/** A key that is valid UTF-8, as most are, is given as text. */
+/** A key in a JSON response: `key` if it is valid UTF-8, as most are, and otherwise `key64` in base64url. */
 export function keyJson(key: Uint8Array): { key: string } | { key64: string } {
   const text = textOf(key);
   return text === undefined ? { key64: base64url(key) } : { key: text };

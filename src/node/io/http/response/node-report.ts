@@ -5,6 +5,9 @@ import type { NodeView, PeerReport, ProcessView } from "../../../../ports/node-v
 import type { Traffic } from "../../traffic/traffic-log.ts";
 import { clusterJson, type ClusterJson } from "./cluster-json.ts";
 
+// A node's status report. `GET /v1/nodes` collects one from each node over the peer connections, and `/readyz` uses the
+// same reasons for not being ready.
+
 const OUT_OF_SERVICE: ReadonlyMap<NodeView["state"], string> = new Map([
   ["starting", "the node is new and has not reached its cluster yet"],
   ["draining", "the node is draining"],

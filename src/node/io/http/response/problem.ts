@@ -2,6 +2,8 @@ import { ERROR_DOCS } from "../../../../core/error-docs.ts";
 import type { KvError } from "../../../../core/errors.ts";
 import { keyJson } from "./key-json.ts";
 
+// Turns a KvError into the body and headers of an error response.
+
 export const PROBLEM_TYPE = "application/problem+json";
 
 /** The RFC 9457 problem document for an error, with a trailing newline for terminals. */

@@ -8,7 +8,10 @@ interface ResponseStreamModules {
   readonly clientBytes: Pick<ClientBytes, "holdResponse" | "releaseResponse">;
 }
 
-/** A streamed response with backpressure. */
+/**
+ * The body of a long-lived response, such as the change feed's event stream. It applies backpressure, and counts what
+ * the client has not read against the byte budget.
+ */
 export class ResponseStream {
   readonly #response: ServerResponse;
   readonly #modules: ResponseStreamModules;

@@ -6,6 +6,8 @@ import { dotText } from "../../../../core/version/dot.ts";
 import type { Version } from "../../../../core/version/version.ts";
 import type { ReadResult } from "../../../../ports/operations.ts";
 
+// Formats the result of a read in a `siblings` bucket when concurrent writes have left several values.
+
 /** A client that names this type in Accept expects siblings, and gets them with status 200 instead of 300. */
 const SIBLINGS_TYPE = "application/vnd.kv.siblings+json";
 

@@ -7,6 +7,8 @@ import { isoTime } from "./iso-time.ts";
 import { textOf } from "./key-json.ts";
 import { isConflict, siblingsEtag, siblingsJson } from "./sibling-responses.ts";
 
+// Values as JSON, for the responses that have many keys: batches, listings and the change feed.
+
 /** One entry of a response that contains several keys. */
 export type EntryJson = Record<string, unknown> & Partial<Record<AddedField, unknown>>;
 type AddedField =

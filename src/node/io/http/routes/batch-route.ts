@@ -3,8 +3,7 @@ import { BATCH_BYTES_MAX, BATCH_ITEMS_MAX } from "../../../../core/limits/batch-
 import { KvError } from "../../../../core/errors.ts";
 import { inDoubt } from "../../../../core/in-doubt.ts";
 import { fieldsOf } from "../../../../core/encoding/json-fields.ts";
-import type { BatchItem, BatchResult, Operations } from "../../../../ports/operations.ts";
-import type { Diagnostics } from "../../debug/diagnostics.ts";
+import type { BatchItem, BatchResult } from "../../../../ports/operations.ts";
 import { BatchItemParser, itemsOf } from "../request/batch-items.ts";
 import { readBody } from "../request-body.ts";
 import { checkDigests } from "../request/digests.ts";
@@ -13,20 +12,16 @@ import { checkConditionals } from "../request/conditions.ts";
 import { attemptOf, checkKvHeaders, parseQuery, writeIdOf } from "../request/parameters.ts";
 import { batchBody } from "../response/batch-body.ts";
 import { splitTarget } from "../request/target.ts";
+import type { RouteModules } from "./route.ts";
 
 /** Yield to the event loop after parsing this many operations, unless the whole body is small. */
 const ITEMS_PER_TURN = 32;
 const ONE_TURN_BYTES_MAX = 128 * 1024;
 
-interface BatchRouteModules {
-  readonly operations: Pick<Operations, "batch">;
-  readonly diagnostics: Pick<Diagnostics, "hotKeys">;
-}
-
 /** `POST /v1/batch`: independent reads and writes, no transaction; 207 with one result per operation, in order. */
 export async function handleBatch(
   exchange: Exchange,
-  { diagnostics, operations }: BatchRouteModules,
+  { diagnostics, operations }: RouteModules,
 ): Promise<void> {
   const { request, requestId, traceparent, span, user } = exchange;
   checkKvHeaders(request, "batch");
@@ -62,9 +57,9 @@ export async function handleBatch(
     diagnostics.hotKeys.count(item.bucket, item.key, item.kind === "read" ? "reads" : "writes");
   }
   const ended = await operations.batch({ items, timeoutMs: exchange.remainingOf(timeoutMs) });
-  const refusal = writeId === undefined ? undefined : refusalOf(items, ended);
+  const refusal = writeId === undefined ? undefined : failoverErrorOf(items, ended);
   if (refusal !== undefined) {
-    throw requested.some((one) => isRepeated(one, attempt)) ? inDoubt(refusal) : refusal;
+    throw requested.some((one) => isRetriedWrite(one, attempt)) ? inDoubt(refusal) : refusal;
   }
   const results = ended.values();
   const responses = parsed.map((item, at): BatchResult => {
@@ -77,10 +72,10 @@ export async function handleBatch(
       );
     const denial = item instanceof KvError ? undefined : readDenial(item, exchange);
     if (denial !== undefined) return { kind: "failed", error: denial };
-    const isInDoubt = result.kind === "failed" && isRepeated(requested[at], attempt);
+    const isInDoubt = result.kind === "failed" && isRetriedWrite(requested[at], attempt);
     return isInDoubt ? { ...result, error: inDoubt(result.error) } : result;
   });
-  // As after a single request: a new connection may lead to the other site.
+  // After a mirror's failover, a new connection may reach the site that accepts writes.
   if (ended.some((one) => one.kind === "failed" && one.error.code === "bucket-read-only"))
     exchange.closeAfterwards();
   exchange.respond(
@@ -106,7 +101,7 @@ function charge(
   try {
     access.charge(Math.max(1, requested.length));
   } catch (error) {
-    throw requested.some((one) => isRepeated(one, attempt)) ? inDoubt(error) : error;
+    throw requested.some((one) => isRetriedWrite(one, attempt)) ? inDoubt(error) : error;
   }
 }
 
@@ -143,7 +138,7 @@ function readDenial({ kind, bucket, key }: BatchItem, exchange: Exchange): KvErr
 /**
  * Whether the operation is a retried write, so that an earlier attempt may have been applied even if this one fails.
  */
-function isRepeated(operation: unknown, ofBatch = 1): boolean {
+function isRetriedWrite(operation: unknown, ofBatch = 1): boolean {
   const fields = fieldsOf(operation);
   if (fields?.get("op") === "get") return false;
   const attempt = fields?.get("attempt");
@@ -153,14 +148,15 @@ function isRepeated(operation: unknown, ofBatch = 1): boolean {
 }
 
 /**
- * One 503 for a batch of which a proxy would have taken every operation to another node, had it been a single request.
- * A proxy sees only the status, and resends the batch unchanged, so no first attempt of a write may be in doubt.
+ * Replaces the 207 by one 503 if every operation failed in a way that another node might not, so that a proxy fails
+ * over as it does for single requests. The proxy resends the batch unchanged, so this is done only if no first attempt
+ * of a write may have been applied.
  */
-function refusalOf(
+function failoverErrorOf(
   items: readonly BatchItem[],
   results: readonly BatchResult[],
 ): KvError | undefined {
-  let shown: KvError | undefined;
+  let reported: KvError | undefined;
   for (const [at, item] of items.entries()) {
     const result = results[at];
     if (result?.kind !== "failed") return undefined;
@@ -170,13 +166,13 @@ function refusalOf(
         ? status === 503 || status === 504
         : status === 503 && (outcome === "not-applied" || item.attempt >= 2);
     if (!mayResend) return undefined;
-    if (shown === undefined || item.kind === "write") shown = result.error;
+    if (reported === undefined || item.kind === "write") reported = result.error;
   }
-  if (shown === undefined) return undefined;
-  const { reason, retryAfterMs } = shown.data;
+  if (reported === undefined) return undefined;
+  const { reason, retryAfterMs } = reported.data;
   return new KvError(
-    shown.status === 503 ? shown.code : "read-unavailable",
-    `every operation of the batch failed: ${shown.message}`,
+    reported.status === 503 ? reported.code : "read-unavailable",
+    `every operation of the batch failed: ${reported.message}`,
     {
       ...(reason !== undefined && { reason }),
       ...(retryAfterMs !== undefined && { retryAfterMs }),

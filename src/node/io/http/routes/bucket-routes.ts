@@ -7,21 +7,19 @@ import { propertiesJson } from "../../../../core/layout/config-json.ts";
 import { mayUse, type User } from "../../../../core/access/users.ts";
 import { clusterUsage } from "../../../../core/usage/cluster-usage.ts";
 import { checkConditionals } from "../request/conditions.ts";
-import {
-  changeConfig,
-  parseConfigRequest,
-  readJson,
-  type ConfigRouteModules,
-} from "./config-request.ts";
+import { changeConfig, parseConfigRequest, readJson } from "./config-request.ts";
 import type { Exchange } from "../exchange.ts";
-import { respondJson, type NodeRouteModules } from "./node-routes.ts";
+import { respondJson } from "./node-routes.ts";
+import type { RouteModules } from "./route.ts";
+
+// Lists, creates, changes and removes buckets, which are entries in the cluster configuration, and reports their sizes.
 
 const ONE = "/v1/buckets/";
 
 /** `GET /v1/buckets` */
 export async function handleBuckets(
   exchange: Exchange,
-  { operations, view }: ConfigRouteModules,
+  { operations, view }: RouteModules,
 ): Promise<void> {
   const { timeoutMs } = parseConfigRequest(exchange);
   await operations.caughtUp("not-applied", timeoutMs);
@@ -29,7 +27,7 @@ export async function handleBuckets(
 }
 
 /** `GET | PUT | DELETE /v1/buckets/{bucket}` */
-export async function handleBucket(exchange: Exchange, modules: ConfigRouteModules): Promise<void> {
+export async function handleBucket(exchange: Exchange, modules: RouteModules): Promise<void> {
   const { method } = exchange.request;
   const { path, timeoutMs } = parseConfigRequest(exchange);
   const name = parseBucketName(path.slice(ONE.length));
@@ -87,7 +85,7 @@ function bucketJson({ buckets }: ClusterConfig, name: BucketName): object {
 }
 
 /** `GET /v1/usage`: the estimated size of the buckets that the user may access. It needs no quorum. */
-export async function showUsage(exchange: Exchange, { view }: NodeRouteModules): Promise<void> {
+export async function showUsage(exchange: Exchange, { view }: RouteModules): Promise<void> {
   const { timeoutMs } = parseConfigRequest(exchange);
   exchange.respondOverBudget();
   const responses = await view.usage(timeoutMs);

@@ -6,22 +6,16 @@ import type { Exchange } from "../exchange.ts";
 import { checkConditionals } from "../request/conditions.ts";
 import { checkKvHeaders, parseQuery } from "../request/parameters.ts";
 import { parseChangesTarget } from "../request/target.ts";
-import { streamChanges, STREAM_TYPE, type StreamModules } from "./changes-stream.ts";
+import { streamChanges, STREAM_TYPE } from "./changes-stream.ts";
+import type { RouteModules } from "./route.ts";
 
 /** The default timeout of a long poll. */
 const TIMEOUT_MS = 2_000;
 /** The part of the timeout that is reserved for the final read. */
 const FINAL_READ_MS = 250;
 
-export interface ChangesRouteModules extends StreamModules {
-  readonly requestTimeoutMaxMs: number;
-}
-
 /** `GET /v1/changes/{bucket}?prefix=&since=&limit=&values&wait`: the change feed, as one page or an event stream. */
-export async function handleChanges(
-  exchange: Exchange,
-  modules: ChangesRouteModules,
-): Promise<void> {
+export async function handleChanges(exchange: Exchange, modules: RouteModules): Promise<void> {
   const { request, requestId, traceparent, span, user } = exchange;
   const { bucket, query } = parseChangesTarget(request.url ?? "");
   exchange.access.authorize({ role: "reader", bucket });
@@ -37,7 +31,7 @@ export async function handleChanges(
   // Fail before reading values that could not be sent.
   if (withValues) exchange.checkCapacity();
   const times = parameters.wait
-    ? waiting(Math.min(parameters.timeoutMs ?? TIMEOUT_MS, requestTimeoutMaxMs))
+    ? longPollTimes(Math.min(parameters.timeoutMs ?? TIMEOUT_MS, requestTimeoutMaxMs))
     : { waitMs: 0, timeoutMs: parameters.timeoutMs };
   const { changes, cursor, startCursor, isCurrent } = await operations.changes({
     ...about,
@@ -52,6 +46,6 @@ export async function handleChanges(
 }
 
 /** Splits a long poll's timeout into the time to wait and the timeout of each read. */
-function waiting(ms: number): Pick<ChangesRequest, "waitMs" | "timeoutMs"> {
+function longPollTimes(ms: number): Pick<ChangesRequest, "waitMs" | "timeoutMs"> {
   return { waitMs: Math.max(0, ms - FINAL_READ_MS), timeoutMs: Math.min(ms, TIMEOUT_MS) };
 }

@@ -2,10 +2,14 @@ import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promi
 import { RecentlyDelivered } from "../../../../core/limits/recently-delivered.ts";
 import { latin1Text } from "../../../../core/encoding/bytes.ts";
 import { KvError } from "../../../../core/errors.ts";
-import type { ChangesRequest, ChangesResult, Operations } from "../../../../ports/operations.ts";
+import type { ChangesRequest, ChangesResult } from "../../../../ports/operations.ts";
 import { changeJson } from "../response/change-json.ts";
 import { problemJson } from "../response/problem.ts";
 import type { Exchange } from "../exchange.ts";
+import type { RouteModules } from "./route.ts";
+
+// The change feed as server-sent events: a loop that long-polls pages of changes and writes each change as an event. An
+// event's id is a cursor, so a client that reconnects with Last-Event-ID resumes where it stopped.
 
 export const STREAM_TYPE = "text/event-stream";
 
@@ -26,15 +30,11 @@ const PIECE_LENGTH = 64 * 1024;
 
 type StreamRequest = Omit<ChangesRequest, "waitMs" | "timeoutMs">;
 
-export interface StreamModules {
-  readonly operations: Pick<Operations, "changes">;
-}
-
 /** Streams one server-sent event per change (https://html.spec.whatwg.org/multipage/server-sent-events.html). */
 export async function streamChanges(
   exchange: Exchange,
   requested: StreamRequest,
-  modules: StreamModules,
+  modules: RouteModules,
 ): Promise<void> {
   const { request, requestId } = exchange;
   const lastId = String(request.headers["last-event-id"] ?? "");
@@ -82,7 +82,7 @@ function isTransient(error: unknown): boolean {
 async function nextPage(
   exchange: Exchange,
   requested: Omit<ChangesRequest, "timeoutMs">,
-  { operations }: StreamModules,
+  { operations }: RouteModules,
 ): Promise<ChangesResult> {
   const begun = performance.now();
   for (;;) {

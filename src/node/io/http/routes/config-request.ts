@@ -4,30 +4,21 @@ import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
 import { changeJson, type ConfigChange } from "../../../../core/layout/config-change.ts";
 import type { PlanChange } from "../../../../core/layout/plan.ts";
 import { traceFields } from "../../../../core/trace-context.ts";
-import type { NodeView } from "../../../../ports/node-view.ts";
-import type { Operations } from "../../../../ports/operations.ts";
-import type { Telemetry } from "../../../../ports/telemetry.ts";
 import { readBody } from "../request-body.ts";
 import { checkDigests } from "../request/digests.ts";
 import type { Exchange } from "../exchange.ts";
 import { checkKvHeaders, parseQuery, type Parameters } from "../request/parameters.ts";
 import { splitTarget } from "../request/target.ts";
+import type { RouteModules } from "./route.ts";
+
+// What the routes that read or change the cluster configuration share: buckets, members, plans and upgrades.
 
 const BODY_BYTES_MAX = 16 * 1024;
-
-/** What the bucket and member routes need to read and change the cluster configuration. */
-export interface ConfigRouteModules {
-  readonly operations: Pick<Operations, "caughtUp" | "checkNotDelayed">;
-  readonly view: Pick<NodeView, "clusterConfig" | "id" | "member">;
-  /** @throws KvError why the change was not made, or may not have been */
-  readonly change: (change: ConfigChange, timeoutMs: number | undefined) => Promise<ClusterConfig>;
-  readonly telemetry: Pick<Telemetry, "log">;
-}
 
 /** Changes the cluster configuration, and logs which user requested it. */
 export async function changeConfig(
   exchange: Exchange,
-  { change, operations, telemetry, view }: ConfigRouteModules,
+  { change, operations, telemetry, view }: RouteModules,
   {
     requested,
     timeoutMs,
@@ -56,10 +47,7 @@ export async function changeConfig(
  * risking data.
  * @throws KvError `members-refused`
  */
-export function checkDead(
-  { dead }: Pick<PlanChange, "dead">,
-  view: ConfigRouteModules["view"],
-): void {
+export function checkDead({ dead }: Pick<PlanChange, "dead">, view: RouteModules["view"]): void {
   const { layout } = view.clusterConfig;
   const alive = dead.filter((node) => {
     const isNewlyDead = layout.members.some(({ id }) => id === node) && !layout.isDead(node);

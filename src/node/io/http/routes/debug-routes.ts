@@ -9,32 +9,25 @@ import {
   type HotKey,
 } from "../../../../ports/debug.ts";
 import type { NodeView } from "../../../../ports/node-view.ts";
-import type { Diagnostics } from "../../debug/diagnostics.ts";
 import { MEASUREMENTS_MAX, sumOfCounts, type KeyCount } from "../../debug/hot-keys.ts";
-import type { SystemTelemetry } from "../../telemetry.ts";
 import { BOUNDS_MS, difference } from "../../traffic/request-counts.ts";
-import type { Workers } from "../client-listener.ts";
 import type { Exchange } from "../exchange.ts";
 import { checkKvHeaders, parseQuery } from "../request/parameters.ts";
 import { splitTarget } from "../request/target.ts";
 import { keyJson } from "../response/key-json.ts";
 import { checkPlain } from "./node-routes.ts";
+import type { RouteModules } from "./route.ts";
+
+// The routes under /v1/debug, with which operators profile and inspect one node. `kv top` and `kv debug` use them.
 
 const HOT_KEYS_MAX = 20;
 /** How soon a measurement notices that its caller has left or that the node is draining. */
 const POLL_MS = 100;
 
-export interface DebugRouteModules {
-  readonly diagnostics: Diagnostics;
-  readonly telemetry: SystemTelemetry;
-  readonly view: NodeView;
-  readonly workers?: Workers | undefined;
-}
-
 /** `GET /v1/debug/cpu-profile` and `GET /v1/debug/heap-profile`. */
 export function profileHandler(
   kind: ProfileKind,
-): (exchange: Exchange, modules: DebugRouteModules) => Promise<void> {
+): (exchange: Exchange, modules: RouteModules) => Promise<void> {
   return async (exchange, { diagnostics, telemetry, view }) => {
     const seconds = requestedSeconds(exchange) ?? PROFILE_SECONDS;
     const profile = await diagnostics.profiler.record(kind, () => {
@@ -52,7 +45,7 @@ export function profileHandler(
 /** `GET /v1/debug/activity`: measures this node's requests, replica responses and hot keys for some seconds. */
 export async function showActivity(
   exchange: Exchange,
-  { diagnostics: { hotKeys }, telemetry, view, workers }: DebugRouteModules,
+  { diagnostics: { hotKeys }, telemetry, view, workers }: RouteModules,
 ): Promise<void> {
   const seconds = requestedSeconds(exchange) ?? ACTIVITY_SECONDS;
   await workers?.collectMetrics();
@@ -102,7 +95,7 @@ function hottest(counts: readonly KeyCount[]): readonly HotKey[] {
 }
 
 /** `GET /v1/debug/state`: the options without secrets, facts about the process, and recent log lines. */
-export function showDebugState(exchange: Exchange, { diagnostics, view }: DebugRouteModules): void {
+export function showDebugState(exchange: Exchange, { diagnostics, view }: RouteModules): void {
   exchange.access.authorize({ role: "operator" });
   checkPlain(exchange);
   respond(exchange, { node: view.id, ...diagnostics.state } satisfies DebugState);

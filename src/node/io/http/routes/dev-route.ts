@@ -1,13 +1,12 @@
 import { fieldsOf } from "../../../../core/encoding/json-fields.ts";
 import { KvError } from "../../../../core/errors.ts";
-import { DEV_ACTIONS, type DevNodes } from "../../../../ports/dev-nodes.ts";
-import type { NodeView } from "../../../../ports/node-view.ts";
-import type { Workers } from "../client-listener.ts";
+import { DEV_ACTIONS } from "../../../../ports/dev-nodes.ts";
 import type { Exchange } from "../exchange.ts";
 import { checkConditionals } from "../request/conditions.ts";
 import { checkKvHeaders, parseQuery } from "../request/parameters.ts";
 import { splitTarget } from "../request/target.ts";
 import { readJson } from "./config-request.ts";
+import type { RouteModules } from "./route.ts";
 
 const PATH = "/v1/dev/";
 const KILL_WORKER = "kill-worker";
@@ -15,16 +14,10 @@ const ACTIONS = [...DEV_ACTIONS, KILL_WORKER] as const;
 /** The worker may be the one that passes the response on to the client. */
 const KILL_DELAY_MS = 200;
 
-export interface DevRouteModules {
-  readonly dev: DevNodes;
-  readonly view: Pick<NodeView, "id" | "role">;
-  readonly workers?: Workers | undefined;
-}
-
 /** `POST /v1/dev/{node}`: kills, pauses, resumes or starts a node that `kv dev` runs, or kills a worker of this node. */
 export async function handleDev(
   exchange: Exchange,
-  { dev, view, workers }: DevRouteModules,
+  { dev, view, workers }: RouteModules,
 ): Promise<void> {
   const { request, access } = exchange;
   access.authorize({ role: "operator" });

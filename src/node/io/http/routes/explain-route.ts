@@ -7,17 +7,13 @@ import { epochHashText } from "../../../../core/layout/layout.ts";
 import type { Member } from "../../../../core/layout/member.ts";
 import { dotText } from "../../../../core/version/dot.ts";
 import type { NodeView } from "../../../../ports/node-view.ts";
-import type { ExplainResult, Operations, Placement } from "../../../../ports/operations.ts";
+import type { ExplainResult, Placement } from "../../../../ports/operations.ts";
 import type { Exchange } from "../exchange.ts";
 import { respondJson } from "./node-routes.ts";
 import { checkConditionals } from "../request/conditions.ts";
 import { checkKvHeaders, parseQuery } from "../request/parameters.ts";
 import type { KeyTarget } from "../request/target.ts";
-
-interface ExplainModules {
-  readonly operations: Operations;
-  readonly view: NodeView;
-}
+import type { RouteModules } from "./route.ts";
 
 export function isExplainRequest({ query }: KeyTarget): boolean {
   return (
@@ -31,7 +27,7 @@ export function isExplainRequest({ query }: KeyTarget): boolean {
 export async function explainKey(
   exchange: Exchange,
   { bucket, key, query }: KeyTarget,
-  { operations, view }: ExplainModules,
+  { operations, view }: RouteModules,
 ): Promise<void> {
   exchange.access.authorize({ role: "operator" });
   checkKvHeaders(exchange.request);

@@ -1,21 +1,18 @@
 import { KvError } from "../../../../core/errors.ts";
 import { msOfTimestamp } from "../../../../core/hlc.ts";
 import { etagOf } from "../../../../core/version/etag.ts";
-import type { NodeView } from "../../../../ports/node-view.ts";
 import type {
-  Operations,
   ReadResult,
   WriteRequest,
   WriteResult,
   QuorumFacts,
 } from "../../../../ports/operations.ts";
-import type { Diagnostics } from "../../debug/diagnostics.ts";
 import { readBody } from "../request-body.ts";
 import {
   checkConditionals,
   checkLeaseCondition,
   conditionOf,
-  readerHas,
+  clientHasVersion,
   namesVersion,
 } from "../request/conditions.ts";
 import { checkDigests } from "../request/digests.ts";
@@ -51,6 +48,7 @@ import {
   KEY_OPERATIONS,
   type KeyOperation,
 } from "../../../../core/key-operations.ts";
+import type { RouteModules } from "./route.ts";
 
 const DEFAULT_CONTENT_TYPE = "application/octet-stream";
 /**
@@ -58,13 +56,6 @@ const DEFAULT_CONTENT_TYPE = "application/octet-stream";
  * caches for a while, even after a write.
  */
 const REVALIDATED = ["Cache-Control", "no-cache"];
-
-export interface KeyRouteModules {
-  readonly operations: Operations;
-  readonly view: NodeView;
-  readonly dates: HttpDates;
-  readonly diagnostics: Pick<Diagnostics, "hotKeys">;
-}
 
 /** A PUT sets these two fields once its body has arrived, which is cheaper than copying the request. */
 interface ParsedWrite extends WriteRequest {
@@ -80,7 +71,7 @@ const OPERATION_BY_METHOD: ReadonlyMap<string | undefined, KeyOperation> = new M
  * `/v1/kv/{bucket}/{key}` and `/v1/kv64/{bucket}/{base64url}`. Authorizes and rate-limits a request for one key. The
  * handler of its method then parses the rest, calls the coordinator and formats the result.
  */
-export function handleKey(exchange: Exchange, modules: KeyRouteModules): Promise<void> {
+export function handleKey(exchange: Exchange, modules: RouteModules): Promise<void> {
   const { method, url = "" } = exchange.request;
   const target = parseKeyTarget(url);
   const isWrite = method !== "GET" && method !== "HEAD";
@@ -117,11 +108,7 @@ function allowanceOf({ method, headers }: RequestHead, { query }: KeyTarget): Al
   return isLease ? "renewal" : "release-or-ttl";
 }
 
-async function getKey(
-  exchange: Exchange,
-  target: KeyTarget,
-  modules: KeyRouteModules,
-): Promise<void> {
+async function getKey(exchange: Exchange, target: KeyTarget, modules: RouteModules): Promise<void> {
   if (isExplainRequest(target)) return explainKey(exchange, target, modules);
   const { request } = exchange;
   const { bucket, key, query } = target;
@@ -170,9 +157,9 @@ async function getKey(
 function hasChanged(request: RequestHead, found: ReadResult): boolean {
   const hasNone = !namesVersion(request);
   const { version, expired } = found;
-  if (isConflict(found)) return hasNone || !readerHas(request, siblingsEtag(found));
+  if (isConflict(found)) return hasNone || !clientHasVersion(request, siblingsEtag(found));
   if (version?.content === undefined || expired) return !hasNone;
-  return hasNone || !readerHas(request, etagOf(version), msOfTimestamp(version.timestamp));
+  return hasNone || !clientHasVersion(request, etagOf(version), msOfTimestamp(version.timestamp));
 }
 
 /** Responds with all siblings. The client merges them and writes the result with their context. */
@@ -182,7 +169,7 @@ function respondWithSiblings(exchange: Exchange, result: ReadResult): void {
   const headers = ["ETag", etag, ...REVALIDATED, ...tokenHeaders(result)];
   headers.push("KV-Quorum", quorumText(result.quorum));
   headers.push("Vary", "Accept");
-  if (readerHas(request, etag)) return exchange.respond(304, headers);
+  if (clientHasVersion(request, etag)) return exchange.respond(304, headers);
   const { status, type } = siblingsType(request.headers.accept);
   headers.push("Content-Type", type);
   exchange.respond(status, headers, siblingsBody(result));
@@ -201,7 +188,7 @@ function respondWithVersion(
   headers.push(...REVALIDATED, ...tokenHeaders(result));
   const { content, timestamp, expiresAt } = version;
   const modifiedMs = msOfTimestamp(timestamp);
-  if (readerHas(request, etag, modifiedMs)) return exchange.respond(304, headers);
+  if (clientHasVersion(request, etag, modifiedMs)) return exchange.respond(304, headers);
   if (expiresAt !== undefined) headers.push("KV-Expires-At", new Date(expiresAt).toISOString());
   headers.push("Last-Modified", dates.modified(modifiedMs));
   headers.push("Content-Type", content.contentType ?? DEFAULT_CONTENT_TYPE);
@@ -214,7 +201,7 @@ function respondWithVersion(
 async function putKey(
   exchange: Exchange,
   target: KeyTarget,
-  { operations }: KeyRouteModules,
+  { operations }: RouteModules,
 ): Promise<void> {
   const { request } = exchange;
   rejectPartialWrite(request);
@@ -240,7 +227,7 @@ async function putKey(
 async function deleteKey(
   exchange: Exchange,
   target: KeyTarget,
-  { operations }: KeyRouteModules,
+  { operations }: RouteModules,
 ): Promise<void> {
   const requested = writeRequestOf(exchange, target, parseQuery(target.query, "delete"));
   exchange.timing.begin("quorum");
@@ -250,7 +237,7 @@ async function deleteKey(
 async function touchKey(
   exchange: Exchange,
   target: KeyTarget,
-  { operations }: KeyRouteModules,
+  { operations }: RouteModules,
 ): Promise<void> {
   const parameters = parseQuery(target.query, "touch");
   const update = touchOf(parameters);
@@ -265,7 +252,7 @@ async function touchKey(
 async function incrementKey(
   exchange: Exchange,
   target: KeyTarget,
-  { operations }: KeyRouteModules,
+  { operations }: RouteModules,
 ): Promise<void> {
   const { headers } = exchange.request;
   const parameters = parseQuery(target.query, "increment");

@@ -3,8 +3,7 @@ import { KvError } from "../../../../core/errors.ts";
 import type { Key } from "../../../../core/ids.ts";
 import { beginsWith, type KeySelection } from "../../../../core/listing/key-range.ts";
 import type { ListedMetadata } from "../../../../core/listing/listed-metadata.ts";
-import { LIST_LIMIT_MAX, type Operations, type ReadResult } from "../../../../ports/operations.ts";
-import type { Diagnostics } from "../../debug/diagnostics.ts";
+import { LIST_LIMIT_MAX, type ReadResult } from "../../../../ports/operations.ts";
 import type { Exchange } from "../exchange.ts";
 import { checkConditionals } from "../request/conditions.ts";
 import { checkKvHeaders, parseQuery, sessionOf } from "../request/parameters.ts";
@@ -13,19 +12,15 @@ import { listBody } from "../response/list-body.ts";
 import { quorumText } from "./key-routes.ts";
 import { addValue, metadataJson, type EntryJson } from "../response/value-json.ts";
 import { parseListTarget } from "../request/target.ts";
+import type { RouteModules } from "./route.ts";
 
 /** Scanning this many records costs about as much as a request for one key. */
 const RECORDS_PER_OPERATION = 100;
 
-interface ListRouteModules {
-  readonly diagnostics: Pick<Diagnostics, "hotKeys">;
-  readonly operations: Pick<Operations, "list">;
-}
-
 /** `GET /v1/kv/{bucket}/`: a page of the bucket's keys, optionally with values or metadata. */
 export async function handleList(
   exchange: Exchange,
-  { diagnostics, operations }: ListRouteModules,
+  { diagnostics, operations }: RouteModules,
 ): Promise<void> {
   const { request, requestId, traceparent, span, user } = exchange;
   const { bucket, query } = parseListTarget(request.url ?? "");

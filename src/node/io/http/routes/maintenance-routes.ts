@@ -2,13 +2,8 @@ import { fieldsOf } from "../../../../core/encoding/json-fields.ts";
 import { KvError } from "../../../../core/errors.ts";
 import type { Exchange } from "../exchange.ts";
 import { checkConditionals } from "../request/conditions.ts";
-import {
-  parseConfigRequest,
-  readJson,
-  changeConfig,
-  type ConfigRouteModules,
-} from "./config-request.ts";
-import { respondJson, type NodeRouteModules } from "./node-routes.ts";
+import { parseConfigRequest, readJson, changeConfig } from "./config-request.ts";
+import { respondJson } from "./node-routes.ts";
 import { randomBytes } from "node:crypto";
 import { IDENTITY_BYTES } from "../../../../core/ids.ts";
 import {
@@ -17,20 +12,20 @@ import {
   isFinal,
 } from "../../../../core/layout/finalisation.ts";
 import { isEarlier, isRelease } from "../../../../core/releases/release.ts";
-import type { NodeView } from "../../../../ports/node-view.ts";
 import { upgradeJson } from "../response/cluster-json.ts";
+import type { RouteModules } from "./route.ts";
+
+// Operators' routes for cluster-wide maintenance: repair, compaction, the write pause for backups, and finalising an
+// upgrade.
 
 /** `GET /v1/repair` shows which members are behind, and `POST` also starts a repair. Neither needs a quorum. */
-export async function handleRepair(exchange: Exchange, { view }: NodeRouteModules): Promise<void> {
+export async function handleRepair(exchange: Exchange, { view }: RouteModules): Promise<void> {
   const { isStart, timeoutMs } = await parseRequest(exchange, "repair");
   respondJson(exchange, await view.convergence(isStart ? "repair" : "show", timeoutMs));
 }
 
 /** `GET /v1/compaction` shows its progress, and `POST` also starts one. Neither needs a quorum. */
-export async function handleCompaction(
-  exchange: Exchange,
-  { view }: NodeRouteModules,
-): Promise<void> {
+export async function handleCompaction(exchange: Exchange, { view }: RouteModules): Promise<void> {
   // Its report names buckets.
   exchange.access.authorize({ role: "operator" });
   const { isStart, timeoutMs } = await parseRequest(exchange, "compaction");
@@ -38,7 +33,7 @@ export async function handleCompaction(
 }
 
 /** `POST /v1/pause` pauses writes for a consistent backup, and `DELETE` ends the pause early. */
-export async function handlePause(exchange: Exchange, { view }: NodeRouteModules): Promise<void> {
+export async function handlePause(exchange: Exchange, { view }: RouteModules): Promise<void> {
   const { isStart } = await parseRequest(exchange, "pause");
   if (!isStart) {
     checkConditionals(exchange.request, "write");
@@ -72,10 +67,7 @@ async function parseRequest(
 const UPGRADE_PATH = "/v1/upgrade/";
 
 /** `PUT /v1/upgrade/{release}` finalises the upgrade to this release. */
-export async function handleUpgrade(
-  exchange: Exchange,
-  modules: ConfigRouteModules & { readonly view: NodeView },
-): Promise<void> {
+export async function handleUpgrade(exchange: Exchange, modules: RouteModules): Promise<void> {
   const { path, timeoutMs } = parseConfigRequest(exchange);
   checkConditionals(exchange.request, "write");
   const release = path.slice(UPGRADE_PATH.length);

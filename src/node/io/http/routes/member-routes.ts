@@ -8,15 +8,13 @@ import { parseMember, type Member } from "../../../../core/layout/member.ts";
 import { checkConditionals } from "../request/conditions.ts";
 import type { Parameters } from "../request/parameters.ts";
 import { asRequestError } from "../request/plan-request.ts";
-import {
-  changeConfig,
-  parseConfigRequest,
-  readJson,
-  type ConfigRouteModules,
-} from "./config-request.ts";
+import { changeConfig, parseConfigRequest, readJson } from "./config-request.ts";
 import type { Exchange } from "../exchange.ts";
 import { memberFacts } from "../response/cluster-json.ts";
 import { respondJson } from "./node-routes.ts";
+import type { RouteModules } from "./route.ts";
+
+// Lists, adds and removes members. Each change is a rebalance of one member; `plan-route.ts` combines several.
 
 const ONE = "/v1/members/";
 const INVALID = "request-invalid";
@@ -25,7 +23,7 @@ const FIELDS: ReadonlySet<string> = new Set(["address", "zone", "weight"]);
 /** `GET /v1/members` */
 export async function handleMembers(
   exchange: Exchange,
-  { operations, view }: ConfigRouteModules,
+  { operations, view }: RouteModules,
 ): Promise<void> {
   const { timeoutMs } = parseConfigRequest(exchange);
   await operations.caughtUp("not-applied", timeoutMs);
@@ -33,7 +31,7 @@ export async function handleMembers(
 }
 
 /** `PUT | DELETE /v1/members/{id}`: responds once the rebalance has started; it continues in the background. */
-export async function handleMember(exchange: Exchange, modules: ConfigRouteModules): Promise<void> {
+export async function handleMember(exchange: Exchange, modules: RouteModules): Promise<void> {
   const isRemoval = exchange.request.method === "DELETE";
   const about = parseConfigRequest(exchange, isRemoval ? "removal" : "document");
   const { path, timeoutMs } = about;

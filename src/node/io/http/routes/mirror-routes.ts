@@ -12,11 +12,8 @@ import {
   MIRROR_CONTENT_TYPE,
   MIRROR_REQUEST_BYTES_MAX,
   type MirrorDifference,
-  type Mirrors,
 } from "../../../../ports/mirrors.ts";
-import type { NodeView } from "../../../../ports/node-view.ts";
-import type { Operations } from "../../../../ports/operations.ts";
-import type { LogFields, Telemetry } from "../../../../ports/telemetry.ts";
+import type { LogFields } from "../../../../ports/telemetry.ts";
 import type { Exchange } from "../exchange.ts";
 import { readBody } from "../request-body.ts";
 import { checkConditionals } from "../request/conditions.ts";
@@ -27,21 +24,15 @@ import { splitTarget } from "../request/target.ts";
 import { listBody } from "../response/list-body.ts";
 import { parseConfigRequest, readJson } from "./config-request.ts";
 import { respondJson } from "./node-routes.ts";
+import type { RouteModules } from "./route.ts";
+
+// The routes under /v1/mirrors. A mirror replicates a bucket between two clusters, called sites
+// (docs/design/015-mirrors.md). Operators manage mirrors here, and the other site fetches changes here.
 
 const PREFIX = "/v1/mirrors/";
 
-export interface MirrorRouteModules {
-  readonly mirrors: Omit<Mirrors, "latest">;
-  readonly operations: Pick<Operations, "caughtUp" | "checkNotDelayed">;
-  readonly view: Pick<NodeView, "clusterConfig" | "clusterId">;
-  readonly telemetry: Pick<Telemetry, "log">;
-}
-
 /** `GET | POST /v1/mirrors` */
-export async function handleMirrors(
-  exchange: Exchange,
-  modules: MirrorRouteModules,
-): Promise<void> {
+export async function handleMirrors(exchange: Exchange, modules: RouteModules): Promise<void> {
   if (exchange.request.method === "POST") return changeMirrors(exchange, modules);
   parseConfigRequest(exchange);
   exchange.respondOverBudget();
@@ -53,7 +44,7 @@ export async function handleMirrors(
   });
 }
 
-async function changeMirrors(exchange: Exchange, modules: MirrorRouteModules): Promise<void> {
+async function changeMirrors(exchange: Exchange, modules: RouteModules): Promise<void> {
   const { mirrors, operations } = modules;
   const { access, request, sentAfter } = exchange;
   access.authorize({ role: "operator" });
@@ -74,7 +65,7 @@ async function changeMirrors(exchange: Exchange, modules: MirrorRouteModules): P
 }
 
 /** `GET | POST | DELETE /v1/mirrors/{bucket}` */
-export async function handleMirror(exchange: Exchange, modules: MirrorRouteModules): Promise<void> {
+export async function handleMirror(exchange: Exchange, modules: RouteModules): Promise<void> {
   const { mirrors } = modules;
   const { method } = exchange.request;
   const isRead = method === "GET" || method === "HEAD";
@@ -101,7 +92,7 @@ export async function handleMirror(exchange: Exchange, modules: MirrorRouteModul
 /** `GET /v1/mirrors/{bucket}/differences?after=` */
 export async function showDifferences(
   exchange: Exchange,
-  { mirrors }: MirrorRouteModules,
+  { mirrors }: RouteModules,
 ): Promise<void> {
   const { bucket, query } = authorizedTarget(exchange, "operator", "/differences");
   const after = parseAfter(parseQuery(query, "differences").after);
@@ -115,7 +106,7 @@ export async function showDifferences(
 /** `/v1/mirrors/{bucket}/replication`: a POST is a request of the other site, and a GET one of a client with `sites`. */
 export async function handleReplication(
   exchange: Exchange,
-  { mirrors, operations, view }: MirrorRouteModules,
+  { mirrors, operations, view }: RouteModules,
 ): Promise<void> {
   const { bucket, query } = authorizedTarget(exchange, "reader", "/replication");
   parseQuery(query, "plain");
@@ -155,7 +146,7 @@ function parseAfter(text: string | undefined): Key | undefined {
 
 function logChange(
   { access, requestId, span, traceparent }: Exchange,
-  { telemetry }: MirrorRouteModules,
+  { telemetry }: RouteModules,
   fields: LogFields,
 ): void {
   const request = { user: access.user.name, requestId, ...traceFields(span, traceparent) };

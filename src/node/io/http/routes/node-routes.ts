@@ -1,7 +1,5 @@
 import { ERROR_DOCS } from "../../../../core/error-docs.ts";
 import { ERRORS, isErrorCode, KvError } from "../../../../core/errors.ts";
-import type { NodeView } from "../../../../ports/node-view.ts";
-import type { SystemTelemetry } from "../../telemetry.ts";
 import { metricsVisibleTo } from "../../usage-metrics.ts";
 import { bucketsJson, clusterJson, statusVisibleTo } from "../response/cluster-json.ts";
 import { notReadyReason } from "../response/node-report.ts";
@@ -12,13 +10,12 @@ import { bucketNotFound } from "../../../../core/buckets/bucket.ts";
 import { parseBucketName } from "../../../../core/ids.ts";
 import type { NodeRoutes } from "../../../../core/node-routes.ts";
 import { looksProxied } from "../access/origin-guard.ts";
+import type { RouteModules } from "./route.ts";
+
+// The routes that a node answers from its own state, without other nodes: health probes, metrics, its view of the
+// cluster, error descriptions and routing hints.
 
 const ERRORS_PATH = "/v1/errors/";
-
-export interface NodeRouteModules {
-  readonly view: NodeView;
-  readonly telemetry: SystemTelemetry;
-}
 
 /** The liveness probe: the process is running and its event loop responds. */
 export function livez(exchange: Exchange): void {
@@ -34,14 +31,14 @@ export function respondJson(exchange: Exchange, body: unknown): void {
   );
 }
 
-export function readyz(exchange: Exchange, { view }: NodeRouteModules): void {
+export function readyz(exchange: Exchange, { view }: RouteModules): void {
   checkPlain(exchange);
   const rejection = notReadyReason(view);
   if (rejection !== undefined) throw rejection;
   respondJson(exchange, { state: view.state });
 }
 
-export async function metrics(exchange: Exchange, { telemetry }: NodeRouteModules): Promise<void> {
+export async function metrics(exchange: Exchange, { telemetry }: RouteModules): Promise<void> {
   checkPlain(exchange);
   exchange.respondOverBudget();
   const { body, contentType } = await telemetry.scrape();
@@ -52,7 +49,7 @@ export async function metrics(exchange: Exchange, { telemetry }: NodeRouteModule
   );
 }
 
-export function showCluster(exchange: Exchange, { view }: NodeRouteModules): void {
+export function showCluster(exchange: Exchange, { view }: RouteModules): void {
   checkPlain(exchange);
   exchange.respondOverBudget();
   respondJson(exchange, {
@@ -83,7 +80,7 @@ export function checkPlain({ request }: Exchange): void {
 const ROUTING_PATH = "/v1/routing/";
 
 /** `GET /v1/routing/{bucket}`: the partitions for which this node is the best coordinator. It needs no quorum. */
-export function showRouting(exchange: Exchange, { view }: NodeRouteModules): void {
+export function showRouting(exchange: Exchange, { view }: RouteModules): void {
   checkPlain(exchange);
   const { request } = exchange;
   const name = parseBucketName(splitTarget(request.url ?? "").path.slice(ROUTING_PATH.length));

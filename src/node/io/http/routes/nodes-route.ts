@@ -1,25 +1,16 @@
 import { ANYBODY } from "../../../../core/access/users.ts";
 import { utf8 } from "../../../../core/encoding/bytes.ts";
-import type { DevNodes } from "../../../../ports/dev-nodes.ts";
-import type { NodeView, ProcessView } from "../../../../ports/node-view.ts";
-import type { TrafficLog } from "../../traffic/traffic-log.ts";
 import { bucketsJson, statusVisibleTo } from "../response/cluster-json.ts";
 import { codingFor, compressed } from "../response/content-coding.ts";
 import { peerReport, nodeReport } from "../response/node-report.ts";
 import type { Exchange } from "../exchange.ts";
 import { checkPlain } from "./node-routes.ts";
-
-export interface NodesRouteModules {
-  readonly dev: Pick<DevNodes, "all">;
-  readonly view: NodeView;
-  readonly process: () => ProcessView;
-  readonly traffic: Pick<TrafficLog, "recent">;
-}
+import type { RouteModules } from "./route.ts";
 
 /** `GET /v1/nodes`: every node's status report. It needs no quorum, and a dead node delays it by at most a second. */
 export async function showNodes(
   exchange: Exchange,
-  { dev, process, traffic, view }: NodesRouteModules,
+  { dev, process, traffic, view }: RouteModules,
 ): Promise<void> {
   checkPlain(exchange);
   exchange.respondOverBudget();

@@ -8,18 +8,13 @@ import { TRANSFER_LIMITS, transferLimitChange } from "../../../../core/limits/tr
 import { checkConditionals } from "../request/conditions.ts";
 import { parsePlanRequest } from "../request/plan-request.ts";
 import type { Exchange } from "../exchange.ts";
-import {
-  changeConfig,
-  checkDead,
-  parseConfigRequest,
-  readJson,
-  type ConfigRouteModules,
-} from "./config-request.ts";
+import { changeConfig, checkDead, parseConfigRequest, readJson } from "./config-request.ts";
 import { memberFacts } from "../response/cluster-json.ts";
 import { respondJson } from "./node-routes.ts";
+import type { RouteModules } from "./route.ts";
 
 /** `GET | POST | DELETE /v1/plan`: responds once the rebalance has started; it continues in the background. */
-export async function handlePlan(exchange: Exchange, modules: ConfigRouteModules): Promise<void> {
+export async function handlePlan(exchange: Exchange, modules: RouteModules): Promise<void> {
   const { method } = exchange.request;
   // `parseConfigRequest` authorizes a DELETE.
   if (method !== "DELETE") exchange.access.authorize({ role: "operator" });
@@ -53,7 +48,7 @@ export async function handlePlan(exchange: Exchange, modules: ConfigRouteModules
 /** `GET | PUT /v1/plan/limit`: the rate limit for rebalances and resyncs. */
 export async function handleTransferLimit(
   exchange: Exchange,
-  modules: ConfigRouteModules,
+  modules: RouteModules,
 ): Promise<void> {
   const { timeoutMs } = parseConfigRequest(exchange);
   const respond = ({ transferLimit }: ClusterConfig): void =>

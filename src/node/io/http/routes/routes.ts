@@ -1,16 +1,9 @@
 import { handleBatch } from "./batch-route.ts";
 import { handleBucket, handleBuckets, showUsage } from "./bucket-routes.ts";
-import { handleChanges, type ChangesRouteModules } from "./changes-route.ts";
-import {
-  profileHandler,
-  showActivity,
-  showDebugState,
-  type DebugRouteModules,
-} from "./debug-routes.ts";
-import { handleDev, type DevRouteModules } from "./dev-route.ts";
-import type { ConfigRouteModules } from "./config-request.ts";
-import type { Exchange } from "../exchange.ts";
-import { handleKey, type KeyRouteModules } from "./key-routes.ts";
+import { handleChanges } from "./changes-route.ts";
+import { profileHandler, showActivity, showDebugState } from "./debug-routes.ts";
+import { handleDev } from "./dev-route.ts";
+import { handleKey } from "./key-routes.ts";
 import { handleList } from "./list-route.ts";
 import { handleMember, handleMembers } from "./member-routes.ts";
 import {
@@ -18,18 +11,9 @@ import {
   handleReplication,
   showDifferences,
   handleMirrors,
-  type MirrorRouteModules,
 } from "./mirror-routes.ts";
-import {
-  livez,
-  metrics,
-  readyz,
-  showCluster,
-  showError,
-  type NodeRouteModules,
-  showRouting,
-} from "./node-routes.ts";
-import { showNodes, type NodesRouteModules } from "./nodes-route.ts";
+import { livez, metrics, readyz, showCluster, showError, showRouting } from "./node-routes.ts";
+import { showNodes } from "./nodes-route.ts";
 import { isListTarget, splitTarget } from "../request/target.ts";
 import { handlePlan, handleTransferLimit } from "./plan-route.ts";
 import {
@@ -40,30 +24,7 @@ import {
 } from "./maintenance-routes.ts";
 import { handleAtomicRead, handleTransaction } from "./transaction-routes.ts";
 import { KEY_METHODS } from "../../../../core/key-operations.ts";
-
-export type RouteModules = ChangesRouteModules &
-  DebugRouteModules &
-  DevRouteModules &
-  ConfigRouteModules &
-  KeyRouteModules &
-  MirrorRouteModules &
-  NodeRouteModules &
-  NodesRouteModules;
-
-type Method = (typeof KEY_METHODS)[number];
-
-export interface Route {
-  /** The path as in docs/openapi.yaml. Requests are matched by the text before the first "{" and after the last "}". */
-  readonly path: string;
-  readonly methods: readonly Method[];
-  readonly handle: (exchange: Exchange, modules: RouteModules) => Promise<void> | void;
-  /** Served without a certificate or a user even where the other routes need one: health probes have neither. */
-  readonly isOpen?: true;
-  /** A worker serves it. It relays all other routes to its member. */
-  readonly isForWorkers?: true;
-  /** Whether this node has the route. Undefined: every node has it. */
-  readonly isEnabled?: (modules: RouteModules) => boolean;
-}
+import type { Route } from "./route.ts";
 
 const READ = ["GET", "HEAD"] as const;
 const ALL = ["GET", "HEAD", "PUT", "DELETE"] as const;

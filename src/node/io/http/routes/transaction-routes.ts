@@ -2,8 +2,7 @@ import { KvError } from "../../../../core/errors.ts";
 import { BATCH_BYTES_MAX } from "../../../../core/limits/batch-limits.ts";
 import { etagOf } from "../../../../core/version/etag.ts";
 import { TRANSACTION_KEYS_MAX } from "../../../../core/version/strong/intent.ts";
-import type { KeyAddress, Operations, TransactionOperation } from "../../../../ports/operations.ts";
-import type { Diagnostics } from "../../debug/diagnostics.ts";
+import type { KeyAddress, TransactionOperation } from "../../../../ports/operations.ts";
 import type { Exchange } from "../exchange.ts";
 import { itemsOf } from "../request/batch-items.ts";
 import { readBody } from "../request-body.ts";
@@ -14,19 +13,12 @@ import type { RequestHead } from "../request/request-head.ts";
 import { splitTarget } from "../request/target.ts";
 import { parseKeys, parseOperations } from "../request/transaction-items.ts";
 import { batchBody } from "../response/batch-body.ts";
+import type { RouteModules } from "./route.ts";
 
 const JSON_HEADERS = ["Content-Type", "application/json", "Cache-Control", "no-store"];
 
-interface TransactionRouteModules {
-  readonly operations: Pick<Operations, "readAtomically" | "transact">;
-  readonly diagnostics: Pick<Diagnostics, "hotKeys">;
-}
-
 /** `POST /v1/transaction`: checks and writes of several keys, all or nothing. */
-export async function handleTransaction(
-  exchange: Exchange,
-  modules: TransactionRouteModules,
-): Promise<void> {
+export async function handleTransaction(exchange: Exchange, modules: RouteModules): Promise<void> {
   const { access, request, requestId, sentAfter, traceparent, span, user } = exchange;
   const writeId = writeIdOf(request);
   const { items, timeoutMs } = await receive(exchange, "transaction", "operations");
@@ -51,7 +43,7 @@ export async function handleTransaction(
 /** `POST /v1/transaction/read`: what several keys held at one moment, as the results of a batch. */
 export async function handleAtomicRead(
   exchange: Exchange,
-  { diagnostics, operations }: TransactionRouteModules,
+  { diagnostics, operations }: RouteModules,
 ): Promise<void> {
   const { access, requestId, traceparent, span, user } = exchange;
   exchange.checkCapacity();
@@ -90,19 +82,21 @@ async function receive(
 }
 
 /**
- * A write id without `KV-Attempt` is a first attempt, except with an increment. As for a single increment, it must
- * then be ruled out that the id was used before, even if the replicas have forgotten some writes.
+ * The attempt number. A write id without `KV-Attempt` counts as a first attempt, unless the transaction has an
+ * increment. It then counts as a retry, which gets the stricter check that its id is unused, because a repeated
+ * increment would count twice.
+ *
  * @throws KvError `header-invalid`
  */
 function attemptFor(operations: readonly TransactionOperation[], request: RequestHead): number {
-  const { "kv-attempt": marked, "kv-write-id": writeId } = request.headers;
+  const { "kv-attempt": attemptHeader, "kv-write-id": writeId } = request.headers;
   const attempt = attemptOf(request);
   if (writeId === undefined && attempt > 1) {
     const detail =
       "a retried transaction needs the KV-Write-Id of its first attempt, or it could commit twice";
     throw new KvError("header-invalid", detail);
   }
-  if (writeId === undefined || marked !== undefined) return attempt;
+  if (writeId === undefined || attemptHeader !== undefined) return attempt;
   return operations.some(({ write }) => write?.kind === "increment") ? 2 : 1;
 }
 

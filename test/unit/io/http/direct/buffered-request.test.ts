@@ -1,5 +1,5 @@
 // The parser of the HTTP fast path. It takes only simple requests, and returns undefined to leave the rest to
-// node:http. "begun" means that the body has not arrived yet.
+// node:http. "incomplete" means that the body has not arrived yet.
 import { Socket } from "node:net";
 import { expect, test } from "vitest";
 import { latin1, latin1Text } from "../../../../../src/core/encoding/bytes.ts";
@@ -11,7 +11,7 @@ const HOST = "Host: n1\r\n";
 
 const parse = (bytes: string) => {
   const request = new RequestReader(new Socket()).read(latin1(bytes));
-  return request === "begun" ? undefined : request;
+  return request === "incomplete" ? undefined : request;
 };
 
 test("the HTTP fast path parses a simple GET, PUT or DELETE of a key", () => {
@@ -49,7 +49,7 @@ test("the HTTP fast path reuses the previous request's parsed headers only if th
   const reader = new RequestReader(new Socket());
   const headersOf = (more: string) => {
     const request = reader.read(latin1(`${GET}${HOST}${more}\r\n`));
-    return request === "begun" ? undefined : request?.headers;
+    return request === "incomplete" ? undefined : request?.headers;
   };
   expect(headersOf("KV-Session: 1\r\n")).toBe(headersOf("KV-Session: 1\r\n"));
   expect(headersOf("KV-Session: 2\r\n")).toEqual({ host: "n1", "kv-session": "2" });

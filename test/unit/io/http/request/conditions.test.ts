@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import {
   checkConditionals,
   conditionOf,
-  readerHas,
+  clientHasVersion,
   namesVersion,
 } from "../../../../../src/node/io/http/request/conditions.ts";
 import { outcomeOf, thrownBy } from "../../../core/support/outcome.ts";
@@ -109,8 +109,8 @@ test.each([
   ['"b"', false],
   ["a", false],
 ])('If-None-Match: %s matches the ETag "a": %s', (text, isMatch) => {
-  // `readerHas(request, etag, modifiedMs)`: whether the client already has that version.
-  expect(readerHas(requestWith({ "If-None-Match": text }), '"a"')).toBe(isMatch);
+  // `clientHasVersion(request, etag, modifiedMs)`: whether the client already has that version.
+  expect(clientHasVersion(requestWith({ "If-None-Match": text }), '"a"')).toBe(isMatch);
 });
 
 describe("If-Modified-Since (RFC 9110, section 13.1.3)", () => {
@@ -125,9 +125,9 @@ describe("If-Modified-Since (RFC 9110, section 13.1.3)", () => {
     "with the date %s, a value written at 12:00:00.7 counts as unmodified: %s",
     (since, isMatch) => {
       const request = requestWith({ "If-Modified-Since": since });
-      expect(readerHas(request, '"a"', MODIFIED_MS)).toBe(isMatch);
+      expect(clientHasVersion(request, '"a"', MODIFIED_MS)).toBe(isMatch);
       // Without a modification time, no date matches.
-      expect(readerHas(request, '"a"')).toBe(false);
+      expect(clientHasVersion(request, '"a"')).toBe(false);
       // Only a valid date makes the read conditional.
       expect(namesVersion(request)).toBe(since !== "yesterday");
     },
@@ -136,6 +136,6 @@ describe("If-Modified-Since (RFC 9110, section 13.1.3)", () => {
   test("is ignored if If-None-Match is present", () => {
     const since = "Thu, 01 Jan 2026 13:00:00 GMT";
     const request = requestWith({ "If-Modified-Since": since, "If-None-Match": '"b"' });
-    expect(readerHas(request, '"a"', MODIFIED_MS)).toBe(false);
+    expect(clientHasVersion(request, '"a"', MODIFIED_MS)).toBe(false);
   });
 });
