@@ -17,7 +17,6 @@ import type { Hedging } from "../coordinator/rounds/hedging.ts";
 import type { LocalSequencer } from "../coordinator/sequencing/local-sequencer.ts";
 import type { Replicas } from "../ports/replicas.ts";
 import { requestPeer } from "./request-peer.ts";
-import { decodeScanResponse } from "../core/messages/response.ts";
 import type { MirrorModules, MirrorWorkerModules } from "./mirror/modules.ts";
 
 type CommonParts = Omit<BaseNodeParts, "mirrors">;
@@ -44,10 +43,13 @@ export function mirrorModulesOf(
     const request = { kind: "scan", scan } as const;
     const response = await (peer === environment.self && resync !== undefined
       ? resync.scan(scan, deadline)
-      : requestPeer({ peer, request, deadline }, decodeScanResponse, {
-          ...environment,
-          transport,
-        }));
+      : requestPeer(
+          { peer, request, deadline },
+          {
+            ...environment,
+            transport,
+          },
+        ));
     if (response.kind !== "ok") return response;
     const { page } = response.value;
     return page === "same"

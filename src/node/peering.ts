@@ -18,12 +18,16 @@ import type { Membership } from "./membership/membership.ts";
 import type { IdleModeOptions } from "./membership/idle-mode.ts";
 import type { Store } from "./store/store.ts";
 import type { Maintenance } from "./maintenance.ts";
-import { PeerServer } from "./peers/peer-server.ts";
+import { PeerServer, type Call, type RequestHandlers } from "./peers/peer-server.ts";
 import type { Reports } from "./peers/reports.ts";
 import type { UsageReports } from "./usage/usage-reports.ts";
 import type { QuotaCounter } from "./usage/quota-counter.ts";
 import type { PauseMember } from "./pause/pause-member.ts";
 import type { MirrorMember } from "./mirror/mirror-member.ts";
+import { replicaHandlers } from "./peers/replica-handlers.ts";
+import type { HeartbeatResponse } from "../core/messages/heartbeat.ts";
+import type { CoordinatorHeartbeatMessage } from "../core/messages/coordinator-heartbeat.ts";
+import { isKnownTo } from "../core/releases/features.ts";
 
 export interface PeeringOptions extends IdleModeOptions {
   readonly clockOffsetMaxMs: number;
@@ -60,47 +64,18 @@ export class Peering {
   readonly #server: PeerServer;
 
   constructor(options: PeeringOptions, modules: PeeringModules) {
-    const { ballots, changes, clock, coordinators, clusterConfig, configManager, ownership } =
-      modules;
-    const { membership, replica, reports, sequencer, store, telemetry, maintenance } = modules;
-    const { tombstoneGc, resync } = ownership;
+    const { clock, coordinators, clusterConfig, configManager, ownership } = modules;
+    const { membership, telemetry, maintenance } = modules;
+    const { resync } = ownership;
     this.#modules = modules;
     coordinators.isDirectoryCurrent = () => resync.hasWaitedForPeers && resync.isFullyInSync;
     this.#heartbeats = this.#createHeartbeats(options);
-    const configServer = new ConfigServer({ ballots, changes, configManager, store });
     this.#server = new PeerServer({
       clock,
       clusterConfig,
-      replica,
-      sequencer,
+      handlers: this.#createHandlers(options),
+      isDirectoryVerified: () => resync.hasMajorityOfReports,
       telemetry,
-      onHeartbeat: (heartbeat) => this.#heartbeats.respond(heartbeat),
-      onCoordinatorHeartbeat: (heartbeat) => {
-        const wantsReport = reports.wants(heartbeat.from);
-        const report = { ...this.#heartbeats.ownState(), wantsReport };
-        const mayReportVersion =
-          (report.configVersion > 0 || heartbeat.isLeaving) &&
-          coordinators.recordRequest(heartbeat);
-        return mayReportVersion ? report : { ...report, configVersion: 0 };
-      },
-      onMissed: (missed) => {
-        for (const key of missed.keys) maintenance.missed(missed.replica, key);
-      },
-      onReport: () => reports.own(),
-      onConvergence: (action) => modules.maintenance.convergence.respond(action),
-      onGc: (action) => maintenance.respondToGc(action),
-      onSizes: (bucket) => modules.quotaCounter.respond(bucket),
-      onMirror: (json) => modules.mirrorMember.respond(json),
-      onPause: (json) => modules.pauseMember.respond(json),
-      onPurge: () => maintenance.purger.respond(),
-      onUsage: () => modules.usage.respond(),
-      onPeerReport: (report) => reports.receive(report),
-      isVouchedFor: () => resync.hasMajorityOfReports,
-      highestWatermark: (mode) => tombstoneGc.highestWatermarkFor(mode),
-      onConfig: (query, deadline) => configServer.respond(query, deadline),
-      onScan: (scan, deadline) => resync.scan(scan, deadline),
-      onTree: (request) => maintenance.treeExchange.respond(request),
-      futureTimestamps: new FutureTimestamps(options, { clock, telemetry }),
     });
     configManager.watch(() => {
       for (const peer of membership.follow()) this.#heartbeats.beat(peer);
@@ -108,6 +83,60 @@ export class Peering {
       // The only member of a cluster receives no heartbeats that would trigger this.
       maintenance.enrolment.wake();
     });
+  }
+
+  /** Routes each kind of peer request to the part that serves it. The promises of these parts never reject. */
+  #createHandlers(options: PeeringOptions): RequestHandlers {
+    const { ballots, changes, clock, clusterConfig, configManager, maintenance } = this.#modules;
+    const { mirrorMember, pauseMember, quotaCounter, replica, reports, sequencer } = this.#modules;
+    const { ownership, store, telemetry, usage } = this.#modules;
+    const configServer = new ConfigServer({ ballots, changes, configManager, store });
+    return {
+      ...replicaHandlers({
+        clusterConfig,
+        futureTimestamps: new FutureTimestamps(options, { clock, telemetry }),
+        highestWatermark: (mode) => ownership.tombstoneGc.highestWatermarkFor(mode),
+        replica,
+        sequencer,
+      }),
+      scan: ({ scan }, { deadline, respond }) =>
+        void ownership.resync.scan(scan, deadline).then(respond),
+      tree: ({ tree }, { respond }) => void maintenance.treeExchange.respond(tree).then(respond),
+      heartbeat: ({ heartbeat }, call) =>
+        respondWithState(call, this.#heartbeats.respond(heartbeat)),
+      document: ({ question }, { deadline, respond }) =>
+        void configServer
+          .respond(question, deadline)
+          .then((value) => respond({ kind: "ok", value })),
+      "coordinator-heartbeat": ({ heartbeat }, call) =>
+        respondWithState(call, this.#onCoordinatorHeartbeat(heartbeat)),
+      missed: ({ missed }, { respond }) => {
+        for (const key of missed.keys) maintenance.missed(missed.replica, key);
+        respond({ kind: "ok", value: "applied" });
+      },
+      "peer-report": ({ message }, { respond }) => {
+        reports.receive(message);
+        respond({ kind: "ok", value: "applied" });
+      },
+      report: (_, { respond }) => respond(reports.own()),
+      usage: (_, { respond }) => respond(usage.respond()),
+      sizes: ({ bucket }, { respond }) => respond(quotaCounter.respond(bucket)),
+      purge: (_, { respond }) => respond(maintenance.purger.respond()),
+      convergence: ({ action }, { respond }) => respond(maintenance.convergence.respond(action)),
+      gc: ({ action }, { respond }) => void maintenance.respondToGc(action).then(respond),
+      mirror: ({ json }, { respond }) => void mirrorMember.respond(json).then(respond),
+      pause: ({ json }, { respond }) => void pauseMember.respond(json).then(respond),
+    };
+  }
+
+  /** Reporting the configuration version extends the sender's lease, so it is reported only if `Coordinators` allows it. */
+  #onCoordinatorHeartbeat(heartbeat: CoordinatorHeartbeatMessage): HeartbeatResponse {
+    const { coordinators, reports } = this.#modules;
+    const wantsReport = reports.wants(heartbeat.from);
+    const state = { ...this.#heartbeats.ownState(), wantsReport };
+    const mayReportVersion =
+      (state.configVersion > 0 || heartbeat.isLeaving) && coordinators.recordRequest(heartbeat);
+    return mayReportVersion ? state : { ...state, configVersion: 0 };
   }
 
   #createHeartbeats(options: PeeringOptions): Heartbeats {
@@ -198,4 +227,13 @@ export class Peering {
     await this.#modules.transport.close();
     await this.#modules.coordinators.close();
   }
+}
+
+/** Release 0.7.0 cannot decode a heartbeat response that has a reading of the monotonic clock. */
+function respondWithState(
+  { respond, sender }: Call<HeartbeatResponse>,
+  state: HeartbeatResponse,
+): void {
+  const now = isKnownTo(sender, "heartbeat-clock") ? state.now : undefined;
+  respond({ kind: "ok", value: { ...state, now } });
 }

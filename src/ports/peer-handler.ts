@@ -9,8 +9,7 @@ import type {
 import type { LogResponse, LogRequest } from "../core/messages/changes.ts";
 import type { GroupWrite, TimestampQuery } from "../core/messages/key-group.ts";
 import type { ListResponse, ListRequest } from "../core/messages/list.ts";
-import type { AcceptRequest, PromiseRequest, VoteRequest } from "../core/messages/request.ts";
-import type { Vote } from "../core/messages/vote.ts";
+import type { Vote, AcceptRequest, PromiseRequest, VoteRequest } from "../core/messages/vote.ts";
 import type { RecordKey } from "../core/record-key.ts";
 import type { KvRecord } from "../core/version/record.ts";
 import type { Instant } from "./clock.ts";

@@ -5,8 +5,8 @@ import type { NodeInfo } from "../core/releases/features.ts";
 import type { NodeId } from "../core/ids.ts";
 import type { Layout } from "../core/layout/layout.ts";
 import type { Member } from "../core/layout/member.ts";
-import type { DetectorThresholds } from "../core/membership/failure-detector.ts";
 import type { Instant } from "./clock.ts";
+import type { QueueingCause } from "../core/messages/request.ts";
 
 /** How a request to a peer ended. Only `not-sent` proves that the peer never saw it. */
 export type Reply =
@@ -19,7 +19,7 @@ export interface OutgoingRequest {
   /** The caller does not wait for the response after this time. */
   readonly deadline: Instant;
   /** What the request may have to wait for on a healthy peer. Selects the failure detector's thresholds. */
-  readonly waitsFor?: DetectorThresholds | undefined;
+  readonly waitsFor?: QueueingCause | undefined;
   /** A healthy peer may hold the request until its deadline, so its silence says nothing about the peer. */
   readonly isLongPoll?: boolean | undefined;
   /** Appends the payload to the bytes that are sent next; called within `send`, at most once. */

@@ -1,6 +1,5 @@
 import type { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP, timestampAfter, type HlcTimestamp } from "../../core/hlc.ts";
-import type { VoteRequest } from "../../core/messages/request.ts";
 import { VoteQuorum } from "../../core/quorum/vote-quorum.ts";
 import {
   ballotAfter,
@@ -34,6 +33,7 @@ import { hasRoomFor, isFull } from "../../core/version/recent-writes.ts";
 import type { EvictedWrites } from "../../ports/write-history.ts";
 import { reportedHistory, reportedIncrements } from "./register-history.ts";
 import { locksKey } from "../../core/version/strong/intent.ts";
+import type { VoteRequest } from "../../core/messages/vote.ts";
 
 /** How long a proposer waits for promises beyond the majority, if it needs their histories. */
 const LATE_PROMISE_POLLS = 10;

@@ -1,5 +1,4 @@
-import type { VoteRequest } from "../../core/messages/request.ts";
-import type { Vote } from "../../core/messages/vote.ts";
+import type { Vote, VoteRequest } from "../../core/messages/vote.ts";
 import type { VoteQuorum } from "../../core/quorum/vote-quorum.ts";
 import { responseAt, type GroupResponse } from "../../core/response.ts";
 import { requestVote } from "../../ports/peer-handler.ts";

@@ -1,5 +1,6 @@
 import { InFlight } from "../limits/in-flight.ts";
 import { RecentTimes } from "../limits/recent-times.ts";
+import type { QueueingCause } from "../messages/request.ts";
 
 /**
  * `silent`: the peer has requests pending and has not responded for longer than its history explains. `late`: it
@@ -33,15 +34,9 @@ const DEVIATION_LEAST_SHARE = 0.25;
 /** How long a slow peer is queried last. It may respond to heartbeats but not to reads, so one response is no proof. */
 const LATE_MS = 5_000;
 
-/**
- * What a request may legitimately queue behind on a healthy peer. `key`: earlier requests for the same key. `disk`:
- * other large values being stored.
- */
-export type DetectorThresholds = "key" | "disk";
-
 interface Request {
   readonly sentAt: number;
-  readonly waitsFor: DetectorThresholds | undefined;
+  readonly waitsFor: QueueingCause | undefined;
 }
 
 /**
@@ -82,7 +77,7 @@ export class FailureDetector {
   }
 
   /** @returns the id with which the caller reports the request's result */
-  sent(now: number, waitsFor?: DetectorThresholds): number {
+  sent(now: number, waitsFor?: QueueingCause): number {
     this.#silentSince ??= now;
     return this.#pending.add({ sentAt: now, waitsFor });
   }

@@ -2,24 +2,15 @@ import type { Durability } from "../buckets/bucket.ts";
 import { ByteReader, DecodeError, type ByteWriter } from "../encoding/codec.ts";
 import { BATCH_ITEMS_MAX } from "../limits/batch-limits.ts";
 import { parseRecordKey, type RecordKey } from "../record-key.ts";
-import type { GroupResponse, ReplicaResponse } from "../response.ts";
 import { recordOf, type KvRecord } from "../version/record.ts";
 import type { WriteIdHash } from "../version/write-identity.ts";
-import {
-  decodeDigestResponse,
-  decodeFailure,
-  decodeReadResponse,
-  encodeDigestResponse,
-  encodeFailure,
-  encodeReadResponse,
-  RESPONSE_OK,
-  type DigestResponse,
-  type ReadResponse,
-} from "./response.ts";
 import type { QueryingAttempt } from "../attempts/attempt.ts";
 import type { HlcTimestamp } from "../hlc.ts";
 import { copyBytes } from "../encoding/bytes.ts";
 import { PACKED_BYTES_MAX } from "../limits/packed-cache.ts";
+
+// The fields that many requests between nodes share: a record key, a received record, a timestamp query. Also the
+// encoding of a group, a request for several keys at once, which batches and shared Paxos rounds send.
 
 export interface TimestampQuery {
   readonly key: RecordKey;
@@ -36,16 +27,8 @@ export interface GroupWrite {
   readonly isMirrored?: boolean | undefined;
 }
 
-/** One request for several keys: their number, then the fields of each. */
-export type GroupRequest =
-  | { readonly kind: "read-many" | "digest-many"; readonly keys: readonly RecordKey[] }
-  | { readonly kind: "timestamp-many"; readonly queries: readonly TimestampQuery[] }
-  | ({ readonly kind: "write-many" } & GroupWrite);
-
 export const ID_HASH_BYTES = 8;
 const LENGTH_BYTES = 4;
-/** Starts a digest that is returned in place of a record. No other response starts with it. */
-const DIGEST_INSTEAD = 0;
 
 export function encodeKey(writer: ByteWriter, key: RecordKey): void {
   writer.u16(key.length);
@@ -75,24 +58,12 @@ export function decodeQuery(reader: ByteReader, hasAttempt: boolean): TimestampQ
   return { key, idHash, attempt: { tag: reader.u32(), timestamp: reader.u64() as HlcTimestamp } };
 }
 
-export function encodeGroupRequest(writer: ByteWriter, request: GroupRequest): void {
-  switch (request.kind) {
-    case "read-many":
-    case "digest-many":
-      writer.u16(request.keys.length);
-      for (const key of request.keys) encodeKey(writer, key);
-      return;
-    case "timestamp-many":
-      writer.u16(request.queries.length);
-      for (const query of request.queries) encodeQuery(writer, query);
-      return;
-    case "write-many":
-      writer.u16(request.writes.length);
-      for (const { key, record } of request.writes) {
-        encodeKey(writer, key);
-        writer.u32(record.bytes.length);
-        writer.bytes(record.bytes);
-      }
+export function encodeGroupWrites(writer: ByteWriter, { writes }: GroupWrite): void {
+  writer.u16(writes.length);
+  for (const { key, record } of writes) {
+    encodeKey(writer, key);
+    writer.u32(record.bytes.length);
+    writer.bytes(record.bytes);
   }
 }
 
@@ -118,17 +89,6 @@ export function receivedRecord(key: RecordKey, bytes: Uint8Array): KvRecord {
   return recordOf(key, bytes.length > PACKED_BYTES_MAX / 2 ? copyBytes(bytes) : bytes);
 }
 
-/** A failure of the whole request, or each key's response as for a single key, after its length. */
-export function encodeGroupResponse<T>(
-  writer: ByteWriter,
-  response: GroupResponse<T>,
-  encode: (writer: ByteWriter, response: ReplicaResponse<T>) => void,
-): void {
-  if (response.kind !== "ok") return encodeFailure(writer, response);
-  writer.u8(RESPONSE_OK);
-  for (const each of response.value) encodeSized(writer, each, encode);
-}
-
 /** Writes the item after its length. */
 export function encodeSized<T>(
   writer: ByteWriter,
@@ -141,41 +101,6 @@ export function encodeSized<T>(
   writer.patchU32(lengthAt, writer.length - lengthAt - LENGTH_BYTES);
 }
 
-/** @throws DecodeError, also unless there is exactly one response for each of the request's items */
-export function decodeGroupResponse<I, T>(
-  payload: Uint8Array,
-  items: readonly I[],
-  decode: (payload: Uint8Array, item: I) => ReplicaResponse<T>,
-): GroupResponse<T> {
-  const reader = new ByteReader(payload);
-  const kind = reader.u8();
-  if (kind !== RESPONSE_OK) return decodeFailure(reader, kind);
-  const value = items.map((item) => decode(reader.bytes(reader.u32()), item));
-  reader.finish();
-  return { kind: "ok", value };
-}
-
-export function encodeRecordOrDigest(
-  writer: ByteWriter,
-  response: ReplicaResponse<ReadResponse | DigestResponse>,
-): void {
-  if (response.kind !== "ok") return encodeFailure(writer, response);
-  const { value } = response;
-  if (!("digest" in value)) return encodeReadResponse(writer, { kind: "ok", value });
-  writer.u8(DIGEST_INSTEAD);
-  encodeDigestResponse(writer, { kind: "ok", value });
-}
-
-/** @throws DecodeError */
-export function decodeRecordOrDigest(
-  payload: Uint8Array,
-  key: RecordKey,
-): ReplicaResponse<ReadResponse | DigestResponse> {
-  return payload[0] === DIGEST_INSTEAD
-    ? decodeDigestResponse(payload.subarray(1))
-    : decodeReadResponse(payload, key);
-}
-
 /** @throws DecodeError */
 export function decodeEach<T>(reader: ByteReader, decode: () => T): readonly T[] {
   const count = reader.u16();
@@ -184,4 +109,32 @@ export function decodeEach<T>(reader: ByteReader, decode: () => T): readonly T[]
   while (items.length < count) items.push(decode());
   reader.finish();
   return items;
+}
+
+/** Writes the number of items, and then each item. */
+export function encodeEach<T>(
+  writer: ByteWriter,
+  items: readonly T[],
+  encode: (writer: ByteWriter, item: T) => void,
+): void {
+  writer.u16(items.length);
+  for (const item of items) encode(writer, item);
+}
+
+/** Like {@link encodeEach}, with each item's length before it, for items that end where their input ends. */
+export function encodeEachSized<T>(
+  writer: ByteWriter,
+  items: readonly T[],
+  encode: (writer: ByteWriter, item: T) => void,
+): void {
+  writer.u16(items.length);
+  for (const item of items) encodeSized(writer, item, encode);
+}
+
+/** @throws DecodeError */
+export function decodeEachSized<T>(
+  reader: ByteReader,
+  decode: (item: ByteReader) => T,
+): readonly T[] {
+  return decodeEach(reader, () => decode(reader.part(reader.u32())));
 }

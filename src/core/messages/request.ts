@@ -1,47 +1,54 @@
 import type { Durability } from "../buckets/bucket.ts";
-import type { RemovalStamp } from "../buckets/removals.ts";
 import type { CompactionAction } from "../compaction.ts";
 import type { ConvergenceAction } from "../convergence.ts";
-import { copyBytes } from "../encoding/bytes.ts";
+import { copyBytes, copyUnpooled } from "../encoding/bytes.ts";
 import { ByteReader, DecodeError, NewerFormatError, type ByteWriter } from "../encoding/codec.ts";
 import { isBucketName, KEY_BYTES_MAX, type BucketName } from "../ids.ts";
 import type { WritePurpose } from "../limits/free-space.ts";
-import type { ClusterConfig } from "../layout/cluster-config.ts";
-import type { Epoch } from "../layout/layout.ts";
-import type { RecordKey } from "../record-key.ts";
-import { TRACE_STATE_BYTES_MAX, type TraceContext } from "../trace-context.ts";
-import { readBallot, writeBallot, type Ballot } from "../version/strong/ballot.ts";
+import { type RecordKey, bucketOfRecordKey } from "../record-key.ts";
 import { RECORD_OVERHEAD_BYTES_MAX, type KvRecord } from "../version/record.ts";
-import type { StrongRecord } from "../version/strong/strong-record.ts";
-import type { WriteIdHash } from "../version/write-identity.ts";
-import { decodeLogRequest, encodeLogRequest, type LogRequest } from "./changes.ts";
+import {
+  decodeLogRequest,
+  encodeLogRequest,
+  type LogRequest,
+  type LogResponse,
+} from "./changes.ts";
 import {
   decodeConfigRequest,
   encodeConfigRequest,
   readSealed,
   writeSealed,
   type ConfigRequest,
+  type ConfigResponse,
 } from "./cluster-config.ts";
 import {
   decodeCoordinatorHeartbeat,
   encodeCoordinatorHeartbeat,
   type CoordinatorHeartbeatMessage,
 } from "./coordinator-heartbeat.ts";
-import { decodeHeartbeat, encodeHeartbeat, type Heartbeat } from "./heartbeat.ts";
+import {
+  decodeHeartbeat,
+  encodeHeartbeat,
+  type Heartbeat,
+  decodeHeartbeatResponse,
+  encodeHeartbeatResponse,
+  type HeartbeatResponse,
+} from "./heartbeat.ts";
 import {
   decodeEach,
   decodeGroupKeys,
   decodeGroupWrites,
   decodeKey,
   decodeQuery,
-  encodeGroupRequest,
   encodeQuery,
   encodeKey,
-  encodeSized,
   receivedRecord,
-  ID_HASH_BYTES,
-  type GroupRequest,
   type TimestampQuery,
+  decodeEachSized,
+  encodeEach,
+  encodeEachSized,
+  encodeGroupWrites,
+  type GroupWrite,
 } from "./key-group.ts";
 import {
   decodeList,
@@ -49,360 +56,567 @@ import {
   selectionOf,
   type ListRequest,
   type ListSelection,
+  type ListResponse,
 } from "./list.ts";
 import {
   decodeSequencerRequest,
   encodeSequencerRequest,
   type SequencerRequest,
+  type SequencerResponse,
 } from "./sequencer.ts";
 import { decodeMissed, encodeMissed, type MissedWrites } from "./missed-writes.ts";
-import { decodePeerReport, encodePeerReport, type PeerReportMessage } from "./report.ts";
-import { decodeScan, encodeScan, type ScanRequest } from "./scan.ts";
-import { decodeTreeRequest, encodeTreeRequest, type TreeRequest } from "./tree.ts";
+import {
+  decodePeerReport,
+  encodePeerReport,
+  type PeerReportMessage,
+  type Report,
+} from "./report.ts";
+import { decodeScan, encodeScan, type ScanRequest, type ScanResponse } from "./scan.ts";
+import {
+  decodeTreeRequest,
+  encodeTreeRequest,
+  type TreeRequest,
+  decodeTreeResponse,
+  encodeTreeResponse,
+  type TreeResponse,
+} from "./tree.ts";
 import { decodeTurnRequest, encodeTurnRequest, type TurnRequest } from "./turn.ts";
+import { assert } from "../assert.ts";
+import type { ReplicaResponse } from "../response.ts";
+import {
+  decodeEnveloped,
+  encodeEnvelope,
+  ENVELOPE_BYTES_MAX,
+  ENVELOPE_TAGS,
+  type Envelope,
+} from "./envelope.ts";
+import {
+  decodeAccept,
+  decodePromise,
+  encodePromise,
+  type AcceptRequest,
+  type PromiseRequest,
+  type Vote,
+  type VoteRequest,
+} from "./vote.ts";
+import {
+  decodeDigestResponse,
+  decodeGroupResponse,
+  decodeListResponse,
+  decodeLogResponse,
+  decodeReadResponse,
+  decodeReportResponse,
+  decodeScanResponse,
+  decodeSequencerResponse,
+  decodeTimestampQueryResponse,
+  decodeVoteResponse,
+  decodeWriteResponse,
+  encodeDigestResponse,
+  encodeGroupResponse,
+  encodeListResponse,
+  encodeLogResponse,
+  encodeReadResponse,
+  encodeReportResponse,
+  encodeScanResponse,
+  encodeSequencerResponse,
+  encodeTimestampQueryResponse,
+  encodeVoteResponse,
+  encodeWriteResponse,
+  decodeConfigReply,
+  encodeConfigReply,
+  decodeRecordOrDigest,
+  encodeRecordOrDigest,
+  encodeFailure,
+  finished,
+  type DigestResponse,
+  type ReadResponse,
+  type TimestampQueryResponse,
+} from "./response.ts";
 
-/** A request from a coordinator to a replica. */
-export type ReplicaRequest =
-  | { readonly kind: "read"; readonly key: RecordKey }
-  | { readonly kind: "digest"; readonly key: RecordKey }
-  | ({ readonly kind: "timestamp" } & TimestampQuery)
-  | {
-      readonly kind: "write";
-      readonly key: RecordKey;
-      readonly record: KvRecord;
-      readonly durability: Durability;
-    }
-  | GroupRequest
-  | { readonly kind: "forward"; readonly forward: SequencerRequest }
-  | { readonly kind: "turn"; readonly turn: TurnRequest }
-  | { readonly kind: "list"; readonly list: ListRequest }
-  | { readonly kind: "log"; readonly log: LogRequest }
-  | VoteRequest
-  | StrongGroupRequest
-  /** A record that other replicas already store. */
-  | { readonly kind: "repair"; readonly key: RecordKey; readonly record: KvRecord };
-
-/** The two phases of a proposal for a key of a `strong` bucket. */
-export type VoteRequest =
-  | ({ readonly kind: "promise" } & PromiseRequest)
-  | ({ readonly kind: "accept" } & AcceptRequest);
-
-/** The number of requests, then each one's length and body; a vote starts with its kind. Needs `strong-groups`. */
-export type StrongGroupRequest =
-  | { readonly kind: "forward-many"; readonly requests: readonly SequencerRequest[] }
-  | { readonly kind: "vote-many"; readonly requests: readonly VoteRequest[] };
-
-export interface PromiseRequest {
-  readonly key: RecordKey;
-  readonly ballot: Ballot;
-  /** The write ids that the acceptor is to look up; at least one. Needs the feature `attempts`. */
-  readonly idHashes?: readonly WriteIdHash[] | undefined;
-  /** Only with `idHashes`: they are those of increments. On the wire, one byte follows them. */
-  readonly areIncrements?: boolean | undefined;
-  readonly purpose: WritePurpose;
-}
-
-export interface AcceptRequest {
-  readonly key: RecordKey;
-  readonly record: StrongRecord;
-  readonly purpose: WritePurpose;
-}
-
-/** Any request between two nodes. */
-export type PeerRequest =
-  | ReplicaRequest
-  | { readonly kind: "heartbeat"; readonly heartbeat: Heartbeat }
-  /** Requests the node's status report, on behalf of an operator. */
-  | { readonly kind: "report" }
-  /** Requests the number of keys and bytes that the member stores. */
-  | { readonly kind: "usage" }
-  /** Requests how far the member has purged the removed buckets. Requires the feature `removals`. */
-  | { readonly kind: "purge" }
-  /** Requests the size of each partition of a bucket with a quota. */
-  | { readonly kind: "sizes"; readonly bucket: BucketName }
-  /** Requests whether the member is behind, and may start a repair, on behalf of an operator. */
-  | { readonly kind: "convergence"; readonly action: ConvergenceAction }
-  /** `flush` requires the feature `sync-barriers`, and the other actions `compaction`. */
-  | { readonly kind: "gc"; readonly action: CompactionAction | "flush" }
-  /** A `MemberRequest` about a mirror. Requires the feature `mirrors`. */
-  | { readonly kind: "mirror"; readonly json: Uint8Array }
-  /** A `PauseRequest`. Requires the feature `transactions`. */
-  | { readonly kind: "pause"; readonly json: Uint8Array }
-  /** These three are sent by coordinator-only nodes. */
-  | { readonly kind: "coordinator-heartbeat"; readonly heartbeat: CoordinatorHeartbeatMessage }
-  | { readonly kind: "missed"; readonly missed: MissedWrites }
-  | { readonly kind: "peer-report"; readonly message: PeerReportMessage }
-  | { readonly kind: "scan"; readonly scan: ScanRequest }
-  | { readonly kind: "tree"; readonly tree: TreeRequest }
-  | { readonly kind: "document"; readonly question: ConfigRequest };
-
-/** Travels with every request. */
-export interface Envelope {
-  readonly epoch: Epoch;
-  /** Milliseconds left until the operation's deadline when the request was sent. */
-  readonly remainingMs: number;
-  /** The sender's span, if the request is sampled. It needs the feature `traces`, and its state `trace-state`. */
-  readonly trace?: TraceContext | undefined;
-  /** Set once the configuration has `removals`. */
-  readonly stamp?: RemovalStamp | undefined;
-}
-
-/** @param drained as in `RemovalStamp`; it may be omitted for a request that carries no record */
-export function envelopeOf(
-  { layout, removals, version }: ClusterConfig,
-  remainingMs: number,
-  trace?: TraceContext,
-  drained?: number,
-): Envelope {
-  const stamp = removals && {
-    version,
-    released: removals.released,
-    drained: drained ?? removals.last,
-  };
-  return { epoch: layout.epoch, remainingMs, trace, stamp };
-}
+// Every request that one node can send to another, in one table. To add a request:
+//
+// 1. Add a row to `REQUESTS`. Its types, its encoding and the checks that a receiver applies all follow from the row.
+// 2. Add its handler: in `node/peers/replica-handlers.ts` if it concerns keys, and otherwise in `node/peering.ts`.
+// 3. The previous release does not know the request, so send it only with a feature of `releases/features.ts`.
+//
+// `envelope.ts` shows where the tag and the body stand on the wire.
 
 export const PROTOCOL_VERSION = 9;
 
-const KIND_BYTES = 1;
-const TRACE_ID_BYTES = 16;
-const SPAN_ID_BYTES = 8;
-const STAMP_BYTES = KIND_BYTES + 12;
-const ENVELOPE_BYTES =
-  12 + STAMP_BYTES + KIND_BYTES + TRACE_ID_BYTES + SPAN_ID_BYTES + 2 + TRACE_STATE_BYTES_MAX;
-const RECORD_KEY_BYTES_MAX = 2 + 3 + 64 + KEY_BYTES_MAX;
-
-/** The largest payload in a cluster with this limit on value size. */
-export function payloadBytesMax(valueBytesMax: number): number {
-  return (
-    KIND_BYTES + ENVELOPE_BYTES + RECORD_KEY_BYTES_MAX + RECORD_OVERHEAD_BYTES_MAX + valueBytesMax
-  );
+/** What the table says about requests of type `Q`, to which the receiver responds with an `R` or a failure. */
+interface Row<Q, R> {
+  /** Writes the body. A request without one omits this. */
+  readonly encode?: (writer: ByteWriter, request: Q) => void;
+  readonly response: ResponseCodec<Q, R>;
+  /** The buckets whose records the request reads or writes, for `node/peers/removal-fence.ts`. */
+  readonly buckets: "none" | "any" | ((request: Q) => readonly BucketName[]);
+  /** The response is evidence of what the replica stores or lacks, so a replica that may have lost data withholds it. */
+  readonly isQuery?: true;
+  /** Served even to a peer whose layout epoch is far from this node's: it needs this to catch up, or to show its status. */
+  readonly isServedInAnyEpoch?: true;
+  /** A healthy receiver may hold the request until its deadline. */
+  readonly isLongPoll?: true;
+  readonly waitsFor?: (request: Q) => QueueingCause | undefined;
 }
 
-// Each has an even number of bits set, so one flipped bit never turns a kind into another.
-const REQUEST_READ = 0x03;
-const REQUEST_TIMESTAMP_QUERY = 0x05;
-const REQUEST_WRITE_SYNC = 0x06;
-const REQUEST_WRITE_ASYNC = 0x09;
-const REQUEST_HEARTBEAT = 0x0a;
-const REQUEST_SCAN = 0x0c;
-const REQUEST_DIGEST = 0x0f;
-const REQUEST_REPAIR = 0x11;
-const REQUEST_PROMISE = 0x14;
-const REQUEST_ACCEPT = 0x17;
-const REQUEST_PROMISE_REPAIR = 0x1d;
-const REQUEST_ACCEPT_REPAIR = 0x1e;
-const REQUEST_SEQUENCE = 0x18;
-const REQUEST_CONFIG = 0x1b;
-const REQUEST_LOG = 0x24;
-const REQUEST_COORDINATOR_HEARTBEAT = 0x27;
-const REQUEST_MISSED = 0x28;
-const REQUEST_REPORT = 0x2b;
-const REQUEST_PEER_REPORT = 0x2d;
-/** Followed by a trace id, a span id, and a request of any other kind. */
-const REQUEST_TRACED = 0x7e;
-/** The same, with a `tracestate` and its 16-bit length after the span id. */
-const REQUEST_TRACED_WITH_STATE = 0x7d;
-/** Followed by a `RemovalStamp` and a request. It comes after the trace context. */
-const REQUEST_STAMPED = 0x7b;
-const REQUEST_PURGE = 0xd1;
-const REQUEST_USAGE = 0x35;
-const REQUEST_SIZES = 0xc3;
-const REQUEST_CONVERGENCE = 0x6a;
-const REQUEST_START_REPAIR = 0x6c;
-const REQUEST_GC = { flush: 0xe1, show: 0xe2, compact: 0xe4 } as const;
-const REQUEST_TURN = 0x3c;
-const REQUEST_TREE = 0x59;
-const REQUEST_READ_MANY = 0x41;
-const REQUEST_DIGEST_MANY = 0x42;
-const REQUEST_TIMESTAMP_QUERY_MANY = 0x44;
-/** Timestamp queries with their attempts. */
-const REQUEST_ATTEMPT_QUERY = 0xc9;
-const REQUEST_ATTEMPT_QUERY_MANY = 0xca;
-const REQUEST_WRITE_MANY_SYNC = 0x47;
-const REQUEST_WRITE_MANY_ASYNC = 0x48;
-const REQUEST_WRITE_MANY_MIRRORED = 0xc5;
-const REQUEST_MIRROR = 0xc6;
-const REQUEST_PAUSE = 0xb4;
-const REQUEST_SEQUENCE_MANY = 0x81;
-const REQUEST_VOTE_MANY = 0x82;
-const REQUEST_LISTS = {
-  all: 0x12,
-  alive: 0x21,
-  keys: 0x22,
-} as const satisfies Record<ListSelection, number>;
+interface ResponseCodec<Q, R> {
+  readonly encode: (writer: ByteWriter, response: ReplicaResponse<R>) => void;
+  /** @throws DecodeError */
+  readonly decode: (payload: Uint8Array, request: Q) => ReplicaResponse<R>;
+}
+
+/**
+ * What a request may have to queue behind on a healthy peer, so that the failure detector does not blame the peer for
+ * the wait. `key`: earlier requests for the same key. `disk`: other large values that are being stored.
+ */
+export type QueueingCause = "key" | "disk";
+
+/** A replica commits records above this size after smaller ones. */
+const SMALL_RECORD_BYTES_MAX = 64 * 1024;
+
+type Request<K extends string, Fields = unknown> = { readonly kind: K } & Fields;
+type Keyed = { readonly key: RecordKey };
+type KeyedRecord = Keyed & { readonly record: KvRecord };
+type Each<R> = readonly ReplicaResponse<R>[];
+
+const APPLIED = { encode: encodeWriteResponse, decode: decodeWriteResponse };
+const REPORT = { encode: encodeReportResponse, decode: decodeReportResponse };
+const DIGEST = { encode: encodeDigestResponse, decode: decodeDigestResponse };
+const TIMESTAMP = { encode: encodeTimestampQueryResponse, decode: decodeTimestampQueryResponse };
+const VOTE: ResponseCodec<Keyed, Vote> = {
+  encode: encodeVoteResponse,
+  decode: (payload, { key }) => decodeVoteResponse(payload, key),
+};
+/** It has no status byte. A refusal is too short to decode, so the sender sees a corrupt response. */
+const HEARTBEAT: ResponseCodec<unknown, HeartbeatResponse> = {
+  encode: (writer, response) =>
+    response.kind === "ok"
+      ? encodeHeartbeatResponse(writer, response.value)
+      : encodeFailure(writer, response),
+  decode: (payload) => ({ kind: "ok", value: decodeHeartbeatResponse(payload) }),
+};
+
+/** A `vote-many` request repeats these tags before its items. */
+const PROMISE_TAGS = { client: 0x14, repair: 0x1d };
+const ACCEPT_TAGS = { client: 0x17, repair: 0x1e };
+
+/** Every tag has an even number of bits set, so that one flipped bit never turns a request into another. */
+const REQUESTS = {
+  // From a coordinator to a replica, about one key. `ports/peer-handler.ts` and `ports/sequencer.ts` describe these.
+
+  read: row<Request<"read", Keyed>, ReadResponse>({
+    tag: 0x03,
+    encode: (writer, { key }) => encodeKey(writer, key),
+    decode: (reader) => finished(reader, { kind: "read", key: decodeKey(reader) }),
+    response: {
+      encode: encodeReadResponse,
+      decode: (payload, { key }) => decodeReadResponse(payload, key),
+    },
+    buckets: bucketOfKey,
+    isQuery: true,
+  }),
+  digest: row<Request<"digest", Keyed>, DigestResponse>({
+    tag: 0x0f,
+    encode: (writer, { key }) => encodeKey(writer, key),
+    decode: (reader) => finished(reader, { kind: "digest", key: decodeKey(reader) }),
+    response: DIGEST,
+    buckets: bucketOfKey,
+    isQuery: true,
+  }),
+  timestamp: rowWithVariants<
+    Request<"timestamp", TimestampQuery>,
+    TimestampQueryResponse,
+    "plain" | "withAttempt"
+  >({
+    tags: { plain: 0x05, withAttempt: 0xc9 },
+    variantOf: ({ attempt }) => (attempt === undefined ? "plain" : "withAttempt"),
+    encode: encodeQuery,
+    decode: (reader, variant) => {
+      const { key, idHash, attempt } = decodeQuery(reader, variant === "withAttempt");
+      return finished(reader, { kind: "timestamp", key, idHash, attempt });
+    },
+    response: TIMESTAMP,
+    buckets: bucketOfKey,
+    isQuery: true,
+  }),
+  write: rowWithVariants<
+    Request<"write", KeyedRecord & { readonly durability: Durability }>,
+    "applied",
+    Durability
+  >({
+    tags: { sync: 0x06, async: 0x09 },
+    variantOf: ({ durability }) => durability,
+    encode: encodeKeyedRecord,
+    decode: (reader, durability) => {
+      const key = decodeKey(reader);
+      return { kind: "write", key, record: receivedRecord(key, reader.rest()), durability };
+    },
+    response: APPLIED,
+    buckets: bucketOfKey,
+    waitsFor: diskIfLarge,
+  }),
+  /** Writes a record that other replicas already store. */
+  repair: row<Request<"repair", KeyedRecord>, "applied">({
+    tag: 0x11,
+    encode: encodeKeyedRecord,
+    decode: (reader) => {
+      const key = decodeKey(reader);
+      return { kind: "repair", key, record: receivedRecord(key, reader.rest()) };
+    },
+    response: APPLIED,
+    buckets: bucketOfKey,
+    waitsFor: diskIfLarge,
+  }),
+  promise: rowWithVariants<Request<"promise", PromiseRequest>, Vote, WritePurpose>({
+    tags: PROMISE_TAGS,
+    variantOf: ({ purpose }) => purpose,
+    encode: encodePromise,
+    decode: decodePromise,
+    response: VOTE,
+    buckets: bucketOfKey,
+  }),
+  accept: rowWithVariants<Request<"accept", AcceptRequest>, Vote, WritePurpose>({
+    tags: ACCEPT_TAGS,
+    variantOf: ({ purpose }) => purpose,
+    encode: encodeKeyedRecord,
+    decode: decodeAccept,
+    response: VOTE,
+    buckets: bucketOfKey,
+    waitsFor: diskIfLarge,
+  }),
+  /** Hands a whole write to the replica that sequences the key. */
+  forward: row<Request<"forward", { readonly forward: SequencerRequest }>, SequencerResponse>({
+    tag: 0x18,
+    encode: (writer, { forward }) => encodeForward(writer, forward),
+    decode: (reader) => ({ kind: "forward", forward: decodeForward(reader) }),
+    response: {
+      encode: encodeSequencerResponse,
+      decode: (payload, { forward }) => decodeSequencerResponse(payload, forward.key),
+    },
+    buckets: ({ forward }) => bucketOfKey(forward),
+    waitsFor: () => "key",
+  }),
+  /** Waits in the queue of a key that is used as a lock. */
+  turn: row<Request<"turn", { readonly turn: TurnRequest }>, "applied">({
+    tag: 0x3c,
+    encode: (writer, { turn }) => encodeTurnRequest(writer, turn),
+    decode: (reader) => ({ kind: "turn", turn: decodeTurnRequest(reader) }),
+    response: APPLIED,
+    buckets: ({ turn }) => bucketOfKey(turn),
+    isLongPoll: true,
+  }),
+
+  // The same for several keys at once. The response has one entry for each key.
+
+  "read-many": row<
+    Request<"read-many", { readonly keys: readonly RecordKey[] }>,
+    Each<ReadResponse | DigestResponse>
+  >({
+    tag: 0x41,
+    encode: (writer, { keys }) => encodeEach(writer, keys, encodeKey),
+    decode: (reader) => ({ kind: "read-many", keys: decodeGroupKeys(reader) }),
+    response: forEachOf(({ keys }) => keys, {
+      encode: encodeRecordOrDigest,
+      decode: decodeRecordOrDigest,
+    }),
+    buckets: ({ keys }) => keys.map(bucketOfRecordKey),
+    isQuery: true,
+  }),
+  "digest-many": row<
+    Request<"digest-many", { readonly keys: readonly RecordKey[] }>,
+    Each<DigestResponse>
+  >({
+    tag: 0x42,
+    encode: (writer, { keys }) => encodeEach(writer, keys, encodeKey),
+    decode: (reader) => ({ kind: "digest-many", keys: decodeGroupKeys(reader) }),
+    response: forEachOf(({ keys }) => keys, DIGEST),
+    buckets: ({ keys }) => keys.map(bucketOfRecordKey),
+    isQuery: true,
+  }),
+  "timestamp-many": rowWithVariants<
+    Request<"timestamp-many", { readonly queries: readonly TimestampQuery[] }>,
+    Each<TimestampQueryResponse>,
+    "plain" | "withAttempts"
+  >({
+    tags: { plain: 0x44, withAttempts: 0xca },
+    variantOf: ({ queries }) => (queries[0]?.attempt === undefined ? "plain" : "withAttempts"),
+    encode: (writer, { queries }) => encodeEach(writer, queries, encodeQuery),
+    decode: (reader, variant) => ({
+      kind: "timestamp-many",
+      queries: decodeEach(reader, () => decodeQuery(reader, variant === "withAttempts")),
+    }),
+    response: forEachOf(({ queries }) => queries, TIMESTAMP),
+    buckets: ({ queries }) => bucketsOfKeys(queries),
+    isQuery: true,
+  }),
+  "write-many": rowWithVariants<
+    Request<"write-many", GroupWrite>,
+    Each<"applied">,
+    Durability | "mirrored"
+  >({
+    tags: { sync: 0x47, async: 0x48, mirrored: 0xc5 },
+    variantOf: ({ durability, isMirrored }) => (isMirrored === true ? "mirrored" : durability),
+    encode: encodeGroupWrites,
+    decode: (reader, variant) => {
+      const writes = decodeGroupWrites(reader);
+      return variant === "mirrored"
+        ? { kind: "write-many", writes, durability: "sync", isMirrored: true }
+        : { kind: "write-many", writes, durability: variant };
+    },
+    response: forEachOf(({ writes }) => writes, APPLIED),
+    buckets: ({ writes }) => bucketsOfKeys(writes),
+    waitsFor: ({ writes }) => diskIfLargeInTotal(writes),
+  }),
+  "vote-many": row<Request<"vote-many", { readonly requests: readonly VoteRequest[] }>, Each<Vote>>(
+    {
+      tag: 0x82,
+      encode: (writer, { requests }) => encodeEachSized(writer, requests, encodeTaggedVote),
+      decode: (reader) => ({
+        kind: "vote-many",
+        requests: decodeEachSized(reader, decodeTaggedVote),
+      }),
+      response: forEachOf(({ requests }) => requests, VOTE),
+      buckets: ({ requests }) => bucketsOfKeys(requests),
+      waitsFor: ({ requests }) => diskIfLargeInTotal(requests),
+    },
+  ),
+  "forward-many": row<
+    Request<"forward-many", { readonly requests: readonly SequencerRequest[] }>,
+    Each<SequencerResponse>
+  >({
+    tag: 0x81,
+    encode: (writer, { requests }) => encodeEachSized(writer, requests, encodeForward),
+    decode: (reader) => ({
+      kind: "forward-many",
+      requests: decodeEachSized(reader, decodeForward),
+    }),
+    response: forEachOf(({ requests }) => requests, {
+      encode: encodeSequencerResponse,
+      decode: (payload, { key }: Keyed) => decodeSequencerResponse(payload, key),
+    }),
+    buckets: ({ requests }) => bucketsOfKeys(requests),
+    waitsFor: () => "key",
+  }),
+
+  // Pages of many keys.
+
+  /** A page of a listing. */
+  list: rowWithVariants<
+    Request<"list", { readonly list: ListRequest }>,
+    ListResponse,
+    ListSelection
+  >({
+    tags: { all: 0x12, alive: 0x21, keys: 0x22 },
+    variantOf: ({ list }) => selectionOf(list),
+    encode: (writer, { list }) => encodeList(writer, list),
+    decode: (reader, selection) => ({ kind: "list", list: decodeList(reader, selection) }),
+    response: {
+      encode: encodeListResponse,
+      decode: (payload, { list }) => decodeListResponse(payload, list),
+    },
+    buckets: ({ list }) => [list.range.bucket],
+    isQuery: true,
+  }),
+  /** A page of the change log. */
+  log: row<Request<"log", { readonly log: LogRequest }>, LogResponse>({
+    tag: 0x24,
+    encode: (writer, { log }) => encodeLogRequest(writer, log),
+    decode: (reader) => ({ kind: "log", log: decodeLogRequest(reader) }),
+    response: {
+      encode: encodeLogResponse,
+      decode: (payload, { log }) => decodeLogResponse(payload, log),
+    },
+    buckets: ({ log }) => [log.bucket],
+    isQuery: true,
+  }),
+  /** A page of a partition's records, for a resync, a rebalance or a mirror's snapshot. */
+  scan: row<Request<"scan", { readonly scan: ScanRequest }>, ScanResponse>({
+    tag: 0x0c,
+    encode: (writer, { scan }) => encodeScan(writer, scan),
+    decode: (reader) => ({ kind: "scan", scan: decodeScan(reader) }),
+    response: {
+      encode: encodeScanResponse,
+      // Copy once for all records, because the payload may be a view into a larger buffer.
+      decode: (payload) => decodeScanResponse(copyUnpooled(payload)),
+    },
+    buckets: "any",
+    isQuery: true,
+  }),
+  /** A step of a tree exchange. */
+  tree: row<Request<"tree", { readonly tree: TreeRequest }>, TreeResponse>({
+    tag: 0x59,
+    encode: (writer, { tree }) => encodeTreeRequest(writer, tree),
+    decode: (reader) => finished(reader, { kind: "tree", tree: decodeTreeRequest(reader) }),
+    response: {
+      encode: encodeTreeResponse,
+      decode: (payload, { tree }) => decodeTreeResponse(payload, tree),
+    },
+    buckets: "any",
+  }),
+
+  // Membership and the cluster configuration.
+
+  heartbeat: row<Request<"heartbeat", { readonly heartbeat: Heartbeat }>, HeartbeatResponse>({
+    tag: 0x0a,
+    encode: (writer, { heartbeat }) => encodeHeartbeat(writer, heartbeat),
+    decode: (reader) => ({ kind: "heartbeat", heartbeat: decodeHeartbeat(reader) }),
+    response: HEARTBEAT,
+    buckets: "none",
+    isServedInAnyEpoch: true,
+  }),
+  /** Fetches, changes or votes on the cluster configuration. */
+  document: row<Request<"document", { readonly question: ConfigRequest }>, ConfigResponse>({
+    tag: 0x1b,
+    encode: (writer, { question }) => encodeConfigRequest(writer, question),
+    decode: (reader) => ({ kind: "document", question: decodeConfigRequest(reader) }),
+    response: { encode: encodeConfigReply, decode: decodeConfigReply },
+    buckets: "none",
+    isServedInAnyEpoch: true,
+  }),
+
+  // Only from coordinator-only nodes.
+
+  "coordinator-heartbeat": row<
+    Request<"coordinator-heartbeat", { readonly heartbeat: CoordinatorHeartbeatMessage }>,
+    HeartbeatResponse
+  >({
+    tag: 0x27,
+    encode: (writer, { heartbeat }) => encodeCoordinatorHeartbeat(writer, heartbeat),
+    decode: (reader) => ({
+      kind: "coordinator-heartbeat",
+      heartbeat: decodeCoordinatorHeartbeat(reader),
+    }),
+    response: HEARTBEAT,
+    buckets: "none",
+    isServedInAnyEpoch: true,
+  }),
+  /** Hands over hints: the keys whose writes a replica has missed. */
+  missed: row<Request<"missed", { readonly missed: MissedWrites }>, "applied">({
+    tag: 0x28,
+    encode: (writer, { missed }) => encodeMissed(writer, missed),
+    decode: (reader) => ({ kind: "missed", missed: decodeMissed(reader) }),
+    response: APPLIED,
+    buckets: "none",
+  }),
+  /** Pushes the sender's status report, which the member cannot request because it never dials such a node. */
+  "peer-report": row<Request<"peer-report", { readonly message: PeerReportMessage }>, "applied">({
+    tag: 0x2d,
+    encode: (writer, { message }) => encodePeerReport(writer, message),
+    decode: (reader) => ({ kind: "peer-report", message: decodePeerReport(reader) }),
+    response: APPLIED,
+    buckets: "none",
+  }),
+
+  // Operators' commands and background work. The response is JSON.
+
+  /** The node's status report. */
+  report: row<Request<"report">, Report>({
+    tag: 0x2b,
+    decode: (reader) => finished(reader, { kind: "report" }),
+    response: REPORT,
+    buckets: "none",
+    isServedInAnyEpoch: true,
+  }),
+  /** The number of keys and bytes that the member stores. */
+  usage: row<Request<"usage">, Report>({
+    tag: 0x35,
+    decode: (reader) => finished(reader, { kind: "usage" }),
+    response: REPORT,
+    buckets: "none",
+  }),
+  /** The size of each partition of a bucket with a quota. Needs the feature `quotas`. */
+  sizes: row<Request<"sizes", { readonly bucket: BucketName }>, Report>({
+    tag: 0xc3,
+    encode: (writer, { bucket }) => writer.shortText(bucket),
+    decode: (reader) => {
+      const bucket = reader.shortText();
+      if (!isBucketName(bucket)) throw new DecodeError("invalid bucket name");
+      return finished(reader, { kind: "sizes", bucket });
+    },
+    response: REPORT,
+    buckets: ({ bucket }) => [bucket],
+  }),
+  /** How far the member has purged the removed buckets. Needs the feature `removals`. */
+  purge: row<Request<"purge">, Report>({
+    tag: 0xd1,
+    decode: (reader) => finished(reader, { kind: "purge" }),
+    response: REPORT,
+    buckets: "none",
+  }),
+  /** Whether the member has missed writes. `repair` also starts a tree exchange. */
+  convergence: rowWithVariants<
+    Request<"convergence", { readonly action: ConvergenceAction }>,
+    Report,
+    ConvergenceAction
+  >({
+    tags: { show: 0x6a, repair: 0x6c },
+    variantOf: ({ action }) => action,
+    decode: (reader, action) => finished(reader, { kind: "convergence", action }),
+    response: REPORT,
+    buckets: "none",
+  }),
+  /** Starts or shows a compaction (feature `compaction`), or flushes for the scrub (feature `sync-barriers`). */
+  gc: rowWithVariants<
+    Request<"gc", { readonly action: CompactionAction | "flush" }>,
+    Report,
+    CompactionAction | "flush"
+  >({
+    tags: { flush: 0xe1, show: 0xe2, compact: 0xe4 },
+    variantOf: ({ action }) => action,
+    decode: (reader, action) => finished(reader, { kind: "gc", action }),
+    response: REPORT,
+    buckets: "none",
+  }),
+  /** A `MemberRequest` about a mirror. Needs the feature `mirrors`. */
+  mirror: row<Request<"mirror", { readonly json: Uint8Array }>, Report>({
+    tag: 0xc6,
+    encode: (writer, { json }) => writeSealed(writer, json),
+    decode: (reader) => ({ kind: "mirror", json: copyBytes(readSealed(reader)) }),
+    response: REPORT,
+    buckets: "none",
+  }),
+  /** A `PauseRequest`, with which a backup pauses writes. Needs the feature `transactions`. */
+  pause: row<Request<"pause", { readonly json: Uint8Array }>, Report>({
+    tag: 0xb4,
+    encode: (writer, { json }) => writeSealed(writer, json),
+    decode: (reader) => ({ kind: "pause", json: copyBytes(readSealed(reader)) }),
+    response: REPORT,
+    buckets: "none",
+    isQuery: true,
+  }),
+};
+
+export type RequestKind = keyof typeof REQUESTS;
+/** A request of one of these kinds; by default, any request between two nodes. */
+export type PeerRequest<K extends RequestKind = RequestKind> = Parameters<
+  (typeof REQUESTS)[K]["tagOf"]
+>[0];
+/** The value of a successful response to a request of this kind. */
+export type ResponseTo<K extends RequestKind> = {
+  [Kind in RequestKind]: (typeof REQUESTS)[Kind] extends RequestSpec<infer _, infer R> ? R : never;
+}[K];
+
+/** A row as its users see it. All have the same fields, so that reading one stays monomorphic on the hot path. */
+interface RequestSpec<Q, R> extends Pick<Row<Q, R>, "buckets" | "response"> {
+  readonly tagOf: (request: Q) => number;
+  readonly decoders: readonly (readonly [tag: number, decode: (reader: ByteReader) => Q])[];
+  readonly encode: Row<Q, R>["encode"];
+  readonly waitsFor: Row<Q, R>["waitsFor"];
+  readonly isQuery: boolean;
+  readonly isServedInAnyEpoch: boolean;
+  readonly isLongPoll: boolean;
+}
+
+/** The request's row of the table. */
+export function specOf<Q extends PeerRequest>(request: Q): RequestSpec<Q, ResponseTo<Q["kind"]>> {
+  // The compiler cannot relate a generic request to its own row.
+  return REQUESTS[request.kind] as unknown as RequestSpec<Q, ResponseTo<Q["kind"]>>;
+}
 
 export function encodeRequest(writer: ByteWriter, envelope: Envelope, request: PeerRequest): void {
-  if (envelope.trace !== undefined) encodeTrace(writer, envelope.trace);
-  if (envelope.stamp !== undefined) encodeStamp(writer, envelope.stamp);
-  writer.u8(kindByte(request));
-  writer.u32(envelope.epoch.number);
-  writer.u32(envelope.epoch.hash);
-  writer.u32(Math.max(0, Math.ceil(envelope.remainingMs)));
-  encodeBody(writer, request);
-}
-
-function encodeStamp(writer: ByteWriter, { version, released, drained }: RemovalStamp): void {
-  writer.u8(REQUEST_STAMPED);
-  writer.u32(version);
-  writer.u32(released);
-  writer.u32(drained);
-}
-
-function encodeTrace(writer: ByteWriter, { traceId, spanId, state }: TraceContext): void {
-  writer.u8(state === undefined ? REQUEST_TRACED : REQUEST_TRACED_WITH_STATE);
-  writer.hex(traceId);
-  writer.hex(spanId);
-  if (state === undefined) return;
-  writer.u16(state.length);
-  for (let at = 0; at < state.length; at++) writer.u8(state.charCodeAt(at));
-}
-
-function encodeBody(writer: ByteWriter, request: PeerRequest): void {
-  switch (request.kind) {
-    case "heartbeat":
-      return encodeHeartbeat(writer, request.heartbeat);
-    case "coordinator-heartbeat":
-      return encodeCoordinatorHeartbeat(writer, request.heartbeat);
-    case "missed":
-      return encodeMissed(writer, request.missed);
-    case "report":
-    case "convergence":
-    case "purge":
-    case "gc":
-    case "usage":
-      return;
-    case "sizes":
-      return writer.shortText(request.bucket);
-    case "mirror":
-    case "pause":
-      return writeSealed(writer, request.json);
-    case "peer-report":
-      return encodePeerReport(writer, request.message);
-    case "scan":
-      return encodeScan(writer, request.scan);
-    case "tree":
-      return encodeTreeRequest(writer, request.tree);
-    case "list":
-      return encodeList(writer, request.list);
-    case "log":
-      return encodeLogRequest(writer, request.log);
-    case "document":
-      return encodeConfigRequest(writer, request.question);
-    case "read":
-    case "digest":
-      return encodeKey(writer, request.key);
-    case "timestamp":
-      return encodeQuery(writer, request);
-    case "read-many":
-    case "digest-many":
-    case "timestamp-many":
-    case "write-many":
-      return encodeGroupRequest(writer, request);
-    case "forward":
-      return encodeForward(writer, request.forward);
-    case "forward-many":
-      writer.u16(request.requests.length);
-      return request.requests.forEach((each) => encodeSized(writer, each, encodeForward));
-    case "vote-many":
-      writer.u16(request.requests.length);
-      return request.requests.forEach((each) => encodeSized(writer, each, encodeVoteRequest));
-    case "turn":
-      encodeKey(writer, request.turn.key);
-      return encodeTurnRequest(writer, request.turn);
-    case "promise":
-      encodeKey(writer, request.key);
-      writeBallot(writer, request.ballot);
-      request.idHashes?.forEach((idHash) => writer.hex(idHash));
-      return request.areIncrements === true ? writer.u8(1) : undefined;
-    case "write":
-    case "accept":
-    case "repair":
-      encodeKey(writer, request.key);
-      return writer.bytes(request.record.bytes);
-  }
-}
-
-function encodeForward(writer: ByteWriter, request: SequencerRequest): void {
-  encodeKey(writer, request.key);
-  encodeSequencerRequest(writer, request);
-}
-
-function encodeVoteRequest(writer: ByteWriter, request: VoteRequest): void {
-  writer.u8(kindByte(request));
-  encodeBody(writer, request);
-}
-
-function kindByte(request: PeerRequest): number {
-  switch (request.kind) {
-    case "read":
-      return REQUEST_READ;
-    case "digest":
-      return REQUEST_DIGEST;
-    case "timestamp":
-      return request.attempt === undefined ? REQUEST_TIMESTAMP_QUERY : REQUEST_ATTEMPT_QUERY;
-    case "read-many":
-      return REQUEST_READ_MANY;
-    case "digest-many":
-      return REQUEST_DIGEST_MANY;
-    case "timestamp-many":
-      return request.queries[0]?.attempt === undefined
-        ? REQUEST_TIMESTAMP_QUERY_MANY
-        : REQUEST_ATTEMPT_QUERY_MANY;
-    case "write-many":
-      if (request.isMirrored === true) return REQUEST_WRITE_MANY_MIRRORED;
-      return request.durability === "sync" ? REQUEST_WRITE_MANY_SYNC : REQUEST_WRITE_MANY_ASYNC;
-    case "forward":
-      return REQUEST_SEQUENCE;
-    case "forward-many":
-      return REQUEST_SEQUENCE_MANY;
-    case "vote-many":
-      return REQUEST_VOTE_MANY;
-    case "turn":
-      return REQUEST_TURN;
-    case "promise":
-      return request.purpose === "client" ? REQUEST_PROMISE : REQUEST_PROMISE_REPAIR;
-    case "accept":
-      return request.purpose === "client" ? REQUEST_ACCEPT : REQUEST_ACCEPT_REPAIR;
-    case "repair":
-      return REQUEST_REPAIR;
-    case "write":
-      return request.durability === "sync" ? REQUEST_WRITE_SYNC : REQUEST_WRITE_ASYNC;
-    case "heartbeat":
-      return REQUEST_HEARTBEAT;
-    case "coordinator-heartbeat":
-      return REQUEST_COORDINATOR_HEARTBEAT;
-    case "missed":
-      return REQUEST_MISSED;
-    case "report":
-      return REQUEST_REPORT;
-    case "convergence":
-      return request.action === "repair" ? REQUEST_START_REPAIR : REQUEST_CONVERGENCE;
-    case "purge":
-      return REQUEST_PURGE;
-    case "gc":
-      return REQUEST_GC[request.action];
-    case "usage":
-      return REQUEST_USAGE;
-    case "sizes":
-      return REQUEST_SIZES;
-    case "mirror":
-      return REQUEST_MIRROR;
-    case "pause":
-      return REQUEST_PAUSE;
-    case "peer-report":
-      return REQUEST_PEER_REPORT;
-    case "scan":
-      return REQUEST_SCAN;
-    case "tree":
-      return REQUEST_TREE;
-    case "list":
-      return REQUEST_LISTS[selectionOf(request.list)];
-    case "document":
-      return REQUEST_CONFIG;
-    case "log":
-      return REQUEST_LOG;
-  }
+  const { encode, tagOf } = specOf(request);
+  encodeEnvelope(writer, envelope, tagOf(request));
+  encode?.(writer, request);
 }
 
 /**
@@ -411,142 +625,100 @@ function kindByte(request: PeerRequest): number {
  * @throws DecodeError; the sender then gets `damaged-message` or `newer-message`
  */
 export function decodeRequest(payload: Uint8Array): { envelope: Envelope; request: PeerRequest } {
-  const reader = new ByteReader(payload);
-  const first = reader.u8();
-  const trace = decodeTrace(reader, first);
-  const second = trace === undefined ? first : reader.u8();
-  const stamp =
-    second === REQUEST_STAMPED
-      ? { version: reader.u32(), released: reader.u32(), drained: reader.u32() }
-      : undefined;
-  const kind = stamp === undefined ? second : reader.u8();
-  const epoch = { number: reader.u32(), hash: reader.u32() };
-  const envelope = { epoch, remainingMs: reader.u32(), trace, stamp };
-  return { envelope, request: decodeBody(reader, kind) };
+  return decodeEnveloped(new ByteReader(payload), decodeBody);
 }
 
-function decodeTrace(reader: ByteReader, kind: number): TraceContext | undefined {
-  if (kind !== REQUEST_TRACED && kind !== REQUEST_TRACED_WITH_STATE) return undefined;
-  const ids = { traceId: reader.hex(TRACE_ID_BYTES), spanId: reader.hex(SPAN_ID_BYTES) };
-  return kind === REQUEST_TRACED ? ids : { ...ids, state: reader.text(reader.u16()) };
+type Decoder = (reader: ByteReader) => PeerRequest;
+const DECODERS_BY_TAG = decodersByTag();
+
+function decodeBody(reader: ByteReader, tag: number): PeerRequest {
+  const decode = DECODERS_BY_TAG[tag];
+  if (decode === undefined) throw new NewerFormatError(`unknown request kind ${tag}`);
+  return decode(reader);
 }
 
-function decodeBody(reader: ByteReader, kind: number): PeerRequest {
-  switch (kind) {
-    case REQUEST_READ:
-      return { kind: "read", key: lastKey(reader) };
-    case REQUEST_DIGEST:
-      return { kind: "digest", key: lastKey(reader) };
-    case REQUEST_TIMESTAMP_QUERY:
-    case REQUEST_ATTEMPT_QUERY: {
-      const { key, idHash, attempt } = decodeQuery(reader, kind === REQUEST_ATTEMPT_QUERY);
-      return withoutBody(reader, { kind: "timestamp", key, idHash, attempt });
+function decodersByTag(): readonly (Decoder | undefined)[] {
+  const byTag = Array.from({ length: 256 }, (): Decoder | undefined => undefined);
+  for (const { decoders } of Object.values(REQUESTS)) {
+    for (const [tag, decode] of decoders) {
+      assert(byTag[tag] === undefined && !ENVELOPE_TAGS.includes(tag), "a tag has one meaning");
+      byTag[tag] = decode;
     }
-    case REQUEST_WRITE_SYNC:
-      return decodeWrite(reader, "sync");
-    case REQUEST_WRITE_ASYNC:
-      return decodeWrite(reader, "async");
-    case REQUEST_READ_MANY:
-      return { kind: "read-many", keys: decodeGroupKeys(reader) };
-    case REQUEST_DIGEST_MANY:
-      return { kind: "digest-many", keys: decodeGroupKeys(reader) };
-    case REQUEST_TIMESTAMP_QUERY_MANY:
-    case REQUEST_ATTEMPT_QUERY_MANY: {
-      const decode = () => decodeQuery(reader, kind === REQUEST_ATTEMPT_QUERY_MANY);
-      return { kind: "timestamp-many", queries: decodeEach(reader, decode) };
-    }
-    case REQUEST_WRITE_MANY_SYNC:
-      return { kind: "write-many", writes: decodeGroupWrites(reader), durability: "sync" };
-    case REQUEST_WRITE_MANY_ASYNC:
-      return { kind: "write-many", writes: decodeGroupWrites(reader), durability: "async" };
-    case REQUEST_WRITE_MANY_MIRRORED: {
-      const writes = decodeGroupWrites(reader);
-      return { kind: "write-many", writes, durability: "sync", isMirrored: true };
-    }
-    case REQUEST_SEQUENCE:
-      return { kind: "forward", forward: decodeForward(reader) };
-    case REQUEST_SEQUENCE_MANY:
-      return { kind: "forward-many", requests: decodeEachSized(reader, decodeForward) };
-    case REQUEST_VOTE_MANY:
-      return { kind: "vote-many", requests: decodeEachSized(reader, decodeVoteRequest) };
-    case REQUEST_TURN:
-      return { kind: "turn", turn: decodeTurnRequest(reader, decodeKey(reader)) };
-    case REQUEST_PROMISE:
-    case REQUEST_PROMISE_REPAIR:
-    case REQUEST_ACCEPT:
-    case REQUEST_ACCEPT_REPAIR:
-      return decodeVoteRequest(reader, kind);
-    case REQUEST_REPAIR: {
-      const key = decodeKey(reader);
-      return { kind: "repair", key, record: lastRecord(reader, key) };
-    }
-    default:
-      return decodeOtherBody(reader, kind);
   }
+  return byTag;
 }
 
-/** The requests that are not about single keys. */
-function decodeOtherBody(reader: ByteReader, kind: number): PeerRequest {
-  switch (kind) {
-    case REQUEST_PAUSE:
-      return { kind: "pause", json: copyBytes(readSealed(reader)) };
-    case REQUEST_MIRROR:
-      return { kind: "mirror", json: copyBytes(readSealed(reader)) };
-    case REQUEST_HEARTBEAT:
-      return { kind: "heartbeat", heartbeat: decodeHeartbeat(reader) };
-    case REQUEST_COORDINATOR_HEARTBEAT:
-      return { kind: "coordinator-heartbeat", heartbeat: decodeCoordinatorHeartbeat(reader) };
-    case REQUEST_MISSED:
-      return { kind: "missed", missed: decodeMissed(reader) };
-    case REQUEST_REPORT:
-      return withoutBody(reader, { kind: "report" });
-    case REQUEST_CONVERGENCE:
-      return withoutBody(reader, { kind: "convergence", action: "show" });
-    case REQUEST_START_REPAIR:
-      return withoutBody(reader, { kind: "convergence", action: "repair" });
-    case REQUEST_GC.flush:
-      return withoutBody(reader, { kind: "gc", action: "flush" });
-    case REQUEST_GC.show:
-      return withoutBody(reader, { kind: "gc", action: "show" });
-    case REQUEST_GC.compact:
-      return withoutBody(reader, { kind: "gc", action: "compact" });
-    case REQUEST_SIZES:
-      return decodeSizes(reader);
-    case REQUEST_PURGE:
-      return withoutBody(reader, { kind: "purge" });
-    case REQUEST_USAGE:
-      return withoutBody(reader, { kind: "usage" });
-    case REQUEST_PEER_REPORT:
-      return { kind: "peer-report", message: decodePeerReport(reader) };
-    case REQUEST_SCAN:
-      return { kind: "scan", scan: decodeScan(reader) };
-    case REQUEST_TREE: {
-      const tree = decodeTreeRequest(reader);
-      reader.finish();
-      return { kind: "tree", tree };
-    }
-    case REQUEST_LISTS.all:
-      return { kind: "list", list: decodeList(reader, "all") };
-    case REQUEST_LISTS.alive:
-      return { kind: "list", list: decodeList(reader, "alive") };
-    case REQUEST_LISTS.keys:
-      return { kind: "list", list: decodeList(reader, "keys") };
-    case REQUEST_LOG:
-      return { kind: "log", log: decodeLogRequest(reader) };
-    case REQUEST_CONFIG:
-      return { kind: "document", question: decodeConfigRequest(reader) };
-    default:
-      throw new NewerFormatError(`unknown request kind ${kind}`);
-  }
+const RECORD_KEY_BYTES_MAX = 2 + 3 + 64 + KEY_BYTES_MAX;
+
+/** The largest payload in a cluster with this limit on value size. */
+export function payloadBytesMax(valueBytesMax: number): number {
+  return ENVELOPE_BYTES_MAX + RECORD_KEY_BYTES_MAX + RECORD_OVERHEAD_BYTES_MAX + valueBytesMax;
 }
 
-function withoutBody(reader: ByteReader, request: PeerRequest): PeerRequest {
-  reader.finish();
-  return request;
+/** A request with one tag. */
+function row<Q, R>(
+  fields: Row<Q, R> & { readonly tag: number; readonly decode: (reader: ByteReader) => Q },
+): RequestSpec<Q, R> {
+  const { tag, decode } = fields;
+  return specFrom(fields, () => tag, [[tag, decode]]);
 }
 
-function decodeEachSized<T>(reader: ByteReader, decode: (item: ByteReader) => T): readonly T[] {
-  return decodeEach(reader, () => decode(reader.part(reader.u32())));
+/** A request whose tag also carries one of its fields, such as the durability of a write. */
+function rowWithVariants<Q, R, V extends string>(
+  fields: Row<Q, R> & {
+    readonly tags: Readonly<Record<V, number>>;
+    readonly variantOf: (request: Q) => V;
+    readonly decode: (reader: ByteReader, variant: V) => Q;
+  },
+): RequestSpec<Q, R> {
+  const { tags, variantOf, decode } = fields;
+  return specFrom(
+    fields,
+    (request) => tags[variantOf(request)],
+    (Object.keys(tags) as V[]).map((variant) => [
+      tags[variant],
+      (reader) => decode(reader, variant),
+    ]),
+  );
+}
+
+function specFrom<Q, R>(
+  fields: Row<Q, R>,
+  tagOf: RequestSpec<Q, R>["tagOf"],
+  decoders: RequestSpec<Q, R>["decoders"],
+): RequestSpec<Q, R> {
+  return {
+    tagOf,
+    decoders,
+    encode: fields.encode,
+    response: { encode: fields.response.encode, decode: fields.response.decode },
+    buckets: fields.buckets,
+    waitsFor: fields.waitsFor,
+    isQuery: fields.isQuery === true,
+    isServedInAnyEpoch: fields.isServedInAnyEpoch === true,
+    isLongPoll: fields.isLongPoll === true,
+  };
+}
+
+/** The codec of a response that has one entry for each item of the request. */
+function forEachOf<Q, Item, R>(
+  itemsOf: (request: Q) => readonly Item[],
+  { encode, decode }: ResponseCodec<Item, R>,
+): ResponseCodec<Q, Each<R>> {
+  return {
+    encode: (writer, response) => encodeGroupResponse(writer, response, encode),
+    decode: (payload, request) => decodeGroupResponse(payload, itemsOf(request), decode),
+  };
+}
+
+function encodeKeyedRecord(writer: ByteWriter, { key, record }: KeyedRecord): void {
+  encodeKey(writer, key);
+  writer.bytes(record.bytes);
+}
+
+function encodeForward(writer: ByteWriter, request: SequencerRequest): void {
+  encodeKey(writer, request.key);
+  encodeSequencerRequest(writer, request);
 }
 
 function decodeForward(reader: ByteReader): SequencerRequest {
@@ -554,65 +726,41 @@ function decodeForward(reader: ByteReader): SequencerRequest {
   return decodeSequencerRequest(reader.rest(), key);
 }
 
-function decodeVoteRequest(reader: ByteReader, kind: number = reader.u8()): VoteRequest {
-  switch (kind) {
-    case REQUEST_PROMISE:
-      return decodePromise(reader, "client");
-    case REQUEST_PROMISE_REPAIR:
-      return decodePromise(reader, "repair");
-    case REQUEST_ACCEPT:
-      return decodeAccept(reader, "client");
-    case REQUEST_ACCEPT_REPAIR:
-      return decodeAccept(reader, "repair");
-    default:
-      throw new DecodeError(`a request of kind ${kind} in a group of votes`);
+function encodeTaggedVote(writer: ByteWriter, request: VoteRequest): void {
+  if (request.kind === "promise") {
+    writer.u8(PROMISE_TAGS[request.purpose]);
+    encodePromise(writer, request);
+  } else {
+    writer.u8(ACCEPT_TAGS[request.purpose]);
+    encodeKeyedRecord(writer, request);
   }
 }
 
-function decodePromise(reader: ByteReader, purpose: WritePurpose): VoteRequest {
-  const key = decodeKey(reader);
-  const ballot = readBallot(reader);
-  if (reader.ended) return { kind: "promise", key, ballot, purpose };
-  const rest = reader.rest();
-  const areIncrements = rest.length > ID_HASH_BYTES && rest.length % ID_HASH_BYTES === 1;
-  const ids = new ByteReader(rest, 0, rest.length - Number(areIncrements));
-  const idHashes: WriteIdHash[] = [];
-  while (!ids.ended) idHashes.push(ids.hex(ID_HASH_BYTES) as WriteIdHash);
-  return {
-    kind: "promise",
-    key,
-    ballot,
-    purpose,
-    idHashes,
-    ...(areIncrements && { areIncrements }),
-  };
+function decodeTaggedVote(reader: ByteReader): VoteRequest {
+  const tag = reader.u8();
+  if (tag === PROMISE_TAGS.client) return decodePromise(reader, "client");
+  if (tag === PROMISE_TAGS.repair) return decodePromise(reader, "repair");
+  if (tag === ACCEPT_TAGS.client) return decodeAccept(reader, "client");
+  if (tag === ACCEPT_TAGS.repair) return decodeAccept(reader, "repair");
+  throw new DecodeError(`a request of kind ${tag} in a group of votes`);
 }
 
-function decodeAccept(reader: ByteReader, purpose: WritePurpose): VoteRequest {
-  const key = decodeKey(reader);
-  const record = lastRecord(reader, key);
-  if (record.mode !== "strong") throw new DecodeError("invalid proposal");
-  return { kind: "accept", key, record, purpose };
+function bucketOfKey({ key }: Keyed): readonly BucketName[] {
+  return [bucketOfRecordKey(key)];
 }
 
-function decodeWrite(reader: ByteReader, durability: Durability): PeerRequest {
-  const key = decodeKey(reader);
-  return { kind: "write", key, record: lastRecord(reader, key), durability };
+function bucketsOfKeys(items: readonly Keyed[]): readonly BucketName[] {
+  return items.map(({ key }) => bucketOfRecordKey(key));
 }
 
-function lastRecord(reader: ByteReader, key: RecordKey): KvRecord {
-  return receivedRecord(key, reader.rest());
+function diskIfLarge({ record }: KeyedRecord): QueueingCause | undefined {
+  return record.bytes.length > SMALL_RECORD_BYTES_MAX ? "disk" : undefined;
 }
 
-/** Reads a key that must be the last field. */
-function lastKey(reader: ByteReader): RecordKey {
-  const key = decodeKey(reader);
-  reader.finish();
-  return key;
-}
-
-function decodeSizes(reader: ByteReader): PeerRequest {
-  const bucket = reader.shortText();
-  if (!isBucketName(bucket)) throw new DecodeError("invalid bucket name");
-  return withoutBody(reader, { kind: "sizes", bucket });
+function diskIfLargeInTotal(
+  items: readonly (Keyed & Partial<KeyedRecord>)[],
+): QueueingCause | undefined {
+  let bytes = 0;
+  for (const { record } of items) bytes += record?.bytes.length ?? 0;
+  return bytes > SMALL_RECORD_BYTES_MAX ? "disk" : undefined;
 }

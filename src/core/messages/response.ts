@@ -1,4 +1,10 @@
-import { UNKNOWN_REASONS, REFUSALS, type ReplicaResponse, type Failure } from "../response.ts";
+import {
+  UNKNOWN_REASONS,
+  REFUSALS,
+  type ReplicaResponse,
+  type Failure,
+  type GroupResponse,
+} from "../response.ts";
 import { copyBytes } from "../encoding/bytes.ts";
 import { decodeContext, encodeContext, type CausalContext } from "../causal/causal-context.ts";
 import { ByteReader, DecodeError, type ByteWriter } from "../encoding/codec.ts";
@@ -7,7 +13,11 @@ import type { RecordKey } from "../record-key.ts";
 import { recordOf, type Digest, type KvRecord } from "../version/record.ts";
 import type { KnownWrite, RecentWrites } from "../version/recent-writes.ts";
 import { decodeLogPage, encodeLogPage, type LogResponse, type LogRequest } from "./changes.ts";
-import { decodeConfigResponse, type ConfigResponse } from "./cluster-config.ts";
+import {
+  decodeConfigResponse,
+  type ConfigResponse,
+  encodeConfigResponse,
+} from "./cluster-config.ts";
 import { decodeListPage, encodeListPage, type ListResponse, type ListRequest } from "./list.ts";
 import {
   decodeSequencerResult,
@@ -18,6 +28,11 @@ import type { Report } from "./report.ts";
 import { decodeScanned, encodeScanned, type ScanResponse } from "./scan.ts";
 import { decodeVote, encodeVote, type Vote } from "./vote.ts";
 import type { AttemptReport } from "../attempts/attempt.ts";
+import { encodeSized } from "./key-group.ts";
+
+// The encoding of the responses to the requests in `request.ts`. The first byte is a status. `RESPONSE_REFUSED` (the
+// request was not executed) and `RESPONSE_UNKNOWN` (it may have been) are followed by a reason, and mean the same in
+// every response. What any other status means depends on the request, so the requester chooses the decoder.
 
 /** A replica's record of a key, and its clock for checking expiry. */
 export interface ReadResponse {
@@ -51,6 +66,8 @@ export const RESPONSE_OK = 3;
 const RESPONSE_ABSENT = 4;
 /** An `AttemptReport` follows, and then the response to the timestamp query. */
 const RESPONSE_WITH_REPORT = 9;
+/** Starts a digest that is returned in place of a record. No other response starts with it. */
+const DIGEST_INSTEAD = 0;
 
 export function encodeReadResponse(
   writer: ByteWriter,
@@ -211,6 +228,14 @@ export function decodeSequencerResponse(
   return decodeSequencerResult(new ByteReader(payload), key, decodeFailure);
 }
 
+export function encodeConfigReply(
+  writer: ByteWriter,
+  response: ReplicaResponse<ConfigResponse>,
+): void {
+  if (response.kind !== "ok") return encodeFailure(writer, response);
+  encodeConfigResponse(writer, response.value);
+}
+
 /** @throws DecodeError */
 export function decodeConfigReply(payload: Uint8Array): ReplicaResponse<ConfigResponse> {
   return decodeConfigResponse(payload, decodeFailure);
@@ -267,6 +292,52 @@ export function decodeReportResponse(payload: Uint8Array): ReplicaResponse<Repor
   return decodeFailure(reader, kind);
 }
 
+/** A failure of the whole request, or each key's response as for a single key, after its length. */
+export function encodeGroupResponse<T>(
+  writer: ByteWriter,
+  response: GroupResponse<T>,
+  encode: (writer: ByteWriter, response: ReplicaResponse<T>) => void,
+): void {
+  if (response.kind !== "ok") return encodeFailure(writer, response);
+  writer.u8(RESPONSE_OK);
+  for (const each of response.value) encodeSized(writer, each, encode);
+}
+
+/** @throws DecodeError, also unless there is exactly one response for each of the request's items */
+export function decodeGroupResponse<I, T>(
+  payload: Uint8Array,
+  items: readonly I[],
+  decode: (payload: Uint8Array, item: I) => ReplicaResponse<T>,
+): GroupResponse<T> {
+  const reader = new ByteReader(payload);
+  const kind = reader.u8();
+  if (kind !== RESPONSE_OK) return decodeFailure(reader, kind);
+  const value = items.map((item) => decode(reader.bytes(reader.u32()), item));
+  reader.finish();
+  return { kind: "ok", value };
+}
+
+export function encodeRecordOrDigest(
+  writer: ByteWriter,
+  response: ReplicaResponse<ReadResponse | DigestResponse>,
+): void {
+  if (response.kind !== "ok") return encodeFailure(writer, response);
+  const { value } = response;
+  if (!("digest" in value)) return encodeReadResponse(writer, { kind: "ok", value });
+  writer.u8(DIGEST_INSTEAD);
+  encodeDigestResponse(writer, { kind: "ok", value });
+}
+
+/** @throws DecodeError */
+export function decodeRecordOrDigest(
+  payload: Uint8Array,
+  key: RecordKey,
+): ReplicaResponse<ReadResponse | DigestResponse> {
+  return payload[0] === DIGEST_INSTEAD
+    ? decodeDigestResponse(payload.subarray(1))
+    : decodeReadResponse(payload, key);
+}
+
 function ok<const T>(value: T): ReplicaResponse<T> {
   return { kind: "ok", value };
 }
@@ -285,8 +356,8 @@ export function decodeFailure(reader: ByteReader, kind: number): Failure {
   throw new DecodeError(`invalid response for this request: kind ${kind}, ${index}`);
 }
 
-/** Returns the response after checking that no bytes are left over. */
-function finished<T>(reader: ByteReader, response: T): T {
+/** Returns the decoded message after checking that no bytes are left over. @throws DecodeError */
+export function finished<T>(reader: ByteReader, message: T): T {
   reader.finish();
-  return response;
+  return message;
 }

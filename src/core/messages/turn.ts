@@ -1,6 +1,7 @@
 import type { ByteReader, ByteWriter } from "../encoding/codec.ts";
 import type { WriteId } from "../ids.ts";
 import type { RecordKey } from "../record-key.ts";
+import { decodeKey, encodeKey } from "./key-group.ts";
 
 /** A request to the wait queue of a `strong` key. It writes nothing, so losing or repeating it is harmless. */
 export interface TurnRequest {
@@ -11,14 +12,15 @@ export interface TurnRequest {
   readonly action: "wait" | "pass";
 }
 
-/** Appends what follows the key. */
-export function encodeTurnRequest(writer: ByteWriter, { writeId, action }: TurnRequest): void {
+export function encodeTurnRequest(writer: ByteWriter, { key, writeId, action }: TurnRequest): void {
+  encodeKey(writer, key);
   writer.u8(action === "wait" ? 0 : 1);
   writer.shortText(writeId);
 }
 
 /** @throws DecodeError */
-export function decodeTurnRequest(reader: ByteReader, key: RecordKey): TurnRequest {
+export function decodeTurnRequest(reader: ByteReader): TurnRequest {
+  const key = decodeKey(reader);
   const action = reader.u8() === 0 ? "wait" : "pass";
   const writeId = reader.shortText() as WriteId;
   reader.finish();

@@ -1,6 +1,6 @@
 import type { ReplicaResponse, Failure } from "../response.ts";
 import { copyBytes } from "../encoding/bytes.ts";
-import { ByteReader, type ByteWriter } from "../encoding/codec.ts";
+import { ByteReader, type ByteWriter, DecodeError } from "../encoding/codec.ts";
 import type { RecordKey } from "../record-key.ts";
 import { readBallot, writeBallot, type Ballot } from "../version/strong/ballot.ts";
 import { recordOf, asRegister } from "../version/record.ts";
@@ -8,6 +8,32 @@ import type { StrongRecord } from "../version/strong/strong-record.ts";
 import type { HistoryReport } from "../attempts/attempt.ts";
 import type { PastWrite } from "../version/recent-writes.ts";
 import type { HlcTimestamp } from "../hlc.ts";
+import type { WritePurpose } from "../limits/free-space.ts";
+import type { WriteIdHash } from "../version/write-identity.ts";
+import { decodeKey, encodeKey, ID_HASH_BYTES, receivedRecord } from "./key-group.ts";
+
+// The messages of CASPaxos between the proposer of a `strong` key and the key's replicas (the acceptors). The prepare
+// request is called `promise`, after what it asks for.
+
+export type VoteRequest =
+  | ({ readonly kind: "promise" } & PromiseRequest)
+  | ({ readonly kind: "accept" } & AcceptRequest);
+
+export interface PromiseRequest {
+  readonly key: RecordKey;
+  readonly ballot: Ballot;
+  /** The write ids that the acceptor is to look up; at least one. Needs the feature `attempts`. */
+  readonly idHashes?: readonly WriteIdHash[] | undefined;
+  /** Only with `idHashes`: they are those of increments. On the wire, one byte follows them. */
+  readonly areIncrements?: boolean | undefined;
+  readonly purpose: WritePurpose;
+}
+
+export interface AcceptRequest {
+  readonly key: RecordKey;
+  readonly record: StrongRecord;
+  readonly purpose: WritePurpose;
+}
 
 /** A replica's response to a prepare or accept request for a `strong` key. */
 export type Vote =
@@ -35,6 +61,47 @@ const WRITE_DECIDED = 2;
 /** Added to the last two: the magnitude of an increment's result follows. */
 const HAS_COUNTER = 4;
 const IS_NEGATIVE = 8;
+
+export function encodePromise(writer: ByteWriter, request: PromiseRequest): void {
+  encodeKey(writer, request.key);
+  writeBallot(writer, request.ballot);
+  request.idHashes?.forEach((idHash) => writer.hex(idHash));
+  if (request.areIncrements === true) writer.u8(1);
+}
+
+/** @throws DecodeError */
+export function decodePromise(
+  reader: ByteReader,
+  purpose: WritePurpose,
+): Extract<VoteRequest, { kind: "promise" }> {
+  const key = decodeKey(reader);
+  const ballot = readBallot(reader);
+  if (reader.ended) return { kind: "promise", key, ballot, purpose };
+  const rest = reader.rest();
+  const areIncrements = rest.length > ID_HASH_BYTES && rest.length % ID_HASH_BYTES === 1;
+  const ids = new ByteReader(rest, 0, rest.length - Number(areIncrements));
+  const idHashes: WriteIdHash[] = [];
+  while (!ids.ended) idHashes.push(ids.hex(ID_HASH_BYTES) as WriteIdHash);
+  return {
+    kind: "promise",
+    key,
+    ballot,
+    purpose,
+    idHashes,
+    ...(areIncrements && { areIncrements }),
+  };
+}
+
+/** @throws DecodeError */
+export function decodeAccept(
+  reader: ByteReader,
+  purpose: WritePurpose,
+): Extract<VoteRequest, { kind: "accept" }> {
+  const key = decodeKey(reader);
+  const record = receivedRecord(key, reader.rest());
+  if (record.mode !== "strong") throw new DecodeError("invalid proposal");
+  return { kind: "accept", key, record, purpose };
+}
 
 export function encodeVote(writer: ByteWriter, vote: Vote): void {
   if (vote.kind === "outbid") {

@@ -27,7 +27,7 @@ export const FEATURES = {
   "usual-w": { since: "0.3.0", sent: "always" },
   /** Status reports that one node relays for another: `messages/report.ts`. */
   reports: { since: "0.5.0", sent: "always" },
-  /** A request may start with a trace context: `Envelope` in `messages/request.ts`. */
+  /** A request may start with a trace context: `messages/envelope.ts`. */
   traces: { since: "0.6.0", sent: "always" },
   /** The trace context of a request may include a `tracestate`. */
   "trace-state": { since: "0.7.0", sent: "always" },
@@ -41,7 +41,7 @@ export const FEATURES = {
   "list-sizes": { since: "0.6.0", sent: "always" },
   /** Reads, timestamp queries and writes of several keys in one request: `messages/key-group.ts`. */
   "key-groups": { since: "0.6.0", sent: "always" },
-  /** Forwarded writes, prepares and accepts of several keys in one request: `StrongGroupRequest` in `messages/request.ts`. */
+  /** Forwarded writes, prepares and accepts of several keys in one request: `forward-many` and `vote-many`. */
   "strong-groups": { since: "0.7.0", sent: "always" },
   /** Merkle-tree exchanges: `messages/tree.ts`. Earlier releases ignore the stored trees. */
   "merkle-trees": { since: "0.7.0", sent: "always" },

@@ -3,7 +3,6 @@ import { DecodeError } from "../../core/encoding/codec.ts";
 import { fieldsOf } from "../../core/encoding/json-fields.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { decodeConfigReply } from "../../core/messages/response.ts";
 import {
   readClusterConfig,
   type ConfigResponse,
@@ -64,7 +63,7 @@ export class ConfigClient {
   ): Promise<ReplicaResponse<Exclude<ConfigResponse, { readonly kind: "failed" }>>> {
     const request = { kind: "document", question: query } as const;
     const requested = { peer: member, request, deadline };
-    const response = await requestPeer(requested, decodeConfigReply, this.#modules);
+    const response = await requestPeer(requested, this.#modules);
     if (response.kind !== "ok") return response;
     if (response.value.kind === "failed") throw response.value.error;
     return { kind: "ok", value: response.value };

@@ -3,7 +3,6 @@ import { hasCode, KvError, messageOf } from "../../core/errors.ts";
 import type { BucketName, NodeId } from "../../core/ids.ts";
 import { EMPTY_INSTEAD_ADVICE } from "../../core/layout/bucket-change.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { decodeReportResponse } from "../../core/messages/response.ts";
 import { reasonText } from "../../core/response.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
@@ -122,7 +121,7 @@ async function queryMember(peer: NodeId, modules: PurgeQueryModules): Promise<Pu
     request: { kind: "purge" },
     deadline: clock.now() + RESPONSE_MS_MAX,
   } as const;
-  const response = await requestPeer(requested, decodeReportResponse, modules);
+  const response = await requestPeer(requested, modules);
   if (response.kind !== "ok") return { upTo: 0, activity: reasonText(response.reason) };
   try {
     // Not validated further: the peer is authenticated.

@@ -76,10 +76,6 @@ export async function announceLeave(
   const deadline = clock.now() + LEAVE_MS_MAX;
   const requests = membership.peers
     .filter((peer) => membership.isAtLeast(peer, "met"))
-    .map((peer) =>
-      requestPeer({ peer, request, deadline }, () => KNOWN, { clock, clusterConfig, transport }),
-    );
+    .map((peer) => requestPeer({ peer, request, deadline }, { clock, clusterConfig, transport }));
   await Promise.all(requests);
 }
-
-const KNOWN = { kind: "ok", value: undefined } as const;

@@ -2,12 +2,13 @@ import { DecodeError } from "../../core/encoding/codec.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { decodeHeartbeatResponse, type HeartbeatResponse } from "../../core/messages/heartbeat.ts";
-import { encodeRequest, envelopeOf, type PeerRequest } from "../../core/messages/request.ts";
+import { encodeRequest, type PeerRequest } from "../../core/messages/request.ts";
 import type { Clock, Instant, Timer } from "../../ports/clock.ts";
 import type { Rng } from "../../ports/rng.ts";
 import type { Reply } from "../../ports/transport.ts";
 import type { ReceivedHeartbeat } from "./known-member.ts";
 import type { Membership } from "./membership.ts";
+import { envelopeOf } from "../../core/messages/envelope.ts";
 
 /** The heartbeat timeout. It is long because even a slow response shows that the peer is alive. */
 const RESPONSE_MS_MAX = 2_000;

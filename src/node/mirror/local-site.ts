@@ -5,7 +5,6 @@ import type { BucketName, NodeId } from "../../core/ids.ts";
 import { stamped, type MirrorChange } from "../../core/layout/bucket-change.ts";
 import { isFinal } from "../../core/layout/finalisation.ts";
 import type { Report } from "../../core/messages/report.ts";
-import { decodeReportResponse } from "../../core/messages/response.ts";
 import { newestCheckpoint, type Checkpoint } from "../../core/mirror/checkpoint.ts";
 import {
   isWritable,
@@ -196,11 +195,7 @@ export class LocalSite {
         const response =
           peer === self && member !== undefined
             ? member.respond(request.json)
-            : requestPeer(
-                { peer, request, deadline, isLongPoll },
-                decodeReportResponse,
-                this.#modules,
-              );
+            : requestPeer({ peer, request, deadline, isLongPoll }, this.#modules);
         response.then((each) => onResponse(peer, each)).catch(reject);
       }
     });

@@ -6,7 +6,6 @@ import type { BucketName, NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { isFinal, notFinal } from "../../core/layout/finalisation.ts";
 import type { Bucket } from "../../core/layout/replica-set.ts";
-import { decodeReportResponse } from "../../core/messages/response.ts";
 import { isWritable } from "../../core/mirror/mirror.ts";
 import { FEATURES } from "../../core/releases/features.ts";
 import { reasonText } from "../../core/response.ts";
@@ -132,7 +131,7 @@ export class ClusterPause implements Pauses {
       const ask = async (peer: NodeId): Promise<DrainState | string> => {
         const response = await (peer === self && member !== undefined
           ? member.respond(request.json)
-          : requestPeer({ ...sending, peer }, decodeReportResponse, this.#modules));
+          : requestPeer({ ...sending, peer }, this.#modules));
         if (response.kind !== "ok") return reasonText(response.reason);
         const state = decodeMeta(EMPTY_BYTES, response.value) as DrainState | undefined;
         return state ?? reasonText("damaged-answer");

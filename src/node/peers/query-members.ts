@@ -2,7 +2,6 @@ import { utf8Text } from "../../core/encoding/bytes.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { PeerRequest } from "../../core/messages/request.ts";
-import { decodeReportResponse } from "../../core/messages/response.ts";
 import { isKnownTo, type KnownFeature } from "../../core/releases/features.ts";
 import { reasonText } from "../../core/response.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -20,7 +19,7 @@ export interface QueryMembersModules {
 }
 
 interface MemberQuery<T> {
-  readonly request: PeerRequest;
+  readonly request: PeerRequest<"convergence" | "gc">;
   readonly timeoutMs: number | undefined;
   /** Set if the previous release lacks the request. `ability` completes the sentence "its release does not …". */
   readonly requires?: { readonly feature: KnownFeature; readonly ability: string };
@@ -41,11 +40,14 @@ export function queryMembers<T>(
     if (release === undefined) return missing(peer, "it is unreachable");
     if (requires !== undefined && !isKnownTo(membership.nodeInfoOf(peer), requires.feature))
       return missing(peer, `it runs release ${release}, which does not ${requires.ability}`);
-    const response = await requestPeer({ peer, request, deadline }, decodeReportResponse, {
-      clock,
-      clusterConfig,
-      transport: membership.transport,
-    });
+    const response = await requestPeer(
+      { peer, request, deadline },
+      {
+        clock,
+        clusterConfig,
+        transport: membership.transport,
+      },
+    );
     if (response.kind !== "ok") return missing(peer, `it ${reasonText(response.reason)}`);
     try {
       // Not validated further: the peer is authenticated.

@@ -6,41 +6,25 @@ import {
   type OnResponse,
   type Refusal,
 } from "../../core/response.ts";
-import {
-  decodeGroupResponse,
-  decodeRecordOrDigest,
-  type GroupWrite,
-  type TimestampQuery,
-} from "../../core/messages/key-group.ts";
+import type { GroupWrite, TimestampQuery } from "../../core/messages/key-group.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import {
-  decodeDigestResponse,
-  decodeTimestampQueryResponse,
-  decodeListResponse,
-  decodeLogResponse,
-  decodeSequencerResponse,
-  decodeReadResponse,
-  decodeVoteResponse,
-  decodeWriteResponse,
-  type DigestResponse,
-  type TimestampQueryResponse,
-  type ReadResponse,
+import type {
+  DigestResponse,
+  TimestampQueryResponse,
+  ReadResponse,
 } from "../../core/messages/response.ts";
 import type { LogResponse, LogRequest } from "../../core/messages/changes.ts";
 import type { ListResponse, ListRequest } from "../../core/messages/list.ts";
 import type { SequencerResponse, SequencerRequest } from "../../core/messages/sequencer.ts";
-import type { DetectorThresholds } from "../../core/membership/failure-detector.ts";
 import {
   encodeRequest,
-  envelopeOf,
-  type AcceptRequest,
-  type PromiseRequest,
-  type ReplicaRequest,
-  type VoteRequest,
+  specOf,
+  type PeerRequest,
+  type ResponseTo,
 } from "../../core/messages/request.ts";
 import type { TurnRequest } from "../../core/messages/turn.ts";
-import type { Vote } from "../../core/messages/vote.ts";
+import type { Vote, AcceptRequest, PromiseRequest, VoteRequest } from "../../core/messages/vote.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Sequencer } from "../../ports/sequencer.ts";
@@ -49,6 +33,7 @@ import type { Span } from "../../ports/tracing.ts";
 import { responseOf } from "../request-peer.ts";
 import type { Membership } from "../membership/membership.ts";
 import { isKnownTo } from "../../core/releases/features.ts";
+import { envelopeOf } from "../../core/messages/envelope.ts";
 
 interface RemoteReplicaModules {
   readonly clock: Clock;
@@ -59,13 +44,14 @@ interface RemoteReplicaModules {
   readonly onMissed: (key: RecordKey) => void;
 }
 
-/** A replica commits records above this size after smaller ones. */
-const SMALL_RECORD_BYTES_MAX = 64 * 1024;
-
 /** Rejections of a write that are transient, so that a repair shortly afterwards can succeed. */
 const MISSED: ReadonlySet<Refusal> = new Set<Refusal>(["not-sent", "overloaded"]);
 
-/** A replica on another node, behind the same interface as the local one. */
+/**
+ * A replica on another node, behind the same interfaces as the local one. Each method sends one request of
+ * `core/messages/request.ts`, which `PeerServer` receives on that node. Writes that the replica misses are reported to
+ * `onMissed`, so that they are repaired later.
+ */
 export class RemoteReplica implements PeerHandler, Sequencer {
   readonly #node: NodeId;
   readonly #modules: RemoteReplicaModules;
@@ -76,8 +62,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
   }
 
   read(key: RecordKey, deadline: Instant, onResponse: OnResponse<ReadResponse>, span?: Span): void {
-    const decode = (payload: Uint8Array) => decodeReadResponse(payload, key);
-    this.#query({ kind: "read", key }, deadline, decode, onResponse, span);
+    this.#query({ kind: "read", key }, deadline, onResponse, span);
   }
 
   digest(
@@ -86,7 +71,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnResponse<DigestResponse>,
     span?: Span,
   ): void {
-    this.#query({ kind: "digest", key }, deadline, decodeDigestResponse, onResponse, span);
+    this.#query({ kind: "digest", key }, deadline, onResponse, span);
   }
 
   queryTimestamp(
@@ -95,13 +80,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnResponse<TimestampQueryResponse>,
     span?: Span,
   ): void {
-    this.#query(
-      { kind: "timestamp", key, idHash, attempt },
-      deadline,
-      decodeTimestampQueryResponse,
-      onResponse,
-      span,
-    );
+    this.#query({ kind: "timestamp", key, idHash, attempt }, deadline, onResponse, span);
   }
 
   /** Repairs always use fsync, because they carry data that was already acknowledged or read. */
@@ -112,22 +91,10 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     span?: Span,
   ): void {
     if (purpose === "repair") {
-      return this.#send(
-        { kind: "repair", key, record },
-        deadline,
-        decodeWriteResponse,
-        onResponse,
-        span,
-      );
+      return this.#send({ kind: "repair", key, record }, deadline, onResponse, span);
     }
     const request = { kind: "write", key, record, durability } as const;
-    this.#send(
-      request,
-      deadline,
-      decodeWriteResponse,
-      this.#reportingMisses(key, onResponse),
-      span,
-    );
+    this.#send(request, deadline, this.#reportingMisses(key, onResponse), span);
   }
 
   readMany(
@@ -136,9 +103,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnGroupResponse<ReadResponse | DigestResponse>,
     span?: Span,
   ): void {
-    const decode = (payload: Uint8Array) =>
-      decodeGroupResponse(payload, keys, decodeRecordOrDigest);
-    this.#query({ kind: "read-many", keys }, deadline, decode, onResponse, span);
+    this.#query({ kind: "read-many", keys }, deadline, onResponse, span);
   }
 
   digestMany(
@@ -147,9 +112,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnGroupResponse<DigestResponse>,
     span?: Span,
   ): void {
-    const decode = (payload: Uint8Array) =>
-      decodeGroupResponse(payload, keys, decodeDigestResponse);
-    this.#query({ kind: "digest-many", keys }, deadline, decode, onResponse, span);
+    this.#query({ kind: "digest-many", keys }, deadline, onResponse, span);
   }
 
   queryTimestamps(
@@ -158,9 +121,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnGroupResponse<TimestampQueryResponse>,
     span?: Span,
   ): void {
-    const decode = (payload: Uint8Array) =>
-      decodeGroupResponse(payload, queries, decodeTimestampQueryResponse);
-    this.#query({ kind: "timestamp-many", queries }, deadline, decode, onResponse, span);
+    this.#query({ kind: "timestamp-many", queries }, deadline, onResponse, span);
   }
 
   writeMany(
@@ -169,8 +130,6 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnGroupResponse<"applied">,
     span?: Span,
   ): void {
-    const decode = (payload: Uint8Array) =>
-      decodeGroupResponse(payload, writes, decodeWriteResponse);
     const reportingMisses: OnGroupResponse<"applied"> = (response) => {
       writes.forEach(({ key }, at) => {
         if (isMissed(responseAt(response, at))) this.#modules.onMissed(key);
@@ -180,7 +139,6 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     this.#send(
       { kind: "write-many", writes, durability, isMirrored },
       deadline,
-      decode,
       reportingMisses,
       span,
     );
@@ -192,9 +150,13 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnResponse<SequencerResponse>,
     span?: Span,
   ): void {
-    const forward = this.#byPeerClock(request);
-    const decode = (payload: Uint8Array) => decodeSequencerResponse(payload, forward.key);
-    this.#query({ kind: "forward", forward }, deadline, decode, this.#notingStop(onResponse), span);
+    const forward = this.#onPeerClock(request);
+    this.#query(
+      { kind: "forward", forward },
+      deadline,
+      this.#watchingForShutdown(onResponse),
+      span,
+    );
   }
 
   sequenceMany(
@@ -203,19 +165,19 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnGroupResponse<SequencerResponse>,
     span?: Span,
   ): void {
-    const decode = (payload: Uint8Array) =>
-      decodeGroupResponse(payload, requests, (own, { key }) => decodeSequencerResponse(own, key));
     this.#query(
-      { kind: "forward-many", requests: requests.map((request) => this.#byPeerClock(request)) },
+      { kind: "forward-many", requests: requests.map((request) => this.#onPeerClock(request)) },
       deadline,
-      decode,
-      this.#notingStop(onResponse),
+      this.#watchingForShutdown(onResponse),
       span,
     );
   }
 
-  /** By its own clock the sequencer also sees how long the request has waited in the network or in its socket. */
-  #byPeerClock(request: SequencerRequest): SequencerRequest {
+  /**
+   * Translates `sentAfter` to the sequencer's monotonic clock. Unlike an age, a reading of that clock lets the sequencer
+   * see how long the request has waited in the network or in its socket.
+   */
+  #onPeerClock(request: SequencerRequest): SequencerRequest {
     if (request.sentAfter === undefined) return request;
     const sentAfter = this.#modules.membership.readingBefore(this.#node, request.sentAfter);
     return { ...request, sentAfter };
@@ -227,18 +189,17 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnGroupResponse<Vote>,
     span?: Span,
   ): void {
-    const decode = (payload: Uint8Array) =>
-      decodeGroupResponse(payload, requests, (own, { key }) => decodeVoteResponse(own, key));
     const reportingMisses: OnGroupResponse<Vote> = (response) => {
       requests.forEach(({ kind, key }, at) => {
         if (kind === "accept" && isMissed(responseAt(response, at))) this.#modules.onMissed(key);
       });
       onResponse(response);
     };
-    this.#query({ kind: "vote-many", requests }, deadline, decode, reportingMisses, span);
+    this.#query({ kind: "vote-many", requests }, deadline, reportingMisses, span);
   }
 
-  #notingStop<T>(onResponse: OnResponse<T>): OnResponse<T> {
+  /** Tells the membership if the sequencer is shutting down, so that the next writes go to another one. */
+  #watchingForShutdown<T>(onResponse: OnResponse<T>): OnResponse<T> {
     return (response) => {
       if (response.kind === "refused" && response.reason === "stopping") {
         this.#modules.membership.stopping(this.#node);
@@ -248,7 +209,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
   }
 
   turn(turn: TurnRequest, deadline: Instant, onResponse: OnResponse<"applied">): void {
-    this.#query({ kind: "turn", turn }, deadline, decodeWriteResponse, onResponse);
+    this.#query({ kind: "turn", turn }, deadline, onResponse);
   }
 
   promise(
@@ -257,8 +218,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnResponse<Vote>,
     span?: Span,
   ): void {
-    const decode = (payload: Uint8Array) => decodeVoteResponse(payload, request.key);
-    this.#query({ kind: "promise", ...request }, deadline, decode, onResponse, span);
+    this.#query({ kind: "promise", ...request }, deadline, onResponse, span);
   }
 
   accept(
@@ -267,9 +227,8 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnResponse<Vote>,
     span?: Span,
   ): void {
-    const decode = (payload: Uint8Array) => decodeVoteResponse(payload, request.key);
-    const noting = this.#reportingMisses(request.key, onResponse);
-    this.#query({ kind: "accept", ...request }, deadline, decode, noting, span);
+    const reportingMisses = this.#reportingMisses(request.key, onResponse);
+    this.#query({ kind: "accept", ...request }, deadline, reportingMisses, span);
   }
 
   list(
@@ -281,13 +240,11 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     const peer = this.#modules.membership.nodeInfoOf(this.#node);
     const withWork = request.withWork && isKnownTo(peer, "list-work");
     const list = { ...request, withWork };
-    const decode = (payload: Uint8Array) => decodeListResponse(payload, list);
-    this.#query({ kind: "list", list }, deadline, decode, onResponse, span);
+    this.#query({ kind: "list", list }, deadline, onResponse, span);
   }
 
   log(log: LogRequest, deadline: Instant, onResponse: OnResponse<LogResponse>): void {
-    const decode = (payload: Uint8Array) => decodeLogResponse(payload, log);
-    this.#query({ kind: "log", log }, deadline, decode, onResponse);
+    this.#query({ kind: "log", log }, deadline, onResponse);
   }
 
   /**
@@ -305,35 +262,34 @@ export class RemoteReplica implements PeerHandler, Sequencer {
    * process whose data directory is missing acknowledged writes, so its response cannot be trusted. Writes to such a
    * peer are harmless, and use `#send`.
    */
-  #query<T>(
-    request: ReplicaRequest,
+  #query<Q extends PeerRequest>(
+    request: Q,
     deadline: Instant,
-    decode: (payload: Uint8Array) => ReplicaResponse<T>,
-    onResponse: OnResponse<T>,
+    onResponse: OnResponse<ResponseTo<Q["kind"]>>,
     span?: Span,
   ): void {
     const hasMet = this.#modules.membership.isAtLeast(this.#node, "met");
-    if (hasMet) this.#send(request, deadline, decode, onResponse, span);
+    if (hasMet) this.#send(request, deadline, onResponse, span);
     else onResponse({ kind: "refused", reason: "not-sent" });
   }
 
-  #send<T>(
-    request: ReplicaRequest,
+  #send<Q extends PeerRequest>(
+    request: Q,
     deadline: Instant,
-    decode: (payload: Uint8Array) => ReplicaResponse<T>,
-    onResponse: OnResponse<T>,
+    onResponse: OnResponse<ResponseTo<Q["kind"]>>,
     span?: Span,
   ): void {
     const { clock, clusterConfig, membership, running } = this.#modules;
     const remainingMs = deadline - clock.now();
     if (remainingMs <= 0) return onResponse({ kind: "refused", reason: "expired" });
     const envelope = envelopeOf(clusterConfig(), remainingMs, span, running.drainedRemovals);
+    const { isLongPoll, waitsFor } = specOf(request);
     membership.transport.send(this.#node, {
       deadline,
-      waitsFor: thresholdsFor(request),
-      isLongPoll: request.kind === "turn",
+      waitsFor: waitsFor?.(request),
+      isLongPoll,
       encode: (writer) => encodeRequest(writer, envelope, request),
-      onReply: (reply) => onResponse(responseOf(reply, decode)),
+      onReply: (reply) => onResponse(responseOf(reply, request)),
     });
   }
 }
@@ -342,19 +298,4 @@ function isMissed(response: ReplicaResponse<unknown>): boolean {
   return (
     response.kind === "unknown" || (response.kind === "refused" && MISSED.has(response.reason))
   );
-}
-
-function thresholdsFor(request: ReplicaRequest): DetectorThresholds | undefined {
-  if (request.kind === "forward" || request.kind === "forward-many") return "key";
-  return recordBytesOf(request) > SMALL_RECORD_BYTES_MAX ? "disk" : undefined;
-}
-
-function recordBytesOf(request: ReplicaRequest): number {
-  if (request.kind === "write-many") {
-    return request.writes.reduce((sum, { record }) => sum + record.bytes.length, 0);
-  }
-  if (request.kind === "vote-many") {
-    return request.requests.reduce((sum, vote) => sum + recordBytesOf(vote), 0);
-  }
-  return "record" in request ? request.record.bytes.length : 0;
 }

@@ -1,7 +1,6 @@
 import { reasonText, type ReplicaResponse, type Failure } from "../../core/response.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { decodeReportResponse, decodeWriteResponse } from "../../core/messages/response.ts";
 import type { Report, PeerReportMessage } from "../../core/messages/report.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { PeerReport } from "../../ports/node-view.ts";
@@ -79,11 +78,14 @@ export class Reports {
     const deadline = clock.now() + RESPONSE_MS_MAX;
     const { transport } = membership;
     // If the report is lost, the member will request it again.
-    await requestPeer({ peer: member, request, deadline }, decodeWriteResponse, {
-      clock,
-      clusterConfig,
-      transport,
-    });
+    await requestPeer(
+      { peer: member, request, deadline },
+      {
+        clock,
+        clusterConfig,
+        transport,
+      },
+    );
   }
 
   async #requestReport(node: NodeId): Promise<PeerReport> {
@@ -92,7 +94,6 @@ export class Reports {
     const deadline = clock.now() + RESPONSE_MS_MAX;
     const response = await requestPeer(
       { peer: node, request: { kind: "report" }, deadline },
-      decodeReportResponse,
       { clock, clusterConfig, transport },
     );
     if (response.kind === "ok") return { node, report: response.value };

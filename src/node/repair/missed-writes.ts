@@ -1,7 +1,6 @@
 import { latin1, latin1Text } from "../../core/encoding/bytes.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { decodeWriteResponse } from "../../core/messages/response.ts";
 import { MISSED_KEYS_MAX } from "../../core/messages/missed-writes.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -75,6 +74,6 @@ export class MissedWritesReporter extends Worker {
       request: { kind: "missed", missed },
       deadline: clock.now() + RESPONSE_MS_MAX,
     } as const;
-    return (await requestPeer(requested, decodeWriteResponse, this.#modules)).kind === "ok";
+    return (await requestPeer(requested, this.#modules)).kind === "ok";
   }
 }

@@ -4,7 +4,6 @@ import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { isFinal } from "../../core/layout/finalisation.ts";
 import type { DirectoryState } from "../../core/messages/heartbeat.ts";
-import { decodeReportResponse } from "../../core/messages/response.ts";
 import { FEATURES } from "../../core/releases/features.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { StorageError } from "../../ports/storage.ts";
@@ -109,7 +108,6 @@ export class SyncBarrier {
     const deadline = clock.now() + FLUSH_MS_MAX;
     const response = await requestPeer(
       { peer: member, request: { kind: "gc", action: "flush" }, deadline, isLongPoll: true },
-      decodeReportResponse,
       { clock, clusterConfig, transport: membership.transport },
     );
     const flushed = response.kind === "ok" ? stateOf(response.value) : undefined;

@@ -1,11 +1,6 @@
 import { msOfTimestamp } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
-import {
-  decodeTreeResponse,
-  type TreeRequest,
-  type TreeResponse,
-  type TreeResponseTo,
-} from "../../core/messages/tree.ts";
+import type { TreeRequest, TreeResponse, TreeResponseTo } from "../../core/messages/tree.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import type { ReplicaResponse } from "../../core/response.ts";
 import type { ConvergenceView, PeerConvergence } from "../../ports/convergence.ts";
@@ -310,14 +305,15 @@ export class TreeExchange extends Worker {
     const deadline = clock.now() + REQUEST_MS_MAX;
     // Equal replicas need only the first request, which must not end the idle mode.
     const method = tree.kind === "partitions" ? "probe" : "send";
-    return requestPeer(
+    const response = requestPeer(
       { peer, request: { kind: "tree", tree }, deadline },
-      (payload) => decodeTreeResponse(payload, tree),
       {
         clock,
         clusterConfig,
         transport: { send: (to, request) => transport[method](to, request) },
       },
     );
+    // The response is decoded as the kind of its request.
+    return response as Promise<ReplicaResponse<TreeResponseTo<R>>>;
   }
 }

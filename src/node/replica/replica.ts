@@ -15,8 +15,7 @@ import type {
   TimestampQueryResponse,
   ReadResponse,
 } from "../../core/messages/response.ts";
-import type { AcceptRequest, PromiseRequest, VoteRequest } from "../../core/messages/request.ts";
-import type { Vote } from "../../core/messages/vote.ts";
+import type { Vote, AcceptRequest, PromiseRequest, VoteRequest } from "../../core/messages/vote.ts";
 import type { ListResponse, ListRequest } from "../../core/messages/list.ts";
 import {
   bucketOfRecordKey,

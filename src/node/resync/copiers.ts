@@ -1,6 +1,4 @@
-import { copyUnpooled } from "../../core/encoding/bytes.ts";
 import type { NodeId } from "../../core/ids.ts";
-import { decodeScanResponse } from "../../core/messages/response.ts";
 import { isKnownTo, type NodeInfo } from "../../core/releases/features.ts";
 import type { CopyBlocker, CopyView, ResyncView } from "../../ports/node-view.ts";
 import type { Transport } from "../../ports/transport.ts";
@@ -38,8 +36,6 @@ export class Copiers {
         const isPartial = scan.isPartial === true && isKnownTo(info, "partial-scans");
         return requestPeer(
           { peer, request: { kind: "scan", scan: { ...scan, isPartial } }, deadline },
-          // Copy once for all records, because the payload may be a view into a larger buffer.
-          (payload) => decodeScanResponse(copyUnpooled(payload)),
           modules,
         );
       },

@@ -1,7 +1,6 @@
 import { utf8Text } from "../../core/encoding/bytes.ts";
 import type { BucketName, NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { decodeReportResponse } from "../../core/messages/response.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import {
   bucketSize,
@@ -61,7 +60,6 @@ async function requestSizes(
 ): Promise<PartitionSizes> {
   const response = await requestPeer(
     { peer, request: { kind: "sizes", bucket }, deadline: clock.now() + RESPONSE_MS_MAX },
-    decodeReportResponse,
     { clock, clusterConfig, transport },
   );
   if (response.kind !== "ok") return [];

@@ -2,7 +2,6 @@ import { utf8, utf8Text } from "../../core/encoding/bytes.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { Report } from "../../core/messages/report.ts";
-import { decodeReportResponse } from "../../core/messages/response.ts";
 import { reasonText, type ReplicaResponse } from "../../core/response.ts";
 import type { UsageResponse } from "../../core/usage/cluster-usage.ts";
 import type { MemberUsage } from "../../core/usage/usage.ts";
@@ -97,7 +96,6 @@ export class UsageReports {
     if (membership.view(node).release === undefined) return { reason: "it is unreachable" };
     const response = await requestPeer(
       { peer: node, request: { kind: "usage" }, deadline },
-      decodeReportResponse,
       { clock, clusterConfig, transport: membership.transport },
     );
     if (response.kind !== "ok") return { reason: `it ${reasonText(response.reason)}` };

@@ -1,5 +1,4 @@
 import { hex } from "../../../src/core/encoding/bytes.ts";
-import { decodeGroupResponse, decodeRecordOrDigest } from "../../../src/core/messages/key-group.ts";
 import { decodeRequest, type PeerRequest } from "../../../src/core/messages/request.ts";
 import {
   decodeDigestResponse,
@@ -7,6 +6,8 @@ import {
   decodeTimestampQueryResponse,
   decodeVoteResponse,
   decodeWriteResponse,
+  decodeGroupResponse,
+  decodeRecordOrDigest,
 } from "../../../src/core/messages/response.ts";
 import type { RecordKey } from "../../../src/core/record-key.ts";
 import type { ReplicaResponse } from "../../../src/core/response.ts";

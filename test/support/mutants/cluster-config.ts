@@ -16,7 +16,7 @@ export const CLUSTER_CONFIG: Readonly<Record<string, Mutant>> = {
   },
   "removal-stamp-ignores-operations": {
     breaks: "an operation that began before a removal passes for one that began after it",
-    file: "src/core/messages/request",
+    file: "src/core/messages/envelope",
     find: "drained ?? removals.last",
     replace: "removals.last",
   },

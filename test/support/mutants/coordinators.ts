@@ -5,8 +5,8 @@ export const COORDINATORS: Readonly<Record<string, Mutant>> = {
   "coordinator-resurrects-deleted-key": {
     breaks: "a coordinator resurrects a value that it had read before the delete",
     checkers: ["no-resurrection", "regular"],
-    file: "src/node/peers/peer-server",
-    find: "keyWatermark(this.#modules.clusterConfig(), request.key, highestWatermark(request.record.mode))",
+    file: "src/node/peers/replica-handlers",
+    find: "keyWatermark(clusterConfig(), key, highestWatermark(record.mode))",
     replace: "undefined",
   },
   "coordinators-not-waited-for": {
@@ -19,7 +19,7 @@ export const COORDINATORS: Readonly<Record<string, Mutant>> = {
   "coordinator-trusts-unverified-disk": {
     breaks: "a coordinator treats records that a rolled-back disk is missing as absent",
     file: "src/node/peers/peer-server",
-    find: "QUERIES.has(request.kind) && !isVouchedFor()",
+    find: "isQuery && !this.#modules.isDirectoryVerified()",
     replace: "false",
     checkers: ["regular"],
   },

@@ -12,7 +12,7 @@ export const MEMBERS: Readonly<Record<string, Mutant>> = {
     breaks: "a node serves requests made under another layout, so quorums need not overlap",
     checkers: ["regular"],
     file: "src/node/peers/peer-server",
-    find: "if (!areCompatible(epoch, layout.epoch) || (isLate && !ANY_EPOCH.has(message.request.kind))) {",
+    find: "if (!areCompatible(epoch, layout.epoch) || (isFar && !isServedInAnyEpoch)) {",
     replace: "if (false) {",
   },
   "rebalance-quorums-not-enlarged": {

@@ -5,7 +5,6 @@ import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { parseKey, parseWriteId } from "../../../../src/core/ids.ts";
-import { decodeSequencerResponse } from "../../../../src/core/messages/response.ts";
 import {
   USUAL_W,
   type SequencerResponse,
@@ -60,7 +59,6 @@ async function threeReplicas() {
     const response = await cluster.run(
       requestPeer(
         { peer: n1.id, request, deadline: clock.now() + TIMEOUT_MS },
-        (payload) => decodeSequencerResponse(payload, KEY),
         { clock, transport, clusterConfig: () => n1.clusterConfig },
       ),
     );

@@ -25,8 +25,7 @@ import {
   parseWriteId,
   type NodeId,
 } from "../../../../src/core/ids.ts";
-import type { AcceptRequest, PromiseRequest } from "../../../../src/core/messages/request.ts";
-import type { Vote } from "../../../../src/core/messages/vote.ts";
+import type { Vote, AcceptRequest, PromiseRequest } from "../../../../src/core/messages/vote.ts";
 import { recordKey } from "../../../../src/core/record-key.ts";
 import { ballotAfter, ballotOf, NO_BALLOT } from "../../../../src/core/version/strong/ballot.ts";
 import type { Condition } from "../../../../src/core/version/strong/condition.ts";

@@ -11,7 +11,6 @@ import { encodeSequencerRequest } from "../../../../src/core/messages/sequencer.
 import {
   decodeRequest,
   payloadBytesMax,
-  type Envelope,
   type PeerRequest,
 } from "../../../../src/core/messages/request.ts";
 import { recordKey, type RecordKey } from "../../../../src/core/record-key.ts";
@@ -35,6 +34,7 @@ import {
   truncationsOf,
   readOf,
 } from "./support.ts";
+import type { Envelope } from "../../../../src/core/messages/envelope.ts";
 
 describe("peer requests", () => {
   test("of every kind round-trip through the wire format", () => {

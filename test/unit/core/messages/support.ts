@@ -14,11 +14,7 @@ import { parseBucketName, parseNodeId, parseWriteId } from "../../../../src/core
 import { LIST_ENTRIES_MAX } from "../../../../src/core/listing/merge-pages.ts";
 import { LOG_ENTRIES_MAX } from "../../../../src/core/messages/changes.ts";
 import type { ReadResponse } from "../../../../src/core/messages/response.ts";
-import {
-  encodeRequest,
-  type Envelope,
-  type PeerRequest,
-} from "../../../../src/core/messages/request.ts";
+import { encodeRequest, type PeerRequest } from "../../../../src/core/messages/request.ts";
 import { partitionOfRecordKey, recordKey } from "../../../../src/core/record-key.ts";
 import type { KvRecord } from "../../../../src/core/version/record.ts";
 import type { Update } from "../../../../src/core/version/update.ts";
@@ -32,6 +28,7 @@ import {
   version,
 } from "../support/arbitraries.ts";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
+import type { Envelope } from "../../../../src/core/messages/envelope.ts";
 
 interface Message {
   readonly envelope: Envelope;

@@ -28,13 +28,18 @@ import type { Sequencer } from "../../../../src/ports/sequencer.ts";
 import { requestVote, type PeerHandler } from "../../../../src/ports/peer-handler.ts";
 import { FutureTimestamps } from "../../../../src/node/membership/future-timestamps.ts";
 import { gather } from "../../../../src/core/response.ts";
-import { PeerServer } from "../../../../src/node/peers/peer-server.ts";
+import {
+  PeerServer,
+  type Call,
+  type RequestHandlers,
+} from "../../../../src/node/peers/peer-server.ts";
 import { RecordingTelemetry } from "../../../../src/simulation/adapters/recording-telemetry.ts";
 import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
 import { newerFormatRecord } from "../../../support/fakes/newer-version.ts";
 import { storageKeyOf, writeOf } from "../support.ts";
 import { writeIdentity, type WriteIdHash } from "../../../../src/core/version/write-identity.ts";
+import { replicaHandlers } from "../../../../src/node/peers/replica-handlers.ts";
 
 const CONFIG = firstClusterConfig(parsePeers("n1=n1:1,n2=n2:1,n3=n3:1"));
 const KEY = storageKeyOf("k");
@@ -137,8 +142,7 @@ function setUp(replica: Partial<PeerHandler & Sequencer> = {}) {
       replica.log?.(request, deadline, onResponse);
     },
   };
-  const server = new PeerServer({
-    clock: time.clock(),
+  const keyHandlers = replicaHandlers({
     sequencer: {
       turn: (request, deadline) => calls.push(["turn", request.key, deadline, request.writeId]),
       sequenceMany(requests, deadline, onResponse) {
@@ -156,39 +160,53 @@ function setUp(replica: Partial<PeerHandler & Sequencer> = {}) {
     },
     replica: recordingReplica,
     clusterConfig: () => CONFIG,
-    onTree: async () => ({ kind: "ok", value: { kind: "behind" } }),
-    onScan: async () => ({
-      kind: "ok",
-      value: { page: { entries: [], ended: true }, isBusy: false },
-    }),
-    onConfig: (question) => {
-      calls.push(["document", question]);
-      return Promise.resolve({ kind: "document", document: { version: 4 } });
-    },
-    onHeartbeat: (heartbeat) => {
-      calls.push(["heartbeat", heartbeat]);
-      return HEARTBEAT_RESPONSE;
-    },
-    onCoordinatorHeartbeat: (heartbeat) => {
-      calls.push(["coordinator-heartbeat", heartbeat]);
-      return HEARTBEAT_RESPONSE;
-    },
-    onMissed: (missed) => void calls.push(["missed", missed]),
-    onReport: () => ({ kind: "ok", value: utf8("{}") }),
-    onConvergence: () => ({ kind: "ok", value: utf8("{}") }),
-    onGc: () => Promise.resolve({ kind: "refused", reason: "stopping" }),
-    onSizes: () => ({ kind: "ok", value: utf8("[]") }),
-    onMirror: async () => ({ kind: "ok", value: utf8("{}") }),
-    onPause: async () => ({ kind: "ok", value: utf8("{}") }),
-    onPurge: () => ({ kind: "refused", reason: "stopping" }),
-    onUsage: () => ({ kind: "ok", value: utf8("{}") }),
-    onPeerReport: (report) => void calls.push(["peer-report", report]),
-    isVouchedFor: () => false,
     highestWatermark: () => 7 as HlcTimestamp,
     futureTimestamps: new FutureTimestamps(
       { clockOffsetMaxMs: 500 },
       { clock: time.clock(), telemetry },
     ),
+  });
+  const respondWithJson = (_: unknown, { respond }: Call<Uint8Array>) =>
+    respond({ kind: "ok", value: utf8("{}") });
+  const handlers: RequestHandlers = {
+    ...keyHandlers,
+    tree: (_, { respond }) => respond({ kind: "ok", value: { kind: "behind" } }),
+    scan: (_, { respond }) =>
+      respond({ kind: "ok", value: { page: { entries: [], ended: true }, isBusy: false } }),
+    document: ({ question }, { respond }) => {
+      calls.push(["document", question]);
+      respond({ kind: "ok", value: { kind: "document", document: { version: 4 } } });
+    },
+    heartbeat: ({ heartbeat }, { respond }) => {
+      calls.push(["heartbeat", heartbeat]);
+      respond({ kind: "ok", value: HEARTBEAT_RESPONSE });
+    },
+    "coordinator-heartbeat": ({ heartbeat }, { respond }) => {
+      calls.push(["coordinator-heartbeat", heartbeat]);
+      respond({ kind: "ok", value: HEARTBEAT_RESPONSE });
+    },
+    missed: ({ missed }, { respond }) => {
+      calls.push(["missed", missed]);
+      respond({ kind: "ok", value: "applied" });
+    },
+    "peer-report": ({ message }, { respond }) => {
+      calls.push(["peer-report", message]);
+      respond({ kind: "ok", value: "applied" });
+    },
+    report: respondWithJson,
+    convergence: respondWithJson,
+    gc: respondWithJson,
+    sizes: respondWithJson,
+    mirror: respondWithJson,
+    pause: respondWithJson,
+    purge: respondWithJson,
+    usage: respondWithJson,
+  };
+  const server = new PeerServer({
+    clock: time.clock(),
+    clusterConfig: () => CONFIG,
+    handlers,
+    isDirectoryVerified: () => false,
     telemetry,
   });
   const responses: Uint8Array[] = [];
