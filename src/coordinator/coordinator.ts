@@ -166,7 +166,10 @@ export class Coordinator implements Operations {
     return request.wait === undefined ? this.#write(request) : this.waitingWrites.write(request);
   }
 
-  /** Acquires what only writes need, coordinates the write, and releases in reverse order. Most writes need neither. */
+  /**
+   * Reserves the write's bytes in its bucket's quota, if there is one, and in the budget for large values, if it is large.
+   * Then coordinates the write, and releases both. Most writes need neither, and do not wait here.
+   */
   async #write(request: WriteRequest): Promise<WriteResult> {
     const { content, user, wait } = request;
     const quota = this.#quotas.appliesTo(request) ? await this.#quotas.acquire(request) : undefined;
@@ -245,7 +248,10 @@ export class Coordinator implements Operations {
     }
   }
 
-  /** Runs the protocol of the bucket's mode. Its result counts only if the configuration lease is still valid afterwards. */
+  /**
+   * Runs the protocol of the bucket's mode. Its result counts only if the configuration lease is still valid
+   * afterwards.
+   */
   async #runProtocol(
     { op, request }: KeyRead | KeyWrite,
     { target, quorum, needsLease, version }: Route,

@@ -21,7 +21,7 @@ export interface OperationLogOptions {
   readonly slowOperationMs: number;
 }
 
-export interface EndedOperation {
+interface EndedOperation {
   readonly op: OperationLabel | "transaction" | "explain" | "list" | "changes" | "mint";
   readonly mode: Mode | undefined;
   /** undefined: the operation concerned many keys. */

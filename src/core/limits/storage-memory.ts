@@ -1,7 +1,7 @@
 /** The default of `--storage-memory-bytes`, the one option from which the sizes of all storage caches derive. */
 export const STORAGE_MEMORY_BYTES = 256 * 1024 * 1024;
 
-export interface StorageMemory {
+interface StorageMemory {
   readonly recordCacheBytes: number;
   /** LevelDB holds two write buffers while it writes one of them to a table. */
   readonly writeBufferBytes: number;

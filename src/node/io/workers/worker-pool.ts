@@ -21,7 +21,7 @@ const STABLE_MS = 10_000;
 /** A crash loop is so many failures in a row, of workers that each ran for less than this. That includes hung starts. */
 const CRASH_LOOP = { failures: 3, runMsMax: 90_000 };
 
-export interface WorkerPoolOptions {
+interface WorkerPoolOptions {
   readonly count: number;
   /** The entry point of `kv`. */
   readonly mainFile: string;

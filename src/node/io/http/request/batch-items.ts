@@ -100,7 +100,7 @@ export function itemsOf(
 }
 
 /** The `KV-Write-Id` and `KV-Attempt` of a batch; undefined where the header is absent. */
-export interface BatchHeaders {
+interface BatchHeaders {
   readonly writeId: WriteId | undefined;
   readonly attempt: number | undefined;
   /** As in `WriteRequest`. */
