@@ -91,6 +91,14 @@ export const LIST_ONLY: readonly string[] = ["start", "end", "reverse", "segment
 export const PUT_ONLY: readonly string[] = ["ifAbsent", "wait", "lease"];
 export const UNFIT_FOR_PUT: readonly string[] = ["keepTtl", ...INCREMENT_ONLY];
 export const UNFIT_FOR_DELETE: readonly string[] = [...PUT_ONLY, ...INCREMENT_ONLY];
+export const UNFIT_FOR_UPDATE: readonly string[] = [
+  "writeId",
+  "isRetry",
+  "repeats",
+  "context",
+  "ifMatch",
+  ...UNFIT_FOR_DELETE,
+];
 
 /**
  * Accepts the options of other methods too, so that a program can use one options object for all calls.

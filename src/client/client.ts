@@ -1,18 +1,10 @@
 import { KvError } from "../core/errors.ts";
-import { parseWriteId } from "../core/ids.ts";
 import { refusalOf } from "./responses/response.ts";
 import type { Call } from "./sending/call.ts";
-import { CallRunner, type ReadBody } from "./sending/call-runner.ts";
+import { CallRunner } from "./sending/call-runner.ts";
 import { KeyQueue } from "./sending/key-queue.ts";
 import { Admin } from "./admin.ts";
-import {
-  JsonBucket,
-  type JsonBucketOptions,
-  type JsonChange,
-  type JsonEntry,
-  type JsonPage,
-  type JsonUpdateResult,
-} from "./json-bucket.ts";
+import { JsonBucket, type JsonBucketOptions } from "./json-bucket.ts";
 import { Failures, subjectOf } from "./failures.ts";
 import { ADAPTER_HOST, type AdapterHost } from "./adapter-host.ts";
 import {
@@ -20,16 +12,14 @@ import {
   checkTouchOptions,
   copyOfKey,
   copyOfOptions,
-  INCREMENT_ONLY,
   PUT_ONLY,
   UNFIT_FOR_DELETE,
   UNFIT_FOR_PUT,
+  UNFIT_FOR_UPDATE,
 } from "./arguments.ts";
-import { batchableRead, batchableWrite } from "./calls/batchable.ts";
 import {
   GET_ONCE,
   IDEMPOTENT,
-  SHARED_START,
   type RequestOptions,
   type CallOptions,
   type ChangesOptions,
@@ -40,7 +30,6 @@ import {
   type ListEntriesOptions,
   type ListOptions,
   type Merge,
-  type Merged,
   type PutOptions,
   type RefundOptions,
   type RepairOptions,
@@ -50,12 +39,7 @@ import {
 } from "./calls/call-options.ts";
 import type { BatchOperation, BatchResult, BatchUpdate, BatchUpdateResult } from "./batch.ts";
 import { sendBatch } from "./send-batch.ts";
-import type {
-  Bucket,
-  BucketExpectation,
-  BucketSettings,
-  BucketList,
-} from "./calls/bucket-calls.ts";
+import type { Bucket, BucketList } from "./calls/bucket-calls.ts";
 import {
   changesCall,
   type Change,
@@ -63,19 +47,15 @@ import {
   type ChangesPage,
 } from "./calls/changes-page.ts";
 import type { ClusterStatus, UpgradeStatus } from "./calls/cluster-status.ts";
-import { copyOfBytes } from "./calls/copies.ts";
-import { isStream, streamBytes, type Value } from "./calls/content.ts";
+import type { Value } from "./calls/content.ts";
 import {
   interpretExplanation,
   interpretPlacement,
   type KeyExplanation,
   type KeyPlacement,
 } from "./responses/key-explanation.ts";
-import { waitingPut } from "./updating/waiting-put.ts";
-import { KeyUpdates } from "./updating/key-updates.ts";
 import {
   interpreterOf,
-  type KeyMetadata,
   type KeyValue,
   type ListPage,
   type MetadataPage,
@@ -99,114 +79,49 @@ import {
   sitesOf,
   type ClientLimits,
   type ClientModules,
-  type ClientOptions,
   type ClientSettings,
   type TwoSiteSettings,
 } from "./options.ts";
-import {
-  interpretReading,
-  type Absent,
-  type Conflict,
-  type Found,
-  type ReadResult,
-  type Sibling,
-  type SiblingContent,
-} from "./responses/reading.ts";
-import type { Member, MemberList, MemberPlace } from "./calls/member-calls.ts";
-import type { Plan, PlanRequest, PlanStatus, TransferLimit } from "./calls/plan-calls.ts";
+import type { Absent, Found, ReadResult } from "./responses/reading.ts";
+import type { MemberList } from "./calls/member-calls.ts";
+import type { PlanStatus, TransferLimit } from "./calls/plan-calls.ts";
 import {
   interpretRepair,
-  unappliedResult,
   writtenResult,
-  type Counted,
   type IncrementResult,
-  type Limited,
   type Readiness,
-  type Touched,
   type TouchResult,
   type WriteResult,
 } from "./responses/results.ts";
 import {
   deletePrefix,
   type DeletePrefixOptions,
-  type DeletePrefixProgress,
   type DeletePrefixResult,
 } from "./prefix/delete-prefix.ts";
 import { countKeys, type CountOptions } from "./prefix/scan.ts";
-import { ListResumption } from "./prefix/list-resumption.ts";
-import { Session } from "./session.ts";
 import { listTargetOf, targetOf } from "./calls/target.ts";
 import { subscribe, type ChangeEvent } from "./updating/subscribe.ts";
-import { update } from "./updating/update.ts";
-import { RETURNED_MS, ShownVersions, WATCH_MIN_MS, WATCH_MS, watchCall } from "./updating/watch.ts";
-import { deleteCall, putCall, type Identity, type WriteCall } from "./calls/write-call.ts";
+import { KeyUpdates } from "./updating/update.ts";
+import { watchKey } from "./updating/watch.ts";
 import { IncrementHistory } from "./calls/increment-history.ts";
-import { incrementCall, refundIncrement } from "./calls/increment-call.ts";
-import { touchCall } from "./calls/touch-call.ts";
-import type { CommitOptions, TransactionBuilder } from "./transactions/builder.ts";
-import type { TransactionResult } from "./transactions/requests.ts";
+import { incrementResult, refundIncrement } from "./calls/increment-call.ts";
+import { touchResult } from "./calls/touch-call.ts";
+import type { TransactionBuilder } from "./transactions/builder.ts";
 import type { Transaction } from "./transactions/transaction.ts";
 import {
   Transactions,
   type KeyInBucket,
   type TransactOptions,
 } from "./transactions/transactions.ts";
-import type { CompactionStatus } from "../core/compaction.ts";
 import type { RepairStatus } from "../core/convergence.ts";
 import type { ClusterUsage } from "../core/usage/cluster-usage.ts";
 
-export { hasCode, KvError } from "../core/errors.ts";
-export { Session };
-export type { ErrorCode, ErrorData, Outcome, Retry } from "../core/errors.ts";
-export type { QuorumChoice } from "./calls/call-options.ts";
-import { outwaitGateway } from "./responses/retry-after.ts";
-export type {
-  ChangesOptions,
-  ChangesPageOptions,
-  DeleteOptions,
-  GetOptions,
-  ListOptions,
-  PutOptions,
-  RepairOptions,
-  UpdateOptions,
-  WatchOptions,
-};
-export type { Counted, IncrementOptions, IncrementResult, Limited, RefundOptions };
-export type { CountOptions, DeletePrefixOptions, DeletePrefixProgress, DeletePrefixResult };
-export type { Touched, TouchOptions, TouchResult };
-export type { JsonPage, JsonUpdateResult, Transaction, TransactOptions };
-export type { CommitOptions, KeyInBucket, TransactionBuilder, TransactionResult };
-export type { Merge, Merged, Value };
-export type { Absent, Conflict, Found, ReadResult, Sibling, SiblingContent };
-export type { ClientModules, ClientOptions, ClientSettings, Readiness, WriteResult };
-export type { SiteSettings, TwoSiteSettings } from "./options.ts";
-export type { Change, ChangedValue, ChangesPage, ChangeEvent };
-export type { ClusterStatus, ClusterUsage, CompactionStatus, RepairStatus, UpgradeStatus };
-export type { Bucket, BucketExpectation, BucketSettings, BucketList };
-export type { Member, MemberList, MemberPlace };
-export type { Instance, Leader, Lease, LeaseOptions, LockOptions, ObserveOptions, Registration };
-export type { Plan, PlanRequest, PlanStatus, TransferLimit };
-export type {
-  BatchOperation,
-  BatchResult,
-  BatchUpdate,
-  BatchUpdateResult,
-  KeyExplanation,
-  KeyPlacement,
-};
-export type { KeyMetadata, KeyValue, ListPage, MetadataPage, ValuesPage };
-export type { Admin, JsonBucket, JsonBucketOptions, JsonChange, JsonEntry, ListEntriesOptions };
+import { Requests } from "./requests.ts";
+import { entriesOf, keysOf, ListResumption, pagesOf } from "./prefix/listing.ts";
 
-/** @deprecated Use {@link ReadResult}. */
-export type Reading = ReadResult;
-/** @deprecated Use {@link WriteResult}. */
-export type Written = WriteResult;
-/** @deprecated Use {@link BucketSettings}. */
-export type BucketGiven = BucketSettings;
-/** @deprecated Use {@link PlanRequest}. */
-export type PlanGiven = PlanRequest;
-/** @deprecated Use {@link ChangeEvent}. */
-export type Followed<Item extends Change> = ChangeEvent<Item>;
+export { hasCode, KvError } from "../core/errors.ts";
+export { Session } from "./session.ts";
+export * from "./public-types.ts";
 
 type WithValues = { readonly values: true };
 type WithMetadata = { readonly metadata: true };
@@ -221,9 +136,12 @@ type WithMetadata = { readonly metadata: true };
  * Keys are strings or bytes. They are sent as base64url, so no proxy or URL library can rewrite them.
  */
 export class KvClient implements AsyncDisposable {
+  // A method checks its options, hands the work to one of these parts, and names the call in its error. It creates that
+  // error itself, so that the stack trace shows the method and then the application's frames (`Failures.named`).
   readonly #limits: ClientLimits;
   readonly #modules: ClientModules;
   readonly #runner: CallRunner;
+  readonly #requests: Requests;
   readonly #updates: KeyUpdates;
   readonly #failures: Failures;
   readonly #leases: Leases;
@@ -248,9 +166,10 @@ export class KvClient implements AsyncDisposable {
     this.#increments = new IncrementHistory(this.#limits);
     this.#modules = allModules;
     this.#runner = new CallRunner({ sites, limits, closing }, allModules);
-    this.#updates = new KeyUpdates(this.#runner.newKeyQueue(), allModules);
+    this.#updates = new KeyUpdates(this, this.#runner, allModules);
     this.#failures = new Failures({ ...limits, plainErrors: modules.plainErrors === true });
     const parts = { runner: this.#runner, increments: this.#increments, failures: this.#failures };
+    this.#requests = new Requests(limits, { ...allModules, ...parts });
     this.#transactions = new Transactions(limits, { ...allModules, ...parts });
     this.#leases = new Leases(closing, {
       ...allModules,
@@ -280,24 +199,7 @@ export class KvClient implements AsyncDisposable {
   async get(key: string | Uint8Array, options: GetOptions = {}): Promise<ReadResult> {
     const subject = subjectOf("get", key, options);
     try {
-      const { bucket, r, version } = options;
-      const target = targetOf(key, bucket, { r, version });
-      checkOptions(options);
-      const timeoutMs = options.timeoutMs ?? this.#limits.timeoutMs;
-      const { value } = await this.#runner.performOnKey({
-        method: "GET",
-        target,
-        headers: {},
-        body: undefined,
-        writeId: undefined,
-        timeoutMs,
-        signal: options.signal,
-        sharedStart: options[SHARED_START],
-        session: options.session,
-        batchable: this.#limits.autoBatch ? batchableRead(key, options, timeoutMs) : undefined,
-        interpret: interpretReading,
-      });
-      return value;
+      return (await this.#requests.get(key, options)).value;
     } catch (error) {
       throw this.#failures.named(error, subject);
     }
@@ -312,32 +214,12 @@ export class KvClient implements AsyncDisposable {
     key: string | Uint8Array,
     options: WatchOptions = {},
   ): AsyncGenerator<ReadResult, never, undefined> {
-    return this.#watch(copyOfKey(key), copyOfOptions(options));
-  }
-
-  async *#watch(
-    key: string | Uint8Array,
-    options: WatchOptions,
-  ): AsyncGenerator<ReadResult, never, undefined> {
-    const { bucket, r, timeoutMs = WATCH_MS } = options;
-    const signal = this.#untilClosed(options.signal);
-    const waiting = { timeoutMs: Math.max(timeoutMs, WATCH_MIN_MS), signal };
-    const outwait = (error: unknown) => outwaitGateway(error, signal, this.#modules);
-    let reading = await this.get(key, options);
-    const subject = subjectOf("watch", key, { bucket, signal });
-    const shown = new ShownVersions();
-    for (;;) {
-      if (shown.add(reading)) {
-        await this.#modules.sleep(RETURNED_MS, signal);
-        signal.throwIfAborted();
-      }
-      yield reading;
-      const call = watchCall(targetOf(key, bucket, { r, wait: "" }), reading);
-      let next: ReadResult | undefined;
-      const poll = () => this[IDEMPOTENT](call, waiting).catch(outwait);
-      while (next === undefined) next = await this.#failures.naming(subject, poll);
-      reading = next;
-    }
+    return watchKey(copyOfKey(key), copyOfOptions(options), {
+      client: this,
+      failures: this.#failures,
+      sleep: this.#modules.sleep,
+      untilClosed: (signal) => this.#untilClosed(signal),
+    });
   }
 
   /** Triggers read repair: reads the key from R replicas, and updates those that are stale. */
@@ -370,16 +252,9 @@ export class KvClient implements AsyncDisposable {
     const subject = subjectOf("put", key, options);
     try {
       checkOptions(options, UNFIT_FOR_PUT);
-      const runner = this.#runner;
-      const readBody = isStream(value) ? () => streamBytes(value) : undefined;
-      const call = putCall(key, readBody ? new Uint8Array() : value, this.#writing(options));
-      if (typeof call.body === "object") call.body = copyOfBytes(call.body);
-      if (options.wait === true)
-        return await runner.operation(() => this.#waitingPut(call, readBody));
-      const writing = readBody
-        ? runner.performOnKey(call, readBody)
-        : this.#write(key, options, call);
-      return writtenResult(await writing, call.writeId);
+      const writing = this.#requests.writing(options);
+      if (options.wait === true) return await this.#requests.waitingPut(key, value, writing);
+      return writtenResult(await this.#requests.put(key, value, writing), writing.writeId);
     } catch (error) {
       throw this.#failures.named(error, subject);
     }
@@ -390,8 +265,8 @@ export class KvClient implements AsyncDisposable {
     const subject = subjectOf("delete", key, options);
     try {
       checkOptions(options, UNFIT_FOR_DELETE);
-      const call = deleteCall(key, this.#writing(options));
-      return writtenResult(await this.#write(key, options, call), call.writeId);
+      const writing = this.#requests.writing(options);
+      return writtenResult(await this.#requests.delete(key, writing), writing.writeId);
     } catch (error) {
       throw this.#failures.named(error, subject);
     }
@@ -421,11 +296,8 @@ export class KvClient implements AsyncDisposable {
     const subject = subjectOf("touch", key, options);
     try {
       checkTouchOptions(options);
-      const call = touchCall(key, this.#writing(options));
-      const { writeId } = call;
-      const { value, attempts, mayBeApplied } = await this.#runner.performOnKey(call);
-      if (value.kind === "absent") return unappliedResult(value, { mayBeApplied, writeId });
-      return { ...value, writeId, attempts };
+      const writing = this.#requests.writing(options);
+      return touchResult(await this.#requests.touch(key, writing), writing.writeId);
     } catch (error) {
       throw this.#failures.named(error, subject);
     }
@@ -443,16 +315,8 @@ export class KvClient implements AsyncDisposable {
     const subject = subjectOf("increment", key, options);
     try {
       checkOptions(options, PUT_ONLY);
-      const writing = this.#writing(options);
-      const { writeId } = writing;
-      const increment = { ...options, key };
-      const { value, attempts, mayBeApplied } = await this.#increments.track(
-        (begin) =>
-          this.#runner.performOnKey(incrementCall(key, writing, begin(increment, writeId))),
-        (sent) => [sent.value],
-      );
-      if (value.kind === "limited") return unappliedResult(value, { mayBeApplied, writeId });
-      return { ...value, writeId, attempts };
+      const writing = this.#requests.writing(options);
+      return incrementResult(await this.#requests.increment(key, writing), writing.writeId);
     } catch (error) {
       throw this.#failures.named(error, subject);
     }
@@ -479,27 +343,9 @@ export class KvClient implements AsyncDisposable {
     merge: Merge<Value>,
     options: UpdateOptions = {},
   ): Promise<WriteResult | undefined> {
-    checkOptions(options, [
-      "writeId",
-      "isRetry",
-      "repeats",
-      "context",
-      "ifMatch",
-      "ifAbsent",
-      "wait",
-      "lease",
-      ...INCREMENT_ONLY,
-    ]);
-    const modules = this.#modules;
+    checkOptions(options, UNFIT_FOR_UPDATE);
     const timeoutMs = options.timeoutMs ?? this.#limits.timeoutMs;
-    const { bucket, signal } = options;
-    const { waits } = this.#runner;
-    const ownKey = copyOfKey(key);
-    const context = { options: { ...options, timeoutMs }, calls: this, modules, waits };
-    const run = () =>
-      this.#updates.run(targetOf(key, bucket, {}), { timeoutMs, signal }, (backoff) =>
-        update(ownKey, merge, { ...context, backoff }),
-      );
+    const run = () => this.#updates.run(key, merge, options, timeoutMs);
     const subject = subjectOf("update", key, options);
     return this.#failures.naming(subject, () => this.#runner.operation(run));
   }
@@ -631,38 +477,17 @@ export class KvClient implements AsyncDisposable {
   list(options: ListOptions & WithMetadata): AsyncGenerator<MetadataPage, void, undefined>;
   list(options?: ListOptions): AsyncGenerator<ListPage, void, undefined>;
   list(options: ListOptions = {}): AsyncGenerator<ListPage, void, undefined> {
-    return this.#list(copyOfOptions(options));
-  }
-
-  async *#list({ cursor, ...options }: ListOptions): AsyncGenerator<ListPage, void, undefined> {
-    let next = cursor;
-    let { limit } = options;
-    do {
-      const page = await this.listPage({ ...options, cursor: next, limit });
-      if (limit !== undefined) limit -= page.keys.length;
-      yield page;
-      next = page.cursor;
-    } while (next !== undefined && (limit ?? 1) > 0);
+    return pagesOf(this, copyOfOptions(options));
   }
 
   /** Like {@link list}, but yields one key at a time. */
   listKeys(options: ListEntriesOptions = {}): AsyncGenerator<string | Uint8Array, void> {
-    return this.#listKeys(copyOfOptions(options));
-  }
-
-  async *#listKeys(options: ListEntriesOptions): AsyncGenerator<string | Uint8Array, void> {
-    checkOptions(options, ["values", "metadata"]);
-    for await (const page of this.list(options)) yield* page.keys;
+    return keysOf(this, copyOfOptions(options));
   }
 
   /** Like {@link list}, but yields one key at a time, with its value or siblings. */
   listEntries(options: ListEntriesOptions = {}): AsyncGenerator<KeyValue, void> {
-    return this.#listEntries(copyOfOptions(options));
-  }
-
-  async *#listEntries(options: ListEntriesOptions): AsyncGenerator<KeyValue, void> {
-    checkOptions(options, ["metadata"]);
-    for await (const page of this.list({ ...options, values: true })) yield* page.entries;
+    return entriesOf(this, copyOfOptions(options));
   }
 
   /** Counts the keys that {@link list} would yield, at the cost of listing them. */
@@ -889,41 +714,6 @@ export class KvClient implements AsyncDisposable {
     options: RequestOptions & Pick<Call<T>, "session">,
   ): Promise<T> {
     checkOptions(options);
-    const { signal, session } = options;
-    const timeoutMs = options.timeoutMs ?? this.#limits.timeoutMs;
-    const about = {
-      writeId: undefined,
-      timeoutMs,
-      signal,
-      session,
-      sharedStart: options[SHARED_START],
-    };
-    const { value } = await this.#runner.perform({ ...call, ...about });
-    return value;
-  }
-
-  /** Its first long poll is sent even if the client closes meanwhile. Later ones are new calls, which closing rejects. */
-  async #waitingPut(call: WriteCall, readBody: ReadBody | undefined): Promise<WriteResult> {
-    const body = readBody ? await this.#runner.bodyOf(call, readBody) : call.body;
-    let polls = 0;
-    const perform = <T>(poll: Call<T>) =>
-      this.#runner.perform(polls++ === 0 ? { ...poll, sharedStart: { begunAt: undefined } } : poll);
-    return waitingPut({ ...call, body }, { now: this.#modules.now, perform });
-  }
-
-  #write(key: string | Uint8Array, options: PutOptions, call: WriteCall) {
-    const batchable = this.#limits.autoBatch ? batchableWrite(key, options, call) : undefined;
-    return this.#runner.performOnKey(Object.assign(call, { batchable }));
-  }
-
-  /** A write's options, with its write id and timeout. */
-  #writing<Options extends DeleteOptions>(
-    options: Options,
-  ): Identity & { readonly options: Options } {
-    return {
-      options,
-      writeId: parseWriteId(options.writeId ?? this.#modules.mintWriteId()),
-      timeoutMs: options.timeoutMs ?? this.#limits.timeoutMs,
-    };
+    return (await this.#requests.idempotent(call, options)).value;
   }
 }

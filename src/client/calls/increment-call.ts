@@ -1,19 +1,24 @@
 import { latin1Text } from "../../core/encoding/bytes.ts";
 import type { KvError } from "../../core/errors.ts";
-import type { Call } from "../sending/call.ts";
+import type { Call, Performed } from "../sending/call.ts";
 import { quorumOf, type HttpResponse, type Refusal } from "../responses/response.ts";
-import type { Counted, Limited } from "../responses/results.ts";
+import {
+  unappliedResult,
+  type Counted,
+  type Limited,
+  type IncrementResult,
+} from "../responses/results.ts";
 import { updateRefusalOf } from "../responses/update-refusal.ts";
 import { checkOptions } from "../arguments.ts";
 import type { IncrementOptions, RefundOptions } from "./call-options.ts";
 import type { EarlierAttempts } from "./increment-history.ts";
-import { writeCall, type Identity } from "./write-call.ts";
+import { writeCall, type Identity, type Writing } from "./write-call.ts";
 
 type Received = Omit<Counted, "writeId" | "attempts"> | Limited;
 
 export function incrementCall(
   key: string | Uint8Array,
-  { options, ...identity }: Identity & { readonly options: IncrementOptions },
+  { options, ...identity }: Writing<IncrementOptions>,
   { isRetry, after }: EarlierAttempts,
 ): Call<Received> & Identity {
   const { by = 1, min, max, ttlSeconds: ttl } = options;
@@ -30,6 +35,15 @@ export function incrementCall(
     isRetry,
     interpret: interpretIncrement,
   };
+}
+
+/** Completes the result of an increment with what only the client knows. */
+export function incrementResult(
+  { value, attempts, mayBeApplied }: Performed<Received>,
+  writeId: string,
+): IncrementResult {
+  if (value.kind === "limited") return unappliedResult(value, { mayBeApplied, writeId });
+  return { ...value, writeId, attempts };
 }
 
 /**

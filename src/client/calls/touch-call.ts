@@ -1,18 +1,27 @@
-import type { Call } from "../sending/call.ts";
+import type { Call, Performed } from "../sending/call.ts";
 import { quorumOf, type HttpResponse, type Refusal } from "../responses/response.ts";
-import type { Touched, TouchResult } from "../responses/results.ts";
+import { unappliedResult, type Touched, type TouchResult } from "../responses/results.ts";
 import { updateRefusalOf } from "../responses/update-refusal.ts";
 import type { TouchOptions } from "./call-options.ts";
-import { writeCall, type Identity } from "./write-call.ts";
+import { writeCall, type Identity, type Writing } from "./write-call.ts";
 
 type Received = Omit<Touched, "writeId" | "attempts"> | Exclude<TouchResult, Touched>;
 
 export function touchCall(
   key: string | Uint8Array,
-  { options, ...identity }: Identity & { readonly options: TouchOptions },
+  { options, ...identity }: Writing<TouchOptions>,
 ): Call<Received> & Identity {
   const call = writeCall(key, { options, ...identity }, { ttl: touchTtlOf(options) ?? "none" });
   return { ...call, method: "PATCH", interpret: interpretTouch };
+}
+
+/** Completes the result of a touch with what only the client knows. */
+export function touchResult(
+  { value, attempts, mayBeApplied }: Performed<Received>,
+  writeId: string,
+): TouchResult {
+  if (value.kind === "absent") return unappliedResult(value, { mayBeApplied, writeId });
+  return { ...value, writeId, attempts };
 }
 
 /** @throws TypeError if the TTL is missing: a forgotten option must not make a value permanent */

@@ -13,7 +13,8 @@ export interface Identity {
   readonly timeoutMs: number;
 }
 
-type Writing<Options> = Identity & { readonly options: Options };
+/** A write's options, with its write id and timeout. */
+export type Writing<Options> = Identity & { readonly options: Options };
 /** A call that its maker may still extend. */
 interface Draft extends Omit<WriteCall, "batchable"> {
   method: WriteCall["method"];

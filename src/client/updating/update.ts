@@ -1,5 +1,5 @@
 import { hasCode, KvError } from "../../core/errors.ts";
-import { isThenable } from "../arguments.ts";
+import { copyOfKey, isThenable } from "../arguments.ts";
 import type { BoundedWaits } from "../sending/bounded-waits.ts";
 import {
   SHARED_START,
@@ -13,12 +13,17 @@ import {
 import type { Value } from "../calls/content.ts";
 import { copyOfValue } from "../calls/copies.ts";
 import type { ClientModules } from "../options.ts";
-import type { ContentionBackoff } from "./contention-backoff.ts";
+import { ContentionBackoff } from "./contention-backoff.ts";
 import { contentsOf, etagOf, type ReadResult } from "../responses/reading.ts";
 import type { WriteResult } from "../responses/results.ts";
 import { retryConflicts, type Deadline } from "./conflict-retries.ts";
+import { targetOf } from "../calls/target.ts";
+import type { CallRunner } from "../sending/call-runner.ts";
+import type { KeyQueue } from "../sending/key-queue.ts";
 
 const OUT_OF_TIME = "reading and merging took up the whole timeout; nothing was written";
+/** Maximum number of idle keys whose contention backoff is remembered. */
+const IDLE_MAX = 1_000;
 
 type Key = string | Uint8Array;
 
@@ -37,10 +42,53 @@ interface UpdateContext {
 }
 
 /**
+ * Performs `KvClient.update`. One client's updates of a key run one at a time, because concurrent ones would only
+ * conflict with each other.
+ */
+export class KeyUpdates {
+  readonly #queue: KeyQueue;
+  readonly #context: Pick<UpdateContext, "calls" | "modules" | "waits">;
+  /** Of the keys without a running update, the least recently used first. */
+  readonly #backoffs = new Map<string, ContentionBackoff>();
+
+  constructor(calls: Calls, runner: CallRunner, modules: ClientModules) {
+    this.#queue = runner.newKeyQueue();
+    this.#context = { calls, modules, waits: runner.waits };
+  }
+
+  run(
+    key: Key,
+    merge: Merge<Value>,
+    options: UpdateOptions,
+    timeoutMs: number,
+  ): Promise<WriteResult | undefined> {
+    const { bucket, signal } = options;
+    const keyCopy = copyOfKey(key);
+    const context = { ...this.#context, options: { ...options, timeoutMs } };
+    const id = targetOf(key, bucket, {});
+    return this.#queue.run(id, { timeoutMs, signal, access: "write" }, async () => {
+      const backoff = this.#backoffs.get(id) ?? new ContentionBackoff(this.#context.modules.random);
+      this.#backoffs.delete(id);
+      try {
+        return await update(keyCopy, merge, { ...context, backoff });
+      } finally {
+        if (!backoff.isFree) this.#remember(id, backoff);
+      }
+    });
+  }
+
+  #remember(id: string, backoff: ContentionBackoff): void {
+    this.#backoffs.set(id, backoff);
+    const [oldest] = this.#backoffs.keys();
+    if (oldest !== undefined && this.#backoffs.size > IDLE_MAX) this.#backoffs.delete(oldest);
+  }
+}
+
+/**
  * Reads the key, merges its values and writes the result, which supersedes exactly the versions that were read.
  * @returns undefined if the merge left the key unchanged.
  */
-export async function update(
+async function update(
   key: Key,
   merge: Merge<Value>,
   { options, calls, modules, backoff, waits }: UpdateContext,

@@ -1,30 +1,76 @@
 import type { HttpResponse, Refusal } from "../responses/response.ts";
 import type { Call } from "../sending/call.ts";
 import { etagOf, interpretReading, type ReadResult } from "../responses/reading.ts";
+import {
+  IDEMPOTENT,
+  type GetOptions,
+  type RequestOptions,
+  type WatchOptions,
+} from "../calls/call-options.ts";
+import { targetOf } from "../calls/target.ts";
+import { subjectOf, type Failures } from "../failures.ts";
+import type { ClientModules } from "../options.ts";
+import { outwaitGateway } from "../responses/retry-after.ts";
 
 /** The default of a node's `requestTimeoutMaxMs`. One attempt takes half of it. */
-export const WATCH_MS = 30_000;
+const WATCH_MS = 30_000;
 /** A node reserves time for its final read. With a shorter timeout it would respond immediately, in a busy loop. */
-export const WATCH_MIN_MS = 2_000;
+const WATCH_MIN_MS = 2_000;
 /** The pause after a version reappears; equal to the interval at which a node rereads a watched key. */
-export const RETURNED_MS = 1_000;
+const RETURNED_MS = 1_000;
 
 const SHOWN_MAX = 8;
 
 const UNCHANGED = 304;
+
+type WatchCall = Pick<
+  Call<ReadResult | undefined>,
+  "method" | "target" | "headers" | "body" | "isLongPoll" | "interpret"
+>;
+
+interface Modules extends Pick<ClientModules, "sleep"> {
+  readonly client: {
+    get(key: string | Uint8Array, options: GetOptions): Promise<ReadResult>;
+    [IDEMPOTENT](call: WatchCall, options: RequestOptions): Promise<ReadResult | undefined>;
+  };
+  readonly failures: Failures;
+  /** Returns a signal that also aborts when the client closes. */
+  readonly untilClosed: (signal: AbortSignal | undefined) => AbortSignal;
+}
+
+/** Performs `KvClient.watch`: reads the key, and then long-polls for a version other than the last one yielded. */
+export async function* watchKey(
+  key: string | Uint8Array,
+  options: WatchOptions,
+  { client, failures, sleep, untilClosed }: Modules,
+): AsyncGenerator<ReadResult, never, undefined> {
+  const { bucket, r, timeoutMs = WATCH_MS } = options;
+  const signal = untilClosed(options.signal);
+  const waiting = { timeoutMs: Math.max(timeoutMs, WATCH_MIN_MS), signal };
+  const outwait = (error: unknown) => outwaitGateway(error, signal, { sleep });
+  let reading = await client.get(key, options);
+  const subject = subjectOf("watch", key, { bucket, signal });
+  const shown = new ShownVersions();
+  for (;;) {
+    if (shown.add(reading)) {
+      await sleep(RETURNED_MS, signal);
+      signal.throwIfAborted();
+    }
+    yield reading;
+    const call = watchCall(targetOf(key, bucket, { r, wait: "" }), reading);
+    let next: ReadResult | undefined;
+    const poll = () => client[IDEMPOTENT](call, waiting).catch(outwait);
+    while (next === undefined) next = await failures.naming(subject, poll);
+    reading = next;
+  }
+}
 
 /**
  * A long poll for the state after `last`. Its result is undefined if nothing changed while the node waited.
  * @throws KvError `answer-invalid` if `last` has a value but no ETag: the node would return that value immediately, in
  * a busy loop
  */
-export function watchCall(
-  target: string,
-  last: ReadResult,
-): Pick<
-  Call<ReadResult | undefined>,
-  "method" | "target" | "headers" | "body" | "isLongPoll" | "interpret"
-> {
+function watchCall(target: string, last: ReadResult): WatchCall {
   return {
     method: "GET",
     target,
@@ -39,7 +85,7 @@ export function watchCall(
  * The versions that a watch yielded most recently. A write never brings a version back, so a repeat means that
  * partitioned nodes have different versions, and each reports its own as a change.
  */
-export class ShownVersions {
+class ShownVersions {
   #etags: readonly (string | undefined)[] = [];
 
   /**

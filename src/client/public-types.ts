@@ -1,0 +1,121 @@
+// Every type that the package exports. `client.ts` re-exports them, beside its classes and functions.
+import type { BucketSettings } from "./calls/bucket-calls.ts";
+import type { Change } from "./calls/changes-page.ts";
+import type { PlanRequest } from "./calls/plan-calls.ts";
+import type { ReadResult } from "./responses/reading.ts";
+import type { WriteResult } from "./responses/results.ts";
+import type { ChangeEvent } from "./updating/subscribe.ts";
+
+// Settings and errors
+export type { ErrorCode, ErrorData, Outcome, Retry } from "../core/errors.ts";
+export type {
+  ClientModules,
+  ClientOptions,
+  ClientSettings,
+  SiteSettings,
+  TwoSiteSettings,
+} from "./options.ts";
+
+// Reads and writes
+export type { BatchOperation, BatchResult, BatchUpdate, BatchUpdateResult } from "./batch.ts";
+export type {
+  ChangesOptions,
+  ChangesPageOptions,
+  DeleteOptions,
+  GetOptions,
+  IncrementOptions,
+  ListEntriesOptions,
+  ListOptions,
+  Merge,
+  Merged,
+  PutOptions,
+  QuorumChoice,
+  RefundOptions,
+  RepairOptions,
+  TouchOptions,
+  UpdateOptions,
+  WatchOptions,
+} from "./calls/call-options.ts";
+export type { Value } from "./calls/content.ts";
+export type {
+  JsonBucket,
+  JsonBucketOptions,
+  JsonChange,
+  JsonEntry,
+  JsonPage,
+  JsonUpdateResult,
+} from "./json-bucket.ts";
+export type {
+  Absent,
+  Conflict,
+  Found,
+  ReadResult,
+  Sibling,
+  SiblingContent,
+} from "./responses/reading.ts";
+export type {
+  Counted,
+  IncrementResult,
+  Limited,
+  Readiness,
+  Touched,
+  TouchResult,
+  WriteResult,
+} from "./responses/results.ts";
+
+// Listings and change feeds
+export type { Change, ChangedValue, ChangesPage } from "./calls/changes-page.ts";
+export type {
+  KeyMetadata,
+  KeyValue,
+  ListPage,
+  MetadataPage,
+  ValuesPage,
+} from "./calls/list-page.ts";
+export type {
+  DeletePrefixOptions,
+  DeletePrefixProgress,
+  DeletePrefixResult,
+} from "./prefix/delete-prefix.ts";
+export type { CountOptions } from "./prefix/scan.ts";
+export type { ChangeEvent } from "./updating/subscribe.ts";
+
+// Transactions
+export type { CommitOptions, TransactionBuilder } from "./transactions/builder.ts";
+export type { TransactionResult } from "./transactions/requests.ts";
+export type { Transaction } from "./transactions/transaction.ts";
+export type { KeyInBucket, TransactOptions } from "./transactions/transactions.ts";
+
+// Locks, elections and service discovery
+export type { Leader } from "./leases/leader.ts";
+export type { Lease } from "./leases/lease.ts";
+export type { LeaseOptions, LockOptions, ObserveOptions } from "./leases/lease-options.ts";
+export type { Instance } from "./leases/observe.ts";
+export type { Registration } from "./leases/registration.ts";
+
+// Administration
+export type { CompactionStatus } from "../core/compaction.ts";
+export type { RepairStatus } from "../core/convergence.ts";
+export type { ClusterUsage } from "../core/usage/cluster-usage.ts";
+export type { Admin } from "./admin.ts";
+export type {
+  Bucket,
+  BucketExpectation,
+  BucketList,
+  BucketSettings,
+} from "./calls/bucket-calls.ts";
+export type { ClusterStatus, UpgradeStatus } from "./calls/cluster-status.ts";
+export type { Member, MemberList, MemberPlace } from "./calls/member-calls.ts";
+export type { Plan, PlanRequest, PlanStatus, TransferLimit } from "./calls/plan-calls.ts";
+export type { KeyExplanation, KeyPlacement } from "./responses/key-explanation.ts";
+
+/** @deprecated Use {@link ReadResult}. */
+export type Reading = ReadResult;
+/** @deprecated Use {@link WriteResult}. */
+export type Written = WriteResult;
+/** @deprecated Use {@link BucketSettings}. */
+export type BucketGiven = BucketSettings;
+/** @deprecated Use {@link PlanRequest}. */
+export type PlanGiven = PlanRequest;
+/** @deprecated Use {@link ChangeEvent}. */
+export type Followed<Item extends Change> = ChangeEvent<Item>;

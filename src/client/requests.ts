@@ -1,0 +1,136 @@
+import { parseWriteId } from "../core/ids.ts";
+import { checkOptions } from "./arguments.ts";
+import { batchableRead, batchableWrite } from "./calls/batchable.ts";
+import {
+  SHARED_START,
+  type DeleteOptions,
+  type GetOptions,
+  type IncrementOptions,
+  type PutOptions,
+  type RequestOptions,
+  type TouchOptions,
+} from "./calls/call-options.ts";
+import { isStream, streamBytes, type Value } from "./calls/content.ts";
+import { copyOfBytes } from "./calls/copies.ts";
+import { incrementCall } from "./calls/increment-call.ts";
+import type { IncrementHistory } from "./calls/increment-history.ts";
+import { targetOf } from "./calls/target.ts";
+import { touchCall } from "./calls/touch-call.ts";
+import { deleteCall, putCall, type WriteCall, type Writing } from "./calls/write-call.ts";
+import type { ClientLimits, ClientModules } from "./options.ts";
+import { interpretReading, type ReadResult } from "./responses/reading.ts";
+import type { WriteResult } from "./responses/results.ts";
+import type { Call, Performed } from "./sending/call.ts";
+import type { CallRunner } from "./sending/call-runner.ts";
+import { waitingPut } from "./updating/waiting-put.ts";
+
+type Key = string | Uint8Array;
+
+interface Modules extends Pick<ClientModules, "now" | "mintWriteId"> {
+  readonly runner: CallRunner;
+  readonly increments: IncrementHistory;
+}
+
+/**
+ * Turns the arguments of `KvClient`'s basic methods into calls, and hands them to the `CallRunner`, which queues, sends
+ * and retries them. The methods return the runner's own promise: an `async` method would cost a promise per request.
+ */
+export class Requests {
+  readonly #limits: ClientLimits;
+  readonly #modules: Modules;
+  readonly #runner: CallRunner;
+
+  constructor(limits: ClientLimits, modules: Modules) {
+    this.#limits = limits;
+    this.#modules = modules;
+    this.#runner = modules.runner;
+  }
+
+  get(key: Key, options: GetOptions): Promise<Performed<ReadResult>> {
+    const { bucket, r, version } = options;
+    const target = targetOf(key, bucket, { r, version });
+    checkOptions(options);
+    const timeoutMs = options.timeoutMs ?? this.#limits.timeoutMs;
+    return this.#runner.performOnKey({
+      method: "GET",
+      target,
+      headers: {},
+      body: undefined,
+      writeId: undefined,
+      timeoutMs,
+      signal: options.signal,
+      sharedStart: options[SHARED_START],
+      session: options.session,
+      batchable: this.#limits.autoBatch ? batchableRead(key, options, timeoutMs) : undefined,
+      interpret: interpretReading,
+    });
+  }
+
+  /** The first step of every write: fixes the write id and the timeout that all its attempts share. */
+  writing<Options extends DeleteOptions>(options: Options): Writing<Options> {
+    return {
+      options,
+      writeId: parseWriteId(options.writeId ?? this.#modules.mintWriteId()),
+      timeoutMs: options.timeoutMs ?? this.#limits.timeoutMs,
+    };
+  }
+
+  put(key: Key, value: Value, writing: Writing<PutOptions>) {
+    const call = putCallWithCopy(key, value, writing);
+    return isStream(value)
+      ? this.#runner.performOnKey(call, () => streamBytes(value))
+      : this.#performBatchable(key, writing.options, call);
+  }
+
+  /** A put with the option `wait`. It may take several requests, and closing the client waits for it as a whole. */
+  waitingPut(key: Key, value: Value, writing: Writing<PutOptions>): Promise<WriteResult> {
+    const call = putCallWithCopy(key, value, writing);
+    const readBody = isStream(value) ? () => streamBytes(value) : undefined;
+    return this.#runner.operation(() => waitingPut(call, readBody, this.#modules));
+  }
+
+  delete(key: Key, writing: Writing<DeleteOptions>) {
+    return this.#performBatchable(key, writing.options, deleteCall(key, writing));
+  }
+
+  touch(key: Key, writing: Writing<TouchOptions>) {
+    return this.#runner.performOnKey(touchCall(key, writing));
+  }
+
+  increment(key: Key, writing: Writing<IncrementOptions>) {
+    const { options, writeId } = writing;
+    const increment = { ...options, key };
+    return this.#modules.increments.track(
+      (begin) => this.#runner.performOnKey(incrementCall(key, writing, begin(increment, writeId))),
+      (sent) => [sent.value],
+    );
+  }
+
+  /** Performs a call that writes no key. It is safe to repeat, so it needs no write id. */
+  idempotent<T>(
+    call: Omit<Call<T>, "writeId" | "timeoutMs" | "signal" | "session">,
+    options: RequestOptions & Pick<Call<T>, "session">,
+  ): Promise<Performed<T>> {
+    return this.#runner.perform({
+      ...call,
+      writeId: undefined,
+      timeoutMs: options.timeoutMs ?? this.#limits.timeoutMs,
+      signal: options.signal,
+      session: options.session,
+      sharedStart: options[SHARED_START],
+    });
+  }
+
+  /** With the option `autoBatch`, the write may share one batch request with other calls. */
+  #performBatchable(key: Key, options: PutOptions, call: WriteCall) {
+    const batchable = this.#limits.autoBatch ? batchableWrite(key, options, call) : undefined;
+    return this.#runner.performOnKey(Object.assign(call, { batchable }));
+  }
+}
+
+/** Copies the value, because the caller may reuse its buffer. A stream's body stays empty until the runner reads it. */
+function putCallWithCopy(key: Key, value: Value, writing: Writing<PutOptions>): WriteCall {
+  const call = putCall(key, isStream(value) ? new Uint8Array() : value, writing);
+  if (typeof call.body === "object") call.body = copyOfBytes(call.body);
+  return call;
+}
