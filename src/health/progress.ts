@@ -4,7 +4,8 @@ import { blockedCopyProblems } from "./limits/stalls.ts";
 import { listed } from "./names.ts";
 import { isUnrecognised } from "./unrecognised-nodes.ts";
 import { adjustedOf, requestedText } from "./requested-changes.ts";
-import { bytesText, durationText } from "./usage-text.ts";
+import { durationText } from "./usage-text.ts";
+import { sizeText } from "../core/config/byte-size.ts";
 
 /** The status with the newest cluster configuration. Members receive a change at different times. */
 export function newestOf(statuses: readonly ClusterStatus[]): ClusterStatus | undefined {
@@ -168,7 +169,7 @@ const LOW_LIMIT_BYTES_PER_SECOND = 256 * 1024;
 function copiedText(copies: readonly CopyStatus[]): string {
   if (copies.every(({ bytesDone }) => bytesDone === 0)) return "";
   const sum = (field: "bytesDone" | "bytesPerSecond" | "bytesTotal"): string =>
-    bytesText(copies.reduce((bytes, copy) => bytes + (copy[field] ?? 0), 0));
+    sizeText(copies.reduce((bytes, copy) => bytes + (copy[field] ?? 0), 0));
   const total = copies.some(({ bytesTotal }) => bytesTotal === null)
     ? ""
     : ` of about ${sum("bytesTotal")}`;
@@ -181,7 +182,7 @@ function throttleText(copies: readonly CopyStatus[]): string {
       limit < LOW_LIMIT_BYTES_PER_SECOND || bytesPerSecond >= AT_LIMIT_SHARE * limit,
   );
   if (limited !== undefined)
-    return ` (limit: ${bytesText(limited.limitBytesPerSecond)}/s per member)`;
+    return ` (limit: ${sizeText(limited.limitBytesPerSecond)}/s per member)`;
   return copies.some(({ yielding }) => yielding) ? " (yielding to clients)" : "";
 }
 

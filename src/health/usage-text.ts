@@ -1,16 +1,10 @@
 import type { KeyMetadata } from "../client/calls/list-page.ts";
 import type { BucketUsage, ClusterUsage, UsageFigures } from "../core/usage/cluster-usage.ts";
+import { sizeText } from "../core/config/byte-size.ts";
 
-const UNITS = ["B", "KiB", "MiB", "GiB", "TiB"];
 const DAY_MS = 86_400_000;
 /** Younger figures are shown without their age. */
 const AGE_SHOWN_MS_MIN = 10_000;
-
-/** `1.2 MiB` */
-export function bytesText(bytes: number): string {
-  const at = Math.min(UNITS.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
-  return `${(bytes / 1_024 ** at).toFixed(at === 0 ? 0 : 1)} ${UNITS[at]}`;
-}
 
 /** The time that a value has left, such as `5 min`. */
 export function ttlText(expiresAt: string, nowMs: number): string {
@@ -29,7 +23,7 @@ export function usageCells(figures: UsageFigures | undefined): readonly [string,
   const { keys = null, bytes = null, tombstones = null } = figures ?? {};
   return [
     keys?.toLocaleString("en") ?? "-",
-    bytes === null ? "-" : bytesText(bytes),
+    bytes === null ? "-" : sizeText(bytes),
     tombstones?.toLocaleString("en") ?? "-",
   ];
 }
@@ -38,7 +32,7 @@ export function usageCells(figures: UsageFigures | undefined): readonly [string,
 export function quotaText(bucket: BucketUsage | undefined): string {
   if (bucket?.quota === undefined) return "-";
   const { bytes, usedBytes } = bucket.quota;
-  return `${Math.floor((100 * usedBytes) / bytes)}% of ${bytesText(bytes)}${usedBytes >= bytes ? " (full)" : ""}`;
+  return `${Math.floor((100 * usedBytes) / bytes)}% of ${sizeText(bytes)}${usedBytes >= bytes ? " (full)" : ""}`;
 }
 
 /** Sentences that say why the figures are partial or old; none if they are neither. */

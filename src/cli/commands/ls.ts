@@ -18,7 +18,8 @@ import { PlainNames } from "../listing/plain-names.ts";
 import type { Output } from "../output/output.ts";
 import type { Shell } from "../shell.ts";
 import { BULK_OPTIONS } from "../rows/row-client.ts";
-import { bytesText, ttlText, typeText } from "../../health/usage-text.ts";
+import { ttlText, typeText } from "../../health/usage-text.ts";
+import { sizeText } from "../../core/config/byte-size.ts";
 
 interface LsFlags extends KeyFlags {
   readonly prefix?: string;
@@ -138,7 +139,7 @@ function optionsOf(flags: LsFlags): ListOptions {
 function metadataColumns(metadata: KeyMetadata, nowMs: number): string {
   const { expiresAt, size } = metadata;
   return [
-    (size === undefined ? "?" : bytesText(size)).padStart(10),
+    (size === undefined ? "?" : sizeText(size)).padStart(10),
     (expiresAt === undefined ? "-" : ttlText(expiresAt, nowMs)).padStart(7),
     (typeText(metadata) ?? "-").padEnd(24),
   ].join("  ");

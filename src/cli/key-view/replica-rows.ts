@@ -4,7 +4,7 @@ import type {
   PlacedReplica,
 } from "../../client/responses/key-explanation.ts";
 import { reasonText } from "../../core/response.ts";
-import { bytesText } from "../../health/usage-text.ts";
+import { sizeText } from "../../core/config/byte-size.ts";
 import type { VersionLabels } from "../../health/key/version-labels.ts";
 
 export const REPLICA_HEAD = [
@@ -35,7 +35,7 @@ export function replicaRows(
       placed?.peerAddress ?? "-",
       holdsText(replica, labels),
       relationText(replica, mode),
-      record === null ? "-" : bytesText(record.bytes),
+      record === null ? "-" : sizeText(record.bytes),
       record === null ? "-" : record.digest,
       record === null ? "-" : writesText(record.recentWrites),
     ];

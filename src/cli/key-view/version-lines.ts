@@ -1,6 +1,6 @@
 import type { ExplainedVersion, KeyExplanation } from "../../client/responses/key-explanation.ts";
 import type { VersionLabels } from "../../health/key/version-labels.ts";
-import { bytesText } from "../../health/usage-text.ts";
+import { sizeText } from "../../core/config/byte-size.ts";
 
 /** Two lines for each version that some replica holds, newest first. */
 export function versionLines(explained: KeyExplanation, labels: VersionLabels): readonly string[] {
@@ -19,7 +19,7 @@ function whatText(version: ExplainedVersion): string {
   const { tombstone, valueBytes, contentType, contentEncoding, expiresAt } = version;
   // An expired sibling may have had its value dropped, leaving only the version.
   const gone = expiresAt === null ? "deleted" : "value dropped";
-  const what = tombstone ? [gone] : ["value", bytesText(valueBytes ?? 0)];
+  const what = tombstone ? [gone] : ["value", sizeText(valueBytes ?? 0)];
   if (contentType !== null) what.push(contentType);
   if (contentEncoding !== null) what.push(contentEncoding);
   return what.join(", ");

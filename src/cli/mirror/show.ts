@@ -1,7 +1,7 @@
 import { differencesText } from "../../core/mirror/properties.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
 import { shownState } from "../../health/convergence/mirrors.ts";
-import { bytesText } from "../../health/usage-text.ts";
+import { sizeText } from "../../core/config/byte-size.ts";
 import type { Output } from "../output/output.ts";
 import { namesByText } from "./context.ts";
 
@@ -35,7 +35,7 @@ export function showDetails(output: Output, status: MirrorStatus): Promise<void>
     ...(status.role === "two-way" && { "peer's lag": lagText(status.peerLagSeconds) }),
     "complete up to": completeUpToMs === null ? "-" : new Date(completeUpToMs).toISOString(),
     "records received": `${status.receivedRecords}`,
-    "retained for peer": `${bytesText(status.retainedBytes)} of ${bytesText(status.retainedBytesMax)}`,
+    "retained for peer": `${sizeText(status.retainedBytes)} of ${sizeText(status.retainedBytesMax)}`,
     "clock offset": clockOffsetMs === null ? "-" : `${clockOffsetMs} ms${error}`,
     worker: status.worker ?? "-",
     problem: status.problem ?? "-",

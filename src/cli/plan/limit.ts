@@ -1,8 +1,7 @@
 import type { Command } from "commander";
-import { byteRate } from "../../core/config/byte-size.ts";
+import { byteRate, sizeText } from "../../core/config/byte-size.ts";
 import { hasCode } from "../../core/errors.ts";
 import { TRANSFER_LIMITS } from "../../core/limits/transfer-limit.ts";
-import { bytesText } from "../../health/usage-text.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { sentChange } from "../interrupted-change.ts";
 import { addTimeout, CHANGE_MS_MAX, flagParser } from "../key-options.ts";
@@ -42,7 +41,7 @@ export function addLimit(group: KvCommand, shell: Shell): void {
     const text =
       limit.bytesPerSecond === null
         ? "default: each member uses its --resync-bytes-per-second"
-        : `${bytesText(limit.bytesPerSecond)}/s per member`;
+        : `${sizeText(limit.bytesPerSecond)}/s per member`;
     await output.list(limit, [limit], () => output.data(`${text}\n`));
     return EXIT.ok;
   });

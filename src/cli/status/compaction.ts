@@ -1,7 +1,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { KvClient } from "../../client/client.ts";
 import type { CompactionStatus, KeptRecords, MemberCompaction } from "../../core/compaction.ts";
-import { bytesText, durationText } from "../../health/usage-text.ts";
+import { durationText } from "../../health/usage-text.ts";
+import { sizeText } from "../../core/config/byte-size.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { withConsequence } from "../interrupted-change.ts";
 import type { Output } from "../output/output.ts";
@@ -90,7 +91,7 @@ function cellsOf({ compaction, node }: MemberCompaction): readonly string[] {
   return [
     node,
     ...counts,
-    ...[before, after, freed].map((bytes) => (bytes === null ? "-" : bytesText(bytes))),
+    ...[before, after, freed].map((bytes) => (bytes === null ? "-" : sizeText(bytes))),
   ];
 }
 
@@ -106,7 +107,7 @@ function keptText(parts: readonly KeptRecords[]): string {
     mirror: `the other site of mirror '${bucket}' has not caught up with them; see \`kv mirror status ${bucket}\``,
   }[cause];
   const records = sum(parts, "records").toLocaleString("en");
-  return `Tombstones and expired values kept on all members: ${records} (${bytesText(sum(parts, "bytes"))}), because ${why}.`;
+  return `Tombstones and expired values kept on all members: ${records} (${sizeText(sum(parts, "bytes"))}), because ${why}.`;
 }
 
 function sum(parts: readonly KeptRecords[], field: "bytes" | "records"): number {

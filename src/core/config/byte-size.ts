@@ -1,6 +1,7 @@
 import { KvError, excerpt } from "../errors.ts";
 import type { Limits } from "./option-values.ts";
 
+// Largest first, because a size is printed in the first unit that fits.
 const BINARY = { TiB: 2 ** 40, GiB: 2 ** 30, MiB: 2 ** 20, KiB: 2 ** 10 };
 const DECIMAL = { TB: 1e12, GB: 1e9, MB: 1e6, kB: 1e3, KB: 1e3 };
 
@@ -37,7 +38,14 @@ export function byteRate(limits: Limits): (text: string) => number {
   return (text) => byteSize(limits)(text.replace(/\/s$/, ""));
 }
 
-/** Exact, in a form that {@link byteSize} accepts. */
+/** A rounded size for people to read, such as `512 B` or `1.2 MiB`; with decimal units, `1.3 MB`. */
+export function sizeText(bytes: number, units: "binary" | "decimal" = "binary"): string {
+  const sizes = Object.entries(units === "binary" ? BINARY : DECIMAL);
+  const [unit, size] = sizes.find(([, size]) => bytes >= size) ?? ["B", 1];
+  return `${(bytes / size).toFixed(size === 1 ? 0 : 1)} ${unit}`;
+}
+
+/** An option's value: exact, and in a form that {@link byteSize} accepts, such as `1536KiB`. */
 export function byteSizeText(bytes: number): string {
   const fitting = Object.entries(BINARY).find(([, size]) => bytes > 0 && bytes % size === 0);
   const [unit, size] = fitting ?? ["B", 1];

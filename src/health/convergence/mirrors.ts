@@ -3,7 +3,8 @@ import { excessiveOffsetMs, offsetText } from "../../core/mirror/clock-offset.ts
 import { differencesText } from "../../core/mirror/properties.ts";
 import type { MirrorStatus } from "../../core/mirror/status.ts";
 import type { Health, Problem } from "../report.ts";
-import { bytesText, durationText } from "../usage-text.ts";
+import { durationText } from "../usage-text.ts";
+import { sizeText } from "../../core/config/byte-size.ts";
 
 // The same thresholds as in the alert rules.
 const LAG_SECONDS_MAX = 60;
@@ -138,7 +139,7 @@ function limitProblems(mirror: MirrorStatus): readonly Problem[] {
   const problems: Problem[] = [];
   if (state !== "detached" && retainedBytes > RETAINED_RATIO_MAX * retainedBytesMax) {
     problems.push({
-      what: `the mirror of '${bucket}' retains ${bytesText(retainedBytes)} of tombstones for the other site; its limit is ${bytesText(retainedBytesMax)}`,
+      what: `the mirror of '${bucket}' retains ${sizeText(retainedBytes)} of tombstones for the other site; its limit is ${sizeText(retainedBytesMax)}`,
       advice:
         "Restore replication, or raise the limit with `kv mirror set`. At the limit the mirror detaches and needs a reseed.",
     });

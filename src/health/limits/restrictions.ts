@@ -3,7 +3,7 @@ import type { MirrorStatus } from "../../core/mirror/status.ts";
 import type { BucketUsage, ClusterUsage } from "../../core/usage/cluster-usage.ts";
 import { namesText } from "../names.ts";
 import type { Restriction } from "../report.ts";
-import { bytesText } from "../usage-text.ts";
+import { sizeText } from "../../core/config/byte-size.ts";
 
 /** What each cause means for a bucket, in the singular and the plural. */
 const CONSEQUENCES: Readonly<Record<Restriction["cause"], readonly [string, string]>> = {
@@ -104,7 +104,7 @@ export function fullBucketNotes(full: readonly BucketUsage[]): readonly string[]
   const { bytes, usedBytes } = first.quota;
   const isOne = full.length === 1;
   const what = isOne
-    ? `bucket '${first.name}' is full and rejects writes that add data: it stores ${bytesText(usedBytes)}, and its quota is ${bytesText(bytes)}`
+    ? `bucket '${first.name}' is full and rejects writes that add data: it stores ${sizeText(usedBytes)}, and its quota is ${sizeText(bytes)}`
     : `buckets ${namesText(full.map(({ name }) => `'${name}'`))} have reached their quotas and reject writes that add data`;
   const advice = `Delete keys, or raise the quota with \`kv bucket set ${isOne ? first.name : "BUCKET"} --quota-bytes SIZE\``;
   return [`${what}. ${advice}`];

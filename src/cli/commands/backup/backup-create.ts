@@ -11,7 +11,7 @@ import { fromText, mirrorWarning } from "../../backup/mirror-points.ts";
 import { NodeTime } from "../../backup/node-time.ts";
 import { PauseClient } from "../../backup/pause-client.ts";
 import { removeOnExit } from "../../backup/remove-on-exit.ts";
-import { sizeText } from "../../backup/texts.ts";
+import { sizeText } from "../../../core/config/byte-size.ts";
 import { tokenFloorOf } from "../../backup/token-floor.ts";
 import { verifyShown } from "../../backup/verify.ts";
 import { hasCode } from "../../../core/errors.ts";
@@ -169,7 +169,7 @@ async function report(
     return output.json({ file, bytes, rows, from, to, files, consistent });
   if (!toStdout) await output.data(`${file}\n`);
   await output.note(
-    `rows ${rows}, ${sizeText(bytes)}, ${rowsPerSecond} rows/s; contains every write acknowledged before ${fromText(from)}, and ` +
+    `rows ${rows}, ${sizeText(bytes, "decimal")}, ${rowsPerSecond} rows/s; contains every write acknowledged before ${fromText(from)}, and ` +
       `nothing begun after ${to}`,
   );
   if (consistent !== undefined) await output.note(consistencyText(consistent, made.buckets));

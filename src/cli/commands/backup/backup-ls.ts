@@ -3,7 +3,7 @@ import type { BackupFile } from "../../backup/backup-file.ts";
 import { backupsIn, type Listed } from "../../backup/folder.ts";
 import { identityOf } from "../../backup/manifest.ts";
 import { UNKNOWN_FROM } from "../../backup/mirror-points.ts";
-import { sizeText } from "../../backup/texts.ts";
+import { sizeText } from "../../../core/config/byte-size.ts";
 import { verifyChain } from "../../backup/verify.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import type { KvCommand } from "../../kv-command.ts";
@@ -44,7 +44,7 @@ export function addBackupList(group: KvCommand, shell: Shell): void {
             file,
             `${from === UNKNOWN_FROM ? "unknown" : (from ?? "-")}${mirrors.length > 0 ? " (mirror)" : ""}${consistent ? " (consistent)" : ""}`,
             String(rows ?? "-"),
-            bytes === 0 ? "-" : sizeText(bytes),
+            bytes === 0 ? "-" : sizeText(bytes, "decimal"),
             String(files ?? "-"),
             ...(hasSeveral ? [identity ?? "-"] : []),
             problem ?? (verify ? "ok" : "not verified"),

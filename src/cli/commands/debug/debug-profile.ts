@@ -1,7 +1,7 @@
 import type { HeapProfiler, Profiler } from "node:inspector";
 import { Argument, type Command } from "commander";
 import type { ClusterStatus } from "../../../client/client.ts";
-import { bytesText } from "../../../health/usage-text.ts";
+import { sizeText } from "../../../core/config/byte-size.ts";
 import { PROFILE_KINDS, PROFILE_SECONDS, type ProfileKind } from "../../../ports/debug.ts";
 import { fileTime, intoNewFile } from "../../debug/new-file.ts";
 import { summariseCpu, summariseHeap, type ProfileSummary } from "../../debug/profile-summary.ts";
@@ -94,7 +94,7 @@ async function printSummary(
   output: Output,
   { unit, total, functions }: ProfileSummary,
 ): Promise<void> {
-  const amount = (value: number): string => (unit === "ms" ? `${value} ms` : bytesText(value));
+  const amount = (value: number): string => (unit === "ms" ? `${value} ms` : sizeText(value));
   const meaning =
     unit === "ms"
       ? `The main thread was busy for ${amount(total)}.`

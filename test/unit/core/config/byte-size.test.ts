@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { byteSize, byteSizeText } from "../../../../src/core/config/byte-size.ts";
+import { byteSize, byteSizeText, sizeText } from "../../../../src/core/config/byte-size.ts";
 import { OPTION_NAMES, OPTIONS } from "../../../../src/core/config/config.ts";
 
 const parse = byteSize({ min: 1_024, max: 2 ** 41 });
@@ -38,3 +38,14 @@ test.each(OPTION_NAMES.filter((name) => /bytes/i.test(name)))(
     expect(OPTIONS[name].parse("32MiB")).toBe(2 ** 25);
   },
 );
+
+test.each([
+  [0, "0 B", "0 B"],
+  [999, "999 B", "999 B"],
+  [1_023, "1023 B", "1.0 kB"],
+  [1_024, "1.0 KiB", "1.0 kB"],
+  [1_048_576, "1.0 MiB", "1.0 MB"],
+  [2 ** 50, "1024.0 TiB", "1125.9 TB"],
+])("%d bytes are printed as %s, or as %s in decimal units", (bytes, binary, decimal) => {
+  expect([sizeText(bytes), sizeText(bytes, "decimal")]).toEqual([binary, decimal]);
+});

@@ -75,6 +75,6 @@ test("a change feed row shows whether the key was written or deleted, with a pre
   // The key and the value are both the byte 0xff, in base64url and base64.
   expect(changeOf({ key64: "_w", value64: "/w==" } as never)).toMatchObject({
     key: "\xff",
-    preview: "binary, 1 byte",
+    preview: "binary, 1 B",
   });
 });

@@ -5,7 +5,7 @@ import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { hexLines } from "../../../../src/pages/console/keys/value/content/hex-lines.ts";
 import { jsonParts } from "../../../../src/pages/console/keys/value/content/json-parts.ts";
 import { seen } from "../../../../src/pages/console/keys/value/content/kind.ts";
-import { sizeText, spanText, whenText } from "../../../../src/pages/console/keys/value/format.ts";
+import { spanText, whenText } from "../../../../src/pages/console/keys/value/format.ts";
 import { forAll } from "../../core/support/for-all.ts";
 
 describe("value type detection", () => {
@@ -63,13 +63,7 @@ test("the hex dump shows offsets, bytes and printable characters", () => {
   ]);
 });
 
-test("sizes, durations and relative times are formatted with readable units", () => {
-  expect([1, 1_023, 1_024, 1_048_576].map(sizeText)).toEqual([
-    "1 byte",
-    "1023 bytes",
-    "1.0 KiB",
-    "1.0 MiB",
-  ]);
+test("durations and relative times are formatted with readable units", () => {
   expect([1_000, 90_000, 300_000, 7 * 86_400_000].map(spanText)).toEqual([
     "1 second",
     "90 seconds",

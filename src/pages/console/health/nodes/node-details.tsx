@@ -1,6 +1,7 @@
 import type { RepairStatus } from "../../../../core/convergence.ts";
 import { convergenceCells, convergenceReasons } from "../../../../health/convergence/text.ts";
-import { bytesText, usageCells } from "../../../../health/usage-text.ts";
+import { usageCells } from "../../../../health/usage-text.ts";
+import { sizeText } from "../../../../core/config/byte-size.ts";
 import type { ProcessView } from "../../../../ports/node-view.ts";
 import { Badge } from "../../../parts/badge.tsx";
 import { Card } from "../../../parts/card.tsx";
@@ -74,6 +75,6 @@ function processCells(process: ProcessView | undefined): readonly string[] {
   const disk =
     free === null || size === null
       ? "-"
-      : `${bytesText(free)} (${Math.round((100 * free) / size)}%)`;
-  return [address, spanText(uptimeSeconds * 1_000), bytesText(memoryBytes), disk];
+      : `${sizeText(free)} (${Math.round((100 * free) / size)}%)`;
+  return [address, spanText(uptimeSeconds * 1_000), sizeText(memoryBytes), disk];
 }

@@ -1,5 +1,6 @@
 import type { KeyMetadata } from "../../../../client/calls/list-page.ts";
-import { bytesText, typeText } from "../../../../health/usage-text.ts";
+import { typeText } from "../../../../health/usage-text.ts";
+import { sizeText } from "../../../../core/config/byte-size.ts";
 import type { ByteText } from "../names/byte-text.ts";
 import { labelOf } from "../names/label.ts";
 import { linkToFolder, linkToKey } from "../names/place.ts";
@@ -41,7 +42,7 @@ function Metadata({
   readonly metadata: KeyMetadata;
 }) {
   const { expiresAt, size } = metadata;
-  const facts = [size === undefined ? undefined : bytesText(size), typeText(metadata)];
+  const facts = [size === undefined ? undefined : sizeText(size), typeText(metadata)];
   return (
     <p class="metadata soft">
       <span>{facts.filter((fact) => fact !== undefined).join(" · ")}</span>

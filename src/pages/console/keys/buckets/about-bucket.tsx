@@ -5,7 +5,8 @@ import { linkTo } from "../../frame/place.ts";
 import { UsageCaveats } from "../../node/usage-caveats.tsx";
 import { useUsage } from "../../node/use-usage.ts";
 import { Facts } from "../value/facts.tsx";
-import { sizeText, spanText } from "../value/format.ts";
+import { spanText } from "../value/format.ts";
+import { sizeText } from "../../../../core/config/byte-size.ts";
 import { modeText, quorumText } from "./format.ts";
 
 /** The bucket summary, shown until the user selects a key. */

@@ -2,7 +2,7 @@ import { contentsIn } from "../../../../client/responses/value-fields.ts";
 import { utf8Text } from "../../../../core/encoding/bytes.ts";
 import { fieldsOf, textIn } from "../../../../core/encoding/json-fields.ts";
 import { byteTextOf, type ByteText, type NamedKey } from "../names/byte-text.ts";
-import { sizeText } from "../value/format.ts";
+import { sizeText } from "../../../../core/config/byte-size.ts";
 
 const PREVIEW_LENGTH = 160;
 

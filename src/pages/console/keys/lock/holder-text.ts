@@ -1,6 +1,6 @@
 import type { Found } from "../../../../client/responses/reading.ts";
 import { utf8Text } from "../../../../core/encoding/bytes.ts";
-import { sizeText } from "../value/format.ts";
+import { sizeText } from "../../../../core/config/byte-size.ts";
 
 const LENGTH_MAX = 200;
 

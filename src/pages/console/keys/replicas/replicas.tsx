@@ -14,7 +14,8 @@ import { useVisible } from "../use-visible.ts";
 import { Figure } from "./figure.tsx";
 import { explainKey, repairKey } from "./repair-key.ts";
 import { useNow } from "../use-now.ts";
-import { sizeText, whenText } from "../value/format.ts";
+import { whenText } from "../value/format.ts";
+import { sizeText } from "../../../../core/config/byte-size.ts";
 import { Chips } from "./chips.tsx";
 
 /** The refresh interval. */

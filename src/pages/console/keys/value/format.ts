@@ -1,18 +1,11 @@
 import type { Absent } from "../../../../client/responses/reading.ts";
 
-const UNITS = ["KiB", "MiB", "GiB"] as const;
 const SECONDS: readonly (readonly [unit: string, seconds: number])[] = [
   ["day", 86_400],
   ["hour", 3_600],
   ["minute", 60],
   ["second", 1],
 ];
-
-export function sizeText(bytes: number): string {
-  if (bytes < 1_024) return bytes === 1 ? "1 byte" : `${bytes} bytes`;
-  const power = Math.min(UNITS.length, Math.floor(Math.log(bytes) / Math.log(1_024)));
-  return `${(bytes / 1_024 ** power).toFixed(1)} ${UNITS[power - 1]}`;
-}
 
 /**
  * Formats a duration, such as `3 minutes`, in the largest unit that fits at least twice, which limits the rounding

@@ -2,7 +2,8 @@ import type { Found, Sibling } from "../../../../client/responses/reading.ts";
 import { useNow } from "../use-now.ts";
 import { Facts, type Fact } from "./facts.tsx";
 import { seen, type Kind } from "./content/kind.ts";
-import { sizeText, whenText } from "./format.ts";
+import { whenText } from "./format.ts";
+import { sizeText } from "../../../../core/config/byte-size.ts";
 
 const KINDS: Readonly<Record<Kind, string>> = {
   empty: "empty",

@@ -4,7 +4,7 @@ import type { Found } from "../../../../client/responses/reading.ts";
 import { Choice } from "../value/choice.tsx";
 import { seen } from "../value/content/kind.ts";
 import { useResponse } from "../use-response.ts";
-import { sizeText } from "../value/format.ts";
+import { sizeText } from "../../../../core/config/byte-size.ts";
 import { ContentTypeField } from "./content-type-field.tsx";
 import { bytesDraft, guessContentType, textDraft, type Draft } from "./draft.ts";
 import { TextField } from "./text-field.tsx";

@@ -1,7 +1,7 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
 import { Choice } from "../choice.tsx";
-import { sizeText } from "../format.ts";
+import { sizeText } from "../../../../../core/config/byte-size.ts";
 import { decompressed } from "./decompress.ts";
 import { hexLines } from "./hex-lines.ts";
 import { formattedJson, jsonParts, type JsonPart } from "./json-parts.ts";
