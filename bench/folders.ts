@@ -1,4 +1,4 @@
-import { lstat, readdir } from "node:fs/promises";
+import { cp, link, lstat, readdir } from "node:fs/promises";
 import { join } from "node:path";
 
 /**
@@ -13,4 +13,16 @@ export async function bytesIn(folder: string): Promise<number> {
     if (file?.isFile() === true) bytes += file.blocks * 512;
   }
   return bytes;
+}
+
+/** Copies a data directory. */
+export function copyData(from: string, to: string): Promise<void> {
+  return cp(from, to, { recursive: true, filter: linkTable });
+}
+
+/** LevelDB never modifies a table, so a hard link is enough. @returns whether the entry still has to be copied */
+async function linkTable(from: string, to: string): Promise<boolean> {
+  if (!from.endsWith(".ldb")) return true;
+  await link(from, to);
+  return false;
 }

@@ -18,7 +18,7 @@ import { LevelStorage } from "../src/node/io/level/level-storage.ts";
 import { Forest } from "../src/node/store/trees/partition-trees.ts";
 import { checkpointWrite } from "../src/node/store/trees/tree-journal.ts";
 import type { CompactRequest, StorageWrite } from "../src/ports/storage.ts";
-import { copyData } from "./large/data-set.ts";
+import { copyData } from "./folders.ts";
 import { keyName, type KeySet } from "./load/keys.ts";
 import { seededText } from "./load/values.ts";
 

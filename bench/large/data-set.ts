@@ -1,9 +1,10 @@
 /** A data set is loaded once and never opened again: each part runs on a copy. */
 import { existsSync } from "node:fs";
-import { cp, link, mkdir, readFile, rm, writeFile } from "node:fs/promises";
+import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { machineText, thisMachine, type Machine } from "../machine.ts";
 import type { Figures } from "./report.ts";
+import { copyData } from "../folders.ts";
 
 /** Written last, so a directory without it holds an interrupted load. */
 const LOADED = "loaded.json";
@@ -39,15 +40,4 @@ export async function withCopy<T>(
   } finally {
     await rm(copy, { recursive: true, force: true });
   }
-}
-
-export function copyData(from: string, to: string): Promise<void> {
-  return cp(from, to, { recursive: true, filter: linkTable });
-}
-
-/** LevelDB never modifies a table, so a hard link is enough. @returns whether the entry still has to be copied */
-async function linkTable(from: string, to: string): Promise<boolean> {
-  if (!from.endsWith(".ldb")) return true;
-  await link(from, to);
-  return false;
 }

@@ -1,6 +1,7 @@
 import { parseFileJson } from "../../core/encoding/file-json.ts";
 import { fieldsOf } from "../../core/encoding/json-fields.ts";
-import type { Entry, Fields } from "../rows/reading/entry.ts";
+import type { Entry } from "../rows/reading/entry.ts";
+import type { Fields } from "../rows/row.ts";
 import { Damaged, type BackupFile } from "./backup-file.ts";
 import type { Chain } from "./chain.ts";
 import { fullBackupAt } from "./create.ts";

@@ -4,7 +4,9 @@ import { parseBucketName, parseKey } from "../../core/ids.ts";
 import { fieldsOf } from "../../core/encoding/json-fields.ts";
 import { TTL_FORM, ttlSecondsOf } from "../../core/version/ttl-text.ts";
 import { CliError, EXIT } from "../exit-code.ts";
-import type { Fields } from "./reading/entry.ts";
+
+/** The fields of one row by name, as a reader of JSON or CSV has found them. */
+export type Fields = ReadonlyMap<string, unknown>;
 
 /** A key as a row names it. */
 export interface KeyRow {

@@ -1,6 +1,5 @@
 import { CliError, EXIT } from "../../exit-code.ts";
-import { ROW_FIELDS } from "../row.ts";
-import type { Fields } from "./entry.ts";
+import { ROW_FIELDS, type Fields } from "../row.ts";
 import type { Choice } from "./reading.ts";
 
 /** What each column is for. */

@@ -1,5 +1,5 @@
 import { CliError, EXIT } from "../../exit-code.ts";
-import type { Fields } from "./entry.ts";
+import type { Fields } from "../row.ts";
 import type { Reading } from "./reading.ts";
 
 /** `consul kv export` writes the names in lower case. The HTTP API capitalises them, and adds the last four. */

@@ -1,4 +1,4 @@
-export type Fields = ReadonlyMap<string, unknown>;
+import type { Fields } from "../row.ts";
 
 /** One row as a file has it, whatever the format of the file. */
 export interface Entry {

@@ -4,7 +4,8 @@ import { fieldsOf } from "../../../core/encoding/json-fields.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import { LINE_BYTES_MAX, linesOf } from "../lines.ts";
 import { textOfAny } from "./encoding.ts";
-import type { Entry, Fields } from "./entry.ts";
+import type { Entry } from "./entry.ts";
+import type { Fields } from "../row.ts";
 import { jsonObjectsOf } from "./json-values.ts";
 import type { Reading } from "./reading.ts";
 

@@ -1,4 +1,4 @@
-import type { Fields } from "./entry.ts";
+import type { Fields } from "../row.ts";
 
 /** The format options that the user gave. The rest is detected from the file. */
 export interface Choice {

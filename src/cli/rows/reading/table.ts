@@ -4,7 +4,8 @@ import { CliError, EXIT } from "../../exit-code.ts";
 import { LINE_BYTES_MAX } from "../lines.ts";
 import { columnsOf, fieldsIn, type Columns } from "./columns.ts";
 import { ANSI, textOfAny } from "./encoding.ts";
-import type { Entry, Fields } from "./entry.ts";
+import type { Entry } from "./entry.ts";
+import type { Fields } from "../row.ts";
 import type { Choice, Reading } from "./reading.ts";
 import { through } from "./decompress.ts";
 

@@ -1,6 +1,6 @@
 import "./cluster.css";
 import { useEffect } from "preact/hooks";
-import { linkTo, place } from "../frame/place.ts";
+import { linkTo, place } from "../navigation/place.ts";
 import { isOperator } from "../node/user.ts";
 import { Buckets } from "./buckets/buckets.tsx";
 import { newest } from "./known.ts";

@@ -9,8 +9,8 @@ import type { Verdict } from "../health/verdict/verdict.ts";
 import type { Nodes } from "../node/nodes-response.ts";
 import { nodes, nodesError } from "../node/nodes.ts";
 import { CurrentUser, LogIn, LogOut } from "./log-in.tsx";
-import { linkTo, place } from "./place.ts";
-import { hasUnsaved } from "./unsaved.ts";
+import { linkTo, place } from "../navigation/place.ts";
+import { hasUnsaved } from "../navigation/unsaved.ts";
 
 export interface View {
   /** The first segment of the view's path; empty for the home view. */

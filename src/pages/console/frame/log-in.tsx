@@ -4,7 +4,7 @@ import { Card } from "../../parts/card.tsx";
 import { Notice } from "../../parts/notice.tsx";
 import { refreshNodes } from "../node/nodes.ts";
 import { user } from "../node/user.ts";
-import { confirmLeave } from "./unsaved.ts";
+import { confirmLeave } from "../navigation/unsaved.ts";
 
 /** The login form, which replaces the page while the node responds with 401. */
 export function LogIn() {

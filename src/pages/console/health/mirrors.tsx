@@ -2,7 +2,7 @@ import type { MirrorStatus } from "../../../core/mirror/status.ts";
 import { lagText, mirrorFindings, shownState } from "../../../health/convergence/mirrors.ts";
 import { Badge } from "../../parts/badge.tsx";
 import { Card } from "../../parts/card.tsx";
-import { linkTo } from "../frame/place.ts";
+import { linkTo } from "../navigation/place.ts";
 import { mirrors } from "../node/mirrors.ts";
 
 const COLUMNS = ["Bucket", "State", "Lag", "This site", "Other site"];

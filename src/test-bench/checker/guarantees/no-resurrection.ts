@@ -1,9 +1,9 @@
 import { Evidence } from "../evidence.ts";
 import type { Finding, History } from "../history.ts";
 import { indexed } from "../indexed/indexed-history.ts";
-import type { FinalRecord, KeyHistory, Read } from "../indexed/key-history.ts";
+import type { FinalRecord, KeyHistory } from "../indexed/key-history.ts";
+import { precedes, type Read, type VersionHistory } from "../indexed/version-history.ts";
 import { missedWrites } from "../searches/missed-writes.ts";
-import { precedes, type VersionHistory } from "../indexed/version-history.ts";
 import { quoted, wording } from "../wording.ts";
 
 /**

@@ -1,13 +1,7 @@
 import { byEnd, type Acknowledgement } from "./acknowledgement.ts";
 import type { Operation, ReplicaRecord } from "../history.ts";
 import { sessionsOf, type Session } from "./session.ts";
-import { VersionHistory } from "./version-history.ts";
-
-/** A successful get and the version that it returned. */
-export interface Read {
-  readonly operation: Operation;
-  readonly version: VersionHistory;
-}
+import { VersionHistory, type Read } from "./version-history.ts";
 
 /** One replica's final record, and the history of that version. */
 export interface FinalRecord {

@@ -1,7 +1,6 @@
 import { byEnd, type Acknowledgement } from "./acknowledgement.ts";
 import type { Operation } from "../history.ts";
-import type { KeyHistory, Read } from "./key-history.ts";
-import type { VersionHistory } from "./version-history.ts";
+import type { Read, VersionHistory } from "./version-history.ts";
 
 /**
  * What one process did with one key. It should do one operation at a time. If some overlap, none of
@@ -18,8 +17,16 @@ export interface Session {
   readonly wrote: readonly VersionHistory[];
 }
 
+/** The part of a `KeyHistory` that its sessions are derived from. */
+interface IndexedKey {
+  readonly operations: readonly Operation[];
+  readonly versions: ReadonlyMap<string, VersionHistory>;
+  readonly readsByCall: readonly Read[];
+  readonly readsByEnd: readonly Read[];
+}
+
 /** The sessions of the processes with more than one operation on the key. A single operation has no order to check. */
-export function sessionsOf(key: KeyHistory): readonly Session[] {
+export function sessionsOf(key: IndexedKey): readonly Session[] {
   const byClient = new Map<number, SessionOfKey>();
   for (const operation of key.operations) {
     if (operation.kind !== "get") sessionOf(operation.client, byClient).write(key, operation);
@@ -52,7 +59,7 @@ class SessionOfKey implements Session {
     return [...this.#wrote].sort((a, b) => a.call - b.call);
   }
 
-  write(key: KeyHistory, by: Operation): void {
+  write(key: IndexedKey, by: Operation): void {
     const version = by.version === undefined ? undefined : key.versions.get(by.version);
     if (version === undefined || by.outcome === "not-applied") return;
     this.#wrote.add(version);

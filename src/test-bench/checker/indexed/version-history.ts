@@ -139,3 +139,9 @@ export function queriesFrom({ n, r, w }: Operation): number {
 export function precedes(earlier: VersionHistory, later: VersionHistory): boolean {
   return earlier.sync && earlier.surelyAckedAt < later.call && earlier.w >= later.queriesFrom;
 }
+
+/** A successful get and the version that it returned. */
+export interface Read {
+  readonly operation: Operation;
+  readonly version: VersionHistory;
+}

@@ -1,5 +1,5 @@
 import type { Acknowledgement } from "../indexed/acknowledgement.ts";
-import type { Read } from "../indexed/key-history.ts";
+import type { Read } from "../indexed/version-history.ts";
 import { Peaks } from "./peaks.ts";
 
 /** A get that returned something older than a write that it had to find. */

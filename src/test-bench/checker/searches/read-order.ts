@@ -1,7 +1,11 @@
 import type { Evidence } from "../evidence.ts";
-import type { Read } from "../indexed/key-history.ts";
+import {
+  isAmbiguous,
+  isMajority,
+  type Read,
+  type VersionHistory,
+} from "../indexed/version-history.ts";
 import { Peaks } from "./peaks.ts";
-import { isAmbiguous, isMajority, type VersionHistory } from "../indexed/version-history.ts";
 import { quoted, wording } from "../wording.ts";
 import { conflictsOf, emptyZone, widen, type Zone } from "../indexed/zones.ts";
 

@@ -6,8 +6,8 @@ import {
   type PropertyName,
 } from "../../../../core/buckets/bucket-properties.ts";
 import { Dialog } from "../../../parts/dialog.tsx";
-import { leaveFor, linkTo } from "../../frame/place.ts";
-import { useUnsaved } from "../../frame/unsaved.ts";
+import { leaveFor, linkTo } from "../../navigation/place.ts";
+import { useUnsaved } from "../../navigation/unsaved.ts";
 import { GuaranteeWarning } from "../guarantees/guarantee-warning.tsx";
 import { lostGuarantees } from "../../../../health/plans/lost-guarantees.ts";
 import { newest } from "../known.ts";

@@ -5,7 +5,7 @@ import {
   PROPERTIES,
   type PropertyName,
 } from "../../../../core/buckets/bucket-properties.ts";
-import { go, linkTo } from "../../frame/place.ts";
+import { go, linkTo } from "../../navigation/place.ts";
 import { newest } from "../known.ts";
 import { ReadOnlyMark } from "../../node/read-only-mark.tsx";
 import { isOperator } from "../../node/user.ts";

@@ -1,5 +1,5 @@
 import { Card } from "../../../parts/card.tsx";
-import { linkTo } from "../../frame/place.ts";
+import { linkTo } from "../../navigation/place.ts";
 import { Notice } from "../../../parts/notice.tsx";
 import { captionOf } from "./caption.ts";
 import { FindKey } from "./find-key.tsx";

@@ -1,6 +1,6 @@
 import { useEffect, useState } from "preact/hooks";
 import { Card } from "../../../parts/card.tsx";
-import { linkTo } from "../../frame/place.ts";
+import { linkTo } from "../../navigation/place.ts";
 import { nodes } from "../../node/nodes.ts";
 import { canWrite } from "../../node/user.ts";
 import { BUCKET, hasNoKeys, pathOf, read, store, type Stored } from "./store.ts";

@@ -2,7 +2,7 @@ import "./findings.css";
 import type { Problem } from "../../../../health/report.ts";
 import { Card } from "../../../parts/card.tsx";
 import { Prose } from "../../../parts/prose.tsx";
-import { linkTo } from "../../frame/place.ts";
+import { linkTo } from "../../navigation/place.ts";
 import type { DevNode } from "../../node/nodes-response.ts";
 import { nodes } from "../../node/nodes.ts";
 import { health } from "./current.ts";

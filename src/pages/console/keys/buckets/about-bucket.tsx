@@ -1,7 +1,7 @@
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
 import { quotaText, usageCells } from "../../../../health/usage-text.ts";
 import { Card } from "../../../parts/card.tsx";
-import { linkTo } from "../../frame/place.ts";
+import { linkTo } from "../../navigation/place.ts";
 import { UsageCaveats } from "../../node/usage-caveats.tsx";
 import { useUsage } from "../../node/use-usage.ts";
 import { Facts } from "../value/facts.tsx";

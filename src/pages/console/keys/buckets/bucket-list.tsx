@@ -2,7 +2,7 @@ import "./bucket-list.css";
 import { useState } from "preact/hooks";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
 import { Empty } from "../../../parts/notice.tsx";
-import { linkTo } from "../../frame/place.ts";
+import { linkTo } from "../../navigation/place.ts";
 import { ReadOnlyMark } from "../../node/read-only-mark.tsx";
 import { bucketSizeText, useUsage } from "../../node/use-usage.ts";
 import { linkToFolder } from "../names/place.ts";

@@ -3,7 +3,7 @@ import { tokenOf } from "../../../../core/version/strong/lease-label.ts";
 import type { Found, ReadResult } from "../../../../client/responses/reading.ts";
 import { TIMESTAMPS_PER_MS } from "../../../../core/hlc.ts";
 import { ErrorNotice, Notice } from "../../../parts/notice.tsx";
-import { listChanged } from "../browse/list-changed.ts";
+import { listChanged } from "../list-changed.ts";
 import { Failed } from "../failed.tsx";
 import { useNow } from "../use-now.ts";
 import { Facts, type Fact } from "../value/facts.tsx";

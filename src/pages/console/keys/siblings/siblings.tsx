@@ -2,7 +2,7 @@ import "./siblings.css";
 import { useMemo } from "preact/hooks";
 import type { Conflict, Sibling } from "../../../../client/responses/reading.ts";
 import { Notice } from "../../../parts/notice.tsx";
-import { listChanged } from "../browse/list-changed.ts";
+import { listChanged } from "../list-changed.ts";
 import type { AboutValue } from "../value/about-value.ts";
 import { DeleteKey } from "../write/delete-key.tsx";
 import { ttlSecondsOf } from "../write/expiry/expiry.ts";

@@ -3,7 +3,7 @@ import type { ComponentChildren } from "preact";
 import { useRef, useState } from "preact/hooks";
 import type { Bucket } from "../../../../client/calls/bucket-calls.ts";
 import { contentsOf, type ReadResult } from "../../../../client/responses/reading.ts";
-import { useUnsaved } from "../../frame/unsaved.ts";
+import { useUnsaved } from "../../navigation/unsaved.ts";
 import { useNow } from "../use-now.ts";
 import type { Draft } from "./draft.ts";
 import { ExpiryFields } from "./expiry/expiry-fields.tsx";

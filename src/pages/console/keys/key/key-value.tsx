@@ -6,13 +6,13 @@ import type { ByteText } from "../names/byte-text.ts";
 import { Failed } from "../failed.tsx";
 import { Siblings } from "../siblings/siblings.tsx";
 import { isSame } from "../write/guard.ts";
-import type { AboutValue, Action } from "./about-value.ts";
+import type { AboutValue, Action } from "../value/about-value.ts";
 import { SingleValue } from "./single-value.tsx";
-import { useReading } from "./use-reading.ts";
-import { listChanged } from "../browse/list-changed.ts";
+import { useReading } from "../value/use-reading.ts";
+import { listChanged } from "../list-changed.ts";
 import { ReplaceValue } from "../write/replace-value.tsx";
 import { canWrite } from "../../node/user.ts";
-import { absenceText } from "./format.ts";
+import { absenceText } from "../value/format.ts";
 
 interface KeyValueProps {
   readonly bucket: Bucket;

@@ -1,6 +1,6 @@
 import type { Found } from "../../../../client/responses/reading.ts";
 import { counterOf } from "../../../../core/version/strong/counter.ts";
-import { listChanged } from "../browse/list-changed.ts";
+import { listChanged } from "../list-changed.ts";
 import type { ByteText } from "../names/byte-text.ts";
 import { labelOf } from "../names/label.ts";
 import { AddToCounter } from "../write/add-to-counter.tsx";
@@ -10,10 +10,10 @@ import { ExpiryDialog } from "../write/expiry/expiry-dialog.tsx";
 import { editable } from "../write/line-ends.ts";
 import { ReplaceValue } from "../write/replace-value.tsx";
 import { canWrite } from "../../node/user.ts";
-import type { AboutValue, Action } from "./about-value.ts";
-import { decodeText } from "./content/charset.ts";
-import { Content } from "./content/content.tsx";
-import { ValueFacts } from "./value-facts.tsx";
+import type { AboutValue, Action } from "../value/about-value.ts";
+import { decodeText } from "../value/content/charset.ts";
+import { Content } from "../value/content/content.tsx";
+import { ValueFacts } from "../value/value-facts.tsx";
 
 /** A single value, with its metadata and actions. */
 export function SingleValue(props: AboutValue & { readonly found: Found }) {
