@@ -15,7 +15,7 @@ import { copyOfBytes } from "./calls/copies.ts";
 import { incrementCall } from "./calls/increment-call.ts";
 import type { IncrementHistory } from "./calls/increment-history.ts";
 import { targetOf } from "./calls/target.ts";
-import { touchCall } from "./calls/touch-call.ts";
+import { touchCall, type TouchResponse } from "./calls/touch-call.ts";
 import { deleteCall, putCall, type WriteCall, type Writing } from "./calls/write-call.ts";
 import type { ClientLimits, ClientModules } from "./options.ts";
 import { interpretReading, type ReadResult } from "./responses/reading.ts";
@@ -93,7 +93,7 @@ export class Requests {
     return this.#performBatchable(key, writing.options, deleteCall(key, writing));
   }
 
-  touch(key: Key, writing: Writing<TouchOptions>) {
+  touch(key: Key, writing: Writing<TouchOptions>): Promise<Performed<TouchResponse>> {
     return this.#runner.performOnKey(touchCall(key, writing));
   }
 

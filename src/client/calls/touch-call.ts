@@ -5,19 +5,19 @@ import { updateRefusalOf } from "../responses/update-refusal.ts";
 import type { TouchOptions } from "./call-options.ts";
 import { writeCall, type Identity, type Writing } from "./write-call.ts";
 
-type Received = Omit<Touched, "writeId" | "attempts"> | Exclude<TouchResult, Touched>;
+export type TouchResponse = Omit<Touched, "writeId" | "attempts"> | Exclude<TouchResult, Touched>;
 
 export function touchCall(
   key: string | Uint8Array,
   { options, ...identity }: Writing<TouchOptions>,
-): Call<Received> & Identity {
+): Call<TouchResponse> & Identity {
   const call = writeCall(key, { options, ...identity }, { ttl: touchTtlOf(options) ?? "none" });
   return { ...call, method: "PATCH", interpret: interpretTouch };
 }
 
 /** Completes the result of a touch with what only the client knows. */
 export function touchResult(
-  { value, attempts, mayBeApplied }: Performed<Received>,
+  { value, attempts, mayBeApplied }: Performed<TouchResponse>,
   writeId: string,
 ): TouchResult {
   if (value.kind === "absent") return unappliedResult(value, { mayBeApplied, writeId });
@@ -33,7 +33,7 @@ export function touchTtlOf({ ttlSeconds }: Partial<TouchOptions>): number | null
   );
 }
 
-function interpretTouch(response: HttpResponse): { readonly value: Received } | Refusal {
+function interpretTouch(response: HttpResponse): { readonly value: TouchResponse } | Refusal {
   const { status, headers } = response;
   const quorum = quorumOf(response);
   if (status === 204 && quorum !== undefined) {
