@@ -33,10 +33,10 @@ import {
   SHOW_REPAIR,
   START_COMPACTION,
   START_REPAIR,
+  SHOW_USAGE,
 } from "./calls/maintenance-calls.ts";
 import type { CompactionStatus } from "../core/compaction.ts";
 import type { RepairStatus } from "../core/convergence.ts";
-import { SHOW_USAGE } from "./calls/usage-call.ts";
 import type { ClusterUsage } from "../core/usage/cluster-usage.ts";
 import type { RequestOptions } from "./calls/call-options.ts";
 import type { ConfigCall } from "./calls/config-call.ts";

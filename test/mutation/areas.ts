@@ -101,7 +101,7 @@ export const AREAS: readonly Area[] = [
       "client/leases/registrations.ts",
       "client/responses/routing.ts",
       "client/sending/bounded-waits.ts",
-      "client/sending/call-order.ts",
+      "client/sending/call-runner.ts",
       "client/sending/key-queue.ts",
     ],
     tests: [

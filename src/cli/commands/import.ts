@@ -13,7 +13,7 @@ import { explicitTimeout, isBucketTyped } from "../settings/apply.ts";
 import { exitCodeAfter, importRows, type ImportTally } from "../rows/import-rows.ts";
 import { LeadingSlashWarning } from "../rows/leading-slash-warning.ts";
 import { Progress } from "../rows/progress.ts";
-import { nameOf } from "../rows/reading/foreign.ts";
+import { nameOf } from "../rows/reading/unsupported-files.ts";
 import type { Choice } from "../rows/reading/reading.ts";
 import { RowBuckets } from "../rows/row-buckets.ts";
 import { ROW_TIMEOUT_MS, RowClient } from "../rows/row-client.ts";

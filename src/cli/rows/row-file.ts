@@ -4,7 +4,7 @@ import type { Entry } from "./reading/entry.ts";
 import { columnsOf, fieldsIn } from "./reading/columns.ts";
 import { consulReading } from "./reading/consul.ts";
 import { inUtf8, isEncoding, isUtf8, markedEncoding } from "./reading/encoding.ts";
-import { nameOf, refuseForeign } from "./reading/foreign.ts";
+import { nameOf, refuseForeign } from "./reading/unsupported-files.ts";
 import { formatOf, type Format } from "./reading/format.ts";
 import { etcdRows, jsonLines, jsonObjects } from "./reading/json-rows.ts";
 import { Peeked } from "./reading/peeked.ts";

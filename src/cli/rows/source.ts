@@ -4,7 +4,7 @@ import { hasErrno } from "../../node/io/files/has-errno.ts";
 import { CliError } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
 import type { Shell } from "../shell.ts";
-import { foreignFolder } from "./reading/foreign.ts";
+import { foreignFolder } from "./reading/unsupported-files.ts";
 
 /** The bytes of a file, or of stdin. An abort of the shell's signal ends the reading with an error. */
 export interface Source extends AsyncDisposable {

@@ -1,8 +1,18 @@
+// The calls behind `kv repair`, `kv compact` and the sizes of buckets. `Admin` performs them.
 import type { CompactionStatus } from "../../core/compaction.ts";
 import type { RepairStatus } from "../../core/convergence.ts";
 import { fieldsOf } from "../../core/encoding/json-fields.ts";
 import { jsonObject, refusalOf, type HttpResponse, type Refusal } from "../responses/response.ts";
 import { interpretObject, type ConfigCall } from "./config-call.ts";
+import type { ClusterUsage } from "../../core/usage/cluster-usage.ts";
+
+export const SHOW_USAGE: ConfigCall<ClusterUsage> = {
+  method: "GET",
+  target: "/v1/usage",
+  headers: {},
+  body: undefined,
+  interpret: interpretUsage,
+};
 
 export const SHOW_REPAIR: ConfigCall<RepairStatus> = {
   method: "GET",
@@ -40,4 +50,8 @@ export const START_COMPACTION: ConfigCall<CompactionStatus> = {
 function hasMembersWith(field: string, response: HttpResponse): boolean {
   const members = jsonObject(response.body)?.get("members");
   return Array.isArray(members) && fieldsOf(members[0])?.has(field) === true;
+}
+
+function interpretUsage(response: HttpResponse): { readonly value: ClusterUsage } | Refusal {
+  return interpretObject(response, "partial");
 }

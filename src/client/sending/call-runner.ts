@@ -7,12 +7,11 @@ import { activeTraceHeaders, type TraceHeaders } from "./active-trace.ts";
 import type { CallContext } from "./attempt.ts";
 import { BoundedWaits } from "./bounded-waits.ts";
 import { isWrite, type Call, type Performed } from "./call.ts";
-import { inOrder } from "./call-order.ts";
 import { CallQueue } from "./call-queue.ts";
 import { Discovery } from "../endpoints/discovery.ts";
 import { EndpointSet } from "../endpoints/endpoints.ts";
 import { exchange } from "../endpoints/exchange.ts";
-import { KeyQueue } from "./key-queue.ts";
+import { KeyQueue, type KeyRequest } from "./key-queue.ts";
 import { Outage } from "./outage.ts";
 import { perform } from "./perform.ts";
 import { finalError } from "./retries.ts";
@@ -229,4 +228,26 @@ function withTrace<T>(call: Call<T>, trace: TraceHeaders): Call<T> {
     headers: { ...headers, ...trace },
     batchable: batchable && { ...batchable, group: `${batchable.group} ${trace.traceparent}` },
   };
+}
+
+/**
+ * Runs `send` after the earlier calls of the call's session and, with `keys`, after those on its key. The call joins
+ * both queues at once, so their orders agree and cannot deadlock.
+ */
+function inOrder<T>(
+  call: Call<unknown>,
+  keys: KeyQueue | undefined,
+  send: () => Promise<T>,
+): Promise<T> {
+  const { target, timeoutMs, signal, session } = call;
+  if (keys === undefined) return session === undefined ? send() : session.inTurn(send, signal);
+  const [path = target] = target.split("?", 1);
+  const request: KeyRequest = { access: isWrite(call) ? "write" : "read", timeoutMs, signal };
+  const paths = call.keys?.map((key) => key.path);
+  if (paths !== undefined) return keys.runOnAll(paths, request, send);
+  if (session === undefined) return keys.run(path, request, send);
+  const sessionIsFree = session.inTurn(() => Promise.resolve());
+  const result = keys.run(path, request, () => sessionIsFree.then(send));
+  void session.inTurn(() => Promise.allSettled([result]));
+  return result;
 }

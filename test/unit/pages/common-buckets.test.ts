@@ -1,8 +1,10 @@
 // GET /v1/nodes lists the buckets only once, in the status of the node that serves the request.
 import { expect, test } from "vitest";
 import type { ClusterStatus } from "../../../src/client/client.ts";
-import { withCommonBuckets } from "../../../src/pages/console/node/common-buckets.ts";
-import type { NodeReport } from "../../../src/pages/console/node/nodes-response.ts";
+import {
+  withCommonBuckets,
+  type NodeReport,
+} from "../../../src/pages/console/node/nodes-response.ts";
 import { statusOf } from "../../support/processes/cluster-status.ts";
 
 const BUCKET = { name: "b", mode: "lww", n: 3, r: 2, w: 2, durability: "sync", valueBytesMax: 1 };

@@ -2,8 +2,7 @@ import { batch, signal } from "@preact/signals";
 import type { ClusterUsage } from "../../../core/usage/cluster-usage.ts";
 import { hasQuotas } from "../../../health/limits/restrictions.ts";
 import { requestJson } from "../../parts/request.ts";
-import { withCommonBuckets } from "./common-buckets.ts";
-import type { Nodes } from "./nodes-response.ts";
+import { withCommonBuckets, type Nodes } from "./nodes-response.ts";
 
 export type * from "./nodes-response.ts";
 

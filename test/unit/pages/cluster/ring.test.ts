@@ -13,8 +13,7 @@ import {
   shorterWay,
   turnOf,
 } from "../../../../src/pages/console/cluster/ring/model/geometry.ts";
-import { ringOf } from "../../../../src/pages/console/cluster/ring/model/owners.ts";
-import { labelsOf } from "../../../../src/pages/console/cluster/ring/model/labels.ts";
+import { ringOf, labelsOf } from "../../../../src/pages/console/cluster/ring/model/owners.ts";
 import { partitionOfKey } from "../../../../src/pages/console/cluster/ring/partition-of-key.ts";
 import { tintsOf } from "../../../../src/pages/console/cluster/ring/model/tints.ts";
 

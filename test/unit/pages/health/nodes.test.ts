@@ -2,9 +2,11 @@
 // `ready(id, fields)` is the report of a healthy node with these overrides. `DOWN` is that of an
 // unreachable n3.
 import { expect, test } from "vitest";
-import { withProcesses } from "../../../../src/pages/console/health/nodes/with-processes.ts";
-import { columnsFor } from "../../../../src/pages/console/health/nodes/columns.ts";
-import { factsOf } from "../../../../src/pages/console/health/nodes/facts.ts";
+import {
+  withProcesses,
+  factsOf,
+  columnsFor,
+} from "../../../../src/pages/console/health/nodes/card-contents.ts";
 import { nodeStateOf } from "../../../../src/pages/console/node/node-state.ts";
 import { DOWN, ready } from "./reports.ts";
 

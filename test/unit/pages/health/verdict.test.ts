@@ -4,8 +4,7 @@
 import { expect, test } from "vitest";
 import type { BucketEffect } from "../../../../src/health/report.ts";
 import { abilitiesOf } from "../../../../src/pages/console/health/verdict/abilities.ts";
-import { healthOf } from "../../../../src/pages/console/health/verdict/reports.ts";
-import { verdictOf } from "../../../../src/pages/console/health/verdict/verdict.ts";
+import { healthOf, verdictOf } from "../../../../src/pages/console/health/verdict/verdict.ts";
 import { DOWN, ready } from "./reports.ts";
 
 /** A bucket with this many of its 256 partitions unreadable and unwritable. */

@@ -2,10 +2,8 @@ import "./nodes.css";
 import { Card } from "../../../parts/card.tsx";
 import { ErrorNotice } from "../../../parts/notice.tsx";
 import { nodes } from "../../node/nodes.ts";
-import { withProcesses } from "./with-processes.ts";
-import { columnsFor } from "./columns.ts";
+import { withProcesses, factsOf, columnsFor } from "./card-contents.ts";
 import { devError } from "./dev-buttons.tsx";
-import { factsOf } from "./facts.ts";
 import { NodeCard } from "./node-card.tsx";
 
 /** From this many nodes on, the cards are compact. */

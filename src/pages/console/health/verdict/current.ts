@@ -2,8 +2,7 @@ import { computed } from "@preact/signals";
 import { NoResponse } from "../../../parts/request.ts";
 import { nodes, nodesError, quotaUsage } from "../../node/nodes.ts";
 import { abilitiesOf } from "./abilities.ts";
-import { healthOf } from "./reports.ts";
-import { verdictOf, type Verdict } from "./verdict.ts";
+import { healthOf, verdictOf, type Verdict } from "./verdict.ts";
 
 /** The health according to the last response; undefined before the first one. */
 export const health = computed(() => nodes.value && healthOf(nodes.value, quotaUsage.value));

@@ -1,5 +1,8 @@
-import type { Health } from "../../../../health/report.ts";
+import type { Health, EndpointReport } from "../../../../health/report.ts";
 import type { Abilities } from "./abilities.ts";
+import type { ClusterUsage } from "../../../../core/usage/cluster-usage.ts";
+import { assessHealth } from "../../../../health/assess.ts";
+import type { NodeReport, Nodes } from "../../node/nodes-response.ts";
 
 /** A short health summary for the header and the tab title. */
 export interface Verdict {
@@ -15,5 +18,20 @@ export function verdictOf({ problems, verdict }: Health, abilities?: Abilities):
   return {
     tone: isServed ? "warn" : "bad",
     text: problems.length === 1 ? "1 problem" : `${problems.length} problems`,
+  };
+}
+
+/** Runs the health check of `kv status` on the reports that the serving node has collected. */
+export function healthOf({ nodes }: Nodes, usage?: ClusterUsage): Health {
+  return assessHealth(nodes.map(reportOf), [], usage);
+}
+
+function reportOf({ node, reason, state, status }: NodeReport): EndpointReport {
+  return {
+    endpoint: node,
+    // The browser contacted only the serving node, so "unreachable" means unreachable from that node.
+    state: state === "unreachable" ? "silent" : state,
+    reason,
+    status,
   };
 }

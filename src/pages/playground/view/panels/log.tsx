@@ -1,6 +1,5 @@
 import { useEffect, useRef } from "preact/hooks";
-import type { Entry } from "../../model/run/log.ts";
-import { tallyOf } from "../../model/run/tally.ts";
+import { tallyOf, type Entry } from "../../model/run/log.ts";
 import type { Session } from "../play/session.ts";
 
 const SUMS_MIN = 8;

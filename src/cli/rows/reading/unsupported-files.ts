@@ -2,9 +2,8 @@ import { readdir } from "node:fs/promises";
 import { join } from "node:path";
 import { CliError, EXIT } from "../../exit-code.ts";
 import { shellWord } from "../../output/quoting.ts";
-import { etcdAdvice } from "./etcd-advice.ts";
+import { etcdAdvice, redisAdvice } from "./conversion-advice.ts";
 import type { Peeked } from "./peeked.ts";
-import { redisAdvice } from "./redis-advice.ts";
 
 interface Kind {
   readonly name: string;
