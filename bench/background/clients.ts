@@ -44,7 +44,7 @@ export async function duringLoad(
   await session.close();
   await working;
   const sorted = p99s.toSorted((a, b) => a - b);
-  const usual = sorted[sorted.length >> 1] ?? 0;
+  const median = sorted[sorted.length >> 1] ?? 0;
   const worst = sorted.at(-1) ?? 0;
-  return `; clients: p99 ${usual.toFixed(1)} ms, worst second ${worst.toFixed(1)} ms, ${errors} errors`;
+  return `; clients: p99 ${median.toFixed(1)} ms, worst second ${worst.toFixed(1)} ms, ${errors} errors`;
 }

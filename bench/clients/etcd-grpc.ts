@@ -3,7 +3,7 @@
  * uses no promise per call. The field numbers are those of `etcdserverpb/rpc.proto`.
  */
 import { createHistogram } from "node:perf_hooks";
-import { drawnKeys, keyName, type KeySet } from "../load/keys.ts";
+import { randomKeyIndexes, keyName, type KeySet } from "../load/keys.ts";
 import { CONNECTIONS, type Load, type LoadResult } from "../load/load.ts";
 import { resultOf } from "../load/loops.ts";
 import { GrpcConnection, type Request } from "./grpc.ts";
@@ -62,7 +62,7 @@ export class EtcdGrpc {
   }
 
   drive(load: Omit<Load, "target" | "keySet">): Promise<LoadResult> {
-    const draws = drawnKeys(load.keys, this.#keySet);
+    const draws = randomKeyIndexes(load.keys, this.#keySet);
     const end = performance.now() + load.seconds * 1_000;
     return this.#closedLoop(load.connections ?? CONNECTIONS, (now) => {
       if (now >= end) return undefined;

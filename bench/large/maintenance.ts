@@ -40,12 +40,13 @@ export async function joinLoaded(
     rate *= BUSY_SHARE / busy;
   }
   const writtenBefore = usageOf(system.pids).writtenBytes;
-  const [usual, busy] = await withBusyShare(offer(session, load, rate));
+  const [baseline, busy] = await withBusyShare(offer(session, load, rate));
   if (busy > BUSY_SHARE_MAX)
     throw new Error(
       `the cores are ${Math.round(100 * busy)} % busy before the join; stop other programs`,
     );
-  const usualBytes = (usageOf(system.pids).writtenBytes - writtenBefore) / MEMBERS.length / seconds;
+  const baselineBytes =
+    (usageOf(system.pids).writtenBytes - writtenBefore) / MEMBERS.length / seconds;
   const tableBytes = async (): Promise<number> => {
     const metrics = await Promise.all(cluster.urls.map((url) => metricsOf(url)));
     return Math.max(...metrics.flatMap((all) => all.get("kv_storage_table_bytes") ?? []));
@@ -54,7 +55,7 @@ export async function joinLoaded(
   const [copy, joined] = await underLoad(session, { keySet, rate }, () => addNode(system, keySet));
   const pids = Object.values(cluster.nodes).map(({ pid }) => pid);
   const isCompacting = async (among: readonly number[]): Promise<boolean> =>
-    (await mostWrittenInSecond(among)) > usualBytes + COMPACTING_BYTES_MIN;
+    (await mostWrittenInSecond(among)) > baselineBytes + COMPACTING_BYTES_MIN;
   const [cleanup, cleanupSeconds] = await underLoad(session, { keySet, rate }, () =>
     secondsUntil(waitSeconds, () => isCompacting(system.pids)),
   );
@@ -69,10 +70,10 @@ export async function joinLoaded(
     labelled(name, {
       ...figures,
       ...clientFigures(result),
-      "p99/usual": result.p99Ms / usual.p99Ms,
+      "p99/usual": result.p99Ms / baseline.p99Ms,
     });
   return {
-    ...labelled("usual", { "CPU busy %": 100 * busy, ...clientFigures(usual) }),
+    ...labelled("usual", { "CPU busy %": 100 * busy, ...clientFigures(baseline) }),
     ...phase("copy", copy, joined),
     ...phase("cleanup", cleanup, { seconds: cleanupSeconds }),
     ...phase("compaction", compaction, { seconds: compactionSeconds }),
@@ -104,7 +105,7 @@ async function insertAround(
 ): Promise<Figures> {
   const insert = inserter(session);
   await insert(WARM_UP_SECONDS);
-  const usual = await insert(seconds);
+  const baseline = await insert(seconds);
   const nodes = MEMBERS.map((id) => cluster.node(id));
   await Promise.all(nodes.map(end));
   const began = performance.now();
@@ -117,11 +118,11 @@ async function insertAround(
   return {
     "start s": startSeconds,
     "CPU s of a node's start": cpuSeconds / nodes.length,
-    ...labelled("usual", clientFigures(usual)),
+    ...labelled("usual", clientFigures(baseline)),
     ...labelled(`first ${RESTART_SECONDS} s`, clientFigures(first)),
     ...labelled("then", clientFigures(after)),
     ...labelled("later", clientFigures(later)),
-    "rate then/usual": after.perSecond / usual.perSecond,
+    "rate then/usual": after.perSecond / baseline.perSecond,
   };
 }
 

@@ -1,11 +1,11 @@
 import autocannon from "autocannon";
-import { drawnKeys, keyName } from "./keys.ts";
+import { randomKeyIndexes, keyName } from "./keys.ts";
 import { CONNECTIONS, type Load, type LoadResult } from "./load.ts";
 import { bodyOf, KEY_MARK, type HttpTarget, type Op } from "./template.ts";
 
 /** The same closed loop for machines without wrk. This driver is JavaScript, so it may itself be the limit. */
 export async function driveWithAutocannon(load: Load, target: HttpTarget): Promise<LoadResult> {
-  const draws = drawnKeys(load.keys, load.keySet);
+  const draws = randomKeyIndexes(load.keys, load.keySet);
   const randomKey = (): string => {
     const index = draws[Math.floor(Math.random() * draws.length)] ?? 0;
     return keyName(load.keySet, index);

@@ -37,7 +37,7 @@ export function keyName({ prefix }: KeySet, index: number): string {
  * Key indices, generated in advance with a fixed seed. Every driver samples them uniformly, so all
  * use the same key distribution and none pays for generating it.
  */
-export function drawnKeys(choice: KeyChoice, { count }: KeySet): Uint32Array {
+export function randomKeyIndexes(choice: KeyChoice, { count }: KeySet): Uint32Array {
   if (choice === "apart")
     return Uint32Array.from({ length: count }, (_, nth) => indexApart(nth, count));
   const random = seeded(20_251);

@@ -4,7 +4,7 @@ import {
   performance,
   type RecordableHistogram,
 } from "node:perf_hooks";
-import { drawnKeys, keyName, type KeySet } from "./keys.ts";
+import { randomKeyIndexes, keyName, type KeySet } from "./keys.ts";
 import { CONNECTIONS, type Load, type LoadResult } from "./load.ts";
 import { openHttpSession } from "./http-session.ts";
 import type { Session } from "./session.ts";
@@ -151,7 +151,7 @@ interface Sender {
 }
 
 function sender({ keys, keySet, getShare }: Omit<Load, "target">): Sender {
-  const draws = drawnKeys(keys, keySet);
+  const draws = randomKeyIndexes(keys, keySet);
   const histogram = createHistogram();
   let turn = 0;
   return {

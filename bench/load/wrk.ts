@@ -3,7 +3,7 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { exitedChildrenCpuSeconds } from "../processes.ts";
-import { drawnKeys, keyName } from "./keys.ts";
+import { randomKeyIndexes, keyName } from "./keys.ts";
 import { CONNECTIONS, type Load, type LoadResult } from "./load.ts";
 import { rawAround, type HttpTarget } from "./template.ts";
 import { randomText } from "./values.ts";
@@ -76,7 +76,7 @@ async function runScript(
  * contender.
  */
 export function wrkScript({ keys, keySet, getShare }: Load, target: HttpTarget): string {
-  const names = Array.from(drawnKeys(keys, keySet), (index) => keyName(keySet, index));
+  const names = Array.from(randomKeyIndexes(keys, keySet), (index) => keyName(keySet, index));
   const host = new URL(target.url).host;
   const around = (op: "get" | "put"): string =>
     rawAround(target[op], host, names[0]?.length ?? 0)

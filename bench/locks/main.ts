@@ -40,8 +40,8 @@ try {
 
   console.log(`\nHand-over time without faults, ${processes} waiting processes`);
   const timed = { ...about, bucket: "timed", handovers: TIMED_HANDOVERS, faultEvery: Infinity };
-  const calm = await contend(cluster, timed);
-  printTimes("client, release() to lock()", gapsMs(calm.tenures));
+  const faultFree = await contend(cluster, timed);
+  printTimes("client, release() to lock()", gapsMs(faultFree.tenures));
   // Second, so that the nodes run compiled code, as those of a long-running cluster do.
   await compareCommands(cluster, { processes, rounds });
 
@@ -50,7 +50,7 @@ try {
   const { tenures, counts } = await contend(cluster, faults);
   for (const [event, count] of counts) console.log(`  ${event.padEnd(30)}${count}`);
   console.log(`  ${"longest time without holder".padEnd(30)}${ms(Math.max(...gapsMs(tenures)))}`);
-  const violations = [...violationsOf(calm.tenures), ...violationsOf(tenures)];
+  const violations = [...violationsOf(faultFree.tenures), ...violationsOf(tenures)];
   console.log(violations.join("\n") || "Tokens strictly increase, and no two holders overlap.");
   process.exitCode = violations.length === 0 ? 0 : 1;
 } catch (error) {

@@ -31,8 +31,8 @@ export class Operator {
       const ms = performance.now() - began;
       if (exitCode === 0) return ms / 1_000;
       if (ms > STATUS_MS_MAX) {
-        const said = `${stdout.toString()}${stderr}`;
-        throw new Error(`${this.#command} status still ends with ${exitCode}:\n${said}`);
+        const printed = `${stdout.toString()}${stderr}`;
+        throw new Error(`${this.#command} status still ends with ${exitCode}:\n${printed}`);
       }
       await sleep(STATUS_PAUSE_MS);
     }

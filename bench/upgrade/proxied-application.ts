@@ -3,7 +3,7 @@ import type { Application } from "../steady/application.ts";
 import type { Acknowledged, Conditions, CountedKey, Found, Version, Write } from "../steady/key.ts";
 
 /** The response timeout. Any user would consider a slower request failed. */
-const ANSWER_MS_MAX = 10_000;
+const RESPONSE_MS_MAX = 10_000;
 
 /**
  * Matches the problem document of a write with an unknown outcome, which must be retried with the
@@ -14,7 +14,7 @@ const CODE = /"code":"([a-z-]+)"/;
 
 type Headers = Readonly<Record<string, string>>;
 
-interface Answer {
+interface ProxyResponse {
   readonly statusCode: number;
   readonly headers: Readonly<Record<string, unknown>>;
   readonly body: string;
@@ -31,35 +31,35 @@ export class ProxiedApplication implements Application {
   }
 
   async get(key: CountedKey): Promise<Found | undefined> {
-    const answer = await this.#send("GET", key);
-    if (answer.statusCode === 404) return undefined;
-    if (answer.statusCode !== 200) throw failureOf(answer);
-    return { ...versionOf(answer), bodies: [answer.body] };
+    const response = await this.#send("GET", key);
+    if (response.statusCode === 404) return undefined;
+    if (response.statusCode !== 200) throw failureOf(response);
+    return { ...versionOf(response), bodies: [response.body] };
   }
 
   async put(key: CountedKey, { conditions, body }: Write): Promise<Acknowledged> {
     const headers = headersOf(conditions);
-    let answer = await this.#send("PUT", key, { headers, body });
-    const writeId = RETRY.exec(answer.body)?.[1];
+    let response = await this.#send("PUT", key, { headers, body });
+    const writeId = RETRY.exec(response.body)?.[1];
     if (writeId !== undefined) {
       const again = { ...headers, "kv-write-id": writeId, "kv-attempt": "2" };
-      answer = await this.#send("PUT", key, { headers: again, body });
+      response = await this.#send("PUT", key, { headers: again, body });
     }
-    if (answer.statusCode !== 204) throw failureOf(answer);
-    return { ...versionOf(answer), isRepeated: writeId !== undefined };
+    if (response.statusCode !== 204) throw failureOf(response);
+    return { ...versionOf(response), isRepeated: writeId !== undefined };
   }
 
   async #send(
     method: "GET" | "PUT",
     { bucket, name }: CountedKey,
     write?: { readonly headers: Headers; readonly body: string },
-  ): Promise<Answer> {
+  ): Promise<ProxyResponse> {
     const { statusCode, headers, body } = await this.#pool.request({
       method,
       path: `/v1/kv/${bucket}/${name}`,
       headers: { ...this.#headers, ...write?.headers },
       body: write?.body ?? null,
-      signal: AbortSignal.timeout(ANSWER_MS_MAX),
+      signal: AbortSignal.timeout(RESPONSE_MS_MAX),
     });
     return { statusCode, headers, body: await body.text() };
   }
@@ -73,7 +73,7 @@ function headersOf({ ifAbsent, ifMatch, context }: Conditions): Headers {
   };
 }
 
-function versionOf({ headers }: Answer): Version {
+function versionOf({ headers }: ProxyResponse): Version {
   const text = (name: string): string | undefined => {
     const value = headers[name];
     return typeof value === "string" ? value : undefined;
@@ -81,6 +81,6 @@ function versionOf({ headers }: Answer): Version {
   return { etag: text("etag"), context: text("kv-context") };
 }
 
-function failureOf({ statusCode, body }: Answer): Error {
+function failureOf({ statusCode, body }: ProxyResponse): Error {
   return new Error(`${statusCode} ${CODE.exec(body)?.[1] ?? ""}`);
 }

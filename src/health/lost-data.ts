@@ -107,12 +107,14 @@ export function damageProblems({
     single.length === 0
       ? ""
       : ` No other node has a copy of ${single.map(({ name }) => `'${name}'`).join(", ")}: unreadable keys there can be restored only from a backup.`;
-  const others =
-    members.length === 1 ? "R" : "Act before another node is lost: once all others are healthy, r";
+  const restart =
+    members.length === 1
+      ? `Restart ${node}`
+      : `Act before another node is lost: once all others are healthy, restart ${node}`;
   return [
     {
       what: `${node} cannot read part of its database: no other node can copy those partitions from it`,
-      advice: `${others}estart ${node} with --salvage true, this once.${lost} If it happens again, replace its disk.`,
+      advice: `${restart} with --salvage true, this once.${lost} If it happens again, replace its disk.`,
     },
   ];
 }

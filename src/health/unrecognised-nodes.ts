@@ -9,7 +9,7 @@ import type { Problem } from "./report.ts";
  * no other queried node lists it as a member although it lists one of them or is rejected by those that it lists.
  */
 export function isUnrecognised(status: ClusterStatus, statuses: readonly ClusterStatus[]): boolean {
-  if (isForeign(status, statuses)) return true;
+  if (servesOtherCluster(status, statuses)) return true;
   // A coordinator-only node is never in a member list.
   if (status.role === "coordinator") return isLockedOut(status);
   if (isOutdated(status, statuses)) return true;
@@ -19,7 +19,7 @@ export function isUnrecognised(status: ClusterStatus, statuses: readonly Cluster
 }
 
 /** Whether it serves another cluster of the same name. The cluster with the most endpoints is the reference; on a tie, the first. */
-function isForeign(status: ClusterStatus, statuses: readonly ClusterStatus[]): boolean {
+function servesOtherCluster(status: ClusterStatus, statuses: readonly ClusterStatus[]): boolean {
   const own = servedIdentity(status);
   if (own === undefined) return false;
   const all = statuses

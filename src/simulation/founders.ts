@@ -11,8 +11,8 @@ export function clusterConfigOf(
 ): ClusterConfig {
   const clusterConfig = firstClusterConfig(ids.map(memberOf));
   const buckets = new Map(clusterConfig.buckets);
-  const usual = buckets.get(DEFAULT_BUCKET);
-  if (usual !== undefined) buckets.set(DEFAULT_BUCKET, { ...usual, ...properties });
+  const defaults = buckets.get(DEFAULT_BUCKET);
+  if (defaults !== undefined) buckets.set(DEFAULT_BUCKET, { ...defaults, ...properties });
   return { ...clusterConfig, buckets };
 }
 

@@ -4,7 +4,7 @@ import { Rate } from "k6/metrics";
 import { URLS } from "./settings.ts";
 
 type Op = "get" | "put";
-type Answer = RefinedResponse<"text">;
+type TextResponse = RefinedResponse<"text">;
 
 /** Requests that failed even after the retry. */
 const unavailable = new Rate("kv_unavailable");
@@ -21,19 +21,19 @@ const EXPECTED = {
 let writes = 0;
 
 /** A read; 404 is a response too. */
-export function get(key: string): Promise<Answer> {
+export function get(key: string): Promise<TextResponse> {
   return twice("get", key, null, {});
 }
 
 /** A write under one id, so that a retry is recognised as the same write. */
-export function put(key: string, value: string): Promise<Answer> {
+export function put(key: string, value: string): Promise<TextResponse> {
   writes += 1;
   const random = Math.random().toString(36).slice(2);
   const writeId = `k6-${exec.vu.idInTest}-${writes}-${random}`;
   return twice("put", key, value, { "KV-Write-Id": writeId, "Content-Type": "text/plain" });
 }
 
-export function isServed({ request, status }: Answer): boolean {
+export function isServed({ request, status }: TextResponse): boolean {
   return (request.method === "GET" ? SERVED.get : SERVED.put).includes(status);
 }
 
@@ -43,18 +43,18 @@ async function twice(
   key: string,
   body: string | null,
   headers: { [name: string]: string },
-): Promise<Answer> {
+): Promise<TextResponse> {
   const start = exec.vu.idInTest % URLS.length;
-  let answer = await once(op, `${URLS[start]}/v1/kv/default/${key}`, body, headers);
-  const again = answer.status === 0 || answer.status >= 500;
+  let response = await once(op, `${URLS[start]}/v1/kv/default/${key}`, body, headers);
+  const again = response.status === 0 || response.status >= 500;
   if (again) {
     const other = URLS[(start + 1) % URLS.length];
     const marked = op === "put" ? { ...headers, "KV-Attempt": "2" } : headers;
-    answer = await once(op, `${other}/v1/kv/default/${key}`, body, marked);
+    response = await once(op, `${other}/v1/kv/default/${key}`, body, marked);
   }
   secondTries.add(again, { op });
-  unavailable.add(!isServed(answer), { op });
-  return answer;
+  unavailable.add(!isServed(response), { op });
+  return response;
 }
 
 function once(
@@ -62,7 +62,7 @@ function once(
   url: string,
   body: string | null,
   headers: { [name: string]: string },
-): Promise<Answer> {
+): Promise<TextResponse> {
   // One name for all keys: a series for each key would make thousands.
   const params = {
     headers,

@@ -9,11 +9,11 @@ const RANDOM_BYTES = 75;
 
 /** 90% reads, 10% writes. */
 export async function mixedRequest(key: string): Promise<void> {
-  const answer =
+  const response =
     Math.random() < GET_SHARE
       ? await get(key)
       : await put(key, b64encode(randomBytes(RANDOM_BYTES)));
-  check(answer, { "was served": isServed });
+  check(response, { "was served": isServed });
 }
 
 export function randomKey(): string {

@@ -37,10 +37,10 @@ export function chosenCheckers(
       "Check them separately: each mode has different guarantees.",
     );
   }
-  const usual = checkersFor(history);
-  if (names === undefined) return usual;
+  const defaults = checkersFor(history);
+  if (names === undefined) return defaults;
   const fitting = new Map(
-    [...usual, ...(others === true ? [linearizableRegister] : [])].map(named),
+    [...defaults, ...(others === true ? [linearizableRegister] : [])].map(named),
   );
   return names.map((name) => {
     const checker = fitting.get(name);

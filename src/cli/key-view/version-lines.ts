@@ -18,8 +18,8 @@ export function versionLines(explained: KeyExplanation, labels: VersionLabels): 
 function whatText(version: ExplainedVersion): string {
   const { tombstone, valueBytes, contentType, contentEncoding, expiresAt } = version;
   // An expired sibling may have had its value dropped, leaving only the version.
-  const gone = expiresAt === null ? "deleted" : "value dropped";
-  const what = tombstone ? [gone] : ["value", sizeText(valueBytes ?? 0)];
+  const tombstoneText = expiresAt === null ? "deleted" : "value dropped";
+  const what = tombstone ? [tombstoneText] : ["value", sizeText(valueBytes ?? 0)];
   if (contentType !== null) what.push(contentType);
   if (contentEncoding !== null) what.push(contentEncoding);
   return what.join(", ");

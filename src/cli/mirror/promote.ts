@@ -21,7 +21,7 @@ const SPLIT_BRAIN =
  */
 export async function promote(context: MirrorContext): Promise<readonly MirrorStatus[]> {
   const { buckets, selection } = context;
-  if (selection === "--all") await warnOfSite(context, { asksPeer: true });
+  if (selection === "--all") await warnOfSite(context, { queriesPeer: true });
   // An aborted request could take effect after its cancellation.
   const client = context.client.uninterruptible();
   let hasStarted = false;
@@ -82,7 +82,7 @@ export async function forcePromotion(
   isConfirmed: boolean,
 ): Promise<readonly MirrorStatus[]> {
   const { buckets, client, output, selection } = context;
-  if (selection === "--all") await warnOfSite(context, { asksPeer: false });
+  if (selection === "--all") await warnOfSite(context, { queriesPeer: false });
   // The promotion starts an epoch, which has no clock offset until the peer responds.
   const before = await client.statuses(buckets);
   const offsetMs = before.map(excessiveOffsetMs).find((ms) => ms !== undefined);
@@ -108,10 +108,10 @@ export async function forcePromotion(
 /** Names what the application will lack here. A failover may be urgent, so no failure of these checks stops it. */
 async function warnOfSite(
   { client, output }: MirrorContext,
-  { asksPeer }: { readonly asksPeer: boolean },
+  { queriesPeer }: { readonly queriesPeer: boolean },
 ): Promise<void> {
   const { mirrors } = await client.list();
-  const peerUrls = asksPeer ? mirrors[0]?.peerUrls : undefined;
+  const peerUrls = queriesPeer ? mirrors[0]?.peerUrls : undefined;
   const [local, peer, usage] = await Promise.all([
     client.bucketNames().catch(() => []),
     peerUrls && client.peerBuckets(peerUrls).catch(() => undefined),

@@ -29,16 +29,16 @@ function writeAll(piece: Uint8Array, _: string, onDone: (error?: Error) => void)
  * command exits at its next write.
  */
 export function openReadEnd(): AbortSignal & Disposable {
-  const gone = new AbortController();
+  const readerExited = new AbortController();
   let stop = (): void => undefined;
   if (fstatSync(STDOUT).isFIFO()) {
     const argv = [`--pid=${process.pid}`, "--sleep-interval=0.1", "--follow", "/dev/null"];
     const tail = spawn("tail", argv, { stdio: ["ignore", STDOUT, "ignore"] });
     tail.once("error", () => undefined);
     tail.once("exit", (_, signal) => {
-      if (signal === "SIGPIPE") gone.abort();
+      if (signal === "SIGPIPE") readerExited.abort();
     });
     stop = () => void tail.kill();
   }
-  return Object.assign(gone.signal, { [Symbol.dispose]: stop });
+  return Object.assign(readerExited.signal, { [Symbol.dispose]: stop });
 }

@@ -29,11 +29,11 @@ export function checkKey(quorums: BucketQuorums, explained: KeyExplanation): Key
   const placed = quorums.partitions[partition];
   assert(placed !== undefined, "a key is in one of the partitions");
   const conditions = conditionsOf(explained, quorums.conditions);
-  const isGone = isDeletedOrExpired(explained);
+  const isKeyRemoved = isDeletedOrExpired(explained);
   const replicas = explained.replicas.map((replica) => ({
     node: replica.node,
     state: failedState(replica) ?? stateOf(replica.node, conditions),
-    agreement: agreementOf(replica, isGone),
+    agreement: agreementOf(replica, isKeyRemoved),
     reason: replica.reason,
     ...roleOf(replica.node, conditions),
   }));
@@ -67,10 +67,10 @@ function failedState({ answer, reason }: ExplainedReplica): string | undefined {
   return isFailing ? "failing" : undefined;
 }
 
-function agreementOf({ answer, relation }: ExplainedReplica, isGone: boolean): Agreement {
+function agreementOf({ answer, relation }: ExplainedReplica, isKeyRemoved: boolean): Agreement {
   if (answer !== "ok") return "unknown";
   // Each replica collects tombstones at its own pace, and having no record means the same.
-  if (relation === "absent") return isGone ? "agrees" : "missing";
+  if (relation === "absent") return isKeyRemoved ? "agrees" : "missing";
   return relation === "equal" ? "agrees" : "stale";
 }
 

@@ -26,12 +26,12 @@ export async function printKey(
   explained: KeyExplanation,
 ): Promise<void> {
   const labels = new VersionLabels(explained);
-  const holdings = explained.replicas.map((replica) => holdsText(replica, labels));
+  const storedVersions = explained.replicas.map((replica) => holdsText(replica, labels));
   const rows = check.replicas.map((replica, at) => [
     replica.node,
     replica.state,
     ...roleCells(replica),
-    holdings[at] ?? "?",
+    storedVersions[at] ?? "?",
     replica.reason === null ? replica.agreement : `unknown: it ${reasonText(replica.reason)}`,
   ]);
   await output.table(["REPLICA", "STATE", "READS", "WRITES", "HOLDS", "AGREEMENT"], rows);

@@ -4,7 +4,7 @@ import type { Entry } from "./reading/entry.ts";
 import { columnsOf, fieldsIn } from "./reading/columns.ts";
 import { consulReading } from "./reading/consul.ts";
 import { inUtf8, isEncoding, isUtf8, markedEncoding } from "./reading/encoding.ts";
-import { nameOf, refuseForeign } from "./reading/unsupported-files.ts";
+import { nameOf, rejectUnsupportedFile } from "./reading/unsupported-files.ts";
 import { formatOf, type Format } from "./reading/format.ts";
 import { etcdRows, jsonLines, jsonObjects } from "./reading/json-rows.ts";
 import { Peeked } from "./reading/peeked.ts";
@@ -49,7 +49,7 @@ export async function openRowFile(file: string, options: Options): Promise<RowFi
     let peeked = new Peeked(source.chunks);
     const compression = await compressionOf(peeked);
     if (compression !== undefined) peeked = new Peeked(decompressed(peeked, compression));
-    await refuseForeign(peeked, file);
+    await rejectUnsupportedFile(peeked, file);
     const encoding = choice.encoding ?? (await markedEncoding(peeked)) ?? "";
     if (encoding !== "") peeked = new Peeked(inUtf8(peeked, encoding));
     const pick = pickOf(options);

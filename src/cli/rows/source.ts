@@ -4,7 +4,7 @@ import { hasErrno } from "../../node/io/files/has-errno.ts";
 import { CliError } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
 import type { Shell } from "../shell.ts";
-import { foreignFolder } from "./reading/unsupported-files.ts";
+import { unsupportedFolderError } from "./reading/unsupported-files.ts";
 
 /** The bytes of a file, or of stdin. An abort of the shell's signal ends the reading with an error. */
 export interface Source extends AsyncDisposable {
@@ -24,7 +24,7 @@ export async function openSource(file: string, { stdin, signal }: Shell): Promis
     const { size, isFile, isFolder } = await kindOf(file);
     if (isFolder) {
       throw (
-        (await foreignFolder(file)) ??
+        (await unsupportedFolderError(file)) ??
         Object.assign(new Error("it is a directory"), { code: "EISDIR" })
       );
     }

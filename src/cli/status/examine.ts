@@ -27,7 +27,7 @@ export async function examine(
     if (hasCode(error, "unauthenticated", "forbidden", "certificate-untrusted")) {
       return { endpoint, state: "refused", status: null, reason: errorLine(error) };
     }
-    if (isForeign(error)) {
+    if (isFromOtherServer(error)) {
       return { endpoint, state: "no-node", status: null, reason: errorLine(error) };
     }
     return { endpoint, state: "unreachable", status: null, reason: causeOf(error, endpoint) };
@@ -43,11 +43,11 @@ export function causeOf(error: unknown, endpoint: string): string {
 }
 
 /** Whether a proxy or another server responded. Every node supports both routes. */
-function isForeign(error: unknown): boolean {
-  return error instanceof KvError && FOREIGN.has(error.code);
+function isFromOtherServer(error: unknown): boolean {
+  return error instanceof KvError && OTHER_SERVER_CODES.has(error.code);
 }
 
-const FOREIGN: ReadonlySet<ErrorCode> = new Set([
+const OTHER_SERVER_CODES: ReadonlySet<ErrorCode> = new Set([
   "answer-invalid",
   "route-not-found",
   "method-not-allowed",

@@ -42,7 +42,7 @@ export async function planTest(flags: RunFlags, shell: Shell): Promise<Plan> {
   const driver = await driverOf(flags);
   const nemesis =
     flags.nemesis === undefined ? undefined : await openNemesis(flags.nemesis, flags, shell);
-  const urls = flags.driver === QUORATE ? endpointsOf(flags) : foreignEndpoints(flags);
+  const urls = flags.driver === QUORATE ? endpointsOf(flags) : endpointsOfOtherStore(flags);
   // One endpoint is enough to name the whole cluster of `kv dev`.
   const endpoints = urls.length === 1 ? (nemesis?.control.endpoints ?? urls) : urls;
   const id = randomBytes(4).toString("hex");
@@ -134,7 +134,7 @@ function testArguments(flags: RunFlags): readonly string[] {
 }
 
 /** The URLs of another store may have passwords. A comma within one does not begin a new URL. */
-function foreignEndpoints({ endpoints }: RunFlags): readonly string[] {
+function endpointsOfOtherStore({ endpoints }: RunFlags): readonly string[] {
   return endpoints
     .split(/,(?=\s*[a-z][\w+.-]*:\/\/)/i)
     .flatMap((part) => (/:\/\/.*@/.test(part) ? [part.trim()] : listOf(part)));

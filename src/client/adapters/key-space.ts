@@ -110,12 +110,12 @@ export class KeySpace {
   }
 
   clear(prefix = ""): Promise<void> {
-    const whole = this.#prefix + prefix;
-    const options = { bucket: this.#bucket, all: whole === "" };
+    const fullPrefix = this.#prefix + prefix;
+    const options = { bucket: this.#bucket, all: fullPrefix === "" };
     return this.#order.clear({
       prefix,
       deleteAll: (inOrder) =>
-        this.#host.deletePrefix(whole, options, (key, remove) =>
+        this.#host.deletePrefix(fullPrefix, options, (key, remove) =>
           // No adapter has operations on a key that is not text.
           typeof key === "string" ? inOrder(key.slice(this.#prefix.length), remove) : remove(),
         ),

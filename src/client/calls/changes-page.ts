@@ -27,9 +27,9 @@ export interface Change {
 }
 
 /** A changed key with its current content: a value, siblings or nothing (`absent`). */
-export type ChangedValue = Change & (Contents<Found> | Contents<Conflict> | Gone);
+export type ChangedValue = Change & (Contents<Found> | Contents<Conflict> | AbsentContents);
 
-interface Gone extends HasNone {
+interface AbsentContents extends HasNone {
   readonly kind: "absent";
 }
 
@@ -89,8 +89,8 @@ function onlyChange(change: Change): Change {
 }
 
 function changedValue(change: Change, fields: Fields): ChangedValue | undefined {
-  const isGone = change.deleted || change.expired;
-  const contents = isGone ? readable<Gone>({ kind: "absent" }) : contentsIn(fields);
+  const isAbsent = change.deleted || change.expired;
+  const contents = isAbsent ? readable<AbsentContents>({ kind: "absent" }) : contentsIn(fields);
   return contents && Object.assign(contents, change);
 }
 

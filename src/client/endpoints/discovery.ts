@@ -99,27 +99,27 @@ export class Discovery {
    * @returns whether the cluster has an identity, and each member an endpoint that responds
    */
   async #refresh(problems: string[]): Promise<boolean> {
-    let reports = await this.#askAll();
-    if (this.#isGone(reports)) {
+    let reports = await this.#queryAll();
+    if (this.#isClusterReplaced(reports)) {
       problems.push(`no node of cluster ${this.#cluster} responds; starting again from the seeds`);
       this.#pin(undefined);
       for (const id of this.#discovered.keys()) this.#forget(id);
-      reports = await this.#askAll();
+      reports = await this.#queryAll();
     }
     this.#pin(this.#chooseCluster(reports));
-    const foreign = reports.filter((report) => this.#isForeign(report));
+    const ofOtherCluster = reports.filter((report) => this.#isOfOtherCluster(report));
     const seeds = this.#endpoints.seeds.filter((seed) => {
-      if (!foreign.some(({ endpoint }) => endpoint === seed)) return true;
+      if (!ofOtherCluster.some(({ endpoint }) => endpoint === seed)) return true;
       problems.push(`${seed.url} is no node of cluster ${this.#cluster}, and gets no calls`);
       return false;
     });
-    const ours = reports.filter((report) => report.status && !foreign.includes(report));
+    const ours = reports.filter((report) => report.status && !ofOtherCluster.includes(report));
     // A node that has left the cluster, or is partitioned from it, has an older list of members.
     const [source] = ours.toSorted((a, b) => versionOf(b) - versionOf(a));
     const members = source?.status?.members;
     for (const [id, endpoint] of this.#discovered) {
       const node = reports.find((each) => each.endpoint === endpoint)?.status?.node ?? id;
-      const isReplaced = node !== id || foreign.some((each) => each.endpoint === endpoint);
+      const isReplaced = node !== id || ofOtherCluster.some((each) => each.endpoint === endpoint);
       if (isReplaced || members?.includes(id) === false) this.#forget(id);
     }
     const useKnown = (): void => this.#endpoints.use([...seeds, ...this.#discovered.values()]);
@@ -133,17 +133,19 @@ export class Discovery {
     const found = missing.length === 0 ? 0 : await this.#find(missing, source.endpoint, problems);
     useKnown();
     return (
-      found === missing.length && foreign.length === 0 && source.status?.identity !== undefined
+      found === missing.length &&
+      ofOtherCluster.length === 0 &&
+      source.status?.identity !== undefined
     );
   }
 
-  #askAll(): Promise<readonly Report[]> {
+  #queryAll(): Promise<readonly Report[]> {
     const all = [...this.#endpoints.seeds, ...this.#discovered.values()];
-    return Promise.all(all.map((endpoint) => this.#ask(endpoint)));
+    return Promise.all(all.map((endpoint) => this.#query(endpoint)));
   }
 
   /** `/v1/cluster` needs no bucket, and every user may read it. */
-  async #ask(endpoint: Endpoint): Promise<Report> {
+  async #query(endpoint: Endpoint): Promise<Report> {
     const response = await probe(endpoint, "/v1/cluster", this.#endpoints.headers);
     if (response === undefined) return { endpoint };
     const status = membershipIn(response);
@@ -152,17 +154,17 @@ export class Discovery {
   }
 
   /** A node before 0.7.0 responds whichever cluster a request names. */
-  #isForeign(report: Report): boolean {
+  #isOfOtherCluster(report: Report): boolean {
     if (this.#cluster === undefined) return false;
     const cluster = clusterOf(report);
     return cluster ? cluster !== this.#cluster : report.error?.data.reason === "other-cluster";
   }
 
   /** Whether the cluster has been replaced, for example by one that was restored from its backup. */
-  #isGone(reports: readonly Report[]): boolean {
+  #isClusterReplaced(reports: readonly Report[]): boolean {
     const isOurs = (report: Report): boolean =>
       report.status === undefined
-        ? report.isFromNode === true && !this.#isForeign(report)
+        ? report.isFromNode === true && !this.#isOfOtherCluster(report)
         : !report.status.hasLeft &&
           [report.status.identity, report.status.clusterId].includes(this.#cluster);
     if (this.#cluster === undefined || reports.some(isOurs)) {
@@ -170,11 +172,11 @@ export class Discovery {
       return false;
     }
     this.#absentSince ??= this.#now();
-    if (reports.every((report) => this.#isForeign(report))) return true;
+    if (reports.every((report) => this.#isOfOtherCluster(report))) return true;
     // The seed may also be a proxy, which does not say what is behind it.
     const hasSuccessor = reports
       .slice(0, this.#endpoints.seeds.length)
-      .some((report) => report.error !== undefined || this.#isForeign(report));
+      .some((report) => report.error !== undefined || this.#isOfOtherCluster(report));
     return hasSuccessor && this.#now() - this.#absentSince >= ABSENCE_MS;
   }
 
@@ -224,8 +226,8 @@ export class Discovery {
   async #connect(id: string, url: string): Promise<boolean> {
     if (this.#endpoints.isClosed) return false;
     const endpoint = this.#endpoints.open(url);
-    const report = await this.#ask(endpoint);
-    if (report.status?.node !== id || this.#isForeign(report)) {
+    const report = await this.#query(endpoint);
+    if (report.status?.node !== id || this.#isOfOtherCluster(report)) {
       this.#endpoints.discard(endpoint);
       return false;
     }

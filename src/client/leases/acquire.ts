@@ -136,16 +136,19 @@ class Acquisition {
   #send(isRetry: boolean): Promise<Version> {
     const { ifHeld, onRetry: onNoSpace, signal } = this.#attempt;
     const remainingMs = this.remainingMs();
-    const usualMs = Math.max(this.#modules.limits.timeoutMs, REQUEST_MS_MIN);
+    const requestTimeoutMs = Math.max(this.#modules.limits.timeoutMs, REQUEST_MS_MIN);
     const limitMs = remainingMs + OVERRUN_MS;
-    const timeoutMs = Math.min(usualMs, limitMs);
+    const timeoutMs = Math.min(requestTimeoutMs, limitMs);
     const sending: Sending = { writeId: this.#writeId, isRetry, timeoutMs, signal, onNoSpace };
     if (this.#granted !== undefined) return this.#key.renew(sending, this.#granted);
     if (this.#replaces !== undefined) return this.#key.replace(sending, this.#replaces);
     if (ifHeld !== "wait" || !this.#canQueue) return this.#key.create(sending, 0);
     const longestMs = Math.min(Math.max(this.#key.ttlMs, WAIT_MS.min), WAIT_MS.max);
     const waitMs = remainingMs < WAIT_MS.worthwhile ? 0 : Math.min(remainingMs, longestMs);
-    return this.#key.create({ ...sending, timeoutMs: Math.min(waitMs + usualMs, limitMs) }, waitMs);
+    return this.#key.create(
+      { ...sending, timeoutMs: Math.min(waitMs + requestTimeoutMs, limitMs) },
+      waitMs,
+    );
   }
 
   /** Prepares the next request after a failed one, or throws if there must be none. */

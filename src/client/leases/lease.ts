@@ -68,7 +68,7 @@ export interface LastGrant extends Grant {
 
 interface Modules extends LeaseModules {
   /** Called once the lease needs no more requests: it was lost, or its release has finished. */
-  readonly onGone: () => void;
+  readonly onFinished: () => void;
   /** Limits how long {@link HeldLease.close} waits for the holder. */
   readonly closeGraceMsMax: number;
 }
@@ -129,7 +129,7 @@ export class HeldLease implements Lease {
     // Assigned first, because a listener of the signal may release too. The delete is sent after the listeners ran.
     this.#released ??= Promise.resolve()
       .then(() => this.#remove())
-      .finally(this.#modules.onGone);
+      .finally(this.#modules.onFinished);
     this.#ended.abort();
     this.#releasing.abort();
     return this.#released;
@@ -212,7 +212,7 @@ export class HeldLease implements Lease {
     if (this.signal.aborted) return;
     const detail = `the lease on ${excerpt(this.#key.name)} was lost: ${why}`;
     this.#ended.abort(new KvError("lease-lost", detail, {}, { cause }));
-    if (this.#released === undefined) this.#modules.onGone();
+    if (this.#released === undefined) this.#modules.onFinished();
   }
 }
 

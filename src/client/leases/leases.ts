@@ -134,7 +134,7 @@ export class Leases {
     const lease: HeldLease = new HeldLease(key, grant, {
       ...this.#modules,
       closeGraceMsMax,
-      onGone: () => this.#held.delete(lease),
+      onFinished: () => this.#held.delete(lease),
     });
     this.#held.add(lease);
     if (attempt.signal.aborted) await lease.release();

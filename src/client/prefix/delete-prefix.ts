@@ -389,8 +389,8 @@ class Deletion {
       this.#totals.deleted += 1;
     } catch (error) {
       // An aborted delete may be in flight.
-      const isAnswer = isKvError(error) && error !== signal?.reason;
-      this.#totals[isAnswer && error.outcome === "not-applied" ? "failed" : "unknown"] += 1;
+      const hasOutcome = isKvError(error) && error !== signal?.reason;
+      this.#totals[hasOutcome && error.outcome === "not-applied" ? "failed" : "unknown"] += 1;
       this.#firstError ??= error;
     }
   }

@@ -51,7 +51,7 @@ export function isJsonObject(json: unknown): json is JsonObject {
 /** Parses the error in a response that is not the expected success. */
 export function refusalOf(response: HttpResponse): Refusal {
   const problem = problemOf(response);
-  if (problem === undefined) return foreignResponse(response);
+  if (problem === undefined) return refusalOfOtherServer(response);
   // A node states the wait in the body too, and more precisely. A proxy may add only the header.
   const retryAfterMs = retryAfterMsOf(response.headers);
   const refusal = refusalOfProblem(
@@ -114,7 +114,7 @@ export function jsonOf(body: Uint8Array): unknown {
  * Handles a response from something other than a node. Only statuses that suggest a temporary proxy failure are
  * retried.
  */
-function foreignResponse({ status, headers, body }: HttpResponse): Refusal {
+function refusalOfOtherServer({ status, headers, body }: HttpResponse): Refusal {
   const type = headers.get("content-type") ?? "no content type";
   const begin = (utf8Text(body.subarray(0, 120)) ?? "").replace(/\s+/g, " ").trim();
   const detail = `status ${status}, ${type}${begin === "" ? "" : `: ${begin}`}`;

@@ -181,10 +181,10 @@ export class Retries {
     if (this.mayBeApplied) this.#unknownSince = Math.min(this.#unknownSince, sentAt);
     // A rate-limited endpoint works, and is avoided only until its `Retry-After` ends.
     if (error.code !== "rate-limited") this.tried = new Set([...this.tried, endpoint]);
-    const askedMs = gatewayWaitMs(error);
-    if (askedMs !== undefined) {
+    const requestedWaitMs = gatewayWaitMs(error);
+    if (requestedWaitMs !== undefined) {
       // A call without a timeout, such as a change feed's, is a loop that no single header may stop for days.
-      const waitMs = this.#call.timeoutMs === Infinity ? loopPauseMs(error, 0) : askedMs;
+      const waitMs = this.#call.timeoutMs === Infinity ? loopPauseMs(error, 0) : requestedWaitMs;
       (this.#heldUntil ??= new Map()).set(endpoint, this.#context.modules.now() + waitMs);
     }
     // An error from a request that was sent is more informative than a later connection failure, unless it has a wait
@@ -215,9 +215,9 @@ export class Retries {
     const heldMs = Math.min(...endpoints.all.map((endpoint) => this.#heldMs(endpoint)));
     const retryAfterMs =
       error.code === "rate-limited" ? endpoints.rateLimitedMs(this.tried) : error.data.retryAfterMs;
-    const askedMs = isLocal ? undefined : retryAfterMs;
-    if (askedMs !== undefined || heldMs > 0) {
-      return Math.max(askedMs ?? 0, heldMs) + modules.random() * limits.backoffMs;
+    const requestedWaitMs = isLocal ? undefined : retryAfterMs;
+    if (requestedWaitMs !== undefined || heldMs > 0) {
+      return Math.max(requestedWaitMs ?? 0, heldMs) + modules.random() * limits.backoffMs;
     }
     const limitMs = limits.backoffMs * 2 ** Math.min(this.attempt - 1, 30);
     const pauseMs = modules.random() * Math.min(limits.backoffMaxMs, limitMs);

@@ -15,7 +15,7 @@ const HEDGE_MS = 250;
 export async function checkSite(site: CallContext, bucket: string): Promise<SiteReport | string> {
   const { endpoints, discovery, outage, modules } = site;
   discovery?.poll();
-  const ask = async (endpoint: Endpoint): Promise<SiteReport> => {
+  const query = async (endpoint: Endpoint): Promise<SiteReport> => {
     const sentAt = modules.now();
     const response = await probe(endpoint, `/v1/mirrors/${bucket}/replication`, endpoints.headers);
     const report = response && reportIn(response);
@@ -24,15 +24,18 @@ export async function checkSite(site: CallContext, bucket: string): Promise<Site
     return report;
   };
   const first = endpoints.all[Math.floor(modules.random() * endpoints.all.length)] as Endpoint;
-  const asked = ask(first);
+  const firstReport = query(first);
   let timer: ReturnType<typeof setTimeout> | undefined;
   const hedge = new Promise<void>((resolve) => {
     timer = setTimeout(resolve, HEDGE_MS);
-    asked.catch(resolve);
+    firstReport.catch(resolve);
   });
   const others = endpoints.all.filter((endpoint) => endpoint !== first);
   try {
-    return await Promise.any([asked, ...others.map((other) => hedge.then(() => ask(other)))]);
+    return await Promise.any([
+      firstReport,
+      ...others.map((other) => hedge.then(() => query(other))),
+    ]);
   } catch (error) {
     return (error as AggregateError).errors.map(({ message }: Error) => message).join(", ");
   } finally {

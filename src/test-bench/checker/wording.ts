@@ -14,12 +14,12 @@ export function wording(operation: AnyOperation | undefined): string {
   const { version, timestamp, expired, condition, found } = operation;
   const what =
     version === undefined ? (kind === "get" ? "nothing" : "an unnamed version") : quoted(version);
-  const gone = outcome === "ok" && expired ? ", expired" : "";
+  const expiredText = outcome === "ok" && expired ? ", expired" : "";
   const at = timestamp === undefined ? "" : `, timestamp ${timestamp}`;
   const conditionText =
     condition === undefined ? "" : `, if the key held ${quoted(condition.version)}`;
   const unmet = found === undefined ? "" : `, and it held ${quoted(found.version)}`;
-  return `${kind} of ${what} by client ${client} [${when}${gone}${at}${conditionText}${unmet}]`;
+  return `${kind} of ${what} by client ${client} [${when}${expiredText}${at}${conditionText}${unmet}]`;
 }
 
 /** Only counts the elements of a set, which are too many for a sentence. */

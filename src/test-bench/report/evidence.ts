@@ -50,11 +50,11 @@ export function evidence({ key, operations }: Violation, report: Report): string
 
 /** Of the operations on a set, counter or lock, the one that was called last. */
 function lastOfCollection(operations: readonly AnyOperation[]): AnyOperation | undefined {
-  const answered = operations.filter((it) =>
+  const completed = operations.filter((it) =>
     isOfLock(it) ? it.outcome !== "unknown" : isOfCollection(it) && it.outcome === "ok",
   );
-  const reads = answered.filter(({ kind }) => kind === "read");
-  return (reads.length > 0 ? reads : answered).toSorted((a, b) => a.call - b.call).at(-1);
+  const reads = completed.filter(({ kind }) => kind === "read");
+  return (reads.length > 0 ? reads : completed).toSorted((a, b) => a.call - b.call).at(-1);
 }
 
 /** The write of the value that the operation saw; of several, the last that can have taken effect before. */

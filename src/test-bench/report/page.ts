@@ -8,7 +8,7 @@ import { countsOf, doubtsOf, verdictOf, type Report } from "./report.ts";
 import { TIMELINE_STYLE } from "./timeline.ts";
 
 /** Keeps a checker with many violations from burying the others. */
-export const DRAWN_OF_CHECKER_MAX = 3;
+export const FIGURES_PER_CHECKER_MAX = 3;
 
 const WORDS = { true: "passed", false: "violated", unknown: "undecided" } as const;
 const HEADLINES = {
@@ -91,15 +91,15 @@ function verdicts(findings: readonly Finding[]): string {
 }
 
 function violations({ checker, violations: found }: Finding, report: Report): string {
-  const drawn = found.slice(0, DRAWN_OF_CHECKER_MAX).map((violation) => {
+  const shown = found.slice(0, FIGURES_PER_CHECKER_MAX).map((violation) => {
     const { key, sentence } = violation;
     const heading = key === "" ? "" : `<h4>Key ${escapeMarkup(key)}</h4>`;
     return `${heading}${paragraph(report.untimed === true ? sentence : inSeconds(sentence))}${evidence(violation, report)}`;
   });
-  const rest = found.length - drawn.length;
+  const rest = found.length - shown.length;
   const more = rest > 0 ? [paragraph(`${rest} more in the JSON results`)] : [];
   const title = meaningOf(checker).replace(/^./, (first) => first.toUpperCase());
-  return [`<h3 id="${escapeMarkup(checker)}">${escapeMarkup(title)}</h3>`, ...drawn, ...more].join(
+  return [`<h3 id="${escapeMarkup(checker)}">${escapeMarkup(title)}</h3>`, ...shown, ...more].join(
     "\n",
   );
 }

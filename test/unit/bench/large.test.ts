@@ -6,7 +6,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { loadOnce, withCopy } from "../../../bench/large/data-set.ts";
 import { parseOptions } from "../../../bench/large/options.ts";
 import { recordSession, recordsOf, verifyAll, writeAll } from "../../../bench/large/records.ts";
-import { drawnKeys } from "../../../bench/load/keys.ts";
+import { randomKeyIndexes } from "../../../bench/load/keys.ts";
 
 test("the large-data benchmark writes each record once, and its verification detects a single wrong value", async () => {
   const stored = new Map<string, string>();
@@ -25,7 +25,7 @@ test("the large-data benchmark writes each record once, and its verification det
 });
 
 test("uniform key selection over 200,000 records picks more than half of them", () => {
-  expect(new Set(drawnKeys("uniform", recordsOf(200))).size).toBeGreaterThan(100_000);
+  expect(new Set(randomKeyIndexes("uniform", recordsOf(200))).size).toBeGreaterThan(100_000);
 });
 
 test("a benchmark data set is reused only if it loaded completely, and changes to a copy do not affect it", async () => {

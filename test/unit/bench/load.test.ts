@@ -7,7 +7,7 @@ import { gzipSync } from "node:zlib";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { quorateTarget } from "../../../bench/contenders/quorate.ts";
 import { openHttpSession } from "../../../bench/load/http-session.ts";
-import { drawnKeys, keyName } from "../../../bench/load/keys.ts";
+import { randomKeyIndexes, keyName } from "../../../bench/load/keys.ts";
 import {
   closedLoop,
   offer,
@@ -35,16 +35,16 @@ async function openLoop(load: Load, perSecond: number): Promise<OpenLoadResult> 
 
 describe("generated keys", () => {
   test("are deterministic and stay within the key set", () => {
-    expect(drawnKeys("zipf", KEY_SET)).toEqual(drawnKeys("zipf", KEY_SET));
-    expect(Math.max(...drawnKeys("uniform", KEY_SET))).toBe(KEY_SET.count - 1);
+    expect(randomKeyIndexes("zipf", KEY_SET)).toEqual(randomKeyIndexes("zipf", KEY_SET));
+    expect(Math.max(...randomKeyIndexes("uniform", KEY_SET))).toBe(KEY_SET.count - 1);
     expect(keyName(KEY_SET, 7)).toBe("k-00000007");
   });
 
   test("hit the first of 1,000 keys in about 13% of requests with zipf, and under 0.3% with uniform", () => {
     const shareOfFirst = (draws: Uint32Array): number =>
       draws.filter((index) => index === 0).length / draws.length;
-    expect(shareOfFirst(drawnKeys("zipf", KEY_SET))).toBeCloseTo(0.13, 1);
-    expect(shareOfFirst(drawnKeys("uniform", KEY_SET))).toBeLessThan(0.003);
+    expect(shareOfFirst(randomKeyIndexes("zipf", KEY_SET))).toBeCloseTo(0.13, 1);
+    expect(shareOfFirst(randomKeyIndexes("uniform", KEY_SET))).toBeLessThan(0.003);
   });
 });
 

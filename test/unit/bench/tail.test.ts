@@ -1,7 +1,7 @@
 // The benchmark `tail` (latency during faults).
 // HTML_INJECTION is a <script> tag, which the reports must escape.
 import { describe, expect, test } from "vitest";
-import { drawnKeys } from "../../../bench/load/keys.ts";
+import { randomKeyIndexes } from "../../../bench/load/keys.ts";
 import * as tailOptions from "../../../bench/tail/options.ts";
 import { pageOf as tailPage } from "../../../bench/tail/page.ts";
 import { phaseOf, PHASES, type TailSeries } from "../../../bench/tail/run.ts";
@@ -9,13 +9,13 @@ import { HTML_INJECTION, MACHINE } from "./support.ts";
 
 describe("the key distribution 'apart', which scatters consecutive requests", () => {
   test.each([1, 2, 1_000, 10_000])("visits each of %i keys exactly once", (count) => {
-    const indexes = drawnKeys("apart", { prefix: "k", count });
+    const indexes = randomKeyIndexes("apart", { prefix: "k", count });
     expect(indexes).toHaveLength(count);
     expect(new Set(indexes).size).toBe(count);
   });
 
   test("never picks nearby keys consecutively", () => {
-    const indexes = drawnKeys("apart", { prefix: "k", count: 10_000 });
+    const indexes = randomKeyIndexes("apart", { prefix: "k", count: 10_000 });
     const steps = Array.from(indexes.slice(1), (index, at) => Math.abs(index - (indexes[at] ?? 0)));
     expect(Math.min(...steps)).toBeGreaterThan(100);
   });

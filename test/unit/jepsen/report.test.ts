@@ -1,7 +1,7 @@
 // The HTML and JUnit reports of a fault-injection run.
 // Notation: put(version, callTime, endTime), likewise get. A put without an end time has an unknown outcome.
 import { describe, expect, test } from "vitest";
-import { DRAWN_OF_CHECKER_MAX, reportPage } from "../../../src/test-bench/report/page.ts";
+import { FIGURES_PER_CHECKER_MAX, reportPage } from "../../../src/test-bench/report/page.ts";
 import { junitXml } from "../../../src/test-bench/report/junit.ts";
 import { get, put } from "../test-bench/checker/support/operations.ts";
 import { checkRunFiles, SECOND } from "./support/run-folder.ts";
@@ -34,11 +34,11 @@ describe("the report of a fault-injection run", () => {
     ]);
   });
 
-  test(`draws ${DRAWN_OF_CHECKER_MAX} of 5 violations of a checker and says where the others are`, () => {
+  test(`draws ${FIGURES_PER_CHECKER_MAX} of 5 violations of a checker and says where the others are`, () => {
     const operations = [...WRITES, ...[5, 6, 7, 8, 9].map(staleRead)];
     const page = reportPage(checkRunFiles({ operations }));
     // Each checker has an <h3>, and each drawn violation an <h4>.
-    expect(page.split("<h3")[1]?.match(/<h4>/g)).toHaveLength(DRAWN_OF_CHECKER_MAX);
+    expect(page.split("<h3")[1]?.match(/<h4>/g)).toHaveLength(FIGURES_PER_CHECKER_MAX);
     expect(page).toContain("<p>2 more in the JSON results</p>");
   });
 

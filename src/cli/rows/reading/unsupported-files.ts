@@ -7,7 +7,7 @@ import type { Peeked } from "./peeked.ts";
 
 interface Kind {
   readonly name: string;
-  readonly isIt: (head: string) => boolean;
+  readonly matches: (head: string) => boolean;
   /** @param file as the user would type it */
   readonly advice: (file: string) => string;
 }
@@ -24,74 +24,74 @@ const SHEET_ADVICE = "Save it as CSV (in Excel: CSV UTF-8), with the columns key
 const KINDS: readonly Kind[] = [
   {
     name: "a snapshot of a Redis database (RDB)",
-    isIt: begins("REDIS0"),
+    matches: begins("REDIS0"),
     advice: (file) => redisAdvice({ file, name: "dump.rdb" }),
   },
   {
     name: "a log of Redis commands (AOF)",
-    isIt: (head) => /^\*\d+\r\n\$\d+\r\n/.test(head),
+    matches: (head) => /^\*\d+\r\n\$\d+\r\n/.test(head),
     advice: (file) => redisAdvice({ file, name: "appendonly.aof" }),
   },
   {
     name: "a snapshot of etcd",
-    isIt: (head) => head.startsWith("\u00ED\u00DA\u000C\u00ED", 16),
+    matches: (head) => head.startsWith("\u00ED\u00DA\u000C\u00ED", 16),
     advice: etcdAdvice,
   },
   {
     name: "an Excel workbook",
-    isIt: (head) =>
+    matches: (head) =>
       begins("PK\u0003\u0004")(head) && /\[Content_Types\]\.xml|_rels\/|xl\//.test(head),
     advice: () => SHEET_ADVICE,
   },
   {
     name: "an old Excel workbook, or another document of Microsoft Office",
-    isIt: begins("\u00D0\u00CF\u0011\u00E0"),
+    matches: begins("\u00D0\u00CF\u0011\u00E0"),
     advice: () => SHEET_ADVICE,
   },
   {
     name: "an OpenDocument spreadsheet",
-    isIt: (head) => begins("PK\u0003\u0004")(head) && head.includes("opendocument.spreadsheet"),
+    matches: (head) => begins("PK\u0003\u0004")(head) && head.includes("opendocument.spreadsheet"),
     advice: () => SHEET_ADVICE,
   },
   {
     name: "a zip archive",
-    isIt: begins("PK\u0003\u0004", "PK\u0005\u0006"),
+    matches: begins("PK\u0003\u0004", "PK\u0005\u0006"),
     advice: unpack("unzip -p"),
   },
   {
     name: "compressed with zstd",
-    isIt: begins("\u0028\u00B5\u002F\u00FD"),
+    matches: begins("\u0028\u00B5\u002F\u00FD"),
     advice: unpack("zstdcat"),
   },
-  { name: "compressed with xz", isIt: begins("\u00FD7zXZ"), advice: unpack("xzcat") },
-  { name: "compressed with bzip2", isIt: begins("BZh"), advice: unpack("bzcat") },
+  { name: "compressed with xz", matches: begins("\u00FD7zXZ"), advice: unpack("xzcat") },
+  { name: "compressed with bzip2", matches: begins("BZh"), advice: unpack("bzcat") },
   {
     name: "a tar archive",
-    isIt: (head) => head.startsWith("ustar", 257),
+    matches: (head) => head.startsWith("ustar", 257),
     advice: unpack("tar -xOf"),
   },
   {
     name: "an SQLite database",
-    isIt: begins("SQLite format 3\0"),
+    matches: begins("SQLite format 3\0"),
     advice: (file) =>
       `Select the keys and values, which must be text and not BLOBs: sqlite3 -csv -header ${file} 'SELECT id AS key, name AS value FROM users' | kv import -`,
   },
   {
     name: "a binary file",
     // UTF-16 has zeros too, but not so many in a row.
-    isIt: (head) => head.includes("\0\0\0"),
+    matches: (head) => head.includes("\0\0\0"),
     advice: (file) => `To store it as one value: kv put KEY @${file}`,
   },
 ];
 
 /** @throws CliError that names the file type and says how to convert it to rows */
-export async function refuseForeign(peeked: Peeked, file: string): Promise<void> {
+export async function rejectUnsupportedFile(peeked: Peeked, file: string): Promise<void> {
   const head = await peeked.look((bytes, isAll) =>
     bytes.length >= MAGIC_BYTES || isAll || bytes.includes("\n")
       ? bytes.toString("latin1")
       : undefined,
   );
-  const kind = KINDS.find(({ isIt }) => isIt(head ?? ""));
+  const kind = KINDS.find(({ matches }) => matches(head ?? ""));
   if (kind === undefined) return;
   const typed = file === "-" ? "FILE" : shellWord(file);
   throw new CliError(
@@ -109,7 +109,7 @@ export function nameOf(file: string): string {
 }
 
 /** @returns undefined unless the directory is a database of another program */
-export async function foreignFolder(folder: string): Promise<CliError | undefined> {
+export async function unsupportedFolderError(folder: string): Promise<CliError | undefined> {
   const names = await readdir(folder);
   const typed = shellWord(folder);
   if (names.includes("db") && (await isLevelDb(join(folder, "db")))) {

@@ -109,7 +109,7 @@ interface Lifetime {
   readonly reporter: Operation | undefined;
   readonly expiresAt: number | undefined;
   /** Among the gets that reported the version as expired, the one that ended first. */
-  readonly firstGone: Operation | undefined;
+  readonly firstExpiredRead: Operation | undefined;
   /** No attempt to write the version had a TTL. */
   readonly stays: boolean;
 }
@@ -126,12 +126,12 @@ function checkVersion(
   const dated = reads.filter(({ expiresAt }) => expiresAt !== undefined);
   for (const ofOne of isSeveral ? grouped(dated, (it) => it.expiresAt).values() : [reads]) {
     const life = lifetimeOf(isSeveral ? [] : attempts, ofOne);
-    if (life.expiresAt === undefined && life.firstGone === undefined) continue;
+    if (life.expiresAt === undefined && life.firstExpiredRead === undefined) continue;
     for (const read of ofOne) {
       evidence.examine();
       const sentence = violationOf(read, life, bounds);
       if (sentence === undefined) continue;
-      const concerned = [version.attempted, life.reporter, life.firstGone, read];
+      const concerned = [version.attempted, life.reporter, life.firstExpiredRead, read];
       evidence.violation(key.key, concerned, () => `${wording(read)} ${sentence}.`);
     }
   }
@@ -139,18 +139,19 @@ function checkVersion(
 
 function lifetimeOf(attempts: readonly Operation[], reads: readonly Operation[]): Lifetime {
   const reporter = [...attempts, ...reads].find((it) => it.expiresAt !== undefined);
-  let firstGone: Operation | undefined;
+  let firstExpiredRead: Operation | undefined;
   for (const read of reads) {
     if (!read.expired) continue;
-    if (firstGone === undefined || endOf(read) < endOf(firstGone)) firstGone = read;
+    if (firstExpiredRead === undefined || endOf(read) < endOf(firstExpiredRead))
+      firstExpiredRead = read;
   }
   const stays = attempts.length > 0 && !attempts.some((it) => it.expires === true);
-  return { reporter, expiresAt: reporter?.expiresAt, firstGone, stays };
+  return { reporter, expiresAt: reporter?.expiresAt, firstExpiredRead, stays };
 }
 
 function violationOf(
   read: Operation,
-  { reporter, expiresAt, firstGone, stays }: Lifetime,
+  { reporter, expiresAt, firstExpiredRead, stays }: Lifetime,
   bounds: Bounds,
 ): string | undefined {
   if (expiresAt !== undefined && (read.expiresAt ?? expiresAt) !== expiresAt) {
@@ -167,8 +168,8 @@ function violationOf(
   if (expiresAt !== undefined && bounds.isTooLate(read, expiresAt)) {
     return `returns a version that expired at ${expiresAt}`;
   }
-  if (firstGone !== undefined && bounds.earliest(read) > bounds.latest(firstGone)) {
-    return `returns a version that ${wording(firstGone)} had reported as expired`;
+  if (firstExpiredRead !== undefined && bounds.earliest(read) > bounds.latest(firstExpiredRead)) {
+    return `returns a version that ${wording(firstExpiredRead)} had reported as expired`;
   }
   return undefined;
 }

@@ -22,21 +22,22 @@ export function noResurrection(history: History): Finding {
 }
 
 function checkGets(key: KeyHistory, evidence: Evidence): void {
-  const goneFrom = new Map<VersionHistory, Read | undefined>();
+  const firstReadsWithout = new Map<VersionHistory, Read | undefined>();
   for (const { read, write } of missedWrites(key.readsByCall, key.acknowledgements)) {
     // A store that stays stale fails thousands of reads; stop once enough violations are recorded.
     if (evidence.isFull) return;
     const { operation, version } = read;
     if (version === key.nothing) continue;
-    if (!goneFrom.has(version)) goneFrom.set(version, seenGone(key, version));
-    const gone = goneFrom.get(version);
-    if (gone === undefined || !(endOf(gone) < operation.call)) continue;
+    if (!firstReadsWithout.has(version))
+      firstReadsWithout.set(version, firstReadWithout(key, version));
+    const readWithout = firstReadsWithout.get(version);
+    if (readWithout === undefined || !(endOf(readWithout) < operation.call)) continue;
     evidence.violation(
       key.key,
-      [version.attempted, write.by, gone.operation, operation],
+      [version.attempted, write.by, readWithout.operation, operation],
       () =>
         `${quoted(version.id)} came back: ${wording(write.by)} overwrote it and was acknowledged, ` +
-        `${wording(gone.operation)} no longer saw it, but ${wording(operation)} does.`,
+        `${wording(readWithout.operation)} no longer saw it, but ${wording(operation)} does.`,
     );
   }
 }
@@ -44,19 +45,19 @@ function checkGets(key: KeyHistory, evidence: Evidence): void {
 function checkFinal(key: KeyHistory, { node, record, version }: FinalRecord, evidence: Evidence) {
   const removed = key.acknowledged.find((it) => isOlder(version, it));
   if (removed === undefined) return;
-  const gone = seenGone(key, version);
-  if (gone === undefined || endOf(gone) === Infinity) return;
+  const readWithout = firstReadWithout(key, version);
+  if (readWithout === undefined || endOf(readWithout) === Infinity) return;
   evidence.violation(
     key.key,
-    [version.attempted, removed.ackedBy, gone.operation],
+    [version.attempted, removed.ackedBy, readWithout.operation],
     () =>
       `Replica ${node} holds ${quoted(record.version)} at the end: ${wording(removed.ackedBy)} overwrote it and was acknowledged, ` +
-      `and ${wording(gone.operation)} no longer saw it.`,
+      `and ${wording(readWithout.operation)} no longer saw it.`,
   );
 }
 
 /** Among the gets that saw something newer, or nothing any more, the one that ended first. */
-function seenGone(key: KeyHistory, version: VersionHistory): Read | undefined {
+function firstReadWithout(key: KeyHistory, version: VersionHistory): Read | undefined {
   const existed = Math.min(version.ackedAt, version.seen.firstEnd);
   return key.readsByEnd.find((it) =>
     it.version === key.nothing ? existed < it.operation.call : isOlder(version, it.version),

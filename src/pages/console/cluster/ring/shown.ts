@@ -37,10 +37,10 @@ export const ring = computed(() => {
 
 /** The focused item, unless it is a member that is no longer in the ring. */
 export const shownFocus = computed(() => {
-  const looked = focus.value;
-  const isGone =
-    looked?.kind === "member" && !ring.value?.owners.some(({ id }) => id === looked.id);
-  return isGone ? undefined : looked;
+  const focused = focus.value;
+  const hasLeft =
+    focused?.kind === "member" && !ring.value?.owners.some(({ id }) => id === focused.id);
+  return hasLeft ? undefined : focused;
 });
 
 export const absent = computed(() => absentOf(statuses.value));

@@ -16,7 +16,7 @@ export async function readValue(work: Work): Promise<ClientOp> {
   const values = result === undefined ? [] : shown(result);
   if (result !== undefined) [memory.values, memory.context] = [values, result.context];
   const operation: Operation = {
-    ...usual(work, facts),
+    ...commonFields(work, facts),
     kind: "get",
     version: textOf(result?.version?.content?.value),
     timestamp: result?.version?.timestamp,
@@ -35,7 +35,7 @@ export async function writeValue(work: Work, value: string): Promise<ClientOp> {
   const { result, error } = ended;
   if (result !== undefined) [memory.values, memory.context] = [[value], result.context];
   const operation: Operation = {
-    ...usual(work, facts),
+    ...commonFields(work, facts),
     kind: "put",
     version: value,
     timestamp: result?.version.timestamp ?? error?.data.stamp,
@@ -45,7 +45,10 @@ export async function writeValue(work: Work, value: string): Promise<ClientOp> {
   return { ...common, kind: "write", values: [value], operation, acked, seen };
 }
 
-function usual({ caller }: Work, facts: Facts): Omit<Operation, "kind" | "version" | "timestamp"> {
+function commonFields(
+  { caller }: Work,
+  facts: Facts,
+): Omit<Operation, "kind" | "version" | "timestamp"> {
   const { mode, n } = caller.cluster.settings;
   return {
     ...facts,

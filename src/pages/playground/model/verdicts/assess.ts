@@ -75,9 +75,9 @@ function fresh(
   { settings }: Scene,
 ): Fault {
   const title = "Up to date";
-  const answered = `${node} returned ${named(values)}, the newest write`;
+  const returned = `${node} returned ${named(values)}, the newest write`;
   const behind = [...before].filter(([, held]) => !held.includes(value)).map(([id]) => id);
-  if (behind.length === 0) return { kind: "fresh", title, sentence: `${answered}.` };
+  if (behind.length === 0) return { kind: "fresh", title, sentence: `${returned}.` };
   const who = behind.includes(node) ? "its own replica" : listed(behind);
   const { mode, n } = settings;
   const why =
@@ -86,7 +86,7 @@ function fresh(
       : sizes.r + sizes.w > n
         ? "R + W > N, so at least one queried replica had it"
         : "this is not guaranteed, because R + W ≤ N";
-  return { kind: "fresh", title, sentence: `${answered}, although ${who} had missed it: ${why}.` };
+  return { kind: "fresh", title, sentence: `${returned}, although ${who} had missed it: ${why}.` };
 }
 
 function merged({ node, seen, values }: ClientOp): Fault {

@@ -33,12 +33,12 @@ function staleRead(
 ): Fault {
   const { n } = settings;
   const size = majority(n);
-  const asked = acked === 1 ? "one replica, which" : `${acked} replicas, which`;
+  const replicas = acked === 1 ? "one replica" : `${acked} replicas`;
   return {
     kind: "stale-read",
     title: "Stale read",
     sentence:
-      `${node} returned ${named(values)} although ${name} was already acknowledged: it queried ${asked} had missed ` +
+      `${node} returned ${named(values)} although ${name} was already acknowledged: it queried ${replicas}, which had missed ` +
       `${name}. With R = ${size} and W = ${size}, at least one queried replica would have it.`,
     instead: { r: size, w: size },
   };

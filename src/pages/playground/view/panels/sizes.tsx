@@ -6,7 +6,7 @@ import type { Session } from "../play/session.ts";
 export function Sizes({ chosen, session }: { chosen: Pick<Picture, "r" | "w">; session: Session }) {
   const { mode, n, nodes } = session.settings.value;
   const { r, w } = chosen;
-  const ask = (sizes: { readonly r: number; readonly w: number }): void =>
+  const setSizes = (sizes: { readonly r: number; readonly w: number }): void =>
     session.do({ kind: "sizes", ...sizes });
   const quorum = { least: 1, most: n, isFixed: mode === "strong" };
   return (
@@ -16,14 +16,14 @@ export function Sizes({ chosen, session }: { chosen: Pick<Picture, "r" | "w">; s
         meaning="replicas that must respond to a read"
         value={r}
         {...quorum}
-        onChange={(size) => ask({ r: size, w })}
+        onChange={(size) => setSizes({ r: size, w })}
       />
       <Size
         name="W"
         meaning="replicas that must acknowledge a write"
         value={w}
         {...quorum}
-        onChange={(size) => ask({ r, w: size })}
+        onChange={(size) => setSizes({ r, w: size })}
       />
       <Size
         name="N"
