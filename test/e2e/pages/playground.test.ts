@@ -93,6 +93,19 @@ describe.skipIf(!needs("chromium"))("the playground on a static web server", () 
     expectNoErrorsOrOutsideRequests();
   });
 
+  it("shows each client below its own node in a narrow window", async () => {
+    await page.setViewportSize({ width: 390, height: 844 });
+    await open(url);
+    await page.locator(".clients").waitFor();
+    for (const id of ["n1", "n2", "n3"]) {
+      const node = await page.getByRole("button", { name: `${id} stores` }).boundingBox();
+      const client = await page.getByRole("group", { name: `Client of ${id}` }).boundingBox();
+      const offset = (node?.x ?? NaN) + (node?.width ?? NaN) / 2 - (client?.x ?? NaN);
+      expect(offset).toBeGreaterThan(0);
+      expect(offset).toBeLessThan(client?.width ?? NaN);
+    }
+  });
+
   it("advances one step per click, even if the clicks come faster than the steps", async () => {
     await open(url);
     await page.getByRole("button", { name: "Start" }).waitFor();

@@ -15,8 +15,8 @@ export function Client({ node, picture, session }: ClientProps) {
   const isBusy = client.doing !== undefined || picture.isFull;
   return (
     <div class={`client ${client.last?.tone ?? "quiet"}`}>
+      <p class="owner">Client of {id}</p>
       <p class="result">
-        {(client.doing ?? client.last) !== undefined && <span class="of soft">{id} </span>}
         <LastResult client={client} id={id} />
       </p>
       <div class="pair" role="group" aria-label={`Client of ${id}`}>
@@ -40,7 +40,7 @@ function LastResult({ client, id }: { client: ClientPicture; id: string }) {
   const { doing, last } = client;
   if (doing !== undefined)
     return <span class="soft">{doing === "read" ? "reading…" : "writing…"}</span>;
-  if (last === undefined) return <span class="soft">client of {id}</span>;
+  if (last === undefined) return <span class="soft unused">client of {id}</span>;
   const { isFailed, kind, values } = last;
   if (isFailed) return <>{kind === "read" ? "read failed" : "write failed"}</>;
   return (

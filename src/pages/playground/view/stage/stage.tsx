@@ -1,6 +1,6 @@
 import "./stage.css";
 import { useEffect, useRef, useState } from "preact/hooks";
-import type { LinkPicture, Picture } from "../../model/run/picture.ts";
+import type { LinkPicture, NodePicture, Picture } from "../../model/run/picture.ts";
 import type { Session } from "../play/session.ts";
 import { Client } from "./client.tsx";
 import { Flights } from "./flights.tsx";
@@ -75,16 +75,33 @@ export function Stage({ picture, session }: { picture: Picture; session: Session
           </div>
         )}
       </div>
-      {!isWide && (
-        <ul class="clients">
-          {picture.nodes.map((node) => (
-            <li key={node.id}>
-              <Client node={node} picture={picture} session={session} />
-            </li>
-          ))}
-        </ul>
-      )}
+      {!isWide && <ClientList picture={picture} geometry={geometry} session={session} />}
     </div>
+  );
+}
+
+interface ClientListProps {
+  readonly picture: Picture;
+  readonly geometry: Geometry;
+  readonly session: Session;
+}
+
+/**
+ * The clients below a diagram that is too narrow to hold them. A reader attributes a column to the node above it, so
+ * three clients stand in the order of their nodes from left to right: n3, n1, n2. More clients get a row each.
+ */
+function ClientList({ picture, geometry, session }: ClientListProps) {
+  const hasColumns = picture.nodes.length <= 3;
+  const xOf = ({ number }: NodePicture): number => geometry.nodes[number - 1]?.x ?? 0;
+  const nodes = hasColumns ? picture.nodes.toSorted((a, b) => xOf(a) - xOf(b)) : picture.nodes;
+  return (
+    <ul class={hasColumns ? "clients columns" : "clients rows"}>
+      {nodes.map((node) => (
+        <li key={node.id}>
+          <Client node={node} picture={picture} session={session} />
+        </li>
+      ))}
+    </ul>
   );
 }
 
