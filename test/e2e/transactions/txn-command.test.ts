@@ -3,6 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { KvClient } from "../../../src/client/client.ts";
+import { TRANSACTION_BYTES_MAX } from "../../../src/core/version/strong/intent.ts";
 import { startCluster, type Cluster } from "../../support/processes/cluster.ts";
 import { kv } from "../../support/processes/shell.ts";
 import { temporaryFolder } from "../../support/temporary-folder.ts";
@@ -54,6 +55,28 @@ test("takes the HTTP body from a file or stdin", async () => {
   expect(await txn(`@${file}`)).toEqual([4, expect.stringContaining("operation 1 (")]);
   const [, json] = await txn("-o json", '{"keys": [{"key64": "_w"}]}');
   expect(JSON.parse(json)).toMatchObject([{ value: "v", contentType: "text/x" }]);
+});
+
+test("put KEY @FILE stores the file's bytes, and writes nothing if a file is missing or too large", async () => {
+  const file = join(temporaryFolder(), "value.bin");
+  const bytes = Buffer.from([0x00, 0xff, 0x0a]);
+  writeFileSync(file, bytes);
+  expect(await txn(`put image @${file} put caption text`)).toContain(0);
+  await using client = new KvClient({ endpoints: cluster.urls, timeoutMs: 30_000 });
+  const image = await client.get("image", { bucket: "shop" });
+  expect(image.kind === "value" && Buffer.from(image.value)).toEqual(bytes);
+
+  const replace = (source: string) => txn(`put caption changed put image @${source}`);
+  expect(await replace(`${file}.missing`)).toEqual([
+    2,
+    expect.stringContaining("value.bin.missing"),
+  ]);
+  writeFileSync(file, Buffer.alloc(TRANSACTION_BYTES_MAX + 1));
+  expect(await replace(file)).toEqual([
+    2,
+    expect.stringContaining(`over ${TRANSACTION_BYTES_MAX} bytes`),
+  ]);
+  expect(await txn("get caption")).toEqual([0, "caption\ttext\n"]);
 });
 
 test.each([
