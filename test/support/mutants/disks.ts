@@ -28,8 +28,8 @@ export const DISKS: Readonly<Record<string, Mutant>> = {
     breaks: "a stored record is trusted despite a wrong checksum",
     checkers: ["unwritten"],
     file: "src/core/version/record",
-    find: "return hasValidChecksum(key, bytes) ?",
-    replace: "return true ?",
+    find: "return hasValidChecksum(key, bytes)",
+    replace: "return true",
   },
   "full-disk-not-reopened": {
     breaks: "after a full disk writes are acknowledged behind the torn end of the log",
