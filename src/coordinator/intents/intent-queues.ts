@@ -34,9 +34,12 @@ interface Queue {
 }
 
 /**
- * Lets the operations at a proposer wait for intents, without holding the key's lock, which the release needs. When an
- * intent is released, all plain writes go first, and then the oldest transaction. The queues affect only order and
- * latency, so they can live in memory. The sequencer's `operationsMax` limits their length.
+ * Queues the operations that find their key locked by a transaction's intent, at the key's proposer. They wait without
+ * the key's in-memory lock, because the step that releases the intent needs that. When an intent is released, all plain
+ * writes go first, and then the oldest transaction. A waiter that finds an overdue intent ends its transaction.
+ *
+ * The queues affect only order and latency, so they can live in memory. The sequencer's `operationsMax` limits their
+ * length.
  */
 export class IntentQueues {
   readonly #modules: StepModules;

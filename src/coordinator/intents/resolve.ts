@@ -9,6 +9,21 @@ import {
 } from "../../core/version/strong/intent.ts";
 import { runStep, type StepModules, type StepScope } from "./steps.ts";
 
+// Ends a transaction from one of its intents (the locks that it leaves on keys), when its coordinator is slow or has
+// failed. Writers that wait for a key, readers and a background job all do this.
+//
+// Invariant: a secondary key's staged write is applied if the transaction has committed, and is dropped only if it
+// never can. Only the register of the transaction's primary key knows which:
+//
+// - It has the pending intent: the transaction is undecided. Removing that intent aborts it. The abort and the commit
+//   are both Paxos proposals on that register, so only one of them succeeds.
+// - It has the commit record: the transaction has committed, and the staged writes must be applied.
+// - It has neither: the transaction was aborted, or is complete on every key. A leftover intent can be dropped.
+//
+// An intent's age proves nothing. Suppose that a coordinator commits a transfer on the primary a, and crashes before it
+// releases b. A waiter that dropped b's intent after a timeout would lose the credit, while a stays debited. So a
+// timeout only decides when to ask the primary.
+
 type Limits = Omit<StepScope, "configVersion">;
 
 /**
@@ -26,13 +41,15 @@ export async function resolveIntent(
 ): Promise<void> {
   const { id, configVersion } = intent;
   const scope = { ...limits, configVersion };
-  const named = intent.kind === "pending" ? intent.primary : undefined;
-  const primary = named === undefined ? key : keyOfText(named);
+  const otherPrimary = intent.kind === "pending" ? intent.primary : undefined;
+  const primary = otherPrimary === undefined ? key : keyOfText(otherPrimary);
+  // This aborts the transaction if it is undecided, and otherwise leaves the commit record in place and reports it.
   const abort = await runStep({ key: primary, step: { kind: "release", id } }, scope, modules);
   const record = commitRecordOf(id, abort.intent);
   const resolved = modules.telemetry.metrics.resolvedTransactions;
   if (abort.isApplied) resolved.with("aborted").add();
-  if (named !== undefined && record?.secondaries.includes(keyTextOf(key)) !== true)
+  // A secondary that the commit record does not list has nothing to apply: it was only checked, or there is no commit.
+  if (otherPrimary !== undefined && record?.secondaries.includes(keyTextOf(key)) !== true)
     await runStep({ key, step: { kind: "release", id } }, scope, modules);
   if (record !== undefined && (await completeCommit(primary, record, scope, modules)))
     resolved.with("completed").add();

@@ -34,7 +34,7 @@ export interface StepModules
 
 /** What the steps of one transaction, or of one attempt to resolve it, have in common. */
 export interface StepScope {
-  /** As in `Intent`. */
+  /** All of the transaction's buckets exist in this version of the cluster configuration. */
   readonly configVersion: number;
   readonly until: Instant;
   /** No try begins after this, so that the last one is not cut short. Default: `until`. */
@@ -55,7 +55,8 @@ const NO_WRITE: StepWrite = {
 };
 
 /**
- * Has the key's proposer run the step. Steps are idempotent, so one without a response is sent again.
+ * Runs one step of a transaction (a lock, a commit or a release, for example) on one key. The step is forwarded to the
+ * key's proposer, which makes it one Paxos proposal. Steps are idempotent, so one without a response is sent again.
  *
  * @throws KvError of the last try; `bucket-not-found` for a lock or a lookup in a removed bucket
  */

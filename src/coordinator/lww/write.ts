@@ -17,7 +17,11 @@ import { checkConnected, replicate, type WritePlan, type Written } from "../roun
 import { queryOrder } from "../rounds/round.ts";
 import { KeySession } from "../sessions/key-session.ts";
 
-/** @throws KvError `write-id-reused`, and the errors of {@link Protocol.write} */
+/**
+ * Coordinates a PUT or a DELETE in an `lww` bucket. {@link writeAbove} has the protocol.
+ *
+ * @throws KvError `write-id-reused`, and the errors of {@link Protocol.write}
+ */
 export async function write(
   operation: WriteOperation,
   modules: ProtocolModules,
@@ -59,13 +63,17 @@ async function writeInSession(
 
 /**
  * Writes in three steps:
- * - This node's clock is read. A later reading could put a stalled attempt above the writes that followed its retry.
- * - The timestamp query phase finds the highest timestamp of any acknowledged write or returned read, and whether this
- *   write id has already been applied. The write's timestamp is above both that timestamp and the reading.
- * - The record is sent to all N replicas, and the write succeeds with W durable acknowledgements.
  *
- * The timestamp never changes once a replica may have the record. Writing first and reassigning it on a conflict would
- * let readers see v, z, v.
+ * 1. Read this node's clock. This comes first: an attempt that stalled after its query and read the clock only then
+ *    would get a timestamp above the writes that followed its retry.
+ * 2. The timestamp query phase finds the highest timestamp of any acknowledged write or returned read. The write's
+ *    timestamp is above both that and the clock reading. If the query finds the write id, another attempt has been
+ *    applied, and that one is confirmed instead.
+ * 3. Send the record to all N replicas, and wait for W durable acknowledgements. A retry then guards later writes
+ *    against its other attempts.
+ *
+ * The timestamp never changes once a replica may have the record. Suppose that A were written first, and moved above a
+ * concurrent B on a conflict: readers could see A, then B, then A again.
  *
  * @param newestSeen the highest timestamp that the client's session has seen for the key; the write goes above it
  */

@@ -13,6 +13,9 @@ import { writeFailure, type WritePlan } from "./replicate.ts";
 import type { RoundModules } from "./round.ts";
 import { hasOverlap } from "./query-timestamp.ts";
 
+// Gives a write its HLC timestamp, and builds the version that carries it. A node assigns timestamps only below a limit
+// that it has stored on disk (its timestamp lease), so assigning one occasionally has to wait for the disk.
+
 export interface WriteModules extends RoundModules {
   readonly timestamps: Timestamps;
 }
@@ -38,13 +41,13 @@ export function assignTimestamp(
     timestamp: aboveFloor(plan, own),
     latest: timestamps.latest(END_OF_TIME),
   });
-  const own = assigned(plan, () => timestamps.assign());
+  const own = withinDeadline(plan, () => timestamps.assign());
   return own instanceof Promise ? own.then(complete) : complete(own);
 }
 
 /**
- * Assigns a timestamp to a version that need not be ordered after others of its actor. A failing local disk delays this
- * only briefly.
+ * Assigns a timestamp to an `lww` version, which need not be ordered after the other versions of its actor (the
+ * writer's identity). So if the local disk is failing, the node does not wait for it, but writes as a temporary actor.
  *
  * @throws as {@link assignTimestamp}
  */
@@ -57,7 +60,7 @@ export function assignPromptly(
     actor,
     latest: timestamps.latest(END_OF_TIME),
   });
-  const dot = assigned(plan, () => timestamps.assignPromptly());
+  const dot = withinDeadline(plan, () => timestamps.assignPromptly());
   return dot instanceof Promise ? dot.then(complete) : complete(dot);
 }
 
@@ -67,7 +70,7 @@ function aboveFloor({ mirror }: WritePlan, own: HlcTimestamp): HlcTimestamp {
 }
 
 /** Returns a promise only if it has to wait, because nearly no write does. */
-function assigned<T>(plan: WritePlan, assign: () => T | Promise<T>): T | Promise<T> {
+function withinDeadline<T>(plan: WritePlan, assign: () => T | Promise<T>): T | Promise<T> {
   const fail = (error: unknown): never => {
     throw plan.attempt === 1 ? error : inDoubt(error);
   };
@@ -123,9 +126,14 @@ export function recordAbove(
 }
 
 /**
- * Whether an `lww` write must repeat its query with the record's timestamp. A replica that responded without the newest
- * timestamp has noted a lower one for the attempt. The newest may even belong to a write that followed the
- * acknowledgement of another attempt, which that replica stored only after its response.
+ * Whether an `lww` write must repeat its query with the record's timestamp, because replicas that disagree have raised
+ * it. Suppose that the attempt announced 100, n1 reported 90 as the key's newest timestamp, and n2 later reported 200.
+ * The record gets 201, which is unsafe for two reasons:
+ *
+ * - n1 has noted the attempt with 100, so a retry that asks n1 would guard later writes against too low a timestamp.
+ * - A retry may have been acknowledged between the two responses, and 200 may be the write that followed it.
+ *
+ * The second query announces 201, and finds the write id if a retry has been acknowledged.
  */
 export function needsSecondQuery(
   plan: WritePlan,

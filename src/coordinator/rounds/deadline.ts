@@ -53,10 +53,13 @@ export class Deadline {
     return this.#at;
   }
 
-  /** Makes the deadline pass after half of the time that is left, unless {@link extend} is called before. */
+  /**
+   * Makes the deadline pass after half of the time that is left, unless {@link extend} is called before. A sequencer
+   * does this while it has not written yet: if it is stuck, the coordinator has the other half to try another replica.
+   */
   halve(): void {
     const now = this.#clock.now();
-    this.#look(now);
+    this.#updatePassed(now);
     const leftMs = (this.endsAt - now) / 2;
     this.#at = this.endsAt - leftMs;
     if (this.#timer === undefined) return;
@@ -66,12 +69,12 @@ export class Deadline {
 
   /** Restores the full timeout. The timer is only reset when it fires, since most operations end before that. */
   extend(): void {
-    if (this.#timer === undefined) this.#look(this.#clock.now());
+    if (this.#timer === undefined) this.#updatePassed(this.#clock.now());
     this.#at = this.endsAt;
   }
 
   /** Does the timer's work while there is none. */
-  #look(now: Instant): void {
+  #updatePassed(now: Instant): void {
     if (this.#timer === undefined && !this.#isCancelled) this.#passed ||= now >= this.#at;
   }
 
@@ -94,7 +97,7 @@ export class Deadline {
   }
 
   get passed(): boolean {
-    if (this.#timer === undefined) this.#look(this.#clock.now());
+    if (this.#timer === undefined) this.#updatePassed(this.#clock.now());
     return this.#passed;
   }
 

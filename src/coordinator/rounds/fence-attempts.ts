@@ -30,11 +30,28 @@ export interface StoredWrite {
 }
 
 /**
- * The last step of a retried `lww` or `siblings` write: makes its other attempts lose against all later writes.
+ * The last step of a retried `lww` or `siblings` write, between its write phase and its acknowledgement.
  *
- * An attempt that queries from now on finds the write id and stops. One that has passed its query may still write, or
- * may have reached a single replica that is now away. Its query quorum overlaps the replicas that are asked here,
- * and it queried the common one before that one stored the write. So these replicas know of it.
+ * Invariant: once the retry is acknowledged, every other attempt of the write loses against all later writes. An
+ * attempt that queries from now on finds the write id and stops. But one that has passed its query may still write, or
+ * may have reached a single replica that is now down. For example, in an `lww` bucket with N=3, R=W=2:
+ *
+ * 1. The retry queries n2 and n3, finds no other attempt, and takes timestamp 100.
+ * 2. The first attempt, on n1 with a fast clock, queries n1 and n2 with timestamp 150. It does not find the write id
+ *    either, and stalls.
+ * 3. The retry stores A on n2 and n3. If it were acknowledged now, the client's next write, B, could get 101.
+ * 4. The first attempt resumes, and A at 150 replaces the acknowledged B.
+ *
+ * So the retry first queries the witnesses: enough replicas that have stored the write to overlap any query quorum. An
+ * attempt that missed the write id queried one of them before that one stored the write, and the replica noted it (n2,
+ * in step 2). If there is such an attempt, W replicas store a guard against it:
+ *
+ * - `lww`: an entry with timestamp 150 in the key's recent writes. Queries report it, so B gets at least 151.
+ * - `siblings`: a mark on the retry's version. Once a write supersedes that version, every merge discards the versions
+ *   of the other attempts too (`RetriedWrites`).
+ *
+ * Replicas keep their notes in memory. After a witness has restarted, a `siblings` retry always sets the mark. An `lww`
+ * attempt whose note was lost can win only if its clock was further ahead than the restart took.
  *
  * @throws KvError `write-unknown`
  */
@@ -47,19 +64,23 @@ export async function fenceAttempts(
   const { key, identity } = plan;
   const { timestamp } = stored;
   const witnesses = await queryWitnesses(plan, order, { tag, timestamp }, modules);
-  const record = fenced(key, identity.idHash, stored, witnesses);
+  const record = withGuard(key, identity.idHash, stored, witnesses);
   if (record === undefined) return;
-  // The write is stored, so no failure may report that it was not applied.
-  const further = { ...plan, attempt: 2 };
-  await replicate(further, order, { record, timestamp, purpose: "repair" }, modules);
+  // The write is stored, so no failure may report that it was not applied. `writeFailure` never does for a retry.
+  const asRetry = { ...plan, attempt: 2 };
+  await replicate(asRetry, order, { record, timestamp, purpose: "repair" }, modules);
 }
 
-/** Enough replicas to overlap the query quorum of any attempt. They are never more than W. */
+/**
+ * Enough replicas to overlap the query quorum of any attempt. That is never more than W, so those that have just stored
+ * the write suffice.
+ */
 export function witnessSizeOf({ extra, r, w }: WritePlan, replicas: readonly NodeId[]): QuorumSize {
   const n = replicas.length - extra;
   return { replicas, needed: n - queryQuorumSize({ n, r, w }) + 1 + extra };
 }
 
+/** Asks all replicas about other attempts, and repeats that until enough of them have stored the write. */
 async function queryWitnesses(
   plan: WritePlan,
   order: readonly NodeId[],
@@ -98,7 +119,7 @@ async function queryWitnesses(
 }
 
 /** @returns the record with a guard against the other attempts; undefined if it needs none */
-function fenced(
+function withGuard(
   key: RecordKey,
   idHash: WriteIdHash,
   { record, timestamp, actor }: StoredWrite,

@@ -9,12 +9,13 @@ import {
 import { SequencerQuorum } from "../../core/quorum/sequencer-quorum.ts";
 import type { WriteEffects } from "../../core/version/update.ts";
 import type { Sequencers } from "../../ports/sequencer.ts";
-import { when, writeFailure, type WritePlan, type Written } from "./replicate.ts";
+import { writeFailure, type WritePlan, type Written } from "./replicate.ts";
 import { Round, type RoundEnd, type RoundModules } from "./round.ts";
 
 /**
- * With less of its timeout left, a write does not ask again for a locked key. It could end with an unknown outcome, or
- * be passed to another replica, whose proposals would preempt those of the transaction.
+ * A write whose key is locked by a transaction is forwarded again only while this share of its timeout is left. With
+ * less, it could end with an unknown outcome, or be passed to another replica, whose proposals would preempt those of
+ * the transaction.
  */
 const LOCKED_LEFT_SHARE_MIN = 0.2;
 const LOCKED_RETRY_AFTER_MS = 50;
@@ -40,9 +41,12 @@ export type ForwardResult =
   | Extract<SequencerResponse, { kind: "unmet" | "step" }>;
 
 /**
- * Forwards a write to the first reachable replica in `order`, which acts as its sequencer. The next replica is tried
- * only if the earlier ones provably did nothing. An unresponsive replica could still perform the write long after
- * another one had done so and the client had its response, and would then supersede writes acknowledged in between.
+ * Forwards a `siblings` or `strong` operation to its sequencer: the replica that orders the key's writes, and runs
+ * their rounds. That is the first replica in `order` that accepts the operation.
+ *
+ * The next replica is tried only if the earlier ones provably did nothing. Suppose that n1 does not respond, and n2
+ * then performs the write. n1 could still perform it long after the client had its response, and would supersede the
+ * writes that were acknowledged in between.
  *
  * @throws KvError the sequencer's error; `write-unavailable` if all replicas rejected the write; `write-unknown` if one
  * may have performed it
@@ -70,7 +74,7 @@ export async function forward(
     if (attempt.kind !== "refused") return attempt;
     refusal ??= attempt.refusal;
   }
-  throw refused(plan, refusal);
+  throw refusedError(plan, refusal);
 }
 
 /** The order in which to try the replicas after one of them has refused the write. */
@@ -82,6 +86,7 @@ export function afterRefusal(
   return [...order.filter((node) => node !== refusedBy), refusedBy];
 }
 
+/** The result of forwarding to one replica. */
 type Attempt =
   | ForwardResult
   /** The replica has waited a while for a transaction to release the key or a pause to end, and applied nothing. */
@@ -159,7 +164,7 @@ export function attemptOf(
   // A read or repair is safe to repeat on another replica, whatever this one did.
   const outcome = intent === "write" ? quorum.failedOutcome() : "not-applied";
   if (outcome === "unknown" || end === "deadline") {
-    throw unconfirmed(plan, { outcome, end, failures: round.failures });
+    throw unconfirmedError(plan, { outcome, end, failures: round.failures });
   }
   return { kind: "refused", refusal: quorum.refusal };
 }
@@ -172,19 +177,20 @@ export class KeyLockedError extends KvError {
   }
 }
 
-function unconfirmed(
+function unconfirmedError(
   plan: ForwardPlan,
   facts: { outcome: "not-applied" | "unknown"; end: RoundEnd; failures: string },
 ): KvError {
+  const when = facts.end === "deadline" ? " before the deadline" : "";
   return writeFailure(plan, {
     outcome: facts.outcome,
     needed: plan.w,
     acked: 0,
-    detail: `the replica that sequences the write did not confirm it${when(facts.end)}${facts.failures}`,
+    detail: `the replica that sequences the write did not confirm it${when}${facts.failures}`,
   });
 }
 
-function refused(plan: ForwardPlan, refusal: KvError | undefined): KvError {
+function refusedError(plan: ForwardPlan, refusal: KvError | undefined): KvError {
   if (refusal !== undefined && plan.attempt === 1) return refusal;
   const why = "no replica of the key can sequence the write; nothing was written";
   return writeFailure(plan, {

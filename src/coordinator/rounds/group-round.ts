@@ -57,8 +57,9 @@ interface Message<Q> {
 }
 
 /**
- * Like `Round`, for keys of many replica sets. Each subgroup selects its replicas and ends by itself, but the requests
- * for one node travel in one message.
+ * Like `Round`, for many keys at once, as in a batch. The keys that have the same replicas form a subgroup. Each
+ * subgroup selects its replicas and ends by itself, but the requests of all subgroups for one node travel in one
+ * message. `I` is what is sent for a key, `T` a replica's response for it, and `Q` the quorum of a subgroup.
  */
 export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
   readonly #plan: GroupRoundPlan<I, T, Q>;
@@ -140,6 +141,7 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
 
   /** The hedged requests of one moment count as one, because they usually replace one message. */
   #onOverdue(now: Instant, isLong: boolean): boolean {
+    const { hedging, replicas } = this.#modules;
     let isAllowed: boolean | undefined;
     const takeHedge = (): boolean => (isAllowed ??= this.#monitor.takeHedge());
     for (const subgroup of this.#subgroups) {
@@ -148,7 +150,7 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
         this.#decide(subgroup, now);
       }
       if (subgroup.hasEnded) continue;
-      for (const request of subgroup.selector.hedges(now, takeHedge, this.#modules)) {
+      for (const request of subgroup.selector.hedges(now, takeHedge, hedging, replicas)) {
         this.#enqueue(subgroup, request);
       }
     }
@@ -211,14 +213,14 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
     send(
       replica,
       items,
-      (response) => this.#take({ request, subgroups }, ends, response),
+      (response) => this.#receive({ request, subgroups }, ends, response),
       request.span,
       request.node,
     );
   }
 
   /** @param ends where each subgroup's items end in the message */
-  #take(
+  #receive(
     { request, subgroups }: Message<Q>,
     ends: readonly number[],
     response: GroupResponse<T>,
@@ -227,11 +229,11 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
     this.#monitor.received(request, response, now);
     for (const [at, subgroup] of subgroups.entries()) {
       if (subgroup.hasEnded) continue;
-      const own: GroupResponse<T> =
+      const subgroupResponse: GroupResponse<T> =
         response.kind === "ok"
           ? { kind: "ok", value: response.value.slice(ends[at - 1] ?? 0, ends[at]) }
           : response;
-      subgroup.quorum.add(request.node, own, now);
+      subgroup.quorum.add(request.node, subgroupResponse, now);
       this.#decide(subgroup, now);
       if (response.kind !== "ok") this.#queryEnough(subgroup, now);
     }

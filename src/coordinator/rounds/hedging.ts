@@ -9,7 +9,7 @@ export interface HedgingOptions {
 /** The fraction of initial requests that exceed the delay in a healthy cluster. */
 const SLOW_SHARE = 0.01;
 const WINDOW = 512;
-const SAMPLES_LEAST = 100;
+const SAMPLES_MIN = 100;
 /** The delay is recomputed after this many responses. */
 const SAMPLES_PER_UPDATE = 32;
 /** Hedged requests that each round adds to the budget. Hedging must not double the load on a slow cluster. */
@@ -17,13 +17,16 @@ const BUDGET_PER_ROUND = 0.05;
 const BUDGET_MAX = 10;
 
 /**
- * Decides when a round sends a hedged request, and limits how often a node does so. The delay is derived from initial
- * requests only: responses to hedged requests are biased towards fast ones and would keep lowering it.
+ * A hedged request goes to a further replica when the first ones are slow. This class decides, for all rounds of a
+ * node, how long they wait before they send one, and limits how often they do.
+ *
+ * The delay is the 99th percentile of recent response times. Only initial requests count: responses to hedged requests
+ * are biased towards fast ones and would keep lowering it.
  */
 export class Hedging {
   readonly #options: HedgingOptions;
   readonly #times = new RecentTimes(WINDOW);
-  #samplesUntilUpdate = SAMPLES_LEAST;
+  #samplesUntilUpdate = SAMPLES_MIN;
   #delayMs: number;
   #budget = BUDGET_MAX;
 

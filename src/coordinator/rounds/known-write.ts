@@ -17,8 +17,16 @@ import { unlistedHashOf, type WriteIdentity } from "../../core/version/write-ide
 import { fenceAttempts } from "./fence-attempts.ts";
 
 /**
- * Acknowledges a retry of a write that a replica has already merged, even if it has since been superseded. The record
- * that contains it is sent to a W quorum, so the write is never stored as a second version.
+ * Completes an `lww` or `siblings` attempt whose timestamp query found its write id. The `witnesses` are the replicas
+ * that reported the id: another attempt has reached them, although its version may have been superseded since.
+ *
+ * Invariant: this attempt creates no version, and is acknowledged only when W replicas have the earlier one or a later
+ * write that superseded it. So it fetches the whole record from a witness, and replicates that unchanged.
+ *
+ * - A new version would undo later writes. Suppose that PUT A succeeds but its response is lost, and another client
+ *   reads A and writes B. A retry with a new timestamp would replace B with A.
+ * - One witness does not make the write durable. With N=3, R=W=2, the first attempt may have reached only n1. If the
+ *   retry were acknowledged on n1's word, a read from n2 and n3 would miss an acknowledged write.
  *
  * @throws KvError `write-id-reused` if the id was used for different content; `write-unknown`
  */
@@ -44,19 +52,20 @@ export async function confirmKnown(
   const { timestamp } = newest.write;
   const holders = same.filter(({ write }) => write.timestamp === timestamp).map(({ node }) => node);
   modules.telemetry.metrics.knownWrites.with().add();
-  const found = await recordOfAny(plan, { timestamp, holders }, modules);
-  const record = attempt === undefined ? found : listing(plan.key, found, plan.identity, timestamp);
+  const found = await fetchRecord(plan, { timestamp, holders }, modules);
+  const record =
+    attempt === undefined ? found : withWriteListed(plan.key, found, plan.identity, timestamp);
   // A replica has the write, so there was an earlier attempt, even if the client calls this one the first. A rejection
   // of this attempt therefore does not prove that the write was not applied.
-  const further = { ...plan, attempt: 2 };
-  const acked = await replicate(further, order, { record, timestamp, purpose: "repair" }, modules);
+  const asRetry = { ...plan, attempt: 2 };
+  const acked = await replicate(asRetry, order, { record, timestamp, purpose: "repair" }, modules);
   if (attempt !== undefined)
     await fenceAttempts(plan, order, { tag: attempt.tag, stored: { record, timestamp } }, modules);
   return { version: { timestamp, writeId }, acked };
 }
 
 /** Puts an evicted write back on the record's list, so that every replica that gets it remembers the write id. */
-function listing(
+function withWriteListed(
   key: RecordKey,
   record: KvRecord,
   identity: WriteIdentity,
@@ -71,7 +80,7 @@ function listing(
 }
 
 /** Fetches the record from any replica that has the write. */
-async function recordOfAny(
+async function fetchRecord(
   plan: WritePlan,
   { timestamp, holders }: { readonly timestamp: HlcTimestamp; readonly holders: readonly NodeId[] },
   modules: RoundModules,

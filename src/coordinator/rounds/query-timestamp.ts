@@ -16,8 +16,9 @@ import { quorumFailure } from "./replica-selector.ts";
 import { SharedRounds, type KeyResult, type KeyRound, type SharedPhase } from "./shared-rounds.ts";
 
 /**
- * The timestamp query phase of a write, which queries replicas in the given order. No timestamp is assigned until a
- * query quorum (L) has reported the key's highest timestamp and whether it already has this write id.
+ * The timestamp query phase, the first round of an `lww` or `siblings` write (as in ABD). It asks enough replicas to
+ * overlap every read and write quorum for the key's highest timestamp, and whether they have seen this write id. The
+ * write then goes above that timestamp, so it is ordered after all acknowledged writes whatever the clocks say.
  *
  * @throws KvError `write-unavailable`, or `write-unknown` for a retry
  */
@@ -62,7 +63,7 @@ interface KeyQuery extends KeyRound<TimestampQueryResponse>, TimestampQuery {
 /** Runs {@link queryTimestamp} for the writes that a sequencer starts together, with one message per node. */
 export class SharedQueries {
   readonly #modules: RoundModules;
-  /** The queries of one message have an attempt either all or none. */
+  /** Either all queries of a message announce an attempt, or none does. */
   readonly #rounds: Readonly<
     Record<"announced" | "plain", SharedRounds<KeyQuery, TimestampQueryResponse>>
   >;
@@ -135,7 +136,10 @@ export function hasOverlap({ extra, preferenceList, r, w }: WritePlan): boolean 
   return r + w > preferenceList.length - extra;
 }
 
-/** "Not found" counts only from a replica that knows all writes of the key since another attempt could have run. */
+/**
+ * Turns "write id not found" into a refusal unless the replica remembers all writes of the key since another attempt
+ * could have been applied. A replica with a shorter memory may have stored this write and dropped its id.
+ */
 export function ifConclusive(
   response: ReplicaResponse<TimestampQueryResponse>,
   plan: WritePlan,

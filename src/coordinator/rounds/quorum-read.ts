@@ -41,9 +41,9 @@ export interface Read {
 }
 
 /**
- * A quorum read. Requests the record from one replica, preferably the local one, and digests from R − 1 others. If they
- * agree, that record is the result. Otherwise the differing records are fetched, and their merge is written back before
- * it is returned, so that later reads cannot return an older value.
+ * The quorum read of an `lww` or `siblings` key. Requests the record from one replica, preferably the local one, and
+ * digests from R − 1 others. If they agree, that record is the result. Otherwise the differing records are fetched, and
+ * their merge is written back before it is returned, so that later reads cannot return an older value.
  *
  * @throws KvError `read-unavailable`, `read-timeout`, `read-unconfirmed`; neither a value nor its absence is reported
  * with fewer than R responses
@@ -120,11 +120,11 @@ async function fetchRecords(
     modules.clusterWatermark(key, "siblings"),
   );
   const known = quorum.adopt(at.quorum);
-  const hedging = order.filter((node) => !from.includes(node) && !known.has(node));
+  const fallbacks = order.filter((node) => !from.includes(node) && !known.has(node));
   const round = new Round<ReadResponse>(
     {
       name: "read",
-      replicas: [...from, ...hedging],
+      replicas: [...from, ...fallbacks],
       first: from.length,
       quorum,
       deadline,

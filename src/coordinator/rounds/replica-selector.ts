@@ -29,13 +29,8 @@ export interface ReplicaOrder {
   readonly first: number;
 }
 
-interface SelectorModules {
-  readonly hedging: Pick<Hedging, "delayMs">;
-  readonly replicas: Pick<Replicas, "isPrompt" | "self">;
-}
-
 /** The local replica is suspect after this long without a response. The failure detector covers only peers. */
-const OWN_SILENCE_MS_MAX = 300;
+const LOCAL_SILENCE_MS_MAX = 300;
 
 /**
  * Decides which replicas of one quorum are contacted, and when.
@@ -77,13 +72,14 @@ export class ReplicaSelector {
   *hedges(
     now: Instant,
     takeHedge: () => boolean,
-    { hedging, replicas }: SelectorModules,
+    hedging: Pick<Hedging, "delayMs">,
+    replicas: Pick<Replicas, "isPrompt" | "self">,
   ): Generator<SentRequest, void, undefined> {
-    const suspects = this.#silent().filter(({ node, sentAt }) =>
-      node === replicas.self ? now - sentAt >= OWN_SILENCE_MS_MAX : !replicas.isPrompt(node),
+    const suspects = this.#unanswered().filter(({ node, sentAt }) =>
+      node === replicas.self ? now - sentAt >= LOCAL_SILENCE_MS_MAX : !replicas.isPrompt(node),
     ).length;
     let covered = this.requests.filter((request) => covers(request, now - hedging.delayMs)).length;
-    for (; covered < this.#silent().length; covered++) {
+    for (; covered < this.#unanswered().length; covered++) {
       const { next } = this;
       if (next === undefined) return;
       if (!(covered < suspects && replicas.isPrompt(next)) && !takeHedge()) return;
@@ -97,7 +93,7 @@ export class ReplicaSelector {
   }
 
   /** Pending requests, excluding hedged ones. */
-  #silent(): readonly SentRequest[] {
+  #unanswered(): readonly SentRequest[] {
     return this.requests.filter(
       ({ reason, tookMs, failure }) =>
         reason !== "hedged" && tookMs === undefined && failure === undefined,

@@ -18,11 +18,15 @@ import type { Mirror } from "../../core/mirror/mirror.ts";
 import type { Instant } from "../../ports/clock.ts";
 import { SharedRounds, type KeyResult, type KeyRound } from "./shared-rounds.ts";
 
-/** For the write to a sequencer's own replica: without its response, the node would have to become a new actor. */
+// The write phase of `lww` and `siblings` writes, and the plan and the errors that the writes of all modes share.
+
+/** A `siblings` sequencer must learn whether its own disk has stored a version, however long that takes. */
 const NO_DEADLINE = Number.POSITIVE_INFINITY;
 
+/** One attempt of a write, with the bucket's settings and the key's replicas filled in. */
 export interface WritePlan {
   readonly key: RecordKey;
+  /** undefined: a delete or an update. */
   readonly content: Content | undefined;
   readonly update?: Update | undefined;
   /** The TTL set by the client; undefined: use the bucket's. */
@@ -31,14 +35,17 @@ export interface WritePlan {
   /** Set if a TTL is also recorded as a lease. */
   readonly leasing?: LeaseKind | undefined;
   readonly identity: WriteIdentity;
+  /** 1 for a first attempt. Only that one can fail as `not-applied`. */
   readonly attempt: number;
-  /** As in `WriteRequest`. undefined for internal writes, and without the feature `attempts`. */
+  /**
+   * The client sent the attempt after this instant. undefined for internal writes, and without the feature `attempts`.
+   */
   readonly sentAfter?: Instant | undefined;
   /** An earlier attempt may have been applied. Unlike `attempt`, this also reaches a sequencer. */
   readonly isRetry?: boolean | undefined;
   readonly durability: Durability;
   readonly preferenceList: readonly NodeId[];
-  /** Replicas beyond N, as in `Target`. */
+  /** Replicas beyond N while the partition moves. Every quorum grows by as many. */
   readonly extra: number;
   readonly r: number;
   readonly w: number;
@@ -46,7 +53,7 @@ export interface WritePlan {
   readonly usesBucketW?: boolean;
   readonly deadline: Deadline;
   readonly mirror?: Mirror | undefined;
-  /** As in `ReplicaWrite`. */
+  /** The write comes from the other site of a mirror. */
   readonly isMirrored?: boolean;
 }
 
@@ -85,14 +92,14 @@ export function sharedWrites(modules: RoundModules): SharedWrites {
         send: ({ node, replica, deadline }, writes, onResponse) => {
           if (node !== modules.replicas.self)
             return replica.writeMany({ writes, durability }, deadline, onResponse);
-          const own = new Promise<GroupResponse<"applied">>((resolve) => {
+          const local = new Promise<GroupResponse<"applied">>((resolve) => {
             replica.writeMany({ writes, durability }, NO_DEADLINE, (response) => {
               resolve(response);
               onResponse(response);
             });
           });
           writes.forEach(({ watchLocalWrite }, at) =>
-            watchLocalWrite?.(own.then((all) => responseAt(all, at))),
+            watchLocalWrite?.(local.then((all) => responseAt(all, at))),
           );
         },
       },
@@ -146,7 +153,7 @@ function writeRound(
   modules: RoundModules,
 ): Round<"applied"> {
   const { self } = modules.replicas;
-  const own = modules.replicas.of(self);
+  const local = modules.replicas.of(self);
   const replicas =
     watchLocalWrite === undefined ? order : [self, ...order.filter((node) => node !== self)];
   let sendsLeft = modules.buggify("write-reaches-one-replica") ? 1 : order.length;
@@ -161,7 +168,7 @@ function writeRound(
         sendsLeft -= 1;
         if (sendsLeft < 0) return;
         const write = { key, record, durability, purpose };
-        if (watchLocalWrite === undefined || replica !== own) {
+        if (watchLocalWrite === undefined || replica !== local) {
           return replica.write(write, deadline.at, onResponse, span);
         }
         watchLocalWrite(
@@ -232,10 +239,6 @@ export function connectionFailure(
     acked: 0,
     detail: `${connected} of ${w} required replicas are connected (not ${absent.join(", ")}); nothing was written`,
   };
-}
-
-export function when(end: RoundEnd): string {
-  return end === "deadline" ? " before the deadline" : "";
 }
 
 /** The error of a failed write. An earlier attempt may have been applied even if this one provably was not. */

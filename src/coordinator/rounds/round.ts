@@ -21,6 +21,7 @@ export type { RoundEnd };
 /** Rounds that are followed by further requests, which must not be sent after the deadline. */
 export const HAS_NEXT_ROUND: ReadonlySet<RoundName> = new Set<RoundName>(["timestamp", "promise"]);
 
+/** Collects the responses of a round and decides when it is over. The implementations, in `core/quorum`, do no I/O. */
 export interface Quorum<T> {
   add(node: NodeId, response: ReplicaResponse<T>, now: Instant): void;
   verdict(): Verdict;
@@ -28,7 +29,7 @@ export interface Quorum<T> {
   send?(): void;
   /** Returns false to stop sending to further replicas. */
   wantsMore?(): boolean;
-  /** Called after the longest hedging delay; it may change the verdict. */
+  /** Called after the longest hedging delay. A quorum may then stop waiting for slow replicas, and change its verdict. */
   noteLongDelay?(): void;
 }
 
@@ -43,7 +44,11 @@ export interface RoundModules extends MonitorModules {
   readonly buggify: Buggify;
 }
 
-/** One round of requests to replicas, which runs until the quorum has a verdict or the deadline passes. */
+/**
+ * One phase of an operation on one key: sends a request to the replicas, and runs until the quorum has a verdict or the
+ * deadline passes. Every read, write and Paxos phase is a round. The `ReplicaSelector` decides whom to contact and
+ * when, the plan's `Quorum` judges the responses, and the `RoundMonitor` times them.
+ */
 export class Round<T> {
   readonly #plan: RoundPlan<T>;
   readonly #modules: RoundModules;
@@ -97,7 +102,8 @@ export class Round<T> {
       this.#plan.quorum.noteLongDelay?.();
       this.#decide(now);
     }
-    const hedges = this.#selector.hedges(now, () => this.#monitor.takeHedge(), this.#modules);
+    const { hedging, replicas } = this.#modules;
+    const hedges = this.#selector.hedges(now, () => this.#monitor.takeHedge(), hedging, replicas);
     while (this.#finish !== undefined) {
       const { done, value: request } = hedges.next();
       if (done === true) break;
@@ -119,11 +125,11 @@ export class Round<T> {
     this.#monitor.sending(request);
     this.#plan.quorum.send?.();
     const replica = this.#modules.replicas.of(request.node);
-    this.#plan.send(replica, (response) => this.#take(request, response), request.span);
+    this.#plan.send(replica, (response) => this.#receive(request, response), request.span);
   }
 
   /** Handles a response. The clock is read only once, because that costs more than most uses of the reading. */
-  #take(request: SentRequest, response: ReplicaResponse<T>): void {
+  #receive(request: SentRequest, response: ReplicaResponse<T>): void {
     const now = this.#modules.clock.now();
     this.#monitor.received(request, response, now);
     this.#plan.quorum.add(request.node, response, now);
@@ -140,8 +146,12 @@ export class Round<T> {
 }
 
 /**
- * How a round with this verdict ends; undefined if it goes on. After a long process pause, even a met quorum counts as
- * a timeout. Replicas rely on this when they resync lost data.
+ * How a round with this verdict ends; undefined if it goes on.
+ *
+ * After a long process pause, even a met quorum counts as a timeout, so no operation outlasts the longest request
+ * timeout. A replica that has lost its disk relies on that: it waits this long before it copies from the others. If a
+ * paused coordinator counted the lost disk's acknowledgement later, it would acknowledge a write that the copy may have
+ * missed.
  */
 export function endOf(
   name: RoundName,

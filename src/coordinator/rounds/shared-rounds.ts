@@ -22,7 +22,7 @@ import {
 } from "./round.ts";
 import { labelOf } from "./round-monitor.ts";
 
-/** A group has the earliest deadline of its keys. They are within this share of the first key's remaining time. */
+/** A key joins a group only if its deadline differs from the first key's by at most this share of the time left. */
 const DEADLINE_SPREAD_MAX = 1 / 16;
 
 /** One key's part of a shared round. */
@@ -58,6 +58,7 @@ interface Member<K> {
   readonly resolve: (result: KeyResult | undefined) => void;
   readonly reject: (error: unknown) => void;
   failed: ReplicaFailure[] | undefined;
+  /** `alone`: a replica refused this key, which must repeat the phase in a round of its own to reach another one. */
   end: RoundEnd | "alone" | undefined;
   isResolved: boolean;
 }
@@ -67,6 +68,7 @@ interface Group<K> {
   /** The deadline of the first key. */
   readonly firstUntil: Instant;
   readonly spreadMs: number;
+  /** The earliest deadline of its keys, which applies to all. */
   until: Instant;
   bytes: number;
 }
@@ -74,8 +76,9 @@ interface Group<K> {
 const NO_FAILURES: readonly ReplicaFailure[] = [];
 
 /**
- * Lets the operations that a sequencer starts together share one phase, with one message per node. Each key keeps its
- * own quorum and outcome.
+ * Groups the rounds of unrelated keys. When a sequencer (the replica that orders a key's writes) starts the same phase
+ * for several keys in one tick, as it does for a batch, they run as one `GroupRound` with one message per node. Each
+ * key keeps its own quorum and outcome. `K` is what is sent for a key, and `T` a replica's response for it.
  */
 export class SharedRounds<K extends KeyRound<T>, T> {
   readonly #phase: SharedPhase<K, T>;
@@ -214,7 +217,7 @@ class Subgroup<K extends KeyRound<T>, T> implements SubgroupQuorum<K, T> {
   readonly #members: Member<K>[] = [];
   readonly #sent = new Map<NodeId, readonly Member<K>[]>();
   /** Keys that go on to another phase wait for each other, so that they share that too. */
-  #isHolding: boolean;
+  #delaysResults: boolean;
   #pending = 0;
   #hasFailed = false;
 
@@ -222,7 +225,7 @@ class Subgroup<K extends KeyRound<T>, T> implements SubgroupQuorum<K, T> {
     this.replicas = replicas;
     this.first = first;
     this.#round = round;
-    this.#isHolding = HAS_NEXT_ROUND.has(round.name);
+    this.#delaysResults = HAS_NEXT_ROUND.has(round.name);
   }
 
   get items(): readonly K[] {
@@ -247,12 +250,13 @@ class Subgroup<K extends KeyRound<T>, T> implements SubgroupQuorum<K, T> {
     const lacksFallback = response.kind === "ok" && this.first < this.replicas.length;
     this.#sent.get(node)?.forEach((member, at) => {
       if (member.end !== undefined) return;
-      const own = responseAt(response, at);
-      member.key.quorum.add(node, own, now);
-      if (own.kind !== "ok") (member.failed ??= []).push({ node, failure: own.reason });
-      this.#decide(member, now, lacksFallback && own.kind !== "ok" ? "alone" : undefined);
+      const keyResponse = responseAt(response, at);
+      member.key.quorum.add(node, keyResponse, now);
+      if (keyResponse.kind !== "ok")
+        (member.failed ??= []).push({ node, failure: keyResponse.reason });
+      this.#decide(member, now, lacksFallback && keyResponse.kind !== "ok" ? "alone" : undefined);
     });
-    if (!this.#isHolding) this.#resolveEnded(now);
+    if (!this.#delaysResults) this.#resolveEnded(now);
   }
 
   noteLongDelay(): void {
@@ -262,7 +266,7 @@ class Subgroup<K extends KeyRound<T>, T> implements SubgroupQuorum<K, T> {
       member.key.quorum.noteLongDelay?.();
       this.#decide(member, now, undefined);
     }
-    this.#isHolding = false;
+    this.#delaysResults = false;
     this.#resolveEnded(now);
   }
 

@@ -11,7 +11,7 @@ import { Round, type RoundModules } from "./round.ts";
 export interface WriteBackPlan {
   readonly key: RecordKey;
   readonly preferenceList: readonly NodeId[];
-  /** Replicas beyond N, as in `Target`. */
+  /** Replicas beyond N while the partition moves. Every quorum grows by as many. */
   readonly extra: number;
   readonly r: number;
   readonly w: number;
@@ -23,6 +23,9 @@ export type WriteBack = Extract<ReadAction, { kind: "write-back" }>;
 /**
  * Read repair: writes the merged record to every replica that is not known to have it. Waits until enough replicas have
  * it, or something newer, that no later read can miss it.
+ *
+ * A read must not return the record sooner. With N=3, R=2, suppose that only n1 has B, from a write that failed. A read
+ * from n1 and n2 returns B, and the next one, from n2 and n3, would return the older A.
  *
  * @returns the number of replicas that have it, not counting the extra replicas of a moving partition
  * @throws KvError `read-unconfirmed`

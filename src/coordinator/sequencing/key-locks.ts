@@ -16,7 +16,9 @@ interface Lock {
   waiting: Set<() => void> | undefined;
 }
 
-/** Per-key FIFO locks. The caller must limit the number of waiters. */
+/**
+ * In-memory FIFO locks, with which a sequencer runs one write of a key at a time. The caller must limit the waiters.
+ */
 export class KeyLocks {
   readonly #clock: Clock;
   readonly #locks = new Map<string, Lock>();
@@ -36,7 +38,7 @@ export class KeyLocks {
     if (lock !== undefined) return this.#wait(id, lock, timeouts);
     const first = { begunAt: this.#clock.now(), waiting: undefined };
     this.#locks.set(id, first);
-    return () => this.#end(id, first);
+    return () => this.#release(id, first);
   }
 
   #wait(
@@ -54,19 +56,19 @@ export class KeyLocks {
       };
       const next = (): void => {
         lock.begunAt = this.#clock.now();
-        leave(() => this.#end(id, lock));
+        leave(() => this.#release(id, lock));
       };
-      const look = (): void => {
+      const checkTimeout = (): void => {
         const leftMs = Math.min(until, lock.begunAt + holdMsMax) - this.#clock.now();
         if (leftMs <= 0) leave(undefined);
-        else timer = this.#clock.after(leftMs, look);
+        else timer = this.#clock.after(leftMs, checkTimeout);
       };
       (lock.waiting ??= new Set()).add(next);
-      look();
+      checkTimeout();
     });
   }
 
-  #end(id: string, { waiting }: Lock): void {
+  #release(id: string, { waiting }: Lock): void {
     const next = waiting?.values().next().value;
     if (next === undefined) this.#locks.delete(id);
     else next();

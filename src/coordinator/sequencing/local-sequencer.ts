@@ -47,7 +47,7 @@ const CLOSE_MS_MAX = 2_000;
 /** Time for a stopping node's last responses to arrive before it closes its connections. */
 const LAST_RESPONSES_MS = 50;
 /** An operation proceeds only if its remaining time is at least this fraction of its wait for the lock. */
-const LEFT_SHARE_LEAST = 0.25;
+const LEFT_SHARE_MIN = 0.25;
 
 interface LocalSequencerModules
   extends SiblingsSequencerModules, ProposerModules, Pick<WaitQueuesModules, "leaseLeftMs"> {
@@ -63,7 +63,13 @@ interface LocalSequencerModules
 }
 
 /**
- * Sequences writes to `siblings` and `strong` keys of which this node is a replica, under a lock per key.
+ * Runs the `siblings` and `strong` operations that coordinators forward to this node. In those modes one replica of a
+ * key, its sequencer, orders the key's writes and runs their rounds. A request passes these steps:
+ *
+ * 1. `sequence` admits it, or refuses it so that the coordinator tries another replica.
+ * 2. `#serve` holds it back while a backup pauses writes or a transaction has locked the key.
+ * 3. `#start` checks it against this node's cluster configuration, and makes its plan.
+ * 4. Under the key's lock, `SiblingsSequencer` writes it, or `Combiner` makes it part of a Paxos proposal.
  */
 export class LocalSequencer implements Sequencer {
   readonly pause: WritePause;
@@ -93,7 +99,7 @@ export class LocalSequencer implements Sequencer {
     this.#proposer = proposer;
     const lock = (plan: SequencerPlan) => this.#lock(plan);
     this.#strong = new Combiner({ ...modules, proposer, lock });
-    this.pause = new WritePause(modules);
+    this.pause = new WritePause(modules.clock, modules.clusterConfig);
     this.waitQueues = new WaitQueues(modules);
     this.#locks = new KeyLocks(modules.clock);
     this.#intents = new IntentQueues({ ...modules, sequencers: modules.sequencersWith(this) });
@@ -163,9 +169,9 @@ export class LocalSequencer implements Sequencer {
     deadline.halve();
     let value: SequencerResponse;
     try {
-      const held = this.pause.hold(request, deadline);
-      if (held !== undefined) {
-        await held;
+      const paused = this.pause.hold(request, deadline);
+      if (paused !== undefined) {
+        await paused;
         value = { kind: "locked", intent: undefined };
       } else if (request.step === undefined) {
         value = await this.#run(request, deadline);
@@ -180,7 +186,7 @@ export class LocalSequencer implements Sequencer {
         value = await this.#intents.runStep(request, deadline, () => this.#run(request, deadline));
       }
     } catch (error) {
-      value = { kind: "failed", error: this.#known(error, deadline) };
+      value = { kind: "failed", error: this.#asKvError(error, deadline) };
       // Callers expect a response to an admitted request only after their call has returned.
       await Promise.resolve();
     }
@@ -200,7 +206,7 @@ export class LocalSequencer implements Sequencer {
     if (this.#inflight.total === 0) this.#onIdle();
   }
 
-  #known(error: unknown, { span }: Deadline): KvError {
+  #asKvError(error: unknown, { span }: Deadline): KvError {
     if (error instanceof KvError) return error;
     const { replicas, telemetry } = this.#modules;
     telemetry.log.error({ err: error, ...traceFields(span) }, "bug");
@@ -285,6 +291,7 @@ export class LocalSequencer implements Sequencer {
     return hasSpaceFor("client") || hasSpaceFor(reserveWriteOf(plan) ?? "client");
   }
 
+  /** Whether a retry of the write may have been applied so long ago that its write id was garbage-collected since. */
   #isTooOld({ sentAfter }: SequencerPlan): boolean {
     const { clock, windowLimits } = this.#modules;
     const ageMs = sentAfter === undefined ? 0 : clock.now() - sentAfter;
@@ -295,7 +302,7 @@ export class LocalSequencer implements Sequencer {
   #lock(plan: SequencerPlan): (() => void) | Promise<() => void> {
     const { keyId, deadline } = plan;
     const acquired = this.#locks.take(keyId, { halfAt: deadline.at, until: deadline.endsAt });
-    return acquired instanceof Promise ? inTime(acquired, plan, this.#modules) : acquired;
+    return acquired instanceof Promise ? awaitLock(acquired, plan, this.#modules) : acquired;
   }
 }
 
@@ -364,7 +371,7 @@ function wOf({ w, intent }: Pick<SequencerRequest, "w" | "intent">, replicas: Re
  * Waits for the key's lock, then again reserves half of the remaining time for another replica. An operation that has
  * spent most of its time waiting releases the lock: it would time out halfway, and so would each one behind it.
  */
-async function inTime(
+async function awaitLock(
   acquired: Promise<(() => void) | undefined>,
   plan: SequencerPlan,
   { clock }: Pick<LocalSequencerModules, "clock">,
@@ -374,7 +381,7 @@ async function inTime(
   const unlock = await plan.deadline.race(acquired, "turn");
   if (typeof unlock === "function") {
     const now = clock.now();
-    if (plan.deadline.endsAt - now >= (now - begun) * LEFT_SHARE_LEAST) {
+    if (plan.deadline.endsAt - now >= (now - begun) * LEFT_SHARE_MIN) {
       plan.deadline.halve();
       return unlock;
     }

@@ -14,7 +14,10 @@ interface SequencedGroup {
   readonly span: Span | undefined;
 }
 
-/** Implements `sequenceMany` by one call of `sequence` for each write. */
+/**
+ * Runs the writes of a batch that a coordinator has forwarded to this node in one message. Each is sequenced like a
+ * single write, and the responses go back together, in the order of the requests.
+ */
 export function sequenceEach(
   sequencer: Pick<Sequencer, "sequence">,
   { requests, deadline, span }: SequencedGroup,

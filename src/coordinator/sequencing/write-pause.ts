@@ -13,21 +13,26 @@ const TTL_SHARE_MAX = 0.25;
 /** After this long the coordinator has to ask again, so that its failure detector does not suspect this node. */
 const WAIT_MS_MAX = 200;
 
-interface WritePauseModules {
-  readonly clock: Clock;
-  readonly clusterConfig: () => ClusterConfig;
-}
-
-/** Makes writes of `strong` keys wait at their proposer. The sequencer's `operationsMax` limits their number. */
+/**
+ * Makes writes of `strong` keys wait at their proposer. It has two independent switches:
+ *
+ * - A pause (`start`, `end`) holds back new writes and transactions in all `strong` buckets for at most a second, so
+ *   that a backup can find a state in which no transaction is half applied.
+ * - Closing a bucket (`close`) holds back only the locks and commits of transactions, in that bucket.
+ *
+ * The sequencer's `operationsMax` limits the number of waiting writes.
+ */
 export class WritePause {
-  readonly #modules: WritePauseModules;
+  readonly #clock: Clock;
+  readonly #clusterConfig: () => ClusterConfig;
   readonly #closed = new Map<BucketName, { until: Instant; generation: number | undefined }>();
   readonly #waiters = new Set<() => void>();
   #since = 0;
   #until = 0;
 
-  constructor(modules: WritePauseModules) {
-    this.#modules = modules;
+  constructor(clock: Clock, clusterConfig: () => ClusterConfig) {
+    this.#clock = clock;
+    this.#clusterConfig = clusterConfig;
   }
 
   /**
@@ -35,22 +40,21 @@ export class WritePause {
    * @returns whether a new pause has begun
    */
   start(): boolean {
-    const now = this.#modules.clock.now();
+    const now = this.#clock.now();
     if (now < this.#until + (this.#until - this.#since)) return false;
     [this.#since, this.#until] = [now, now + PAUSE_MS_MAX];
     return true;
   }
 
   end(): void {
-    this.#until = Math.min(this.#until, this.#modules.clock.now());
+    this.#until = Math.min(this.#until, this.#clock.now());
     for (const wake of this.#waiters) wake();
   }
 
   /** Lets no transaction lock a key or commit in the bucket for this long. 0 opens it again. */
   close(bucket: BucketName, ms: number): void {
-    const { clock, clusterConfig } = this.#modules;
-    const generation = generationOf(clusterConfig(), bucket);
-    this.#closed.set(bucket, { until: clock.now() + ms, generation });
+    const generation = generationOf(this.#clusterConfig(), bucket);
+    this.#closed.set(bucket, { until: this.#clock.now() + ms, generation });
   }
 
   /** @returns undefined if the request may run; otherwise a short wait, after which its coordinator must ask again */
@@ -65,7 +69,7 @@ export class WritePause {
         resolve();
       };
       const waitMs = Math.min(leftMs, WAIT_MS_MAX, (endsAt - now) / 4);
-      const timer = this.#modules.clock.after(Math.ceil(waitMs), wake);
+      const timer = this.#clock.after(Math.ceil(waitMs), wake);
       this.#waiters.add(wake);
     });
   }
@@ -74,7 +78,7 @@ export class WritePause {
   #pausedUntil({ intent, key, step, ttlSeconds }: SequencerRequest): Instant {
     if (step !== undefined)
       return step.kind === "lock" && step.primary === undefined ? this.#until : 0;
-    const bucket = this.#modules.clusterConfig().buckets.get(bucketOfRecordKey(key));
+    const bucket = this.#clusterConfig().buckets.get(bucketOfRecordKey(key));
     if (intent !== "write" || bucket?.mode !== "strong") return 0;
     const ttlMs = 1_000 * (ttlSeconds ?? bucket.ttlSeconds ?? Infinity);
     return Math.min(this.#until, this.#since + ttlMs * TTL_SHARE_MAX);
@@ -82,7 +86,7 @@ export class WritePause {
 
   #closedUntil({ key, step }: SequencerRequest, now: Instant): Instant {
     for (const [name, { until, generation }] of this.#closed) {
-      if (until <= now || generation !== generationOf(this.#modules.clusterConfig(), name))
+      if (until <= now || generation !== generationOf(this.#clusterConfig(), name))
         this.#closed.delete(name);
     }
     if (step?.kind !== "lock" && step?.kind !== "commit") return 0;

@@ -16,7 +16,9 @@ type ContextOf = (
   modules: ProtocolModules,
 ) => string;
 
-/** A quorum read for a client, which returns nothing older than its session has seen. */
+/**
+ * A client's read of an `lww` or `siblings` key: a quorum read that returns nothing older than its session has seen.
+ */
 export async function readForClient(
   { request, target, r, deadline }: ReadOperation,
   modules: ProtocolModules,
@@ -31,7 +33,11 @@ export async function readForClient(
   return resultOf(found, { target, session, contextOf }, modules);
 }
 
-/** As `Protocol.readFrom`. */
+/**
+ * The result of a read in a batch, from the responses to a round that it shared with other keys.
+ *
+ * @returns undefined if too few replicas responded or they disagree, so that the key needs a read of its own
+ */
 export function readFrom(
   { target, r }: ReadOperation,
   replies: readonly ReadReply[],

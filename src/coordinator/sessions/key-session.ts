@@ -7,7 +7,10 @@ import type { RecordView } from "../../core/version/view.ts";
 import { read, type Read, type ReadModules, type ReadPlan } from "../rounds/quorum-read.ts";
 import type { Target } from "../target.ts";
 
-/** The client's session, applied to the key of one operation. */
+/**
+ * Gives one operation on a key the guarantees of the client's session, such as read-your-writes. It parses the session
+ * token of the request, makes a read ask enough replicas, and creates the token for the response.
+ */
 export class KeySession {
   readonly #session: Session;
   readonly #key: Fingerprint;

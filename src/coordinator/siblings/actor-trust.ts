@@ -1,11 +1,14 @@
 /**
- * Tracks whether the local disk has every version created by this node's current actor. Once that is uncertain, the
- * node must become a new actor before it writes: readers would take the old actor's next version to supersede the lost
- * one.
+ * Tracks whether the local disk has every `siblings` version that this node has created under its current actor id, its
+ * identity in version vectors. Once that is uncertain, the node must take a new actor id before it writes again.
+ *
+ * A causal context covers all of an actor's versions up to a timestamp. Suppose that n1 creates A at 10, and n2 and n3
+ * store it but n1's own write fails. n1 then creates B at 11, in a record without A. A client that reads only B gets a
+ * context that covers A too, and its next write discards an acknowledged value that it never saw.
  */
 export class ActorTrust {
   readonly #renew: () => Promise<void>;
-  #lost = false;
+  #mayLackVersions = false;
   /** The actor was created by this process, so no earlier run can have used it. */
   #isNew = false;
   #renewal: Promise<void> | undefined;
@@ -15,17 +18,17 @@ export class ActorTrust {
   }
 
   get isTrusted(): boolean {
-    return !this.#lost && this.#renewal === undefined;
+    return !this.#mayLackVersions && this.#renewal === undefined;
   }
 
   /** Records that a version may have been sent to other replicas without reaching the local disk. */
   lose(): void {
-    this.#lost = true;
+    this.#mayLackVersions = true;
   }
 
   /** Records that an earlier run may have created versions as this actor that no peer has reported yet. */
   doubt(): void {
-    if (!this.#isNew) this.#lost = true;
+    if (!this.#isNew) this.#mayLackVersions = true;
   }
 
   /** Resolves once the actor can be trusted, creating a new one if needed. @throws if storing the new actor fails */
@@ -38,13 +41,13 @@ export class ActorTrust {
   }
 
   async #restore(): Promise<void> {
-    while (this.#lost) {
-      this.#lost = false;
+    while (this.#mayLackVersions) {
+      this.#mayLackVersions = false;
       try {
         await this.#renew();
         this.#isNew = true;
       } catch (error) {
-        this.#lost = true;
+        this.#mayLackVersions = true;
         throw error;
       }
     }

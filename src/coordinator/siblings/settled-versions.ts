@@ -26,11 +26,17 @@ interface StoredVersion {
 }
 
 /**
- * A version is settled once a quorum has stored it, so that every later timestamp query finds its write id.
+ * Decides whether a `siblings` write needs a read repair first. A version is settled once a quorum has stored it, so
+ * that every later timestamp query finds its write id.
  *
- * Invariant: a write supersedes only settled versions (docs/design/017-write-ids.md). Suppose that C superseded a
- * version of X that only one replica has. Another attempt of X could then miss the id and supersede C. If a retry
- * marked the first version, that attempt would be discarded too, and the key would have no value left.
+ * Invariant: a write supersedes only settled versions (docs/design/017-write-ids.md). Otherwise a key can lose all of
+ * its values:
+ *
+ * 1. An attempt of X, a blind overwrite, reaches only n1. A client reads that version, and supersedes it with C on n2
+ *    and n3, which never learn X's write id.
+ * 2. A second attempt of X misses the write id on n2 and n3, and creates a version that supersedes C.
+ * 3. A third attempt finds the first version, and marks it as the one that counts (`RetriedWrites`). That version is
+ *    superseded, so the second attempt's version is discarded as its duplicate, and nothing is left.
  */
 export class SettledVersions {
   /** By key, this sequencer's last acknowledged record. It saves a repair when a queried replica merely lags. */

@@ -38,7 +38,7 @@ export interface SiblingsSequencerModules extends WriteModules {
   readonly refusalOf: (record: SiblingsRecord, ahead: Backlog) => Refusal | undefined;
   /** The highest local GC watermark of any member. */
   readonly highestWatermark: () => HlcTimestamp;
-  /** As `TombstoneGc.pruningWatermark`. */
+  /** The GC watermark up to which version vectors may be pruned; undefined while none may be. */
   readonly pruningWatermark: () => HlcTimestamp | undefined;
   /** Whether every peer has reported its history of this node's data directory. */
   readonly hasAllPeerReports: () => boolean;
@@ -47,11 +47,15 @@ export interface SiblingsSequencerModules extends WriteModules {
 }
 
 /**
- * Writes `siblings` versions: query the timestamp, create the version, replicate it.
+ * Runs a `siblings` write on the key's sequencer, the replica to which the coordinator has forwarded it. It queries the
+ * timestamp, adds the new version to the local record in place of those that the write supersedes, and replicates that
+ * record.
  *
- * Invariant: a replica that has a version of this actor has, or has discarded, every earlier version of the actor. So
- * the full record is always sent, and each version is built on the record on the local disk. If that record may be
- * missing a version of this actor, the node first becomes a new actor.
+ * Invariant: a replica that has a version of this node's actor (its identity in version vectors) has, or has discarded,
+ * every earlier version of the actor. A causal context covers all of an actor's versions up to a timestamp, so a client
+ * that read B at 11 from a replica without A at 10 would discard A unseen. So the full record is always sent, and each
+ * version is built on the record on the local disk. If that record may be missing a version of this actor, the node
+ * first becomes a new actor.
  */
 export class SiblingsSequencer {
   readonly #modules: SiblingsSequencerModules;
@@ -74,16 +78,16 @@ export class SiblingsSequencer {
 
   /** Releases the key's lock when the local write has finished, which may be after the operation has ended. */
   async sequence(plan: SequencerPlan, unlock: () => void): Promise<SequencerResponse> {
-    let own: Promise<ReplicaResponse<"applied">> | undefined;
+    let localWrite: Promise<ReplicaResponse<"applied">> | undefined;
     try {
       const { version, acked, context } = await this.#write(plan, (response) => {
-        own = response;
+        localWrite = response;
       });
       return { kind: "written", timestamp: version.timestamp, acked, context };
     } finally {
-      if (own === undefined) unlock();
+      if (localWrite === undefined) unlock();
       else {
-        void own.then((response) => {
+        void localWrite.then((response) => {
           if (response.kind !== "ok") this.#trust.lose();
           unlock();
         });
@@ -100,6 +104,7 @@ export class SiblingsSequencer {
     const order = queryOrder(modules.replicas, plan.preferenceList);
     const attempt = announcedAttempt(plan, modules.timestamps.reading(), modules);
     let query = await this.#queries.query(plan, order, attempt);
+    // A blind write has no causal context. If the bucket lets it overwrite, it supersedes all that the query found.
     const isBlind = plan.context === undefined && blindWrites === "overwrite";
     let context = plan.context ?? (isBlind ? query.seen : NOTHING_SEEN);
     const stable = bucketWatermark(plan.mirror, modules.highestWatermark());
@@ -126,9 +131,9 @@ export class SiblingsSequencer {
     // Read the clock now, just after it was checked. It may jump during the read, and expired siblings are dropped
     // permanently.
     const clock = modules.timestamps.reading();
-    // Before the record is read, which then has had every version up to this watermark.
+    // Take the watermark before reading the record, so that the record has had every version up to it.
     const pruneUpTo = prunableUpTo(plan.mirror, modules.pruningWatermark());
-    const before = await ownRecord(plan, modules);
+    const before = await readLocalRecord(plan, modules);
     if (plan.content !== undefined) {
       checkSiblings(before, { context, siblingsMax, writeId, clock: assigned.latest });
     }
@@ -144,7 +149,7 @@ export class SiblingsSequencer {
       actor: modules.timestamps.actor,
     });
     const recent = recentOf(timestamp, plan.identity);
-    // Marks cross a mirror, so they stay until both sites have them.
+    // The marks of retried writes cross a mirror, so they stay until both sites have them.
     const watermark = prunableUpTo(plan.mirror, modules.highestWatermark());
     const write = { version, context, recent, clock, watermark, pruneUpTo };
     const record = successor(plan.key, before, write);
@@ -193,7 +198,7 @@ export class SiblingsSequencer {
 }
 
 /** Reads the local record of the key. If that fails, this node cannot sequence the write. */
-async function ownRecord(
+async function readLocalRecord(
   plan: SequencerPlan,
   { replicas }: WriteModules,
 ): Promise<SiblingsRecord | undefined> {

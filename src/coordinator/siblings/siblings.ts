@@ -58,7 +58,7 @@ export function dropExpired(
 ): Promise<unknown> {
   const watermark = clusterWatermark(key);
   const left = hasNoValue(record, watermark)
-    ? withoutValues(key, record)
+    ? withoutValues(key, record, watermark)
     : withoutExpired(key, record, watermark);
   const write = { key, record: left, durability: "sync", purpose: "repair" } as const;
   const responses = preferenceList.map(

@@ -13,7 +13,8 @@ import { proposingOrder, queryOrder } from "../rounds/round.ts";
 import { KeySession } from "../sessions/key-session.ts";
 
 /**
- * Forwards the write to a sequencer. Versions that the client has not seen remain as siblings.
+ * Coordinates a write of a `siblings` key: forwards it with the client's causal context to a sequencer, the replica
+ * that creates the version. Versions that the client has not seen remain as siblings.
  *
  * @throws KvError `context-invalid`, `context-required`; else as {@link forward}
  */
@@ -37,7 +38,8 @@ export const FORWARDING: Forwarding = {
       condition: undefined,
       mustNotGrow: operation.request.mustNotGrow,
     } as const),
-  // Sequencers check the growth of their own records, so all coordinators must then choose the same one.
+  // In a bucket at its quota, a sequencer checks that the write does not enlarge its own record. Two sequencers could
+  // each pass that check and together add a sibling, so all coordinators must then choose the same one.
   orderOf: ({ mustNotGrow, preferenceList }, { replicas }) =>
     mustNotGrow === true
       ? proposingOrder(replicas, preferenceList)

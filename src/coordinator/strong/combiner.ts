@@ -1,22 +1,21 @@
 import { assert } from "../../core/assert.ts";
 import type { SequencerResponse } from "../../core/messages/sequencer.ts";
 import { RECENT_MAX } from "../../core/version/recent-writes.ts";
-import type { Clock } from "../../ports/clock.ts";
 import { notSequenced, type SequencerPlan } from "../key-sequencer.ts";
-import { IncrementBatch, type IncrementModules, type IncrementPlan } from "./increment-batch.ts";
+import { IncrementBatch, type IncrementPlan } from "./increment-batch.ts";
+import type { BatchModules } from "./operation-batch.ts";
 import type { Proposer } from "./proposer.ts";
 import { WriteBatch } from "./write-batch.ts";
 import { StepBatch } from "./step-batch.ts";
 
 /** Limit on the operations in one proposal. It is well below the increments' window, so that retries are recognised. */
 const COMBINED_MAX = 256;
-/** Limit on the other writes among them. The recent writes still list them after another proposer's full proposal. */
+/** Limit on puts, deletes and touches. A register lists 16 writes, so these 8 outlast another proposer's full proposal. */
 const COMBINED_WRITES_MAX = RECENT_MAX / 2;
 /** A write joins a leader only if their deadlines differ by at most this share of its remaining time. */
 const DEADLINE_SPREAD_MAX = 0.25;
 
-interface CombinerModules extends IncrementModules {
-  readonly clock: Clock;
+interface CombinerModules extends BatchModules {
   readonly proposer: Pick<Proposer, "propose">;
   /** Acquires the key's lock in time for this plan, or throws a KvError. */
   readonly lock: (plan: SequencerPlan) => (() => void) | Promise<() => void>;
@@ -35,9 +34,12 @@ interface Group {
 }
 
 /**
- * Combines the operations that wait for a key's lock into one proposal, as group commit does for a log. Nothing waits
- * for a group to fill: a lone operation is proposed at once. Only a group's leader responds to those that joined it, so
- * an operation is never both proposed and reported as not applied.
+ * Combines the operations that wait for a `strong` key's lock at its proposer into one Paxos proposal, as group commit
+ * does for a log. The first to arrive leads a group and waits for the lock, and later ones join it until it has the
+ * lock. Nothing waits for a group to fill: a lone operation is proposed at once.
+ *
+ * Only the leader responds to those that joined it, even if their deadline passes. An operation that timed out by
+ * itself could be reported as not applied, and be proposed all the same.
  */
 export class Combiner {
   readonly #modules: CombinerModules;

@@ -1,16 +1,11 @@
 import { KvError } from "../../core/errors.ts";
-import type { WriteId } from "../../core/ids.ts";
 import type { SequencerIntent } from "../../core/messages/sequencer.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { writeIdentity } from "../../core/version/write-identity.ts";
-import { forward, type ForwardModules } from "../rounds/forward.ts";
-import type { WriteModules } from "../rounds/assign-timestamp.ts";
+import { forward } from "../rounds/forward.ts";
 import { proposingOrder } from "../rounds/round.ts";
 import type { RegisterPlan } from "./query-register.ts";
-
-export interface RegisterReadModules extends WriteModules, ForwardModules {
-  readonly generateWriteId: () => WriteId;
-}
+import type { ProtocolModules } from "../protocol.ts";
 
 interface ConfirmPlan extends RegisterPlan {
   /** false: more replicas than the bucket's W have to agree. */
@@ -24,23 +19,24 @@ export interface RegisterRead {
 }
 
 /**
- * Reads the register through the key's proposer. If a majority agrees by the time the read gets the key's lock, that is
- * the result. Otherwise the proposer makes a no-op proposal, after which a majority agrees.
+ * The slow path of a `strong` read, for when the replicas disagree or the value may have expired: reads the register
+ * through the key's proposer. If a majority agrees by the time the read gets the key's lock, that is the result.
+ * Otherwise the proposer makes a no-op proposal, after which a majority agrees.
  *
  * @param intent `repair` forces a proposal
  * @throws KvError `read-unconfirmed`
  */
 export async function confirmRegister(
   { key, preferenceList, extra, w, deadline, usesBucketW = true }: ConfirmPlan,
-  modules: RegisterReadModules,
+  modules: ProtocolModules,
   intent: Exclude<SequencerIntent, "write"> = "read",
 ): Promise<RegisterRead> {
-  const about = { content: undefined, ttlSeconds: undefined };
-  const identity = writeIdentity({ writeId: modules.generateWriteId(), ...about });
+  const noContent = { content: undefined, ttlSeconds: undefined };
+  const identity = writeIdentity({ writeId: modules.generateWriteId(), ...noContent });
   const replicas = proposingOrder(modules.replicas, preferenceList);
   const request = {
     key,
-    ...about,
+    ...noContent,
     identity,
     attempt: 1,
     durability: "sync",

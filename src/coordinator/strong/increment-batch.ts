@@ -8,17 +8,13 @@ import { encodeRecord } from "../../core/version/lww/lww-record.ts";
 import { findRecent, type RecentWrites } from "../../core/version/recent-writes.ts";
 import { isMet } from "../../core/version/strong/condition.ts";
 import { contentOfCounter, counterOf, lookUp, sumOf } from "../../core/version/strong/counter.ts";
-import { IncrementWindow, type WindowLimits } from "../../core/version/strong/increment-window.ts";
+import { IncrementWindow } from "../../core/version/strong/increment-window.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { Increment } from "../../core/version/update.ts";
 import type { Version } from "../../core/version/version.ts";
 import type { WriteIdentity } from "../../core/version/write-identity.ts";
 import type { SequencerPlan } from "../key-sequencer.ts";
-import {
-  versionOf,
-  type AssignedTimestamp,
-  type WriteModules,
-} from "../rounds/assign-timestamp.ts";
+import { versionOf, type AssignedTimestamp } from "../rounds/assign-timestamp.ts";
 import { incrementError, type Rejection } from "./increment-errors.ts";
 import {
   failureOf,
@@ -26,15 +22,12 @@ import {
   type Applied,
   type BatchMember,
   type OperationBatch,
+  type BatchModules,
 } from "./operation-batch.ts";
 import { lockedOutcome, type Prepared } from "./prepared.ts";
 
 export interface IncrementPlan extends SequencerPlan {
   readonly update: Increment;
-}
-
-export interface IncrementModules extends Pick<WriteModules, "telemetry" | "timestamps"> {
-  readonly windowLimits: () => WindowLimits;
 }
 
 type Register = Pick<Prepared, "registerValue" | "history" | "intent" | "window">;
@@ -65,14 +58,20 @@ interface Counter {
   value: number | undefined;
 }
 
-/** The increments of one proposal. One with a condition must be the only member, because its response reports the register. */
+/**
+ * The increments of a counter that share one Paxos proposal. In each round, `apply` takes them in order of arrival. It
+ * skips those whose write id is in the counter's window of recent increments or in the write history, checks the bounds
+ * of the others, and adds them up. Only the last version is stored.
+ *
+ * An increment with a condition must be the only member, because its response reports the register.
+ */
 export class IncrementBatch implements OperationBatch {
   readonly purpose = "client";
   readonly increments: readonly IncrementPlan[] | undefined;
   readonly #members: readonly Member[];
-  readonly #modules: IncrementModules;
+  readonly #modules: BatchModules;
 
-  constructor(plans: readonly IncrementPlan[], modules: IncrementModules) {
+  constructor(plans: readonly IncrementPlan[], modules: BatchModules) {
     this.#modules = modules;
     this.increments = modules.windowLimits().hasHistory === true ? plans : undefined;
     this.#members = plans.map((plan) => ({
@@ -96,7 +95,7 @@ export class IncrementBatch implements OperationBatch {
     return this.#members.every((member) => {
       const outcome = evaluate(member, counter);
       if (outcome.kind === "new") return false;
-      record(member, outcome, live);
+      setOutcome(member, outcome, live);
       return true;
     });
   }
@@ -113,7 +112,7 @@ export class IncrementBatch implements OperationBatch {
     for (const member of this.#members) {
       const outcome = evaluate(member, counter);
       if (outcome.kind !== "new") {
-        record(member, outcome, version);
+        setOutcome(member, outcome, version);
         continue;
       }
       const { plan, identity, increment } = member;
@@ -126,7 +125,7 @@ export class IncrementBatch implements OperationBatch {
           : { ...version, timestamp, actor, writeId: identity.writeId, content };
       counter.value = value;
       counter.window.add(identity, { timestamp, value, isRetry: increment.attempt === "retry" });
-      record(member, { kind: "counted", timestamp, value }, version);
+      setOutcome(member, { kind: "counted", timestamp, value }, version);
       timestamp = (timestamp + 1) as HlcTimestamp;
     }
     const key = this.#members[0]?.plan.key;
@@ -186,6 +185,7 @@ export class IncrementBatch implements OperationBatch {
 
 const UNMET: Outcome = { kind: "unmet" };
 
+/** What happens to the member if it is next. `new`: it is to be applied, and gives this value. */
 function evaluate(
   member: Member,
   { window, history, recent, live, locked, value }: Counter,
@@ -202,7 +202,7 @@ function evaluate(
 }
 
 /** @param current the key's version after the member's turn */
-function record(member: Member, outcome: Outcome, current: Version | undefined): void {
+function setOutcome(member: Member, outcome: Outcome, current: Version | undefined): void {
   member.outcome = outcome;
   // The key may have been touched or created again since a known increment.
   const isOutdated = outcome.kind === "known" && outcome.timestamp !== current?.timestamp;

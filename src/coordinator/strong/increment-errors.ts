@@ -15,7 +15,11 @@ const NEW_ID_ADVICE =
 const NO_PROOF_CAUSES =
   "their write histories do not cover the last 10 minutes, as happens above about 1,700 writes a second per node to busy keys, after a resync, a rebalance or a mirror's promotion, and around the upgrade to 0.8.0";
 
-/** @param expiresAt when the counter expires */
+/**
+ * The error that the client gets for a rejected increment.
+ *
+ * @param expiresAt when the counter expires
+ */
 export function incrementError(
   rejection: Rejection,
   { identity, update }: { readonly identity: WriteIdentity; readonly update: Increment },

@@ -4,16 +4,24 @@ import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { Prepared } from "./prepared.ts";
 import type { Applied, OperationBatch } from "./operation-batch.ts";
 
-/** A proposal that keeps the higher timestamp. An expiry's tombstone is as old as its value, so it passes the fence. */
+/**
+ * The Paxos proposal that stores a `strong` key received from the other site of a mirror, if its version is newer than
+ * the local one.
+ *
+ * Up to the bucket's inbound `fence`, this site may have garbage-collected tombstones. A value that old could be a
+ * delayed copy of one that was deleted since, so it is stored only over an older value. A tombstone resurrects nothing
+ * and always passes. It has to: the tombstone of an expiry is as old as its value.
+ */
 export function mirroredRegister(
   { registerValue, window: received }: StrongRecord,
   fence: () => HlcTimestamp,
   limits: () => WindowLimits,
 ): OperationBatch {
-  // After a promotion, proposers would take the peer's marks as a sign that this cluster has been finalised.
+  // The other site's window may be flagged as backed by write histories. If this cluster keeps none yet, its proposers
+  // would rely on that flag after a promotion.
   const window = received && (limits().hasHistory === true ? received : withoutHistory(received));
   const apply = (prepared: Prepared): Applied | undefined => {
-    const fenced = fence();
+    const fencedUpTo = fence();
     if (
       registerValue === undefined ||
       registerValue.timestamp <= (prepared.registerValue?.timestamp ?? NO_TIMESTAMP)
@@ -22,7 +30,7 @@ export function mirroredRegister(
     // An older value here proves that no newer version was collected, so a value below the fence is a late write.
     // An older tombstone proves nothing: a delayed page may have just stored it again.
     return registerValue.isDeleted ||
-      registerValue.timestamp > fenced ||
+      registerValue.timestamp > fencedUpTo ||
       prepared.registerValue?.isDeleted === false
       ? { registerValue, ...(window && { window }) }
       : undefined;

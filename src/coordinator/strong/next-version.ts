@@ -7,6 +7,9 @@ import type { Content, Version } from "../../core/version/version.ts";
 import type { ForwardPlan } from "../rounds/forward.ts";
 import type { WritePlan } from "../rounds/replicate.ts";
 
+// Decides the content and the kind of lease of a `strong` key's next version, where they depend on the current one.
+// `core/version/strong/lease.ts` explains the kinds: `plain` is an ordinary TTL, and the other two may be locks.
+
 /** The kind of lease that a write asks for, should it have a TTL. */
 export function leaseKindFor(
   condition: Condition | undefined,

@@ -5,13 +5,19 @@ import type { SequencerResponse } from "../../core/messages/sequencer.ts";
 import type { LwwRecord } from "../../core/version/lww/lww-record.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { Version } from "../../core/version/version.ts";
-import type { AssignedTimestamp } from "../rounds/assign-timestamp.ts";
+import type { AssignedTimestamp, WriteModules } from "../rounds/assign-timestamp.ts";
 import type { ForwardPlan } from "../rounds/forward.ts";
 import { writeFailure } from "../rounds/replicate.ts";
 import type { Prepared } from "./prepared.ts";
 import type { Intent } from "../../core/version/strong/intent.ts";
+import type { WindowLimits } from "../../core/version/strong/increment-window.ts";
 
-/** The register's next value. */
+export interface BatchModules extends Pick<WriteModules, "clock" | "telemetry" | "timestamps"> {
+  /** The limits of a counter's write-id window. Its `agedUpTo` also limits the age of recent writes and ballots. */
+  readonly windowLimits: () => WindowLimits;
+}
+
+/** The register's next state. */
 export interface Applied {
   readonly registerValue: LwwRecord | undefined;
   /** Absent if the intent stays as it is. */
@@ -21,18 +27,21 @@ export interface Applied {
 }
 
 /**
- * The operations on one key that share a proposal: its members. They are applied in order of arrival, and each has its
- * own timestamp, result and failure. Every round evaluates all of them again, on the register that it found. `live`
- * is that register's version, unless it is a tombstone or has expired.
+ * The operations on one `strong` key that share a Paxos proposal: its members. A batch is the change function of
+ * CASPaxos: `Proposal` runs the rounds, and the batch computes the register's next value and the responses.
+ *
+ * Members are applied in order of arrival, and each has its own timestamp, result and failure. Every round evaluates
+ * all of them again, on the register that it found. `live` is that register's version, unless it is a tombstone or has
+ * expired.
  */
 export interface OperationBatch {
   /** Operations that do not write count as repairs, which a nearly full disk still accepts. */
   readonly purpose: WritePurpose;
-  /** That of the prepare phase, if it differs. A replica cannot tell from a promise that a delete will follow. */
+  /** The purpose of the prepare phase, if it differs. A replica cannot tell from a promise that a delete will follow. */
   readonly preparePurpose?: WritePurpose;
   /** The members that are added to the key's recent writes if they are applied. */
   readonly writes?: readonly ForwardPlan[];
-  /** It may add a recent write that is not among `writes`. */
+  /** Whether the batch may add a recent write that is not among `writes`, as the commit of a transaction does. */
   readonly listsWrite?: boolean;
   /** The members that are added to its write-id window, once the cluster keeps increments in the write history. */
   readonly increments?: readonly ForwardPlan[] | undefined;

@@ -12,13 +12,15 @@ import {
 import { kindOfLease } from "../../core/version/strong/lease.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { SequencerPlan } from "../key-sequencer.ts";
-import type { Decided, ProposalModules } from "./proposal.ts";
+import type { Decided } from "./proposal.ts";
+import type { BatchModules } from "./operation-batch.ts";
 
 /** Memory limit. Above it the oldest are evicted, which costs the next operation on their keys one more round. */
 const BYTES_MAX = 16 * 1024 * 1024;
 /**
- * The age limit of a ballot whose proposal may store an old timestamp: an expiry's tombstone, a mirrored version, or the
- * write of an overdue transaction. Only the ballot then keeps the register from being garbage-collected before subscribers have seen the change.
+ * The age limit of a ballot whose proposal may store a version with an old timestamp: an expiry's tombstone, a mirrored
+ * version, or the write of an overdue transaction. A register is garbage-collected once its version and its ballot are
+ * both old, so with an old ballot the change could be collected before subscribers have seen it.
  */
 const AGE_MS_MAX = 60_000;
 
@@ -29,16 +31,21 @@ export interface PrePromised extends Omit<Decided, "votes"> {
 }
 
 type KeyPlan = Pick<SequencerPlan, "configVersion" | "keyId" | "mirror">;
-type Modules = Pick<ProposalModules, "clock" | "timestamps" | "windowLimits">;
 
 /**
- * The ballots with which a proposer can skip the prepare phase.
+ * The ballots with which a proposer can skip the Paxos prepare phase. An acceptor that accepts ballot b also promises b
+ * + 1 to the same proposer. So after a decided proposal, this node has what a prepare phase would give it: a majority's
+ * promise, and the value that they have accepted. If another node has prepared a higher ballot since, b + 1 is
+ * preempted, and the proposer prepares as usual.
  *
- * Invariant: a ballot is handed out again only if no proposal was sent with it. Two different proposals under one
- * ballot could each be accepted by a part of the replicas, and a read would take them for one decided value.
+ * Invariant: at most one proposal is ever sent with a ballot. Suppose that this node sends A with ballot 8, only n1
+ * accepts it, and the write times out. If the next write, B, were also sent with 8 and reached only n2, a read from n1
+ * and n2 would find one ballot on a majority and take it for decided. It would return A or B, depending on which of
+ * them sent the record. So {@link take} removes the ballot, {@link putBack} is only for one that was not used, and
+ * nothing here survives a restart.
  */
 export class PrePromisedBallots {
-  readonly #modules: Modules;
+  readonly #modules: BatchModules;
   readonly #cache = new PackedCache(BYTES_MAX, PACKING);
   /**
    * The version of the cluster configuration in which the ballots were promised. In another version, different
@@ -46,7 +53,7 @@ export class PrePromisedBallots {
    */
   #configVersion = 0;
 
-  constructor(modules: Modules) {
+  constructor(modules: BatchModules) {
     this.#modules = modules;
   }
 
@@ -57,18 +64,20 @@ export class PrePromisedBallots {
     const last = this.#cache.take(keyId);
     if (last === undefined) return undefined;
     const { clock, timestamps, windowLimits } = this.#modules;
-    // `leaseEndsAt` is late by the delay of the promises that it came from, which must not prolong a one-time token.
-    const leased = versionWithTtl(last.record);
-    const isDue = leased?.expiresAt !== undefined && leased.expiresAt <= clock.wallMs();
-    if (isDue && kindOfLease(leased.lease) === "inferred") return undefined;
+    // `leaseEndsAt` is late by the delay of the promises that it came from. An inferred lease may be a one-time token,
+    // which must not be prolonged, so a prepare phase asks the replicas' timers again.
+    const expiring = versionWithTtl(last.record);
+    const isPastExpiry = expiring?.expiresAt !== undefined && expiring.expiresAt <= clock.wallMs();
+    if (isPastExpiry && kindOfLease(expiring.lease) === "inferred") return undefined;
     const promisedAt = timestampOfBallot(last.record.promised);
     // Acceptors reject a ballot at or below their write fence.
     if (promisedAt <= windowLimits().agedUpTo) return undefined;
     const isOld = (timestamp: HlcTimestamp): boolean =>
       msOfTimestamp(timestamps.reading()) - msOfTimestamp(timestamp) > AGE_MS_MAX;
     const { intent } = last.record;
-    const mayStoreOld = (leased ?? mirror) !== undefined || (intent && isOld(intent.timestamp));
-    return mayStoreOld === true && isOld(promisedAt) ? undefined : last;
+    const mayStoreOldVersion =
+      (expiring ?? mirror) !== undefined || (intent && isOld(intent.timestamp));
+    return mayStoreOldVersion === true && isOld(promisedAt) ? undefined : last;
   }
 
   /** Returns a ballot that was taken but not used. */
@@ -76,9 +85,11 @@ export class PrePromisedBallots {
     if (configVersion === this.#configVersion) this.#cache.set(keyId, last);
   }
 
+  /** Remembers the ballot that was promised with a decided proposal. */
   keep(plan: KeyPlan, { record, votes, leaseEndsAt, proposerSince }: Decided): void {
     this.putBack(plan, { record, leaseEndsAt, proposerSince, preemptedBy: votes.preemptedBy });
-    // The last replica votes after the decision. If it has promised a higher ballot, it would never catch up.
+    // A replica's rejection may arrive after the majority has decided. It has promised a higher ballot, and would
+    // reject every pre-promised one from now on, so the next proposal must prepare above that ballot.
     votes.onPreempted = (preemptedBy) => {
       const kept = this.#cache.get(plan.keyId);
       if (kept?.record.accepted === record.accepted)

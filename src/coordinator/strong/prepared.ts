@@ -1,3 +1,4 @@
+import { assert } from "../../core/assert.ts";
 import { timestampAfter, type HlcTimestamp } from "../../core/hlc.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { isExpiredEverywhere } from "../../core/version/gc-eligibility.ts";
@@ -9,19 +10,27 @@ import { findRecent, newestListed, type KnownWrite } from "../../core/version/re
 import { locksKey, type Intent } from "../../core/version/strong/intent.ts";
 import type { ForwardPlan } from "../rounds/forward.ts";
 
-/** The result of the prepare phase: a majority has promised this ballot and has accepted nothing newer than `registerValue`. */
+/**
+ * The result of the Paxos prepare phase for a `strong` key, on which the accept phase builds the next value. A majority
+ * has promised this ballot, and has accepted nothing newer than `registerValue`.
+ */
 export interface Prepared {
   readonly ballot: Ballot;
   /** undefined: the key was never written, or its register was garbage-collected. */
   readonly registerValue: LwwRecord | undefined;
+  /** A counter's encoded window of recent increments. */
   readonly window: Uint8Array | undefined;
   readonly intent: Intent | undefined;
   /** By when the lease in `registerValue` ends, by this node's `awakeNow`; undefined if it has none, or that is unknown. */
   readonly leaseEndsAt: number | undefined;
   /** A majority has accepted `registerValue` under one ballot. */
   readonly isDecided: boolean;
+  /** Looks up the write ids that `registerValue` no longer lists. */
   readonly history: RegisterHistory;
-  /** This node has evicted all write ids that were applied to the register after this instant. */
+  /**
+   * Every write id that has left the register since this instant was evicted by a proposal of this node, and so is in
+   * the local write history.
+   */
   readonly proposerSince: Instant;
 }
 
@@ -34,7 +43,7 @@ export function nextTimestamp(
   { ballot, registerValue }: Prepared,
   own: HlcTimestamp,
 ): HlcTimestamp {
-  // A rejected transaction is listed without a version.
+  // The recent writes can be newer than the version: a rejected transaction adds an entry, but no version.
   const stored =
     registerValue === undefined
       ? 0
@@ -63,6 +72,7 @@ export function lockedOutcome({
 
 /** The tombstone that replaces an expired value. */
 export function expiryOf(key: RecordKey, { version, recent }: LwwRecord): LwwRecord {
+  assert(version.expiresAt !== undefined, "only a version with a TTL expires");
   const { actor, writeId } = version;
   const timestamp = (version.timestamp + 1) as HlcTimestamp;
   return encodeRecord(
@@ -73,8 +83,9 @@ export function expiryOf(key: RecordKey, { version, recent }: LwwRecord): LwwRec
 }
 
 /**
- * Ends a value that had expired by the GC watermark. A majority may have collected it, and a read may have found the
- * key absent, so it must not be live again for a clock that was set back.
+ * Replaces a value that had expired by the GC watermark with its tombstone, whatever this node's clock says. Other
+ * replicas may have collected the value, and a read may have found the key absent. A proposer whose clock was set back
+ * would otherwise revive it from a replica that still has it.
  */
 export function withoutCollectable(
   key: RecordKey,

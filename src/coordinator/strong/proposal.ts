@@ -24,8 +24,7 @@ import {
 import { writeFailure } from "../rounds/replicate.ts";
 import { quorumFailure } from "../rounds/replica-selector.ts";
 import { expiryOf, nextTimestamp, withoutCollectable, type Prepared } from "./prepared.ts";
-import type { IncrementModules } from "./increment-batch.ts";
-import type { OperationBatch } from "./operation-batch.ts";
+import type { BatchModules, OperationBatch } from "./operation-batch.ts";
 import type { VoteRounds } from "./vote-rounds.ts";
 import { bucketWatermark, isWritable } from "../../core/mirror/mirror.ts";
 import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";
@@ -39,7 +38,7 @@ import type { VoteRequest } from "../../core/messages/vote.ts";
 const LATE_PROMISE_POLLS = 10;
 const LATE_PROMISE_POLL_MS = 5;
 
-export interface ProposalModules extends WriteModules, IncrementModules {
+export interface ProposalModules extends WriteModules, Pick<BatchModules, "windowLimits"> {
   /** No replica has garbage-collected anything above this timestamp. */
   readonly highestWatermark: () => HlcTimestamp;
   readonly evictedWrites: EvictedWrites;
@@ -57,11 +56,19 @@ export interface Decided {
 }
 
 /**
- * One CASPaxos operation on a key's register, possibly over several rounds. Its errors say why it failed, but only
- * {@link OperationBatch.failures} gives their outcomes.
+ * One CASPaxos operation on a `strong` key's register, for a batch of client operations. `Proposer` calls
+ * {@link prepare} and {@link decide} in turn, and repeats them while other proposers preempt it. Its errors say why it
+ * failed, but only {@link OperationBatch.failures} gives their outcomes.
+ *
+ * A proposal also ends leases, because expiry is a write. Invariant: once a read or a write has found a value expired,
+ * no later one finds it live. Clocks differ, so if each node judged by its own, n1 could report a lock as free while n2
+ * still lets its holder renew it. Instead, the proposal that finds the value expired replaces it with a tombstone, and
+ * responds only when a majority has accepted that. Nor may it do so early, or two clients would hold the lock. So the
+ * time left comes from the acceptors' monotonic timers, and is counted from when their promises arrived
+ * (`leaseEndsAt`): a delay can only make the lease end later.
  */
 export class Proposal {
-  /** That of one member of the batch. */
+  /** The plan of one member of the batch, for the key, the replicas and the deadline. */
   readonly #plan: ForwardPlan;
   readonly #modules: ProposalModules;
   readonly #batch: OperationBatch;
@@ -104,9 +111,12 @@ export class Proposal {
     const ballot = ballotOf({ timestamp, actor: timestamps.actor });
     const { key, mirror } = this.#plan;
     const { preparePurpose: purpose = this.#batch.purpose, writes = [], increments } = this.#batch;
-    const asked = increments ?? (writes.every(isDated) ? writes : writes.filter(isDated));
+    // The acceptors look up these write ids in their write histories.
+    const lookedUp =
+      increments ?? (writes.every(hasSendTime) ? writes : writes.filter(hasSendTime));
     const areIncrements = increments !== undefined;
-    const idHashes = asked.length === 0 ? undefined : asked.map(({ identity }) => identity.idHash);
+    const idHashes =
+      lookedUp.length === 0 ? undefined : lookedUp.map(({ identity }) => identity.idHash);
     const quorum = await this.#vote({
       kind: "promise",
       key,
@@ -121,7 +131,7 @@ export class Proposal {
     const window = found?.window;
     const hasEvicted = isFull(recent) || evictedUpToOf(window) > NO_TIMESTAMP;
     const now = clock.now();
-    const isOwn = last !== undefined && found?.accepted === last.record.accepted;
+    const isOwnProposal = last !== undefined && found?.accepted === last.record.accepted;
     const prepared = {
       ballot,
       registerValue: locksKey(found?.intent)
@@ -134,18 +144,23 @@ export class Proposal {
       window,
       intent: found?.intent,
       leaseEndsAt: leaseLeftMs === undefined ? undefined : awakeNow(clock) + leaseLeftMs,
-      isDecided: isOwn || quorum.isUnanimous,
+      isDecided: isOwnProposal || quorum.isUnanimous,
       history: areIncrements
-        ? reportedIncrements(asked, quorum.histories, { window, clock })
-        : reportedHistory(asked, quorum.histories, { recent, clock }),
-      proposerSince: isOwn ? last.proposerSince : hasEvicted ? now : Number.NEGATIVE_INFINITY,
+        ? reportedIncrements(lookedUp, quorum.histories, { window, clock })
+        : reportedHistory(lookedUp, quorum.histories, { recent, clock }),
+      proposerSince: isOwnProposal
+        ? last.proposerSince
+        : hasEvicted
+          ? now
+          : Number.NEGATIVE_INFINITY,
     };
     if (!hasEvicted) return prepared;
-    // A replica that has just resynced cannot vouch for a write, but one that has yet to respond may.
-    const isOpen = (): boolean =>
+    // The history of a replica that has just resynced is too short to rule out an earlier attempt. That of a replica
+    // which has yet to respond may be long enough.
+    const needsMoreHistories = (): boolean =>
       quorum.histories.length < this.#plan.preferenceList.length &&
-      asked.some((write) => prepared.history(write).kind === "forgotten");
-    for (let left = LATE_PROMISE_POLLS; left > 0 && isOpen(); left--)
+      lookedUp.some((write) => prepared.history(write).kind === "forgotten");
+    for (let left = LATE_PROMISE_POLLS; left > 0 && needsMoreHistories(); left--)
       await sleep(clock, LATE_PROMISE_POLL_MS);
     return prepared;
   }
@@ -162,11 +177,12 @@ export class Proposal {
     const { key, deadline } = this.#plan;
     const recent = prepared.registerValue?.recent ?? EMPTY_BYTES;
     const { writes = [], increments, listsWrite } = this.#batch;
-    const listed = listsWrite === true ? 1 : writes.length;
-    // Only decided writes may be evicted: see `RegisterHistory`.
+    const addedWrites = listsWrite === true ? 1 : writes.length;
+    // A write id may leave the register only once a majority has stored it, or no majority of write histories would
+    // know it (`RegisterHistory`). So if the value found may be undecided, it is first proposed unchanged.
     const mayEvict =
       increments === undefined
-        ? listed > 0 && !hasRoomFor(recent, listed)
+        ? addedWrites > 0 && !hasRoomFor(recent, addedWrites)
         : prepared.window !== undefined;
     if (!prepared.isDecided && mayEvict) {
       const confirmation = this.#acceptOf(prepared.ballot, prepared);
@@ -175,8 +191,8 @@ export class Proposal {
     }
     const { expired, live } = this.#currentIn(prepared);
     // A value is about to expire permanently, so assign a new timestamp: that checks the clock, which may have jumped.
-    const early = expired === undefined ? this.#assigned : undefined;
-    const assigning = early ?? assignTimestamp(this.#plan, this.#modules.timestamps);
+    const reused = expired === undefined ? this.#assigned : undefined;
+    const assigning = reused ?? assignTimestamp(this.#plan, this.#modules.timestamps);
     const { timestamp, latest } = assigning instanceof Promise ? await assigning : assigning;
     // Once a client has seen the version as expired, no node may return it, whatever its clock says.
     const found =
@@ -226,13 +242,16 @@ export class Proposal {
     return expired === undefined && this.#batch.changesNothing(prepared, live);
   }
 
-  /** Both are undefined for a tombstone, and for a key that was never written. */
+  /**
+   * Whether the register's value is live or has expired. Both are undefined for a tombstone, and for a key that was
+   * never written.
+   */
   #currentIn({ registerValue, intent, leaseEndsAt }: Prepared): {
     readonly expired: LwwRecord | undefined;
     readonly live: Version | undefined;
   } {
-    // Only a mirror's source decides that a value has expired, because it may be renewing it. An expiry is a write,
-    // so it also waits for a transaction that has checked the value.
+    // A read-only mirror expires nothing, because its source may be renewing the value. Nor does a value expire while a
+    // transaction has locked the key: the transaction has checked that value, and may still commit.
     if (registerValue?.expires === true && isWritable(this.#plan.mirror) && !locksKey(intent)) {
       const { clock } = this.#modules;
       const leftMs = leaseEndsAt === undefined ? undefined : leaseEndsAt - awakeNow(clock);
@@ -284,7 +303,7 @@ export class Proposal {
   }
 }
 
-function isDated({ sentAfter }: ForwardPlan): boolean {
+function hasSendTime({ sentAfter }: ForwardPlan): boolean {
   return sentAfter !== undefined;
 }
 

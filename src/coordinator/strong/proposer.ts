@@ -49,7 +49,7 @@ export class Proposer {
   /**
    * Runs the batch, and returns a response for each member. The caller must hold the key's lock.
    *
-   * @param plan that of the member whose deadline applies
+   * @param plan the plan of the member whose deadline applies
    */
   async propose(plan: ProposerPlan, batch: OperationBatch): Promise<readonly SequencerResponse[]> {
     const modules = this.#modules;
@@ -84,7 +84,11 @@ export class Proposer {
     }
   }
 
-  /** @returns undefined if only the acceptors can tell whether the batch's writes were applied before */
+  /**
+   * What a prepare phase would find, taken from this node's last proposal for the key.
+   *
+   * @returns undefined if only the acceptors can tell whether the batch's writes were applied before
+   */
   #preparedOf(
     last: PrePromised,
     { writes = [], increments }: OperationBatch,

@@ -9,7 +9,7 @@ import { queryOrder, Round, type RoundEnd, type RoundModules } from "../rounds/r
 export interface RegisterPlan {
   readonly key: RecordKey;
   readonly preferenceList: readonly NodeId[];
-  /** Replicas beyond N, as in `Target`. */
+  /** Replicas beyond N while the partition moves. Every quorum grows by as many. */
   readonly extra: number;
   /** Replicas that must agree, at least a majority. */
   readonly w: number;

@@ -9,7 +9,7 @@ import type { Timestamps } from "../../ports/timestamps.ts";
 import type { ProtocolModules, ReadOperation, ReadReply } from "../protocol.ts";
 import { KeySession } from "../sessions/key-session.ts";
 import type { Target } from "../target.ts";
-import { confirmRegister, type RegisterRead, type RegisterReadModules } from "./confirm.ts";
+import { confirmRegister, type RegisterRead } from "./confirm.ts";
 import { queryRegister, type RegisterPlan } from "./query-register.ts";
 import { hidesExpiredLease, isWritable } from "../../core/mirror/mirror.ts";
 import { mayHideWrite } from "../../core/version/strong/intent.ts";
@@ -21,6 +21,10 @@ import { isUndecided } from "../intents/resolve.ts";
  */
 const QUERIES_MAX = 2;
 
+/**
+ * Coordinates a read of a `strong` key. If a transaction has staged a write of the key, it may have committed already,
+ * so the read asks the transaction's primary key. If the transaction has ended, the key is read once more.
+ */
 export async function read(
   { request, target, deadline }: ReadOperation,
   modules: ProtocolModules,
@@ -32,18 +36,25 @@ export async function read(
   const intent = asRegister(found.record)?.intent;
   const limits = { until: deadline.endsAt, span: deadline.span };
   // If the second read finds an intent, that is a later one. The version under it was current just before it was placed.
-  if (mayHideWrite(intent) && !(await isUndecided(key, intent, limits, modules).catch(unconfirmed)))
+  if (
+    mayHideWrite(intent) &&
+    !(await isUndecided(key, intent, limits, modules).catch(throwUnconfirmed))
+  )
     found = await readRegister(plan, target, modules);
   return resultOf(found, target, session, modules.timestamps);
 }
 
-function unconfirmed(error: unknown): never {
+function throwUnconfirmed(error: unknown): never {
   if (!(error instanceof KvError) || error.code === "internal") throw error;
   const detail = `a transaction is writing the key, and its outcome could not be read: ${error.message}`;
   throw new KvError("read-unconfirmed", detail, {}, { cause: error });
 }
 
-/** As `Protocol.readFrom`. */
+/**
+ * The result of a read in a batch, from the responses to a round that it shared with other keys.
+ *
+ * @returns undefined if these responses do not decide it, so that the key needs a read of its own
+ */
 export function readFrom(
   { target }: ReadOperation,
   replies: readonly ReadReply[],
@@ -85,7 +96,7 @@ function resultOf(
 async function readRegister(
   plan: RegisterPlan,
   target: Target,
-  modules: RegisterReadModules,
+  modules: ProtocolModules,
 ): Promise<RegisterRead> {
   for (let queries = 1; queries <= QUERIES_MAX; queries++) {
     const { quorum, end, failures } = await queryRegister(plan, modules);

@@ -19,12 +19,22 @@ import type { EvictedWrites } from "../../ports/write-history.ts";
 import type { ForwardPlan } from "../rounds/forward.ts";
 
 /**
- * Answers for the writes of one proposal (docs/design/017-write-ids.md).
+ * Tells a proposer whether a write of a `strong` key was applied before, if the register does not list its write id.
+ * The register lists only its last 16 writes. Each replica moves the ids that leave the list into its write history
+ * (docs/design/017-write-ids.md).
  *
  * Invariant: `absent` means that no attempt of the write is among the register's ancestors. The proposer then applies
- * it, so a wrong `absent` would apply a write twice, or after it was acknowledged. This rests on two rules. Only
- * decided writes are evicted (`Proposal.decide`), so a majority has stored each evicted write. And a replica remembers
- * every write that it has stored for the time that it reports (`WriteHistory`).
+ * it. Suppose that a retry of PUT A was acknowledged, 16 other writes followed, and the first attempt arrives only now.
+ * A wrong `absent` would put A over those 16 writes. Three rules make it right:
+ *
+ * 1. Only decided writes leave the list (`Proposal.decide`). So a majority has stored A's id, say n1 and n2.
+ * 2. A replica remembers every write that it has stored, for as long as it reports in `knownMs` (`WriteHistory`).
+ * 3. `absent` needs a majority whose `knownMs` reaches back to the earliest time at which another attempt could have
+ *    been applied. That majority includes n1 or n2, which reports the id. With fewer, the verdict is `forgotten`, and
+ *    the write fails unless its `If-Match` proves that it is new.
+ *
+ * No attempt can be applied between the lookup and the write, because both belong to one ballot. Another proposal in
+ * between preempts that ballot, and the next round looks the id up again.
  */
 export type RegisterHistory = (plan: ForwardPlan) => EarlierVerdict;
 
@@ -35,39 +45,40 @@ const ABSENT: EarlierVerdict = { kind: "absent" };
 export const NOTHING_EVICTED: RegisterHistory = () => ABSENT;
 
 /**
- * From the promises of a prepare phase that asked about these writes, in this order.
+ * The history according to the promises of a prepare phase that looked up these writes, in this order.
  *
  * @param reports may still grow, as late promises arrive
  */
 export function reportedHistory(
-  asked: readonly ForwardPlan[],
+  lookedUp: readonly ForwardPlan[],
   reports: readonly HistoryReport[],
   { recent, clock }: { readonly recent: RecentWrites; readonly clock: WallAndNow },
 ): RegisterHistory {
   if (!isFull(recent)) return NOTHING_EVICTED;
-  return fromReports(asked, reports, { evictedBelow: listedAfter(recent), clock });
+  return fromReports(lookedUp, reports, { evictedBelow: listedAfter(recent), clock });
 }
 
 /** Like {@link reportedHistory}, for the increments that a counter's write-id window does not list. */
 export function reportedIncrements(
-  asked: readonly ForwardPlan[],
+  lookedUp: readonly ForwardPlan[],
   reports: readonly HistoryReport[],
   { window, clock }: { readonly window: Uint8Array | undefined; readonly clock: WallAndNow },
 ): RegisterHistory {
   const evictedUpTo = evictedUpToOf(window);
   if (evictedUpTo === NO_TIMESTAMP) return NOTHING_EVICTED;
-  return fromReports(asked, reports, { evictedBelow: evictedUpTo + 1, clock });
+  return fromReports(lookedUp, reports, { evictedBelow: evictedUpTo + 1, clock });
 }
 
 function fromReports(
-  asked: readonly ForwardPlan[],
+  lookedUp: readonly ForwardPlan[],
   reports: readonly HistoryReport[],
   { evictedBelow, clock }: { readonly evictedBelow: number; readonly clock: WallAndNow },
 ): RegisterHistory {
   return (plan) => {
-    const at = asked.indexOf(plan);
+    const at = lookedUp.indexOf(plan);
     if (at < 0) return ABSENT;
-    // A write within the span of the list that is not on it belongs to an abandoned proposal.
+    // If a write is newer than the list's oldest entry but not on the list, it was never evicted. The replica has it
+    // from an abandoned proposal, and it does not count.
     const evicted = reports
       .flatMap(({ writes }) => writes[at] ?? [])
       .filter(({ timestamp }) => timestamp < evictedBelow);
@@ -75,20 +86,21 @@ function fromReports(
     if (write !== undefined) return { kind: "applied", write };
     if (evicted.length > 0 || mayPredatePromotion(plan, clock)) return { kind: "in-doubt" };
     const neededMs = lookBackMs(plan, clock);
-    const vouching = reports.filter(({ knownMs }) => knownMs >= neededMs);
-    return vouching.length >= plan.w + plan.extra ? ABSENT : { kind: "forgotten" };
+    const conclusive = reports.filter(({ knownMs }) => knownMs >= neededMs);
+    return conclusive.length >= plan.w + plan.extra ? ABSENT : { kind: "forgotten" };
   };
 }
 
 /**
- * From this node's own history, for a register with a full list, of which it has made every proposal since some time.
+ * The history according to this node alone, for a proposal that skips the prepare phase. This node has made every
+ * proposal for the key since `proposerSince`, so its own write history has all ids that were evicted since then.
  *
  * @returns undefined if that does not answer for all of the writes, so that they need a prepare phase
  */
 export function localHistory(
   writes: readonly ForwardPlan[],
   { record, proposerSince }: { readonly record: StrongRecord; readonly proposerSince: Instant },
-  own: {
+  local: {
     readonly evictedWrites: EvictedWrites;
     readonly clock: WallAndNow;
     readonly fence: HlcTimestamp;
@@ -96,14 +108,14 @@ export function localHistory(
 ): RegisterHistory | undefined {
   const key = writes[0]?.key;
   if (key === undefined) return NOTHING_EVICTED;
-  const { evictedWrites, clock, fence } = own;
+  const { evictedWrites, clock, fence } = local;
   const since = Math.max(proposerSince, clock.now() - evictedWrites.knownMs(key, record, fence));
   const applied = new Map<ForwardPlan, EarlierVerdict>();
   for (const plan of writes) {
     const write = evictedWrites.find(key, plan.identity.idHash);
     if (write?.isDecided === true) applied.set(plan, { kind: "applied", write });
     else if (write !== undefined || mayPredatePromotion(plan, clock)) return undefined;
-    else if (earliestAttemptOf(plan) < since && !isSelfEvident(plan)) return undefined;
+    else if (earliestAttemptOf(plan) < since && !isProvenByCondition(plan)) return undefined;
   }
   return (plan) => applied.get(plan) ?? ABSENT;
 }
@@ -155,6 +167,6 @@ function mayPredatePromotion(plan: ForwardPlan, clock: WallAndNow): boolean {
 }
 
 /** A first attempt with `If-Match` and an ETag: if the condition holds, no other attempt has been applied. */
-function isSelfEvident(plan: ForwardPlan): boolean {
+function isProvenByCondition(plan: ForwardPlan): boolean {
   return plan.isRetry !== true && namesVersion(plan.condition);
 }

@@ -30,57 +30,77 @@ import {
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { Version } from "../../core/version/version.ts";
 import { writeIdHash } from "../../core/version/write-identity.ts";
-import type { Clock } from "../../ports/clock.ts";
 import type { WritePurpose } from "../../core/limits/free-space.ts";
 import { versionOf, type AssignedTimestamp } from "../rounds/assign-timestamp.ts";
 import type { ForwardPlan } from "../rounds/forward.ts";
-import type { IncrementModules } from "./increment-batch.ts";
-import { failureOf, type Applied, type OperationBatch } from "./operation-batch.ts";
+import {
+  failureOf,
+  type BatchModules,
+  type Applied,
+  type OperationBatch,
+} from "./operation-batch.ts";
 import { findEarlierAttempt, type Prepared } from "./prepared.ts";
-
-type Modules = IncrementModules & { readonly clock: Pick<Clock, "wallMs"> };
 
 /** What a step does to the register that a round has found. */
 interface Effect extends Pick<StepResult, "earlier" | "rejection"> {
-  /** undefined: nothing. */
+  /** Computes the register's next state; undefined if the step changes nothing. */
   readonly change?: ((assigned: AssignedTimestamp) => Applied) | undefined;
   /** Another transaction's intent is in the way. */
   readonly isBlocked?: boolean;
   readonly error?: KvError;
 }
 
-/** The proposal of one step of a transaction. `coordinator/transactions/attempt.ts` explains why the steps are safe. */
+/**
+ * The Paxos proposal of one step of a transaction on one key. `coordinator/transactions/attempt.ts` sends the steps:
+ *
+ * - `lock` evaluates the key's check, and places an intent, which locks the key and stages its next version.
+ * - `commit`, on the primary key, applies the staged version and replaces the intent with a commit record.
+ * - `release` removes an intent, and applies its version if the transaction has committed.
+ * - `forget` removes the commit record, and `query` only reports the intent.
+ * - `reject` looks for an earlier attempt of a transaction whose check has failed, and may record the rejection.
+ *
+ * Invariant: a step may be repeated, and a copy of it may arrive at any later time, without changing the transaction's
+ * outcome. So `commit`, `release` and `forget` act only on an intent with their id. The danger is a delayed `lock`:
+ *
+ * - On the primary, after a waiter has aborted the transaction and dropped an intent on another key. If the same intent
+ *   came back, the slow coordinator could commit without that key. So the id includes the ballot of the proposal that
+ *   places it, and the `commit` does not match the new one.
+ * - On another key, after its version was applied and then overwritten. A delayed `release` would apply the staged
+ *   version again, over the newer one. So a version is applied only if the commit's timestamp is above the key's.
+ */
 export class StepBatch implements OperationBatch {
   readonly preparePurpose: WritePurpose;
   readonly writes: readonly ForwardPlan[];
   readonly listsWrite: boolean;
   readonly #plan: ForwardPlan;
   readonly #step: Step;
-  readonly #stages: boolean;
-  readonly #modules: Modules;
-  /** That of the latest round. */
+  readonly #stagesWrite: boolean;
+  readonly #modules: BatchModules;
+  /** The effect in the latest round. */
   #effect: Effect = {};
   #unknownSince: HlcTimestamp | undefined;
 
-  constructor(plan: ForwardPlan, step: Step, modules: Modules) {
+  constructor(plan: ForwardPlan, step: Step, modules: BatchModules) {
     this.#plan = plan;
     this.#step = step;
     this.#modules = modules;
     // A nearly full disk or a mirror's state may refuse a new intent, but not the end of one.
-    this.#stages = step.kind === "lock" && step.writes;
-    this.preparePurpose = this.#stages && reserveWriteOf(plan) === undefined ? "client" : "repair";
+    this.#stagesWrite = step.kind === "lock" && step.writes;
+    this.preparePurpose =
+      this.#stagesWrite && reserveWriteOf(plan) === undefined ? "client" : "repair";
     this.writes = step.kind === "reject" || (step.kind === "lock" && step.isAnchor) ? [plan] : [];
     this.listsWrite = step.kind === "commit" || (step.kind === "release" && !!step.committedAt);
   }
 
   /** A rejected lock only proposes the same value again. */
   get purpose(): WritePurpose {
-    return this.#stages && this.#effect.change !== undefined ? "client" : this.preparePurpose;
+    return this.#stagesWrite && this.#effect.change !== undefined ? "client" : this.preparePurpose;
   }
 
   changesNothing(prepared: Prepared, live: Version | undefined): boolean {
-    // All empty registers look alike to a query, also one whose intent only a minority has removed. That intent may
-    // still commit, so only a proposal proves that it is gone.
+    // Without a proposal, the proposer only checks that a majority has the digest of the register that it remembers.
+    // All empty registers have the same digest, so that check could pass although an intent was placed since, and was
+    // removed from only a minority. That intent may still commit, so only a proposal proves that it is gone.
     if (prepared.registerValue === undefined && prepared.intent === undefined) return false;
     this.#effect = this.#effectOn(prepared, live);
     return this.#effect.change === undefined;
@@ -137,12 +157,13 @@ export class StepBatch implements OperationBatch {
   #lock(step: LockStep, prepared: Prepared, live: Version | undefined): Effect {
     const { ballot, registerValue, intent } = prepared;
     if (intent !== undefined) return { isBlocked: !intent.id.startsWith(step.id) };
-    // Another key's recent writes cost nothing to look at, and may show that the id was used for something else.
+    // Only the anchor, one written key of the transaction, looks the write id up in the write history. The other keys
+    // check their recent writes, which costs nothing and may show that the id was used for something else.
     const listed =
       step.writes && registerValue
         ? findRecent(registerValue.recent, this.#plan.identity.idHash)
         : undefined;
-    const earlier = step.isAnchor ? this.#earlierIn(prepared) : listed;
+    const earlier = step.isAnchor ? this.#earlierAttemptIn(prepared) : listed;
     if (earlier !== undefined && earlier !== "absent") return { earlier };
     const rejection = this.#rejectionOf(step, live);
     if (rejection !== undefined) return { earlier, rejection };
@@ -201,7 +222,7 @@ export class StepBatch implements OperationBatch {
     assert(intent.primary === undefined, "only the primary key commits");
     const { overdueAtMs, configVersion } = intent;
     const change = (): Applied => ({
-      registerValue: this.#applied(intent, timestamp, registerValue),
+      registerValue: this.#valueAfterCommit(intent, timestamp, registerValue),
       intent:
         secondaries.length === 0
           ? "none"
@@ -216,14 +237,14 @@ export class StepBatch implements OperationBatch {
       registerValue:
         committedAt === undefined
           ? registerValue
-          : this.#applied(intent, committedAt, registerValue),
+          : this.#valueAfterCommit(intent, committedAt, registerValue),
       intent: "none",
     });
     return { change };
   }
 
   /** The key's record after the commit. */
-  #applied(
+  #valueAfterCommit(
     { staged, writes }: PendingIntent,
     timestamp: HlcTimestamp,
     registerValue: LwwRecord | undefined,
@@ -235,7 +256,7 @@ export class StepBatch implements OperationBatch {
     const idHash = writeIdHash(staged.version.writeId);
     const entry = findRecent(staged.recent, idHash);
     assert(entry !== undefined, "a staged record lists its transaction");
-    return this.#listing({ ...staged.version, timestamp }, registerValue, {
+    return this.#withRecentWrite({ ...staged.version, timestamp }, registerValue, {
       timestamp,
       idHash,
       contentHash: entry.contentHash,
@@ -245,7 +266,7 @@ export class StepBatch implements OperationBatch {
   #reject({ contentHash }: RejectStep, prepared: Prepared, live: Version | undefined): Effect {
     // The intent may be that of an earlier attempt.
     if (locksKey(prepared.intent)) return { isBlocked: true };
-    const earlier = this.#earlierIn(prepared);
+    const earlier = this.#earlierAttemptIn(prepared);
     if (earlier !== "absent" || contentHash === undefined) return { earlier };
     const change = ({ timestamp }: AssignedTimestamp): Applied => {
       const { idHash, writeId } = this.#plan.identity;
@@ -259,7 +280,7 @@ export class StepBatch implements OperationBatch {
         expiresAt: undefined,
       };
       return {
-        registerValue: this.#listing(kept, prepared.registerValue, {
+        registerValue: this.#withRecentWrite(kept, prepared.registerValue, {
           timestamp,
           idHash,
           contentHash,
@@ -270,7 +291,7 @@ export class StepBatch implements OperationBatch {
   }
 
   /** The record of the version, with one more recent write than `registerValue`. */
-  #listing(
+  #withRecentWrite(
     version: Version,
     registerValue: LwwRecord | undefined,
     entry: Parameters<typeof recentOf>[1] & { readonly timestamp: HlcTimestamp },
@@ -284,7 +305,7 @@ export class StepBatch implements OperationBatch {
     return encodeRecord(this.#plan.key, version, recent);
   }
 
-  #earlierIn(prepared: Prepared): NonNullable<StepResult["earlier"]> {
+  #earlierAttemptIn(prepared: Prepared): NonNullable<StepResult["earlier"]> {
     const known = findEarlierAttempt(prepared, this.#plan);
     if (known !== undefined) return { timestamp: known.timestamp, contentHash: known.contentHash };
     const { kind } = prepared.history(this.#plan);

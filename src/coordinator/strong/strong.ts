@@ -1,7 +1,7 @@
 import type { KvRecord } from "../../core/version/record.ts";
-import type { Protocol } from "../protocol.ts";
+import type { Protocol, ProtocolModules } from "../protocol.ts";
 import type { WriteBackPlan } from "../rounds/write-back.ts";
-import { confirmRegister, type RegisterReadModules } from "./confirm.ts";
+import { confirmRegister } from "./confirm.ts";
 import { read, readFrom } from "./read.ts";
 import { FORWARDING, write } from "./write.ts";
 
@@ -17,7 +17,7 @@ export const STRONG: Protocol = {
 /** A read stops once a majority agrees, so a repair instead re-proposes the register's value to all replicas. */
 async function repair(
   { key, preferenceList, extra, r, w, deadline }: WriteBackPlan,
-  modules: RegisterReadModules,
+  modules: ProtocolModules,
 ): Promise<KvRecord | undefined> {
   // Between two stages of a change of N, only the proposer knows the size of a majority.
   const usesBucketW = r <= w || extra > 0;

@@ -11,7 +11,10 @@ interface KeyVote extends KeyRound<Vote> {
   readonly quorum: VoteQuorum;
 }
 
-/** Runs the phases of this node's proposals. */
+/**
+ * Sends the prepare and accept requests of this node's Paxos proposals to the acceptors, and feeds their votes to each
+ * proposal's quorum. Proposals of different keys that start a phase together share one message per replica.
+ */
 export class VoteRounds {
   readonly #modules: RoundModules;
   readonly #shared: Readonly<Record<VoteRequest["kind"], SharedRounds<KeyVote, Vote>>>;
@@ -39,8 +42,9 @@ export class VoteRounds {
 
   async runAlone({ request, preferenceList, quorum, deadline }: KeyVote): Promise<KeyResult> {
     const modules = this.#modules;
-    const isCut = request.kind === "accept" && modules.buggify("write-reaches-one-replica");
-    let sendsLeft = isCut ? 1 : Infinity;
+    const reachesOneReplica =
+      request.kind === "accept" && modules.buggify("write-reaches-one-replica");
+    let sendsLeft = reachesOneReplica ? 1 : Infinity;
     const round = new Round<Vote>(
       {
         name: request.kind,

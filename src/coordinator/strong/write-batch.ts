@@ -30,8 +30,8 @@ import {
   type Applied,
   type BatchMember,
   type OperationBatch,
+  type BatchModules,
 } from "./operation-batch.ts";
-import type { IncrementModules } from "./increment-batch.ts";
 import type { Intent } from "../../core/version/strong/intent.ts";
 
 type Outcome =
@@ -51,16 +51,20 @@ interface Member extends BatchMember {
   outcome: Outcome | undefined;
 }
 
-/** The puts, deletes, touches and reads of one proposal. Reads take effect after all the writes. */
+/**
+ * The puts, deletes, touches and reads of a `strong` key that share one Paxos proposal. In each round, `apply` takes
+ * the writes in order of arrival. It skips a write whose id was applied before, checks the condition against the writes
+ * before it, and creates the version. Only the last version is stored. Reads take effect after all the writes.
+ */
 export class WriteBatch implements OperationBatch {
   /** `client` whenever a member is applied, because replicas check only client writes against a mirror's state. */
   purpose: WritePurpose;
   readonly preparePurpose: WritePurpose;
   readonly writes: readonly ForwardPlan[];
   readonly #members: readonly Member[];
-  readonly #modules: IncrementModules;
+  readonly #modules: BatchModules;
 
-  constructor(plans: readonly Member["plan"][], modules: IncrementModules) {
+  constructor(plans: readonly Member["plan"][], modules: BatchModules) {
     this.writes = plans.filter(({ intent }) => intent === "write");
     const mayUseReserve = this.writes.every((plan) => reserveWriteOf(plan) !== undefined);
     this.preparePurpose = mayUseReserve ? "repair" : "client";
@@ -98,14 +102,14 @@ export class WriteBatch implements OperationBatch {
       const known =
         findEarlierAttempt(prepared, plan) ??
         (registerValue === prepared.registerValue ? undefined : knownIn(registerValue, plan));
-      member.outcome = known ? recognise(member, known, live) : evictionOf(member, prepared);
+      member.outcome = known ? knownOutcome(member, known, live) : evictedFailure(member, prepared);
       member.outcome ??= lockedOutcome(prepared);
       if (member.outcome !== undefined) continue;
       if (!wouldWrite(plan, live)) {
         member.outcome = { kind: "unmet", found: registerValue };
         continue;
       }
-      member.outcome = doubtOf(plan, prepared) ?? growthOf(plan, live);
+      member.outcome = unverifiedFailure(plan, prepared) ?? quotaFailure(plan, live);
       if (member.outcome !== undefined) continue;
       const dot = { timestamp, latest: assigned.latest, actor };
       const version = versionOf(effectivePlan(plan, live), dot, prepared.ballot);
@@ -136,7 +140,7 @@ export class WriteBatch implements OperationBatch {
       if (plan.intent !== "write") return { kind: "unmet", record: decided, acked };
       if (outcome === undefined || outcome.kind === "unmet") {
         const found = outcome === undefined ? decided.registerValue : outcome.found;
-        return { kind: "unmet", record: reportOf(plan.key, decided, found), acked };
+        return { kind: "unmet", record: unmetRecordOf(plan.key, decided, found), acked };
       }
       if (outcome.kind === "failed" || outcome.kind === "locked") return outcome;
       if (outcome.kind === "known") this.#modules.telemetry.metrics.knownWrites.with().add();
@@ -163,8 +167,11 @@ function knownIn(
   return registerValue && findRecent(registerValue.recent, identity.idHash);
 }
 
-/** Fails a write whose condition holds, unless no other attempt of it can have been applied. */
-function doubtOf(plan: ForwardPlan, { history }: Prepared): Outcome | undefined {
+/**
+ * Fails a write if the replicas cannot rule out that another attempt of it was applied. A write with `If-Match` needs
+ * no such proof: its condition holds, so the key has not changed since the client read it.
+ */
+function unverifiedFailure(plan: ForwardPlan, { history }: Prepared): Outcome | undefined {
   const { kind } = history(plan);
   if (kind === "absent" || namesVersion(plan.condition)) return undefined;
   const detail =
@@ -177,13 +184,13 @@ function doubtOf(plan: ForwardPlan, { history }: Prepared): Outcome | undefined 
 }
 
 /** Fails a write to a full bucket if the key has changed since the coordinator found that it adds nothing. */
-function growthOf(plan: ForwardPlan, live: Version | undefined): Outcome | undefined {
+function quotaFailure(plan: ForwardPlan, live: Version | undefined): Outcome | undefined {
   if (plan.mustNotGrow !== true || addsNothing(plan, live)) return undefined;
   return { kind: "failed", error: growthError() };
 }
 
 /** The outcome of a member that was applied before. */
-function recognise(member: Member, known: KnownWrite, live: Version | undefined): Outcome {
+function knownOutcome(member: Member, known: KnownWrite, live: Version | undefined): Outcome {
   const { contentHash, writeId } = member.plan.identity;
   if (known.contentHash !== contentHash) {
     const detail = `the write id '${writeId}' was already used for a write with different content`;
@@ -199,7 +206,7 @@ function recognise(member: Member, known: KnownWrite, live: Version | undefined)
 }
 
 /** Fails a member that an earlier round may have applied, if the recent writes no longer show whether it did. */
-function evictionOf(
+function evictedFailure(
   { plan, unknownSince: timestamp }: Member,
   { registerValue }: Prepared,
 ): Outcome | undefined {
@@ -217,7 +224,7 @@ function evictionOf(
 }
 
 /** What a failed condition found. Its coordinator needs the ETag and the recent writes, but not the value. */
-function reportOf(
+function unmetRecordOf(
   key: RecordKey,
   { promised, accepted }: StrongRecord,
   found: LwwRecord | undefined,

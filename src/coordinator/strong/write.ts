@@ -18,7 +18,8 @@ import { KeySession } from "../sessions/key-session.ts";
 import { assert } from "../../core/assert.ts";
 
 /**
- * Atomically checks the condition and writes a `strong` key.
+ * Coordinates a write of a `strong` key: forwards it to the key's proposer, which checks the condition and writes in
+ * one Paxos proposal, and turns the response into the client's result or error.
  *
  * @throws KvError `write-id-reused`, and as {@link forward} and {@link writeResultOf}
  */
@@ -64,7 +65,8 @@ function writeResultOf(
   assert(decided.kind === "written", "only a step has the result of a step");
   const { version, acked, effects } = decided;
   const isWaiting = request.wait !== undefined;
-  // Its client would otherwise believe that it holds a lock that another may hold by now.
+  // A waiting write acquires a lock. If an earlier attempt got the lock and has lost it since, a success would make the
+  // client believe that it still holds it.
   if (isWaiting && effects?.earlier === "superseded") {
     const detail =
       "an earlier attempt was applied, but its version has since expired or been replaced; use a new write id";
@@ -94,7 +96,8 @@ function unmetError(plan: ForwardPlan, record: StrongRecord | undefined): KvErro
   const live = version?.content === undefined ? undefined : version;
   const detail =
     live === undefined ? "the key has no value" : `the key's current ETag is ${etagOf(live)}`;
-  // Unless this is ruled out, an earlier attempt may have changed the key or may still be in flight.
+  // A retry's condition may have failed because an earlier attempt changed the key. Unless that is ruled out, the
+  // outcome is unknown.
   const isProven = plan.attempt === 1 || isRuledOut(condition, record?.recent ?? EMPTY_BYTES);
   const isMissing = plan.update?.kind === "touch" && live === undefined && isMet(condition, live);
   return new KvError(isMissing ? "key-not-found" : "condition-unmet", detail, {

@@ -1,20 +1,3 @@
-/**
- * Two-phase commit over CASPaxos registers, as in Percolator (Peng and Dabek, OSDI 2010). An attempt locks each key with
- * an intent, starting with its primary key. One proposal on that key then commits it, and the others follow.
- *
- * Invariant: a transaction has committed exactly if its commit step found its intent on the primary key. Three rules
- * keep every other key in agreement with that:
- *
- * 1. The primary's intent is decided before any other is placed, and its id is never placed again. So a primary that has
- *    neither the intent nor the commit record proves that the transaction cannot commit any more.
- * 2. Only that proof drops another key's intent, or the knowledge that no commit step was sent. So at the commit, all
- *    keys are locked and all checks still hold. The transaction takes effect at that moment.
- * 3. The commit record stays until every key has its new version (`completeCommit`).
- *
- * Without the first rule, a waiter could find no intent on the primary, drop the one that blocks it, and the primary's
- * intent could arrive afterwards and commit without that key.
- */
-
 import { assert } from "../../core/assert.ts";
 import { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
@@ -25,6 +8,27 @@ import { keyTextOf } from "../../core/version/strong/intent.ts";
 import { sleep, type Instant } from "../../ports/clock.ts";
 import { awaitAll, commitRecordOf, completeCommit, leaveToRecovery } from "../intents/resolve.ts";
 import { runStep, type StepModules, type StepScope, type StepWrite } from "../intents/steps.ts";
+
+// Two-phase commit over CASPaxos registers, as in Percolator (Peng and Dabek, OSDI 2010). An attempt locks each key
+// with an intent, which also stages the key's next version. It starts with the primary key, whose register decides the
+// transaction: one proposal there replaces the intent with a commit record. The other keys, the secondaries, get their
+// versions afterwards. If the coordinator is slow or dead, any node may abort the transaction by removing the primary's
+// intent (`intents/resolve.ts`).
+//
+// Invariant: a transaction has committed exactly if its commit step found its intent on the primary key, and then all
+// of its writes take effect. Three rules keep the secondaries in agreement with the primary:
+//
+// 1. The primary's intent is decided before any other is placed, and its id is never placed again. So a primary that
+//    has neither the intent nor the commit record proves that the transaction cannot commit any more.
+// 2. Until the commit, a secondary's intent is dropped only with that proof, or by a coordinator that has sent no
+//    commit step. So at the commit, all keys are locked and all checks still hold. The transaction takes effect at that
+//    moment.
+// 3. The commit record stays until every key has its new version (`completeCommit`).
+//
+// Take a transfer from account a, the primary, to b. Without the first rule, b could be locked while the lock of a is
+// delayed. A write that waits for b finds no intent on a, and drops the one on b. Then a's lock arrives and the
+// transaction commits: a is debited, and b is never credited. Without the third rule, the same write could find a
+// without its commit record, take the transaction for aborted, and drop the credit too.
 
 /** One key of a transaction. */
 export interface Participant {
@@ -41,7 +45,9 @@ export interface TransactionPlan extends StepScope {
   readonly participants: readonly Participant[];
   /** The written key whose write history recognises retries; undefined if nothing is written. */
   readonly anchor: Participant | undefined;
+  /** The hash of all operations, which tells a retry from another use of the write id. */
   readonly contentHash: number;
+  /** By the wall clock. Of the transactions that wait for a key, the one that began first gets it. */
   readonly beganAtMs: number;
   /** The time after this is left for the commit, or for releasing the locks. */
   readonly locksUntil: Instant;
@@ -65,20 +71,23 @@ export type AttemptEnd =
 
 export type Earlier = NonNullable<StepResult["earlier"]>;
 
-/** One attempt to lock the keys of a transaction and to commit it. */
+/** One attempt to lock the keys of a transaction and to commit it. A request may make several. */
 export class Attempt {
   /** Whether it may have committed, whatever `run` returns or throws. */
   hasSentCommit = false;
   readonly #plan: TransactionPlan;
   readonly #modules: StepModules;
+  /** How long others wait for its intents before they abort it. */
   readonly #patienceMs: number;
   readonly #primary: Participant;
   /** Only the start of the id, until the primary is locked. */
   #id: string;
   /** The keys that may have an intent of this attempt. */
-  readonly #touched = new Set<Participant>();
+  readonly #possiblyLocked = new Set<Participant>();
+  /** The highest timestamp of its staged writes, at which it commits. */
   #timestamp = NO_TIMESTAMP;
-  #isFirst = false;
+  /** The anchor has ruled out that an earlier attempt has committed. */
+  #isFirstAttempt = false;
 
   /** @param name unique among all attempts of all nodes */
   constructor(
@@ -113,7 +122,7 @@ export class Attempt {
         await sleep(clock, Math.max(0, (this.#plan.locksUntil - clock.now()) * 0.9));
       return await this.#commit();
     } finally {
-      if (!this.hasSentCommit) await this.#release([...this.#touched]);
+      if (!this.hasSentCommit) await this.#release([...this.#possiblyLocked]);
     }
   }
 
@@ -129,9 +138,10 @@ export class Attempt {
       const ends = await awaitAll(left.map((participant) => this.#lock(participant, "try")));
       const end = ends.find((one) => one?.kind === "repeated") ?? firstRejection(ends);
       if (end !== undefined)
-        return end.kind === "rejected" ? { ...end, isFirst: this.#isFirst } : end;
+        return end.kind === "rejected" ? { ...end, isFirst: this.#isFirstAttempt } : end;
       const busyAt = ends.findIndex((one) => one !== undefined);
       if (busyAt < 0) return undefined;
+      // It has locked a key that comes after a busy one, so it must not wait.
       if (ends.includes(undefined, busyAt)) return { kind: "conflict" };
       left = left.slice(busyAt);
     }
@@ -158,7 +168,7 @@ export class Attempt {
       patienceMs: this.#patienceMs,
       waitsSinceMs: mode === "wait" ? beganAtMs : undefined,
     };
-    this.#touched.add(participant);
+    this.#possiblyLocked.add(participant);
     const scope = { configVersion, until, triesUntil: locksUntil, span };
     const { intent, earlier, rejection } = await runStep(
       { key, step, write },
@@ -167,15 +177,15 @@ export class Attempt {
     );
     if (intent?.kind === "pending" && intent.id.startsWith(this.#id)) {
       this.#id = intent.id;
-      this.#isFirst ||= step.isAnchor;
+      this.#isFirstAttempt ||= step.isAnchor;
       if (intent.writes && intent.timestamp > this.#timestamp) this.#timestamp = intent.timestamp;
       return undefined;
     }
-    this.#touched.delete(participant);
+    this.#possiblyLocked.delete(participant);
     if (earlier !== undefined && earlier !== "absent") return { kind: "repeated", earlier };
-    this.#isFirst ||= earlier === "absent";
+    this.#isFirstAttempt ||= earlier === "absent";
     if (rejection === undefined) return { kind: "conflict" };
-    return { kind: "rejected", index, rejection, isFirst: this.#isFirst };
+    return { kind: "rejected", index, rejection, isFirst: this.#isFirstAttempt };
   }
 
   async #commit(): Promise<AttemptEnd> {

@@ -6,14 +6,10 @@ import { mayHideWrite, PATIENCE_MS_MAX } from "../../core/version/strong/intent.
 import { Attempt, type AttemptEnd, type Earlier, type TransactionPlan } from "./attempt.ts";
 import { awaitAll, isUndecided } from "../intents/resolve.ts";
 import { runStep, type StepModules } from "../intents/steps.ts";
+import type { ProtocolModules } from "../protocol.ts";
 
 /** How long others wait for a first attempt: half of the default timeout, so that they outlast a failed coordinator. */
 const PATIENCE_MS = 1_000;
-
-export interface TransactionModules extends StepModules {
-  /** Returns text that is unique across nodes and restarts. */
-  readonly generateWriteId: () => string;
-}
 
 export interface Committed {
   readonly timestamp: HlcTimestamp;
@@ -22,15 +18,24 @@ export interface Committed {
 }
 
 /**
- * Repeats attempts until the transaction has committed or is rejected. It commits at most once per write id: every
- * attempt must lock the anchor, which lists the id as part of the commit.
+ * Runs a transaction: repeats attempts (`Attempt`) until it has committed or a check has failed, and tells the client
+ * which.
+ *
+ * Invariant: a transaction commits at most once per write id, and never after the client was told that a retry of it
+ * was rejected. One of its written keys, the anchor, keeps the record. Every attempt must lock the anchor, which looks
+ * the id up in its recent writes and its write history. A commit adds the id there before the anchor is unlocked.
+ *
+ * - Suppose that a transfer of 10 commits, and its response is lost. Without the lookup, the retry would transfer
+ *   another 10, or fail a check that the transfer itself made false and report "nothing was written".
+ * - Suppose that the first request is delayed, and the retry is rejected because the balance is too low. After a
+ *   deposit, the first request would pass its check and commit. So the retry records its rejection on the anchor too.
  *
  * @param whileLocked as in `Attempt.run`; it may run several times
  * @throws KvError with `index` if a check or a bound fails; otherwise as a write does
  */
 export async function runTransaction(
   plan: TransactionPlan,
-  modules: TransactionModules,
+  modules: ProtocolModules,
   whileLocked?: () => Promise<void>,
 ): Promise<Committed> {
   let mayHaveCommitted = false;
@@ -42,7 +47,7 @@ export async function runTransaction(
         mayHaveCommitted ||= attempt.hasSentCommit && plan.anchor !== undefined;
       });
       if (end.kind === "committed") return { timestamp: end.timestamp, isRepeated: false };
-      if (end.kind === "repeated") return await repeat(end.earlier, plan, modules);
+      if (end.kind === "repeated") return await earlierOutcome(end.earlier, plan, modules);
       if (end.kind === "rejected") return await reject(end, plan, modules);
       modules.telemetry.metrics.transactionRestarts.with(end.kind).add();
       order = end.kind === "conflict" ? "sequential" : "parallel";
@@ -53,17 +58,17 @@ export async function runTransaction(
       }
     }
   } catch (error) {
-    throw mayHaveCommitted ? unknown(error) : notApplied(error);
+    throw mayHaveCommitted ? asUnknown(error) : asNotApplied(error);
   }
 }
 
-function unknown(error: unknown): unknown {
+function asUnknown(error: unknown): unknown {
   if (!hasCode(error, "write-unavailable")) return inDoubt(error);
   return new KvError("write-unknown", error.message, {}, { cause: error });
 }
 
 /** A step with an unknown outcome has at most placed an intent, which cannot commit by itself. */
-function notApplied(error: unknown): unknown {
+function asNotApplied(error: unknown): unknown {
   if (!(error instanceof KvError) || error.outcome !== "unknown") return error;
   if (error.code === "internal" || error instanceof EarlierAttemptError) return error;
   const code = error.code === "write-unknown" ? "write-unavailable" : error.code;
@@ -99,7 +104,7 @@ async function reject(
     const write = { ...anchor.write, content: undefined, update: undefined };
     const step = { kind: "reject", contentHash } as const;
     const { earlier = "absent" } = await runStep({ key: anchor.key, step, write }, plan, modules);
-    if (earlier !== "absent") return repeat(earlier, plan, modules);
+    if (earlier !== "absent") return earlierOutcome(earlier, plan, modules);
   }
   throw rejectionError(index, rejection);
 }
@@ -108,7 +113,7 @@ async function reject(
  * The outcome of the earlier attempt. The anchor lists a commit under the transaction's hash, and a rejection under that
  * hash plus a code of its index and reason.
  */
-async function repeat(
+async function earlierOutcome(
   earlier: Exclude<Earlier, "absent">,
   plan: TransactionPlan,
   modules: StepModules,
@@ -122,7 +127,7 @@ async function repeat(
   }
   const code = (earlier.contentHash - plan.contentHash) >>> 0;
   if (code === 0) {
-    await catchUp(plan, modules);
+    await finishEarlierCommit(plan, modules);
     modules.telemetry.metrics.knownWrites.with().add();
     return { timestamp: earlier.timestamp, isRepeated: true };
   }
@@ -137,7 +142,7 @@ async function repeat(
 }
 
 /** A retry, too, is acknowledged only when every key has its new version. */
-async function catchUp(plan: TransactionPlan, modules: StepModules): Promise<void> {
+async function finishEarlierCommit(plan: TransactionPlan, modules: StepModules): Promise<void> {
   const written = plan.participants.filter(({ write }) => write !== undefined);
   try {
     await awaitAll(

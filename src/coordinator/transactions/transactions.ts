@@ -51,9 +51,13 @@ interface TransactionsModules extends ProtocolModules {
   readonly writeBudget: WriteBudget;
 }
 
+/** An operation with its position in the request, and its key's bucket and replicas. */
 type Placed<T> = T & { readonly index: number; readonly target: Target };
 
-/** Validates, admits and plans transactions and atomic reads. */
+/**
+ * The coordinator's entry for transactions and atomic reads, which span several `strong` keys. It validates a request,
+ * admits it, and plans the order of its locks. `runTransaction` then runs the two-phase commit.
+ */
 export class Transactions {
   readonly #modules: TransactionsModules;
   readonly #queue: AdmissionQueue;
@@ -114,19 +118,26 @@ export class Transactions {
     const until = admission.endOf(clock.now(), request.timeoutMs);
     await this.#awaitConfig(keys, "not-applied", until);
     // A mirror's target receives each key separately, so no order of reads could make it show whole transactions.
-    const own = place(keys, clusterConfig()).filter(
+    const checkedKeys = place(keys, clusterConfig()).filter(
       ({ target: { mirror } }) => mirror?.role !== "target" || isWritable(mirror),
     );
     let last = await this.#readAll(request, until);
-    if (own.length <= 1) return last;
+    if (checkedKeys.length <= 1) return last;
     const before = last;
     last = await this.#readAll(request, until);
-    if (own.every(({ index }) => isSameVersion(before[index], last[index]))) return last;
+    if (checkedKeys.every(({ index }) => isSameVersion(before[index], last[index]))) return last;
     const refused = "not-applied";
-    const waits = { size: own.length, timeoutMs: until - clock.now(), refused, user } as const;
+    const waits = {
+      size: checkedKeys.length,
+      timeoutMs: until - clock.now(),
+      refused,
+      user,
+    } as const;
     const readAgain = async (): Promise<void> => void (last = await this.#readAll(request, until));
     await this.#queue
-      .run(waits, (timeoutMs) => this.#run(own, [], { ...request, timeoutMs, refused }, readAgain))
+      .run(waits, (timeoutMs) =>
+        this.#run(checkedKeys, [], { ...request, timeoutMs, refused }, readAgain),
+      )
       .catch((error: unknown) => {
         throw asReadError(error);
       });

@@ -32,7 +32,11 @@ interface WaitQueueModules {
   readonly onResize: (change: 1 | -1) => void;
 }
 
-/** The writes that wait for one key to have no value, in order of arrival. Only one is woken at a time. */
+/**
+ * The writes that wait for one `strong` key to have no value, in order of arrival: typically clients that want a lock.
+ * When the key is free, the first waiter gets a turn, which only tells its coordinator to try an ordinary conditional
+ * write. The others are held back meanwhile. So the queue affects order and latency, but never who may hold the lock.
+ */
 export class WaitQueue {
   readonly #modules: WaitQueueModules;
   readonly #waiters = new Map<WriteId, Waiter>();
@@ -53,6 +57,7 @@ export class WaitQueue {
     return this.#waiters.has(writeId);
   }
 
+  /** Adds a waiter, or renews its request. `respond` is called with its turn, or with `expired` at the deadline. */
   wait(writeId: WriteId, deadline: Instant, respond: OnResponse<"applied">): void {
     const { clock, onResize, refresh } = this.#modules;
     const earlier = this.#waiters.get(writeId);
@@ -64,10 +69,12 @@ export class WaitQueue {
     refresh();
   }
 
+  /** Gives up a turn that the waiter will not use. */
   pass(writeId: WriteId): void {
     if (this.#turn?.writeId === writeId) this.#endTurn();
   }
 
+  /** Gives the next waiter its turn if the key is free, and otherwise sets a timer for the value's expiry. */
   advance({ timestamp, holder }: KeyState): void {
     if (holder === undefined && this.#turn?.timestamp === timestamp) return;
     const { clock, refresh } = this.#modules;

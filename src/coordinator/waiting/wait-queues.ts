@@ -35,8 +35,9 @@ interface Entry {
 }
 
 /**
- * The wait queues of the `strong` keys for which this node proposes. They follow the local replica, which also sees
- * the writes that other nodes propose.
+ * The proposer's side of writes with `wait`, which wait for a `strong` key to have no value, as for a lock. It keeps
+ * one `WaitQueue` for each key with waiters, and tells it the key's state whenever the local replica's record changes.
+ * That replica also sees the writes that other nodes propose.
  */
 export class WaitQueues {
   readonly #modules: WaitQueuesModules;

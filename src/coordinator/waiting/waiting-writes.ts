@@ -42,8 +42,9 @@ type Identified = WriteRequest & { readonly writeId: WriteId };
 type Turn = { readonly pass: () => void };
 
 /**
- * Coordinates writes that wait for their key to have no value. The wait and the write are separate steps: the wait
- * changes nothing and holds no admission slot, and the write is as short as any other.
+ * The coordinator's side of writes with `wait`, which wait for a `strong` key to have no value, as for a lock. It
+ * queues at the key's proposer for a turn, then makes an ordinary conditional write, and queues again if that fails.
+ * The wait changes nothing and holds no admission slot, and the write is as short as any other.
  */
 export class WaitingWrites {
   readonly #modules: WaitingWritesModules;
@@ -86,7 +87,7 @@ export class WaitingWrites {
       // The client counts its lease from this, so a forward step of the wall clock must not add to it.
       const waitedMs = Math.floor((awakeNow(clock) - awakeBegun) * CLOCK_RATE_MIN);
       try {
-        this.#checkWanted(request);
+        this.#checkClientStillWaits(request);
         const leftMs = Math.max(1, begun + totalMs - clock.now());
         const timeoutMs = Math.min(leftMs, admission.timeoutMs(undefined));
         // Also without a turn, because only a majority can say that the condition failed.
@@ -103,7 +104,7 @@ export class WaitingWrites {
     }
   }
 
-  #checkWanted({ wait, writeId }: Identified): void {
+  #checkClientStillWaits({ wait, writeId }: Identified): void {
     if (this.#isEnded) {
       const detail = "this node ended the wait; send the same write id to another node";
       throw new KvError("starting-or-draining", detail, { reason: "draining", writeId });

@@ -11,7 +11,7 @@ export interface KeyedId {
 
 export interface TableEntry {
   readonly timestamp: HlcTimestamp;
-  /** 32 bits and one bit, whose meaning is the owner's. */
+  /** `tag` has 32 bits. The write history stores the content hash in it, and in `flag` whether the write was decided. */
   readonly tag: number;
   readonly flag: boolean;
   /** The result of an increment. */
@@ -27,40 +27,11 @@ const [TIMESTAMP, ADDED_AT, COUNTER, TIMES] = [0, 1, 2, 3];
 const [IS_SET, HAS_COUNTER, IS_NEGATIVE] = [1, 2, 4];
 const NO_ENTRIES: readonly TableEntry[] = [];
 
-export function keyedIdOf(key: RecordKey, idHash: WriteIdHash): KeyedId {
-  return keyed(key, hexWordAt(idHash, 0), hexWordAt(idHash, 8));
-}
-
-/** @param at the offset of the write id's hash in `bytes` */
-export function keyedIdAt(key: RecordKey, bytes: Uint8Array, at: number): KeyedId {
-  return keyed(key, u32At(bytes, at), u32At(bytes, at + 4));
-}
-
-/** Increments have ids of their own, because a lookup for another kind of write must not find them. */
-export function keyedIncrementId(
-  key: RecordKey,
-  { idHigh, idLow }: { readonly idHigh: number; readonly idLow: number },
-): KeyedId {
-  return keyed(key, ~idHigh, idLow);
-}
-
-/** Two independent hashes of the key, because a client may use one write id for a million keys. */
-function keyed(key: RecordKey, idHigh: number, idLow: number): KeyedId {
-  let high = idHigh | 0;
-  let low = idLow | 0;
-  for (let at = 0; at < key.length; at++) {
-    const byte = key[at] ?? 0;
-    high = Math.imul(high ^ byte, 0x9e_37_79_b1);
-    high ^= high >>> 15;
-    low = Math.imul(low ^ byte, 0x85_eb_ca_6b);
-    low ^= low >>> 13;
-  }
-  return { high, low };
-}
-
 /**
- * A queue of entries with a hash index by write id, limited in age and in number. It takes about 50 bytes per entry
- * and gives the garbage collector no work, whereas a Map of a million objects would lengthen its pauses.
+ * The in-memory table behind a replica's write history and its log of attempts.
+ *
+ * A queue of entries with a hash index by write id, limited in age and in number. It takes about 50 bytes per entry and
+ * gives the garbage collector no work, whereas a Map of a million objects would lengthen its pauses.
  *
  * Entries are numbered in the order of their addition, and live in a ring. Each links to the previous one of its hash
  * bucket, so dropping the oldest entry updates nothing: a chain ends at the first number that is no longer in the ring.
@@ -100,7 +71,7 @@ export class WriteIdTable {
 
   /** @param now never lower than in an earlier call */
   add({ high, low }: KeyedId, { timestamp, tag, flag, counter }: TableEntry, now: number): void {
-    this.#makeRoom(now);
+    this.#evictAndResize(now);
     const slot = this.#slotOf(this.#end);
     const at = slot * WORDS;
     this.#words[at + HIGH] = high;
@@ -157,7 +128,7 @@ export class WriteIdTable {
     }
   }
 
-  #makeRoom(now: number): void {
+  #evictAndResize(now: number): void {
     const { ageMsMax, entriesMax } = this.#limits;
     for (; this.#first < this.#end; this.#first++) {
       const addedAt = this.#time(this.#first, ADDED_AT);
@@ -213,4 +184,36 @@ export class WriteIdTable {
   #time(number: number, field: number): number {
     return this.#times[this.#slotOf(number) * TIMES + field] ?? 0;
   }
+}
+
+/** The table's index for a write id on a key. */
+export function keyedIdOf(key: RecordKey, idHash: WriteIdHash): KeyedId {
+  return keyed(key, hexWordAt(idHash, 0), hexWordAt(idHash, 8));
+}
+
+/** @param at the offset of the write id's hash in `bytes` */
+export function keyedIdAt(key: RecordKey, bytes: Uint8Array, at: number): KeyedId {
+  return keyed(key, u32At(bytes, at), u32At(bytes, at + 4));
+}
+
+/** Increments have ids of their own, because a lookup for another kind of write must not find them. */
+export function keyedIncrementId(
+  key: RecordKey,
+  { idHigh, idLow }: { readonly idHigh: number; readonly idLow: number },
+): KeyedId {
+  return keyed(key, ~idHigh, idLow);
+}
+
+/** Two independent hashes of the key, because a client may use one write id for a million keys. */
+function keyed(key: RecordKey, idHigh: number, idLow: number): KeyedId {
+  let high = idHigh | 0;
+  let low = idLow | 0;
+  for (let at = 0; at < key.length; at++) {
+    const byte = key[at] ?? 0;
+    high = Math.imul(high ^ byte, 0x9e_37_79_b1);
+    high ^= high >>> 15;
+    low = Math.imul(low ^ byte, 0x85_eb_ca_6b);
+    low ^= low >>> 13;
+  }
+  return { high, low };
 }

@@ -31,13 +31,13 @@ export class ContextTokens {
 
   tokenOf(key: RecordKey, context: CausalContext): string {
     const bytes = encodeContext(context);
-    return this.#seal.seal(bytes, about(key, bytes));
+    return this.#seal.seal(bytes, signedBytes(key, bytes));
   }
 
   /** @throws KvError `context-invalid` */
   parse(key: RecordKey, token: string): CausalContext {
     if (token.length > PARSED_LENGTH_MAX) throw this.#seal.refusal("it exceeds 16 KiB");
-    const body = this.#seal.open(token, (bytes) => about(key, bytes));
+    const body = this.#seal.open(token, (bytes) => signedBytes(key, bytes));
     try {
       return decodeContext(body);
     } catch (error) {
@@ -48,6 +48,6 @@ export class ContextTokens {
 }
 
 /** The signed bytes. The key is length-prefixed to make the encoding unambiguous. */
-function about(key: RecordKey, context: Uint8Array): readonly Uint8Array[] {
+function signedBytes(key: RecordKey, context: Uint8Array): readonly Uint8Array[] {
   return [Uint8Array.of(key.length >> 8, key.length), key, context];
 }

@@ -1,6 +1,9 @@
 import { queryQuorumMin } from "../buckets/query-quorum-size.ts";
 import { dependsOnConfig, type ReplicaSet } from "../layout/replica-set.ts";
 
+// Predicts from the state of the members whether a read or a write could meet its quorum, for health reports and the
+// CLI. No request depends on it.
+
 /** Members that are fully or partly unavailable, grouped by what they cannot do. */
 export interface Absent {
   /** Unreachable, as seen by the queried node that reaches the most members. */

@@ -4,7 +4,7 @@ import type { NodeId } from "../ids.ts";
 import type { ListResponse } from "../messages/list.ts";
 import { Tally, type QuorumSize, type Verdict } from "./tally.ts";
 
-/** Collects pages from R replicas of the same partitions. */
+/** The quorum of a listing: collects pages of keys from R replicas of the same partitions, for the caller to merge. */
 export class ListQuorum {
   readonly #tally: Tally;
   readonly #pages: ListResponse[] = [];

@@ -15,8 +15,11 @@ export interface Witness {
 }
 
 /**
- * The quorum of a write's timestamp query phase: finds the key's highest timestamp, and the replicas that already have
- * the write.
+ * The quorum of the timestamp query phase, the first round of an `lww` or `siblings` write: finds the key's highest
+ * timestamp, and the replicas that already have the write.
+ *
+ * It waits for `needed` responses (L), which overlap every read and write quorum. A write with R + W ≤ N prefers
+ * availability, and settles for `least` responses if the other replicas fail or are slow.
  */
 export class QueryQuorum {
   readonly #tally: Tally;

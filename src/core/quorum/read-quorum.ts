@@ -45,7 +45,10 @@ interface Known {
   readonly record: KvRecord | undefined;
 }
 
-/** Collects the records of one read, or only digests from replicas whose record may equal another's. */
+/**
+ * The quorum of an `lww` or `siblings` read. It collects R records, or only their digests, and then tells the caller
+ * whether to respond, to fetch the records that differ, or to repair replicas ({@link ReadAction}).
+ */
 export class ReadQuorum {
   readonly #key: RecordKey;
   readonly #tally: Tally;
@@ -77,7 +80,7 @@ export class ReadQuorum {
     const { value } = response;
     if (value.clock > this.#clock) this.#clock = value.clock;
     if ("digest" in value) this.#records.push({ node, digest: value.digest });
-    else this.#hold(node, digestOf(value.record), value.record);
+    else this.#addRecord(node, digestOf(value.record), value.record);
   }
 
   /**
@@ -92,13 +95,13 @@ export class ReadQuorum {
       if (known === undefined) continue;
       nodes.add(node);
       this.#tally.add(node, "ok");
-      this.#hold(node, digest, known.record);
+      this.#addRecord(node, digest, known.record);
     }
     if (earlier.#clock > this.#clock) this.#clock = earlier.#clock;
     return nodes;
   }
 
-  #hold(node: NodeId, digest: Digest, record: KvRecord | undefined): void {
+  #addRecord(node: NodeId, digest: Digest, record: KvRecord | undefined): void {
     this.#records.push({ node, digest });
     if (this.#recordOf(digest) === undefined) this.#known.push({ digest, record });
   }
@@ -134,10 +137,11 @@ export class ReadQuorum {
       if (record !== undefined) merged = merge(this.#key, merged, record);
     }
     assert(merged !== undefined, "replicas that disagree do not all hold nothing");
+    // Replicas collect tombstones at their own pace. If they differ only in that, a repair would put one back.
     const watermark = merged.mode === "siblings" ? this.#siblingsWatermark : this.#clusterWatermark;
-    const isGone = ({ record }: Known): boolean =>
+    const isAbsentOrCollectable = ({ record }: Known): boolean =>
       record === undefined || isCollectable(record, watermark);
-    if (this.#known.every(isGone)) return { kind: "respond", record: merged };
+    if (this.#known.every(isAbsentOrCollectable)) return { kind: "respond", record: merged };
     const digest = digestOf(merged);
     const holders = this.#records.filter((records) => records.digest === digest);
     return {

@@ -4,7 +4,10 @@ import type { NodeId } from "../ids.ts";
 import type { SequencerResponse } from "../messages/sequencer.ts";
 import type { Verdict } from "./tally.ts";
 
-/** A quorum of one: the replica to which a write was forwarded for sequencing. */
+/**
+ * A quorum of one: the replica to which a `siblings` or `strong` write was forwarded, because it orders the key's
+ * writes. It tells a rejection, after which another replica may be tried, from a failure with an unknown outcome.
+ */
 export class SequencerQuorum {
   #isSent = false;
   #response: ReplicaResponse<SequencerResponse> | undefined;

@@ -17,8 +17,7 @@ export interface QuorumSize {
  */
 export class Tally {
   readonly #needed: number;
-  /** An array, because searching a handful is faster than making a Set. */
-  /** In no order. */
+  /** In no order. An array, because searching a handful is faster than making a Set. */
   readonly #outstanding: NodeId[];
   #responded = 0;
   #yes = 0;

@@ -7,7 +7,10 @@ import type { Verdict } from "./tally.ts";
 import { WriteQuorum } from "./write-quorum.ts";
 import type { HistoryReport } from "../attempts/attempt.ts";
 
-/** The quorum of one Paxos phase. A replica that has promised a higher ballot counts as rejecting. */
+/**
+ * The quorum of one Paxos phase, prepare or accept, of a `strong` key. In the prepare phase it also collects what the
+ * acceptors report: the newest accepted proposal, the rest of its lease, and the write ids that they know.
+ */
 export class VoteQuorum extends WriteQuorum {
   /** Called whenever `preemptedBy` rises, also after the verdict. */
   onPreempted: ((ballot: Ballot) => void) | undefined;
@@ -18,6 +21,7 @@ export class VoteQuorum extends WriteQuorum {
   readonly #histories: HistoryReport[] = [];
   #isUnanimous = true;
 
+  /** Call this before `add`. A replica that has promised a higher ballot counts as rejecting. */
   classify(response: ReplicaResponse<Vote>): ReplicaResponse<Vote> {
     if (response.kind !== "ok") return response;
     if (response.value.kind === "granted") {

@@ -4,7 +4,11 @@ import type { TimestampQueryResponse } from "../messages/response.ts";
 import type { ReplicaResponse } from "../response.ts";
 import { Tally, type QuorumSize, type Verdict } from "./tally.ts";
 
-/** Collects what replicas know of a write's other attempts. Only a replica that has stored the write counts. */
+/**
+ * The quorum of the last step of a retried `lww` or `siblings` write, which asks the replicas whether another attempt
+ * (a rival) has queried them and may still write. Only a witness counts: a replica that has stored the write. Any rival
+ * that queries it later finds the write id and stops, so its report is final.
+ */
 export class WitnessQuorum {
   readonly #tally: Tally;
   #highest: HlcTimestamp = NO_TIMESTAMP;

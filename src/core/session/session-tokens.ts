@@ -15,7 +15,7 @@ const SEEN_BYTES = FINGERPRINT_BYTES + 8 + 4 + 2;
 /**
  * Converts sessions to and from client tokens: opaque, and signed because they raise the next write's timestamp.
  *
- *     clock, 8 | lacking, 2 | of each key seen: fingerprint, 8 | timestamp, 8 | writer, 4 | lacking, 2
+ *     clock, 8 | stale replicas, 2 | of each key seen: fingerprint, 8 | timestamp, 8 | writer, 4 | stale replicas, 2
  *
  * At most 1,024 characters.
  */

@@ -42,6 +42,10 @@ export interface SessionState {
 /**
  * What a client has seen so far, through any node. No read in the session may return less, and no write may be ordered
  * before it (the four session guarantees of Terry et al., PDIS 1994). This state exists only in the client's token.
+ *
+ * For each of its last 32 keys, a session records the newest version that it has seen, and how many replicas may not
+ * have it. After a write that 1 of 3 replicas acknowledged, 2 may be stale, so a read of that key asks up to 3. Older
+ * keys are evicted into one timestamp and one count that cover them all.
  */
 export class Session {
   readonly state: SessionState;
@@ -102,14 +106,15 @@ export class Session {
   /** @param staleReplicas the maximum number of replicas that may be missing the record */
   afterRead(key: Fingerprint, record: KvRecord | undefined, staleReplicas: number): Session {
     if (record === undefined) return this;
-    if (record.mode === "siblings") return this.#saw({ ...NO_SINGLE_VERSION, key, staleReplicas });
+    if (record.mode === "siblings")
+      return this.#withSeen({ ...NO_SINGLE_VERSION, key, staleReplicas });
     const { timestamp, version } = record;
     if (version === undefined) return this;
     const writer = writerOf(version.writeId);
     const known = this.#find(key);
     if (known !== undefined && known.timestamp > timestamp) return this;
     const isSame = known?.timestamp === timestamp && known.writer === writer;
-    return this.#saw({
+    return this.#withSeen({
       key,
       staleReplicas: isSame ? Math.min(staleReplicas, known.staleReplicas) : staleReplicas,
       timestamp,
@@ -125,7 +130,7 @@ export class Session {
     // An earlier attempt wrote this version: what the session has seen since may be newer.
     if (timestamp <= this.timestampOf(key))
       return this.afterNonSupersedingWrite(key, staleReplicas);
-    return this.#saw({ key, staleReplicas, timestamp, writer: writerOf(writeId) });
+    return this.#withSeen({ key, staleReplicas, timestamp, writer: writerOf(writeId) });
   }
 
   /**
@@ -134,7 +139,11 @@ export class Session {
    */
   afterNonSupersedingWrite(key: Fingerprint, staleReplicas: number): Session {
     const both = Math.max(staleReplicas, this.replicasToRead(key) - 1);
-    return this.at(this.timestampOf(key)).#saw({ ...NO_SINGLE_VERSION, key, staleReplicas: both });
+    return this.at(this.timestampOf(key)).#withSeen({
+      ...NO_SINGLE_VERSION,
+      key,
+      staleReplicas: both,
+    });
   }
 
   /** The session with its clock advanced to at least this reading. */
@@ -143,8 +152,8 @@ export class Session {
   }
 
   /**
-   * The session at the other site of a mirror. That site cannot verify the token, so it keeps only how many replicas to
-   * read, and no timestamp. A promotion puts the site's writes above the old source's anyway.
+   * The session after a failover to the other site of a mirror. That site cannot verify the token, so it keeps only how
+   * many replicas to read, and no timestamp. A promotion puts the site's writes above the old source's anyway.
    *
    * @param staleReplicas the maximum number of replicas that may be missing a mirrored write
    */
@@ -160,7 +169,7 @@ export class Session {
     });
   }
 
-  #saw(seen: Seen): Session {
+  #withSeen(seen: Seen): Session {
     const others = this.state.seen.filter(({ key }) => key !== seen.key);
     if (others.length < SEEN_MAX) return new Session({ ...this.state, seen: [...others, seen] });
     // Evict the oldest of the most widely replicated keys, because its `staleReplicas` then applies to every untracked key.

@@ -1,3 +1,4 @@
+import { assert } from "../assert.ts";
 import { msOfTimestamp, type HlcTimestamp } from "../hlc.ts";
 import type { RecordKey } from "../record-key.ts";
 import { withoutDead } from "./siblings/dead-siblings.ts";
@@ -7,24 +8,42 @@ import { withChanges } from "./siblings/siblings.ts";
 import { timestampOfBallot } from "./strong/ballot.ts";
 import type { Version } from "./version.ts";
 
+// Decides what tombstone garbage collection may destroy (docs/design/005-tombstone-gc.md).
+//
+// Invariant: a tombstone is removed only when no older version of its key is left to come back. Age does not prove
+// that. Suppose that k=A has timestamp 10 on n1, n2 and n3, and is deleted at 20 while n3 is down. If n1 and n2 removed
+// the tombstone after a week, the next repair would find A on n3 and nothing newer, and would resurrect it.
+//
+// The proof is the cluster GC watermark. It reaches 20 only after all of this:
+//
+// 1. Every member has raised its write fence to 20, and so rejects client writes with a timestamp up to 20.
+// 2. A scrub that began after that has compared every key on all of its replicas, so n3 has the tombstone too.
+// 3. Every member has waited out the requests in flight, which might carry a copy of A, and has flushed its disk.
+//
+// So no replica has A or can be sent it, and a tombstone up to the watermark means the same as no record. Each replica
+// may remove it at its own pace. While n3 is down, the watermark stands still. A disk that is restored from before the
+// delete is detected, and its resync drops A.
+//
+// The watermark is also a past reading of the slowest member's clock. A value that had expired by then is absent for
+// every reader, and counts as a tombstone.
+
 /**
- * Whether a replica may garbage-collect the record. It may if the record is not above the watermark, and is a tombstone
- * or a value that has expired by every member's clock. A register may also be empty, and must have no intent and no
- * promise above the watermark. A `siblings` record must have had no write above it, not even one that added no version.
+ * Whether a replica may remove the record: it has no live value, and nothing in it is newer than the watermark.
  *
- * @param clusterWatermark the cluster GC watermark (docs/glossary.md): a past reading of the slowest member's clock. Up
- * to this timestamp, every replica has every write and accepts no new one, so no older version can reappear. For a
- * register or a `siblings` record, pass it through `TombstoneGc.watermarkFor` first.
+ * @param clusterWatermark for a `strong` or `siblings` record, pass it through `TombstoneGc.watermarkFor` first
  */
 export function isCollectable(record: KvRecord, clusterWatermark: HlcTimestamp): boolean {
   if (record.timestamp > clusterWatermark) return false;
   if (record.mode === "siblings") {
-    // An expired version that has lost its value looks like a tombstone, but is as young as its expiry.
-    const isYoung = (version: Version): boolean =>
+    // An expired version that has lost its value looks like a tombstone, but its expiry must be below the watermark
+    // too. So must the last write, even a delete that added no version: other replicas may not have it yet.
+    const expiresLater = (version: Version): boolean =>
       version.expiresAt !== undefined && !isExpiredEverywhere(version, clusterWatermark);
-    if (record.lastWriteAt > clusterWatermark || record.versions.some(isYoung)) return false;
+    if (record.lastWriteAt > clusterWatermark || record.versions.some(expiresLater)) return false;
   }
   if (record.mode === "strong") {
+    // The transaction of an intent may still commit. And an acceptor must not forget a Paxos promise, unless the write
+    // fence replaces it: all ballots up to the fence are rejected anyway.
     if (record.intent !== undefined || timestampOfBallot(record.promised) > clusterWatermark)
       return false;
   }
@@ -63,7 +82,15 @@ export function withoutExpired(
 }
 
 /** For a record whose values have all expired. The versions stay, because a change feed must still report them. */
-export function withoutValues(key: RecordKey, record: SiblingsRecord): SiblingsRecord {
+export function withoutValues(
+  key: RecordKey,
+  record: SiblingsRecord,
+  clusterWatermark: HlcTimestamp,
+): SiblingsRecord {
+  assert(
+    hasNoValue(record, clusterWatermark),
+    "only values that have expired by every clock are removed",
+  );
   const entries = record.entries.map((entry) => ({
     ...entry,
     siblings: entry.siblings.map(({ asTombstone }) => asTombstone),

@@ -29,13 +29,14 @@ const MARK = 0xfe;
 const HEAD_BYTES = 1 + 4 + CHECKSUM_BYTES;
 
 /**
- * A stored record's metadata, available without reading its values. With key-value separation, this is what is stored
- * under its key:
+ * A stored record without its values, for listings and other scans. A large record is stored apart from its key
+ * (key-value separation), so that they need not read it. This entry is then stored under the key:
  *
  *     mark 0xfe | size of the record, 4 | its checksum, 4 | its metadata, with recent writes
  *     | CRC-32 of record key and everything before, 4
  *
- * Like a record, it starts with a byte that says how to read it, and ends with a checksum.
+ * Like a record, it starts with a byte that says how to read it, and ends with a checksum. A small record has no such
+ * entry, and this class wraps the record itself.
  */
 export class MetadataRecord {
   readonly kind = "metadata";
@@ -65,7 +66,7 @@ export class MetadataRecord {
 
   /** The digest of the full record. */
   get digest(): Digest {
-    return (this.#digest ??= this.#digestNow());
+    return (this.#digest ??= this.#computeDigest());
   }
 
   /** Whether this is the metadata of the full record with these bytes. Compares only size and checksum. */
@@ -74,7 +75,7 @@ export class MetadataRecord {
     return equalBytes(checksumOf(bytes), this.#checksum);
   }
 
-  #digestNow(): Digest {
+  #computeDigest(): Digest {
     const digest = digestOf(this.record);
     // The digest of a `strong` record has no checksum; those of other records end in it.
     if (this.#checksum === undefined || this.record.mode === "strong") return digest;

@@ -4,14 +4,24 @@ import { NO_TIMESTAMP, TIMESTAMPS_PER_MS, type HlcTimestamp } from "../hlc.ts";
 import type { WriteIdentity, WriteIdHash } from "./write-identity.ts";
 
 /**
- * The writes of a key that a record has merged recently, live or superseded. They make writes idempotent: a retry is
- * recognised, even after other writes came in between. Entries as stored, newest first:
+ * The list in every record of the key's latest writes, whether their versions are live or superseded. It makes writes
+ * idempotent: an attempt that finds its write id here is not applied again. Entries as stored, newest first:
  *
  *     timestamp, 8 | hash of the write id, 8 | hash of the content, 4
  *
- * Entries are ordered as their bytes are. What is kept depends only on the set of writes (the newest RECENT_MAX
- * of those within RECENT_MS of the newest), so merging stays commutative, associative and idempotent. Each
- * replica remembers the entries that it evicts in its write history (docs/design/017-write-ids.md).
+ * Invariant: a replica that has stored a write can find its id, or reports that its memory does not reach back that
+ * far. The version's own write id would not do. Suppose that A is written with the id X, then B, and then a delayed
+ * attempt of X arrives: the record shows only B, so X would look new, and A would replace B. Two rules keep the list
+ * usable as proof:
+ *
+ * - The oldest entries leave first. So the list is complete above {@link listedAfter}, and a replica can compute which
+ *   entries a commit evicts ({@link evictionsOf}). It moves those into its write history in the same batch.
+ * - In `lww` and `siblings` records, what is kept depends only on the set of writes: the newest RECENT_MAX of those
+ *   within RECENT_MS of the newest. Merging thus stays commutative, associative and idempotent, and replicas converge
+ *   on the same bytes. Entries are ordered as their bytes are.
+ *
+ * The record of a `strong` key (a register) is never merged, and its list grows by {@link appended} instead.
+ * docs/design/017-write-ids.md has the whole protocol.
  */
 export type RecentWrites = Uint8Array;
 
@@ -23,7 +33,7 @@ export interface KnownWrite {
 
 /** A write that a replica has stored, and may since have evicted from the key's recent writes. */
 export interface PastWrite extends KnownWrite {
-  /** Of a register: false if the write may belong to a proposal that was abandoned. */
+  /** In a `strong` bucket: false if the write may belong to a proposal that was abandoned. */
   readonly isDecided: boolean;
   /** The result of an increment. */
   readonly counter?: number | undefined;
@@ -59,7 +69,7 @@ export function recentOf(
 
 /** Returns one of its arguments, by identity, when the result equals it. */
 export function mergeRecent(a: RecentWrites, b: RecentWrites): RecentWrites {
-  if (a.length <= RECENT_MAX * RECENT_ENTRY_BYTES && follows(a, b)) return a;
+  if (a.length <= RECENT_MAX * RECENT_ENTRY_BYTES && isOneWriteAfter(a, b)) return a;
   const merged = trimmed(union(a, b));
   if (isSame(merged, a)) return a;
   return isSame(merged, b) ? b : merged;
@@ -92,7 +102,9 @@ export function appended(
   return longer;
 }
 
-/** An entry that belongs to no write. It only makes later writes of an `lww` key take a higher timestamp. */
+/**
+ * An entry that belongs to no write. It only makes later writes of an `lww` key take a higher timestamp than this one.
+ */
 export function placeholderEntry(timestamp: HlcTimestamp): RecentWrites {
   return recentOf(timestamp, { idHash: NO_ID_HASH, contentHash: 0 });
 }
@@ -122,8 +134,9 @@ export interface Evictions {
   /** Newest first. `idAt` is the offset of the write id's hash in the earlier list. */
   readonly writes: readonly (KnownWrite & { readonly idAt: number })[];
   /**
-   * The lists overlap by at least as many writes as one proposal adds. Of a register, this proves that the evicted
-   * writes were decided: a shorter overlap may be one proposal, made twice on different ancestors.
+   * The two lists share at least 8 entries, as many as one proposal can add. For a register, this proves that the
+   * evicted writes were decided, because the later list descends from the earlier one. A shorter overlap could be the
+   * writes of one proposal, made twice on different ancestors, one of which was abandoned.
    */
   readonly areConsecutive: boolean;
 }
@@ -187,7 +200,7 @@ export function hasEvicted(recent: RecentWrites, timestamp: HlcTimestamp): boole
  * Whether `a` is `b` plus one newer write. This is so for nearly every record that arrives, compared with the
  * stored one, and one comparison of bytes shows it.
  */
-function follows(a: RecentWrites, b: RecentWrites): boolean {
+function isOneWriteAfter(a: RecentWrites, b: RecentWrites): boolean {
   const older = a.length - RECENT_ENTRY_BYTES;
   if (older < 0 || (b.length !== older && a.length !== RECENT_MAX * RECENT_ENTRY_BYTES))
     return false;

@@ -1,3 +1,7 @@
+// The first two bytes of an encoded record, which tell `decodeRecord` how to read the rest. They are stored on disk, so
+// a number never changes its meaning. A mode that needs a feature is written only once the upgrade that brought the
+// feature is finalised, because earlier releases cannot read it.
+
 /** The first byte of an encoded record. */
 export const FORMAT = 2;
 /** An `lww` record without recent writes. It is read, but no longer written. */

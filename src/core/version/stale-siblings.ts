@@ -6,9 +6,14 @@ import type { Sibling } from "./siblings/sibling.ts";
 import type { ActorEntry, SiblingsRecord } from "./siblings/siblings-record.ts";
 import { withChanges, mergeEntries } from "./siblings/siblings.ts";
 
-// Pruning and collection remove the proof that a version was superseded. An old copy of the record, from a disk that
-// was rolled back or in a message that was delayed, would then bring the version back as a sibling. The watermark
-// replaces that proof: a replica has had every version up to its watermark, so if it lacks one, that one is superseded.
+// Keeps an old copy of a `siblings` record from resurrecting a superseded value, during a resync or from a mirror.
+//
+// A record normally proves that a version is superseded, by the entry of the version's actor in its version vector.
+// Garbage collection removes that entry. Suppose that B superseded A, the entry has been pruned, and n3's disk is then
+// restored from a snapshot that has only A. A plain merge would keep A as a sibling of B, on all replicas.
+//
+// The GC watermark replaces the proof. An in-sync replica has had every version up to its watermark, so if it lacks one
+// of those, that version is superseded. Such a version is called stale here.
 
 /** The values of `copy` up to the watermark that `current` lacks. @param current a record that has had all of them */
 export function staleSiblings(
@@ -35,12 +40,12 @@ export interface Correction {
 
 /** @returns undefined if both records have the same values up to the watermark */
 export function correctionOf(
-  own: SiblingsRecord,
+  local: SiblingsRecord,
   current: KvRecord | undefined,
   watermark: HlcTimestamp,
 ): Correction | undefined {
   const theirs = current?.mode === "siblings" ? current : undefined;
-  const lacked = theirs === undefined ? [] : staleSiblings(theirs, own, watermark);
+  const missing = theirs === undefined ? [] : staleSiblings(theirs, local, watermark);
   // A version that `current` still lists as discarded may have been superseded only just now, and the merge removes it.
   const isUnknown = (sibling: Sibling): boolean => {
     const entry = theirs?.entries.find(({ actor }) => actor === sibling.actor);
@@ -50,13 +55,13 @@ export function correctionOf(
     );
   };
   // A tombstone matters only as the cause of a discard.
-  const stale = own.siblings
-    .filter((sibling) => lacked.length > 0 || sibling.version.content !== undefined)
+  const stale = local.siblings
+    .filter((sibling) => missing.length > 0 || sibling.version.content !== undefined)
     .filter(isUnknown)
     .map(dotOf);
-  if (stale.length === 0 && lacked.length === 0) return undefined;
+  if (stale.length === 0 && missing.length === 0) return undefined;
   const entries = (theirs?.entries ?? []).map((entry) =>
-    lacked.some(({ actor }) => actor === entry.actor) ? entry : { ...entry, siblings: [] },
+    missing.some(({ actor }) => actor === entry.actor) ? entry : { ...entry, siblings: [] },
   );
   return { stale, entries };
 }
@@ -82,19 +87,19 @@ export function mergeCorrections(a: Correction, b: Correction): Correction {
  */
 export function corrected(
   key: RecordKey,
-  own: SiblingsRecord,
+  local: SiblingsRecord,
   correction: Correction,
   watermark: HlcTimestamp,
 ): SiblingsRecord {
-  const stale = own.siblings.filter(
+  const stale = local.siblings.filter(
     (sibling) => sibling.timestamp <= watermark && includesDot(correction.stale, sibling),
   );
   const isUndone = (value: Sibling, { discarded, supersededAt }: ActorEntry): boolean =>
     value.timestamp <= discarded &&
     discarded <= watermark &&
-    ((supersededAt ?? own.lastWriteAt) <= watermark ||
+    ((supersededAt ?? local.lastWriteAt) <= watermark ||
       stale.some(({ timestamp }) => timestamp > value.timestamp));
-  const entries = new Map(entriesWithout(own, stale).map((entry) => [entry.actor, entry]));
+  const entries = new Map(entriesWithout(local, stale).map((entry) => [entry.actor, entry]));
   const added: ActorEntry[] = [];
   for (const theirs of correction.entries) {
     const ours = entries.get(theirs.actor);
@@ -106,21 +111,21 @@ export function corrected(
       added.push(theirs);
     } else if (theirs.discarded > ours.discarded) added.push(theirs);
   }
-  if (stale.length === 0 && added.length === 0) return own;
-  return withChanges(key, own, { entries: mergeEntries([...entries.values()], added) });
+  if (stale.length === 0 && added.length === 0) return local;
+  return withChanges(key, local, { entries: mergeEntries([...entries.values()], added) });
 }
 
 /** Corrects the record of an out-of-sync replica with that of a write or a repair, which comes from an in-sync one. */
 export function correctedBy(
   key: RecordKey,
-  own: SiblingsRecord,
+  local: SiblingsRecord,
   incoming: SiblingsRecord,
   watermark: HlcTimestamp,
 ): SiblingsRecord {
   // An older record may have been read before its replica had everything up to the watermark.
-  if (incoming.lastWriteAt <= watermark) return own;
-  const correction = correctionOf(own, incoming, watermark);
-  return correction === undefined ? own : corrected(key, own, correction, watermark);
+  if (incoming.lastWriteAt <= watermark) return local;
+  const correction = correctionOf(local, incoming, watermark);
+  return correction === undefined ? local : corrected(key, local, correction, watermark);
 }
 
 /** Leaves these versions out without discarding them, so that a replica that still has one keeps it. */

@@ -2,11 +2,11 @@ import type { ByteReader, ByteWriter } from "../encoding/codec.ts";
 import type { WriteId } from "../ids.ts";
 import type { Lease, Version } from "./version.ts";
 
-/**
- * What all encodings of a version have in common: a byte of flags and, somewhere after it,
- *
- *     expiry, 8? | lease, 17? | write id | content type? | content encoding?
- */
+// The part of a version's encoding that all bucket modes share: a byte of flags and, somewhere after it, these fields.
+// Numbers are sizes in bytes, and a field with `?` is there only if its flag is set.
+//
+//     expiry, 8? | lease, 17? | write id | content type? | content encoding?
+
 export const FLAG_TOMBSTONE = 1;
 const FLAG_CONTENT_TYPE = 2;
 const FLAG_CONTENT_ENCODING = 4;

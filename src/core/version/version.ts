@@ -1,6 +1,9 @@
 import { timestampOfMs, type HlcTimestamp } from "../hlc.ts";
 import type { ActorId, WriteId } from "../ids.ts";
 
+// A version is what one write stores for a key. A record (`record.ts`) holds a key's version, or several in a
+// `siblings` bucket, together with what the bucket's mode needs to merge them.
+
 /** Limit on a stored Content-Type or Content-Encoding, in characters. */
 export const CONTENT_HEADER_LENGTH_MAX = 255;
 /** Longest lifetime that a version may be given: ten years. */
@@ -24,7 +27,10 @@ export interface VersionIdentity {
   readonly writeId: WriteId;
 }
 
-/** One write of one key. Its dot is (actor, timestamp); `content` is undefined in a tombstone. */
+/**
+ * One write of one key. The pair of actor (the identity of the node that created it) and timestamp is unique, and is
+ * called its dot. `content` is undefined in a tombstone.
+ */
 export interface Version extends VersionIdentity {
   readonly actor: ActorId;
   readonly content: Content | undefined;

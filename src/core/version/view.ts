@@ -4,6 +4,7 @@ import { kindOfLease } from "./strong/lease.ts";
 import { isExpired, type Version } from "./version.ts";
 import { writeIdentity } from "./write-identity.ts";
 
+/** A record as a client sees it: without the versions that are deleted or expired, and without duplicates. */
 export interface RecordView {
   /**
    * The single value or, if there is none, the newest tombstone or expired value; undefined if there are several values
@@ -40,7 +41,7 @@ export function viewOf(record: KvRecord | undefined, clock: HlcTimestamp): Recor
   const newestFirst = record.versions.toSorted(
     (a, b) => b.timestamp - a.timestamp || (a.actor < b.actor ? 1 : -1),
   );
-  const siblings = folded(newestFirst.filter((version) => isAlive(version, clock)));
+  const siblings = withoutDuplicates(newestFirst.filter((version) => isAlive(version, clock)));
   const hidesExpired = newestFirst.some((version) => isExpired(version, clock));
   const [newest] = newestFirst;
   if (siblings.length === 0 && newest !== undefined) {
@@ -68,13 +69,16 @@ function isAlive(version: Version, clock: HlcTimestamp): boolean {
   return version.content !== undefined && !isHidden(version, clock);
 }
 
-/** No wall clock ends a requested lease: it is live until its tombstone is written. */
+/**
+ * Whether readers treat the version as expired. No wall clock ends a lease that a client requested as exclusive: it is
+ * live until its tombstone is written.
+ */
 export function isHidden(version: Version, clock: HlcTimestamp): boolean {
   return isExpired(version, clock) && kindOfLease(version.lease) !== "requested";
 }
 
 /** Removes duplicate attempts of the same write. */
-function folded(newestFirst: readonly Version[]): readonly Version[] {
+function withoutDuplicates(newestFirst: readonly Version[]): readonly Version[] {
   return newestFirst.filter(
     (version, at) => !newestFirst.slice(0, at).some((newer) => isSameWrite(newer, version)),
   );

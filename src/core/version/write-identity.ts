@@ -7,7 +7,10 @@ import { ttlMsOf, type Content, type Version } from "./version.ts";
 /** 64 bits of a write id's hash, 16 hex digits. */
 export type WriteIdHash = string & { readonly __brand: "WriteIdHash" };
 
-/** Identifies a write, so that a retry of it is recognised. */
+/**
+ * Identifies a write, so that a retry of it is recognised: its write id (the idempotency key), and the two hashes that
+ * records keep of it in their list of recent writes.
+ */
 export interface WriteIdentity {
   readonly writeId: WriteId;
   readonly idHash: WriteIdHash;
@@ -64,8 +67,9 @@ function hashOfFields(fields: readonly unknown[]): number {
 }
 
 /**
- * The content hash of a version that no list of recent writes names any more. A version stores only its expiry, so this
- * hash leaves out the TTL. It is inverted, so that it is not taken for the hash of a write without a TTL.
+ * The content hash of a sibling whose entry has left the record's recent writes, computed from the version itself. A
+ * version stores only its expiry, so this hash leaves out the TTL. It is inverted, so that it is not taken for the hash
+ * of a write without a TTL.
  */
 export function unlistedHashOf(write: Pick<Version, "writeId" | "content">): number {
   const { writeId, content } = write;

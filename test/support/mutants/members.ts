@@ -80,7 +80,7 @@ export const MEMBERS: Readonly<Record<string, Mutant>> = {
       },
       {
         file: "src/coordinator/rounds/replica-selector",
-        find: "covered < this.#silent().length;",
+        find: "covered < this.#unanswered().length;",
         replace: "false;",
       },
     ],

@@ -34,9 +34,9 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     breaks:
       "a blind overwrite supersedes what its sequencer stores, not what the timestamp query phase found",
     file: "src/coordinator/siblings/siblings-sequencer",
-    find: "const before = await ownRecord(plan, modules);",
+    find: "const before = await readLocalRecord(plan, modules);",
     replace:
-      "const before = await ownRecord(plan, modules); if (isBlind) context = before?.context ?? NOTHING_SEEN;",
+      "const before = await readLocalRecord(plan, modules); if (isBlind) context = before?.context ?? NOTHING_SEEN;",
     also: [
       {
         file: "src/coordinator/siblings/siblings-sequencer",
@@ -85,7 +85,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
   "siblings-max-ignored": {
     breaks: "siblings grow without bound",
     file: "src/core/version/siblings/successor",
-    find: "if (beside.length < siblingsMax)",
+    find: "if (remaining.length < siblingsMax)",
     replace: "if (true)",
   },
   "context-of-a-write-covers-too-much": {

@@ -8,7 +8,7 @@ const ATOMIC_READ = "src/coordinator/transactions/transactions";
 const WITHOUT_BALLOT: Edit = { file: STEPS, find: "step.id + hash64(ballot)", replace: "step.id" };
 const WITHOUT_SECOND_PASS: Edit = {
   file: ATOMIC_READ,
-  find: "if (own.length <= 1)",
+  find: "if (checkedKeys.length <= 1)",
   replace: "if (true)",
 };
 const FORGOTTEN_EARLY: Edit = {
@@ -105,7 +105,7 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
   "replay-without-catching-up": {
     breaks: "a retry is acknowledged while a key still lacks its version",
     file: RUN,
-    find: "await catchUp(plan, modules);",
+    find: "await finishEarlierCommit(plan, modules);",
     replace: "",
   },
   "transaction-keys-released-early": {

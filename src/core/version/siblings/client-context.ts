@@ -5,12 +5,13 @@ import { newestOf, type ActorEntry, type SiblingsRecord } from "./siblings-recor
 export const SUPERSEDED_ACTORS_MAX = 32;
 
 /**
- * The causal context for a client that has read the record: every actor that has a version, and the most recently
- * superseded of the others. It fits into a header however long pruning is held up.
+ * The causal context that a read of a `siblings` record returns. It lists every actor (writer identity) that has a
+ * version, but only the 32 most recently superseded of the others. Each crash of a node adds an actor, and the context
+ * must fit into a header even while garbage collection cannot prune them.
  *
- * Omitting an entry can never discard a version. Nor does it lose the entry, which stays in the record. It only
- * matters to a sequencer that has missed all those actors' writes, and that one is repaired before it writes if
- * R + W > N (`SettledVersions`).
+ * Omitting an actor is safe: a smaller context discards less, never more, and the record keeps the actor's entry. It
+ * only matters to a replica that has missed all those actors' writes and then sequences this client's write. With R + W
+ * > N, that replica is repaired before it writes (`SettledVersions`).
  */
 export function clientContext(record: SiblingsRecord | undefined): CausalContext {
   if (record === undefined) return NOTHING_SEEN;

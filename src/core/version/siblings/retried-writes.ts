@@ -13,12 +13,15 @@ interface Mark extends Dot {
 }
 
 /**
- * The retried writes of a `siblings` key (docs/design/017-write-ids.md).
+ * The retried writes of a `siblings` key, stored in its record (docs/design/017-write-ids.md).
+ *
+ * Two attempts of one write can create two versions. Suppose that the first attempt of PUT A reaches only n1, which
+ * then fails, and the retry stores A on n2 and n3. A client reads A and deletes it. Its causal context does not cover
+ * n1's version, so A would return with n1. The retry therefore marks its version as the one that counts.
  *
  * Invariant: all versions with a marked write id are one write. A record that has a mark has, or has discarded, the
  * marked version. Once that version is no longer live, a client has seen the write and superseded it, or it has
- * expired. So the versions of its other attempts may be discarded although no causal context covers them. Otherwise
- * one that a replica stored just before it failed would return with that replica, even after the key was deleted.
+ * expired. So the versions of its other attempts may be discarded although no causal context covers them.
  *
  *     collected up to, 8 | count | marks, newest first: timestamp, 8 | actor, 12 | hash of the write id, 8
  */

@@ -18,7 +18,7 @@ import {
 } from "../record-format.ts";
 import { decodeRetried, encodeRetried, NO_RETRIES, type RetriedWrites } from "./retried-writes.ts";
 
-/** What a record knows of one actor: a row of its dotted version vector. */
+/** A row of the dotted version vector: what a record knows of one actor, the identity under which a node writes. */
 export interface ActorEntry {
   readonly actor: ActorId;
   /** This actor's versions up to this timestamp are superseded, whether or not they were ever stored here. */
@@ -210,9 +210,9 @@ function pruned(
   recent: RecentWrites,
   watermark: HlcTimestamp,
 ): readonly ActorEntry[] {
-  const now = Math.max(lastWriteOf(entries, recent), watermark + 1) as HlcTimestamp;
+  const lastWriteAt = Math.max(lastWriteOf(entries, recent), watermark + 1) as HlcTimestamp;
   const kept: ActorEntry[] = [];
-  for (const { actor, discarded, siblings, supersededAt = now } of entries) {
+  for (const { actor, discarded, siblings, supersededAt = lastWriteAt } of entries) {
     if (siblings.length > 0) kept.push({ actor, discarded, siblings });
     else if (supersededAt > watermark) kept.push({ actor, discarded, siblings, supersededAt });
   }

@@ -22,9 +22,13 @@ import {
 } from "./retried-writes.ts";
 
 /**
- * Concurrent versions are kept as siblings until a write that has seen them supersedes them. For each actor, the merge
- * keeps the higher `discarded` timestamp and all versions of both sides above it. Taking only the other side's versions
- * that are newer than the newest local one would not be commutative, and would lose acknowledged versions.
+ * Merges two records of a `siblings` key, in which concurrent versions stay until a write that has seen them supersedes
+ * them. A record has one entry per actor (the identity under which a node creates versions): that actor's versions, and
+ * the timestamp up to which its earlier ones are `discarded`.
+ *
+ * For each actor, the merge keeps the higher `discarded` timestamp and all versions of both sides above it. Taking only
+ * the other side's versions that are newer than the newest local one would not be commutative, and would lose
+ * acknowledged versions.
  *
  * With pruning, the order of merges can decide whether a redundant entry remains. It never decides which versions do.
  */
@@ -76,9 +80,9 @@ function covers(superset: SiblingsRecord, part: SiblingsRecord): boolean {
   return (
     entriesOf(part, prunedUpTo).every((entry) => {
       // Both lists are ordered by actor.
-      let own = entries[at];
-      while (own !== undefined && own.actor < entry.actor) own = entries[++at];
-      if (own?.actor === entry.actor) return coversEntry(own, entry);
+      let existing = entries[at];
+      while (existing !== undefined && existing.actor < entry.actor) existing = entries[++at];
+      if (existing?.actor === entry.actor) return coversEntry(existing, entry);
       return entry.supersededAt !== undefined && entry.supersededAt <= (prunedUpTo ?? NO_TIMESTAMP);
     }) &&
     mergeRecent(superset.recent, part.recent) === superset.recent &&
@@ -94,7 +98,8 @@ function coversEntry(superset: ActorEntry, part: ActorEntry): boolean {
       ({ timestamp, bytes }) =>
         timestamp <= superset.discarded ||
         superset.siblings.some(
-          (own) => own.timestamp === timestamp && compareBytes(own.bytes, bytes) >= 0,
+          (existing) =>
+            existing.timestamp === timestamp && compareBytes(existing.bytes, bytes) >= 0,
         ),
     )
   );
@@ -125,35 +130,38 @@ export function supersede(
   before: SiblingsRecord | undefined,
   { version, context, recent, clock, watermark = NO_TIMESTAMP, pruneUpTo }: SupersedingWrite,
 ): SiblingsRecord {
-  const stable = later(before?.prunedUpTo, pruneUpTo);
-  assert(version.timestamp > (stable ?? NO_TIMESTAMP), "a write is above the GC watermark");
-  const stored = before === undefined ? [] : entriesOf(before, stable);
+  const pruningWatermark = later(before?.prunedUpTo, pruneUpTo);
+  assert(
+    version.timestamp > (pruningWatermark ?? NO_TIMESTAMP),
+    "a write is above the GC watermark",
+  );
+  const stored = before === undefined ? [] : entriesOf(before, pruningWatermark);
   const known = withoutDead(
-    afterContext(stored, withoutPruned(context, stored, stable)),
+    afterContext(stored, withoutPruned(context, stored, pruningWatermark)),
     (sibling) => sibling.isDeadAt(clock),
   );
-  const own = known.find(({ actor }) => actor === version.actor);
+  const writerEntry = known.find(({ actor }) => actor === version.actor);
   assert(
-    own === undefined || version.timestamp > newestOf(own),
+    writerEntry === undefined || version.timestamp > newestOf(writerEntry),
     "a new dot is above all earlier dots of its actor",
   );
-  const remembered = mergeRecent(before?.recent ?? recent, recent);
+  const mergedRecent = mergeRecent(before?.recent ?? recent, recent);
   const leavesValues = known.some(({ siblings }) => siblings.length > 0);
   const retried = withoutCollected(before?.retried ?? NO_RETRIES, watermark);
   const recordOf = (entries: readonly ActorEntry[]): SiblingsRecord => {
     // Most keys have only ever had one actor, and keep the shorter format.
     const isPrunable =
       before?.prunedUpTo !== undefined || entries.some(({ siblings }) => siblings.length === 0);
-    const prunedUpTo = isPrunable ? stable : undefined;
-    return siblingsRecord(key, { entries, prunedUpTo, recent: remembered, retried });
+    const prunedUpTo = isPrunable ? pruningWatermark : undefined;
+    return siblingsRecord(key, { entries, prunedUpTo, recent: mergedRecent, retried });
   };
   if (version.content === undefined && leavesValues) return recordOf(known);
   const entry: ActorEntry = {
     actor: version.actor,
-    discarded: own?.discarded ?? NO_TIMESTAMP,
-    siblings: [...(own?.siblings ?? []), Sibling.of(version)],
+    discarded: writerEntry?.discarded ?? NO_TIMESTAMP,
+    siblings: [...(writerEntry?.siblings ?? []), Sibling.of(version)],
   };
-  return recordOf([...known.filter((other) => other !== own), entry]);
+  return recordOf([...known.filter((other) => other !== writerEntry), entry]);
 }
 
 /** The values that would remain as siblings of a write with this context, at this clock reading. */
@@ -179,8 +187,9 @@ function entriesOf(
 }
 
 /**
- * The context without the actors that were pruned. This replica has had every version up to the watermark, so those
- * that it knows nothing of are gone everywhere. The clients of a busy key would otherwise put each entry back for ever.
+ * A client's context without the actors whose entries this record has pruned. The clients of a busy key would otherwise
+ * put each entry back for ever. Dropping them is safe: this replica has had every version up to the watermark, so if it
+ * has no entry for an actor, that actor's versions up to then are superseded on all replicas.
  */
 function withoutPruned(
   context: CausalContext,
@@ -200,6 +209,7 @@ function later(a: HlcTimestamp | undefined, b: HlcTimestamp | undefined): HlcTim
   return a === undefined || (b !== undefined && b > a) ? b : a;
 }
 
+/** The entries after discarding every version that the context covers. */
 function afterContext(
   entries: readonly ActorEntry[],
   context: CausalContext,
@@ -217,8 +227,8 @@ export function mergeEntries(
   const merged = new Map<ActorId, ActorEntry>();
   for (const entry of ours) merged.set(entry.actor, entry);
   for (const entry of theirs) {
-    const own = merged.get(entry.actor);
-    merged.set(entry.actor, own === undefined ? entry : mergeEntry(own, entry));
+    const existing = merged.get(entry.actor);
+    merged.set(entry.actor, existing === undefined ? entry : mergeEntry(existing, entry));
   }
   return [...merged.values()];
 }

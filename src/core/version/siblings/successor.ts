@@ -9,6 +9,9 @@ import { supersede, survivors, type SupersedingWrite } from "./siblings.ts";
 import type { ActorEntry, SiblingsRecord } from "./siblings-record.ts";
 import type { Version } from "../version.ts";
 
+// The rules by which the sequencer of a `siblings` key (the replica that orders its writes) turns a client's write into
+// the key's next record: its timestamp, the limits on siblings, and the causal context for the response.
+
 /** Limit on the total size of a key's siblings, as known to the sequencer of a new one. */
 const SIBLINGS_BYTES_MAX = 4 * 1024 * 1024;
 /**
@@ -21,11 +24,11 @@ const VERSIONS_MAX = 1_024;
  * key reaches it only if it is written after each of this many crashes while the GC watermark stands still.
  */
 export const ACTORS_MAX = 16_384;
-const REPLICAS_MOST = 7;
+const REPLICAS_MAX = 7;
 /**
  * Limit on the merged size of siblings that replicas created during a network partition; it must fit into one message.
  */
-export const MERGED_SIBLINGS_BYTES_MAX = REPLICAS_MOST * SIBLINGS_BYTES_MAX;
+export const MERGED_SIBLINGS_BYTES_MAX = REPLICAS_MAX * SIBLINGS_BYTES_MAX;
 
 /** The key's highest timestamp from any source. A new version's timestamp must be above it. */
 export function highestTimestamp(
@@ -58,12 +61,12 @@ export function checkSiblings(
 ): void {
   const { siblingsMax, writeId } = write;
   if ((before?.siblings.length ?? 0) < siblingsMax) return;
-  const beside = survivors(before, write);
-  if (beside.length < siblingsMax) return;
+  const remaining = survivors(before, write);
+  if (remaining.length < siblingsMax) return;
   throw new KvError(
     "too-many-siblings",
-    `${beside.length} siblings would remain in addition to the new value, but the bucket allows ${siblingsMax} in total`,
-    { writeId, siblings: beside.map(dotText) },
+    `${remaining.length} siblings would remain in addition to the new value, but the bucket allows ${siblingsMax} in total`,
+    { writeId, siblings: remaining.map(dotText) },
   );
 }
 
@@ -102,10 +105,13 @@ export function successor(
 }
 
 /**
- * The causal context to return after a write: the writer's context plus, if possible, its new version. A context covers
- * all of an actor's versions up to a timestamp, so it can include the new version only if the writer has seen every
- * earlier one of that actor: no other is live, and none was superseded by a write unknown to the writer.
- * The writer cannot know of versions that reads no longer report, so those do not count.
+ * The causal context to return after a write: the writer's context plus, if possible, its new version.
+ *
+ * A context covers all of an actor's versions up to a timestamp. Suppose that n1 creates A at 10 for one client, and B
+ * at 11 for another that has not seen A. A context with B would cover A too, and that client's next write would discard
+ * a value that it never saw. So the new version is included only if the writer has seen every earlier one of its actor:
+ * no other is live, and none was superseded by a write unknown to the writer. The writer cannot know of versions that
+ * reads no longer report, so those do not count.
  *
  * @param watermark reads may have omitted the versions up to this timestamp that are superseded
  */

@@ -6,8 +6,9 @@ import type { ActorId } from "../../ids.ts";
 import type { Dot } from "../dot.ts";
 
 /**
- * Identifies one proposal for a key: (timestamp, actor). Its 20 bytes, one character each, sort like the pairs, so
- * ballots are compared with `<`. No two proposals for a key have the same ballot.
+ * The Paxos ballot of one proposal for a `strong` key: an HLC timestamp and the proposer's actor id, so no two
+ * proposals for a key have the same ballot. Its 20 bytes, one character each, sort like these pairs, so ballots are
+ * compared with `<`.
  */
 export type Ballot = string & { readonly __brand: "Ballot" };
 

@@ -43,9 +43,12 @@ export function isMet(condition: Condition | undefined, current: Version | undef
 }
 
 /**
- * Whether a write whose condition failed, and which is not among these recent writes, provably never was and never will
- * be applied. It could only have followed a version that its condition lists. Versions never reappear, so this is
- * proven if all writes since the listed versions are known.
+ * Whether a retry whose condition failed may be reported as not applied, given that it is not among these recent
+ * writes. The condition could have failed because an earlier attempt changed the key.
+ *
+ * With `If-Match: "v1"`, an earlier attempt could only have been applied directly after v1. If the list still has the
+ * write of v1, it has all writes since, so there was no such attempt. Nor can one succeed later, because versions never
+ * reappear.
  */
 export function isRuledOut(condition: Condition | undefined, recent: RecentWrites): boolean {
   return (

@@ -7,6 +7,9 @@ import type { WriteIdentity } from "../write-identity.ts";
 import { operandsOf, type Counted, type IncrementWindow } from "./increment-window.ts";
 import type { Increment } from "../update.ts";
 
+// Counters are `strong` values in decimal text. This file has their arithmetic, and the rule by which a proposer
+// decides whether an increment has been applied before (docs/design/011-counters.md).
+
 /** A longer value is not parsed: the longest counter has 17 characters. */
 const VALUE_BYTES_MAX = 32;
 /** Surrounding white space is allowed, because `echo 5` ends with a newline. */
@@ -47,7 +50,17 @@ export type WindowVerdict =
    */
   | { readonly kind: "reused" | "evicted" | "retries-full" | "unverified" };
 
-/** @param history what the replicas' write histories say; undefined until the cluster keeps increments in them */
+/**
+ * Looks up an increment's write id before the proposer applies it.
+ *
+ * Invariant: the verdict is `new` only if no attempt of the increment has been applied, because it would otherwise
+ * count twice. The window lists the last 1,024 increments, so a miss alone proves nothing: if 2,000 others came between
+ * a lost response and the retry, the first attempt has been evicted. A miss is a proof only if the window has evicted
+ * nothing that could be this increment, or if the replicas' write histories, which receive the evicted entries, do not
+ * have it either.
+ *
+ * @param history what the replicas' write histories say; undefined until the cluster keeps increments in them
+ */
 export function lookUp(
   window: IncrementWindow,
   { identity, increment, unknownSince }: PendingIncrement,
@@ -67,8 +80,9 @@ export function lookUp(
   const isCovered = window.isComplete || (after !== undefined && window.isCompleteAfter(after));
   if (history !== undefined)
     return isCovered ? { kind: "new" } : lookUpEvicted(window, { identity, increment }, history());
-  // This proposer has yet to learn of the finalisation, and another may have evicted the retry that overtook this
-  // attempt. It must not add even a covered increment, which would remove the mark from the window.
+  // The rest applies until this node knows that the upgrade which brought the histories is finalised. Another proposer
+  // may know already, and may have evicted the retry that overtook this attempt into the histories. This proposer must
+  // then add nothing at all: it would encode the window without the flag that says so.
   if (window.reliesOnHistory) return { kind: "unverified" };
   if (attempt === "first") return { kind: "new" };
   if (!isCovered) return { kind: "evicted" };

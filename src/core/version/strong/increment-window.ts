@@ -63,8 +63,10 @@ export interface WindowLimits {
 }
 
 /**
- * The write-id window of a counter: its recent increments and their results (docs/design/011-counters.md). A proposer
- * decodes it from the register, adds to it, and encodes it again. Entries are stored oldest first:
+ * The write-id window of a counter: its recent increments and their results, so that a retry returns the first result
+ * instead of counting again (docs/design/011-counters.md). It is part of the key's register. A proposer decodes it,
+ * adds to it, and encodes it again. Replicas move the entries that it evicts into their write history, which keeps them
+ * for 10 minutes. Entries are stored oldest first:
  *
  *     newest evicted timestamp, 8
  *     | entries: flags | hash of the write id, 8 | hash of the operands, 2

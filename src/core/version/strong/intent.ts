@@ -4,6 +4,10 @@ import type { HlcTimestamp } from "../../hlc.ts";
 import type { RecordKey } from "../../record-key.ts";
 import type { LwwRecord } from "../lww/lww-record.ts";
 
+// What a transaction leaves in the registers (the records of `strong` keys) that it uses, and its encoding. As in
+// Percolator, a transaction locks each key with an intent, which also stages the key's next version. One key is the
+// primary: replacing its intent with a commit record commits the transaction. The other keys are secondaries.
+
 /** The most keys of one transaction or atomic read. */
 export const TRANSACTION_KEYS_MAX = 100;
 /** The most bytes in the values that one transaction writes. */

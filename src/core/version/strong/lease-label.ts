@@ -1,12 +1,12 @@
 import { timestampOfEtag } from "../etag.ts";
 
 /**
- * A lease's key stores the holder's value unchanged, so that any reader can use it. What describes the lease itself is
- * in parameters of the content type: `text/plain; lease=10; token=3679…`.
- * A conditional write with this label asks for an exclusive lease, in a form that nodes of every release accept.
+ * The client's locks and elections store the holder's value unchanged in a `strong` key, so that any reader can use it.
+ * What describes the lease itself is a label in the content type: `text/plain; lease=10; token=3679…`. A conditional
+ * write with this label asks for an exclusive lease, in a form that nodes of every release accept.
  *
- * The token is the timestamp of the acquiring write, which that write cannot contain. Until the first renewal adds the
- * parameter, the token is in the ETag.
+ * The fencing token is the timestamp of the acquiring write, which the client learns only from the response. So until
+ * the first renewal adds the parameter, the token is read from the ETag.
  */
 const LABEL = /; lease=[\d.]+(?:; token=(\d+))?$/;
 

@@ -2,6 +2,22 @@ import { hash64 } from "../../encoding/hash.ts";
 import type { Ballot } from "./ballot.ts";
 import type { Lease, Version, VersionIdentity } from "../version.ts";
 
+// Decides when a `strong` value with a TTL expires. Clients build locks on this (docs/design/012-leases.md).
+//
+// Invariant: a lease that a client requested as exclusive (of at most 60 s) lasts for its whole TTL, counted from when
+// the client sent its write. An expiry by the wall clock cannot guarantee that. Suppose that client A takes a lock for
+// 10 s, and a second later the clocks are stepped forward by a minute. The value would look expired, and client B would
+// get the lock while A relies on it for 9 s more. A step back by an hour would instead block the lock for an hour.
+//
+// So a version also records its TTL as a duration, its `Lease`. Each replica starts a timer on its monotonic clock when
+// it first stores the lease's id. That is after the client sent the write, so no timer ends too early, and any one of
+// them may end the lease. Acceptors report the time left with their promises, and the proposer passes the lowest to
+// {@link expiresInMs}. A majority includes a replica that has stored the lease, so a new proposer neither shortens nor
+// extends it. The proposer then writes a tombstone, which ends the lease for all clients at once.
+//
+// Timers do not survive a restart, after which an exclusive lease may start again. That is right for a lock, but would
+// revive a one-time token. {@link LeaseKind} says which values get which treatment.
+
 /**
  * The longest exclusive lease. Monotonic clocks do not survive a restart, so when all replicas restart, an exclusive
  * lease may start again. This limits for how long.

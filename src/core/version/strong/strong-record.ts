@@ -28,7 +28,7 @@ export const STRONG_OVERHEAD_BYTES = 2 + 2 * BALLOT_BYTES + WINDOW_LENGTH_BYTES 
  * exactly the bytes that its proposer made:
  *
  *     format 2 | mode 3, 4 or 8 | promised, 20 | accepted, 20 | in modes 4 and 8: length, 2, and window
- *     | in mode 8: intent | held: a record of one version, or nothing | CRC-32 of record key and everything before, 4
+ *     | in mode 8: intent | value: a record of one version, or nothing | CRC-32 of record key and everything before, 4
  */
 export class StrongRecord {
   readonly kind = "record";
@@ -38,10 +38,14 @@ export class StrongRecord {
   readonly promised: Ballot;
   /** Ballot of the proposal that `registerValue` came with; {@link NO_BALLOT}: none was accepted. */
   readonly accepted: Ballot;
-  /** The version and the key's recent writes; undefined: the key was never written. */
+  /**
+   * The value in the sense of Paxos: the key's version and its recent writes, encoded like an `lww` record. undefined
+   * if the key was never written.
+   */
   readonly registerValue: LwwRecord | undefined;
-  /** The encoded `IncrementWindow`, which only proposers decode; undefined if there is none. */
+  /** A counter's recent increments: an encoded `IncrementWindow`, which only proposers decode. */
   readonly window: Uint8Array | undefined;
+  /** Set while a transaction uses the key. */
   readonly intent: Intent | undefined;
 
   /** Only for the codec below: `bytes` must be the encoding of `state`. */
@@ -124,7 +128,7 @@ export function encodeStrong(key: RecordKey, state: RegisterState): StrongRecord
   }
   const windowEnd = writer.length;
   if (intent !== undefined) writeIntent(writer, intent);
-  const heldAt = writer.length;
+  const valueAt = writer.length;
   if (registerValue !== undefined) writer.bytes(registerValue.bytes);
   writeChecksum(writer, key);
   // With views of its own bytes, the result does not keep the record that it was made of in memory.
@@ -135,7 +139,7 @@ export function encodeStrong(key: RecordKey, state: RegisterState): StrongRecord
     registerValue:
       registerValue &&
       new LwwRecord(
-        bytes.subarray(heldAt, -CHECKSUM_BYTES),
+        bytes.subarray(valueAt, -CHECKSUM_BYTES),
         registerValue.timestamp,
         registerValue.recentAt,
       ),
@@ -156,15 +160,15 @@ export function decodeStrong(bytes: Uint8Array, reader: ByteReader): StrongRecor
   if (promised < accepted) throw new DecodeError("accepted ballot exceeds the promised ballot");
   const windowBytes = bytes[1] === MODE_STRONG ? 0 : reader.u16();
   const window = windowBytes === 0 ? undefined : reader.bytes(windowBytes);
-  const intent = bytes[1] === MODE_INTENT ? readIntent(reader, storedIn) : undefined;
-  const registerValue = reader.ended ? undefined : storedIn(reader.rest());
+  const intent = bytes[1] === MODE_INTENT ? readIntent(reader, decodeRegisterValue) : undefined;
+  const registerValue = reader.ended ? undefined : decodeRegisterValue(reader.rest());
   if (registerValue !== undefined && accepted === NO_BALLOT)
     throw new DecodeError("value without an accepted ballot");
   return new StrongRecord(bytes, { promised, accepted, registerValue, window, intent });
 }
 
 /** The record within a register. The register's checksum covers it too, so its own is not checked. */
-function storedIn(bytes: Uint8Array): LwwRecord {
+function decodeRegisterValue(bytes: Uint8Array): LwwRecord {
   const reader = new ByteReader(bytes, 0, bytes.length - CHECKSUM_BYTES);
   if (reader.u8() !== FORMAT || reader.u8() !== MODE_LWW) {
     throw new NewerFormatError("unknown format or mode of the record held");

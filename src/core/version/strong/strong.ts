@@ -2,6 +2,9 @@ import type { RecordKey } from "../../record-key.ts";
 import { NO_BALLOT, type Ballot } from "./ballot.ts";
 import { encodeStrong, type StrongRecord } from "./strong-record.ts";
 
+// The rules of a Paxos acceptor, which a replica applies to its record of a `strong` key (a register). The replica
+// stores the returned state durably before it responds.
+
 const NOTHING = {
   promised: NO_BALLOT,
   accepted: NO_BALLOT,
@@ -14,7 +17,7 @@ const NOTHING = {
 type Next = StrongRecord | undefined;
 
 /**
- * The first phase: from now on, no ballot below this one is accepted. It is granted only if this ballot is
+ * The prepare phase: from now on, no ballot below this one is accepted. It is granted only if this ballot is
  * above the promised one, so that two proposals which share a ballot by mistake cannot both get it.
  */
 export function promise(key: RecordKey, stored: StrongRecord | undefined, ballot: Ballot): Next {
@@ -24,7 +27,7 @@ export function promise(key: RecordKey, stored: StrongRecord | undefined, ballot
     : undefined;
 }
 
-/** The second phase: the proposal is stored as it is, and also promises its proposer's next ballot. */
+/** The accept phase: the proposal is stored as it is, and also promises its proposer's next ballot. */
 export function accept(stored: StrongRecord | undefined, proposal: StrongRecord): Next {
   return stored === undefined || proposal.accepted >= stored.promised ? proposal : undefined;
 }
