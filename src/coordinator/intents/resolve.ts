@@ -20,9 +20,9 @@ import { runStep, type StepModules, type StepScope } from "./steps.ts";
 // - It has the commit record: the transaction has committed, and the staged writes must be applied.
 // - It has neither: the transaction was aborted, or is complete on every key. A leftover intent can be dropped.
 //
-// An intent's age proves nothing. Suppose that a coordinator commits a transfer on the primary a, and crashes before it
-// releases b. A waiter that dropped b's intent after a timeout would lose the credit, while a stays debited. So a
-// timeout only decides when to ask the primary.
+// An intent's age proves nothing. Suppose that a coordinator commits a transfer on the primary, `alice`, and crashes
+// before it releases `bob`. A waiter that dropped the intent on `bob` after a timeout would lose the credit, while
+// `alice` stays debited. So a timeout only decides when to ask the primary.
 
 type Limits = Omit<StepScope, "configVersion">;
 

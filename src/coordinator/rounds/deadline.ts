@@ -107,7 +107,11 @@ export class Deadline {
     if (action !== undefined) this.#setTimer();
   }
 
-  /** Like {@link onPass}, for steps that may overlap, as those of a batch do. @returns the function that unsubscribes */
+  /**
+   * Like {@link onPass}, for steps that may overlap, as those of a batch do.
+   *
+   * @returns the function that unsubscribes
+   */
   subscribe(action: () => void): () => void {
     this.#setTimer();
     const subscribers = (this.#subscribers ??= new Set()).add(action);

@@ -21,7 +21,7 @@ import { quorumFailure } from "./replica-selector.ts";
 const PAUSES_MS = [5, 20, 80, 320];
 
 /** A write that W replicas have just stored. */
-export interface StoredWrite {
+interface StoredWrite {
   /** Contains the write's version, or supersedes it. */
   readonly record: KvRecord;
   readonly timestamp: HlcTimestamp;

@@ -13,7 +13,7 @@ import type { WriteIdentity } from "../../core/version/write-identity.ts";
 import type { ReplicaWrite } from "../../ports/peer-handler.ts";
 import type { Deadline } from "./deadline.ts";
 import { quorumFailure } from "./replica-selector.ts";
-import { Round, type RoundEnd, type RoundModules } from "./round.ts";
+import { Round, type RoundModules } from "./round.ts";
 import type { Mirror } from "../../core/mirror/mirror.ts";
 import type { Instant } from "../../ports/clock.ts";
 import { SharedRounds, type KeyResult, type KeyRound } from "./shared-rounds.ts";

@@ -29,11 +29,13 @@ export interface Quorum<T> {
   send?(): void;
   /** Returns false to stop sending to further replicas. */
   wantsMore?(): boolean;
-  /** Called after the longest hedging delay. A quorum may then stop waiting for slow replicas, and change its verdict. */
+  /**
+   * Called after the longest hedging delay. A quorum may then stop waiting for slow replicas, and change its verdict.
+   */
   noteLongDelay?(): void;
 }
 
-export interface RoundPlan<T> extends ReplicaOrder {
+interface RoundPlan<T> extends ReplicaOrder {
   readonly name: RoundName;
   readonly quorum: Quorum<T>;
   readonly deadline: Deadline;

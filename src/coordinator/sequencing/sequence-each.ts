@@ -4,7 +4,9 @@ import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Sequencer } from "../../ports/sequencer.ts";
 import type { Span } from "../../ports/tracing.ts";
 
-/** After this share of its time, a group responds without its unfinished writes, so that they cannot fail the others. */
+/**
+ * After this share of its time, a group responds without its unfinished writes, so that they cannot fail the others.
+ */
 const RESPONSE_TIME_SHARE = 7 / 8;
 
 interface SequencedGroup {

@@ -10,7 +10,9 @@ import { StepBatch } from "./step-batch.ts";
 
 /** Limit on the operations in one proposal. It is well below the increments' window, so that retries are recognised. */
 const COMBINED_MAX = 256;
-/** Limit on puts, deletes and touches. A register lists 16 writes, so these 8 outlast another proposer's full proposal. */
+/**
+ * Limit on puts, deletes and touches. A register lists 16 writes, so these 8 outlast another proposer's full proposal.
+ */
 const COMBINED_WRITES_MAX = RECENT_MAX / 2;
 /** A write joins a leader only if their deadlines differ by at most this share of its remaining time. */
 const DEADLINE_SPREAD_MAX = 0.25;

@@ -167,7 +167,7 @@ export class IncrementBatch implements OperationBatch {
     { registerValue, window, history, intent }: Register,
     live: Version | undefined,
   ): Counter {
-    // The upgrade may be finalised during the proposal, whose prepare phase has then asked no history.
+    // Not the current limits: if the upgrade was finalised during the proposal, its prepare phase queried no history.
     const hasHistory = this.increments !== undefined;
     return {
       window: new IncrementWindow(window ?? EMPTY_BYTES, {

@@ -40,6 +40,7 @@ export function effectivePlan(plan: ForwardPlan, live: Version | undefined): Wri
   return { ...plan, content: live.content, bucketTtlSeconds: undefined, leasing };
 }
 
+/** What the response reports about the write, beyond its timestamp. */
 export function effectsOf(
   written: Version,
   replaced: Version | undefined,

@@ -37,7 +37,9 @@ export interface Applied {
 export interface OperationBatch {
   /** Operations that do not write count as repairs, which a nearly full disk still accepts. */
   readonly purpose: WritePurpose;
-  /** The purpose of the prepare phase, if it differs. A replica cannot tell from a promise that a delete will follow. */
+  /**
+   * The purpose of the prepare phase, if it differs. A replica cannot tell from a promise that a delete will follow.
+   */
   readonly preparePurpose?: WritePurpose;
   /** The members that are added to the key's recent writes if they are applied. */
   readonly writes?: readonly ForwardPlan[];

@@ -21,7 +21,9 @@ export interface Prepared {
   /** A counter's encoded window of recent increments. */
   readonly window: Uint8Array | undefined;
   readonly intent: Intent | undefined;
-  /** By when the lease in `registerValue` ends, by this node's `awakeNow`; undefined if it has none, or that is unknown. */
+  /**
+   * By when the lease in `registerValue` ends, by this node's `awakeNow`; undefined if it has none, or that is unknown.
+   */
   readonly leaseEndsAt: number | undefined;
   /** A majority has accepted `registerValue` under one ballot. */
   readonly isDecided: boolean;

@@ -273,7 +273,8 @@ export class Proposal {
     const bytes = request.kind === "accept" ? request.record.bytes.length : 0;
     const vote = { preferenceList, first: preferenceList.length, quorum, deadline, bytes, request };
     const { votes } = this.#modules;
-    // A contended key would delay its group. A replica also preempts a promise that is too large for a group's response.
+    // After a preemption, the proposal runs its rounds alone. A contended key would delay the keys that share its
+    // round. A replica also reports a preemption if its promise is too large for a shared response.
     const sharing = this.#preemptedBy === NO_BALLOT ? votes.runShared(vote) : undefined;
     const { end, failed } = (sharing && (await sharing)) ?? (await votes.runAlone(vote));
     if (end === "met") return quorum;

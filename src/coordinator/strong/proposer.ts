@@ -57,8 +57,8 @@ export class Proposer {
       checkConnected(plan, modules);
       const last = this.#prePromised.take(plan);
       const proposal = new Proposal(plan, modules, last?.preemptedBy ?? NO_BALLOT, batch);
-      // A replica that has promised a higher ballot to another proposer would reject the pre-promised one. In that case,
-      // start with a prepare phase above that ballot.
+      // A replica that has promised a higher ballot to another proposer would reject the pre-promised one. In that
+      // case, start with a prepare phase above that ballot.
       let prepared = last?.preemptedBy === NO_BALLOT ? this.#preparedOf(last, batch) : undefined;
       if (prepared !== undefined && last !== undefined && proposal.changesNothing(prepared)) {
         if (await isStillDecided(last.record, plan, modules)) {

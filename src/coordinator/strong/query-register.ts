@@ -16,7 +16,7 @@ export interface RegisterPlan {
   readonly deadline: Deadline;
 }
 
-export interface RegisterQuery {
+interface RegisterQuery {
   readonly quorum: RegisterQuorum;
   readonly end: RoundEnd;
   /** Why replicas failed, as in `Round`. */

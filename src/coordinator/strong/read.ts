@@ -35,7 +35,8 @@ export async function read(
   let found = await readRegister(plan, target, modules);
   const intent = asRegister(found.record)?.intent;
   const limits = { until: deadline.endsAt, span: deadline.span };
-  // If the second read finds an intent, that is a later one. The version under it was current just before it was placed.
+  // Two reads are enough. An intent that the second one finds belongs to a later transaction, and was placed during
+  // this operation. The version under it was current at that moment, so returning it is linearizable.
   if (
     mayHideWrite(intent) &&
     !(await isUndecided(key, intent, limits, modules).catch(throwUnconfirmed))
@@ -133,8 +134,8 @@ function isUncontested({ decided }: RegisterQuorum): boolean {
 }
 
 /**
- * Whether some clock says that the value has expired. A proposal then has to decide, because others may say otherwise. A
- * replica on which a lease has ended reports its expiry as the clock reading, however far ahead that is.
+ * Whether some clock says that the value has expired. A proposal then has to decide, because others may say otherwise.
+ * A replica on which a lease has ended reports its expiry as the clock reading, however far ahead that is.
  */
 function mayHaveExpired({ decided, clock }: RegisterQuorum, timestamps: Timestamps): boolean {
   const version = asRegister(decided.record)?.version;

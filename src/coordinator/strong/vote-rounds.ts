@@ -70,7 +70,9 @@ export class VoteRounds {
   }
 }
 
-/** This also sees the votes that arrive after a key has ended: a late preemption invalidates its pre-promised ballot. */
+/**
+ * This also sees the votes that arrive after a key has ended: a late preemption invalidates its pre-promised ballot.
+ */
 function classified(keys: readonly KeyVote[], votes: GroupResponse<Vote>): GroupResponse<Vote> {
   if (votes.kind !== "ok") return votes;
   return {

@@ -25,10 +25,11 @@ import { runStep, type StepModules, type StepScope, type StepWrite } from "../in
 //    moment.
 // 3. The commit record stays until every key has its new version (`completeCommit`).
 //
-// Take a transfer from account a, the primary, to b. Without the first rule, b could be locked while the lock of a is
-// delayed. A write that waits for b finds no intent on a, and drops the one on b. Then a's lock arrives and the
-// transaction commits: a is debited, and b is never credited. Without the third rule, the same write could find a
-// without its commit record, take the transaction for aborted, and drop the credit too.
+// Take a transfer from the key `alice`, the primary, to `bob`. Without the first rule, `bob` could be locked while the
+// lock of `alice` is delayed. A write that waits for `bob` finds no intent on `alice`, and drops the one on `bob`. Then
+// the delayed lock arrives and the transaction commits: `alice` is debited, and `bob` is never credited. Without the
+// third rule, the same write could find `alice` without the commit record, take the transaction for aborted, and drop
+// the credit too.
 
 /** One key of a transaction. */
 export interface Participant {

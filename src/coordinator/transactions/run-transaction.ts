@@ -110,8 +110,8 @@ async function reject(
 }
 
 /**
- * The outcome of the earlier attempt. The anchor lists a commit under the transaction's hash, and a rejection under that
- * hash plus a code of its index and reason.
+ * The outcome of the earlier attempt. The anchor lists a commit under the transaction's hash, and a rejection under
+ * that hash plus a code of its index and reason.
  */
 async function earlierOutcome(
   earlier: Exclude<Earlier, "absent">,

@@ -9,9 +9,11 @@ export interface KeyedId {
   readonly low: number;
 }
 
-export interface TableEntry {
+interface TableEntry {
   readonly timestamp: HlcTimestamp;
-  /** `tag` has 32 bits. The write history stores the content hash in it, and in `flag` whether the write was decided. */
+  /**
+   * `tag` has 32 bits. The write history stores the content hash in it, and in `flag` whether the write was decided.
+   */
   readonly tag: number;
   readonly flag: boolean;
   /** The result of an increment. */

@@ -81,8 +81,8 @@ export class SessionTokens {
 }
 
 /**
- * Whether a session that another cluster issued may continue in a bucket. That cluster must be a mirror's peer, and must
- * not be accepting writes to the bucket, which a read here could miss.
+ * Whether a session that another cluster issued may continue in a bucket. That cluster must be a mirror's peer, and
+ * must not be accepting writes to the bucket, which a read here could miss.
  *
  * @returns how many replicas may lack a mirrored write; undefined if the session must be rejected
  */

@@ -27,7 +27,7 @@ export interface Seen {
   readonly writer: number;
 }
 
-export interface SessionState {
+interface SessionState {
   /**
    * The session's clock. It is at least as high as the versions of all evicted keys, all attempts with an unknown
    * outcome, and all clock readings at which a value was returned as expired.
@@ -172,8 +172,8 @@ export class Session {
   #withSeen(seen: Seen): Session {
     const others = this.state.seen.filter(({ key }) => key !== seen.key);
     if (others.length < SEEN_MAX) return new Session({ ...this.state, seen: [...others, seen] });
-    // Evict the oldest of the most widely replicated keys, because its `staleReplicas` then applies to every untracked key.
-    // Values up to the session's current `staleReplicas` add no cost.
+    // Evict the oldest of the most widely replicated keys, because its `staleReplicas` then applies to every untracked
+    // key. Values up to the session's current `staleReplicas` add no cost.
     const costOf = ({ staleReplicas }: Seen): number =>
       Math.max(staleReplicas, this.state.staleReplicas);
     const evicted = others.reduce((least, it) => (costOf(it) < costOf(least) ? it : least));

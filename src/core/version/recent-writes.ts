@@ -130,7 +130,7 @@ export function listedAfter(recent: RecentWrites): HlcTimestamp {
   return (isFull(recent) ? timestampAt(recent, last) : oldestKept(recent)) as HlcTimestamp;
 }
 
-export interface Evictions {
+interface Evictions {
   /** Newest first. `idAt` is the offset of the write id's hash in the earlier list. */
   readonly writes: readonly (KnownWrite & { readonly idAt: number })[];
   /**

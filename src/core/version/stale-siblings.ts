@@ -34,7 +34,10 @@ export function staleSiblings(
 export interface Correction {
   /** The versions that only the out-of-sync replica has. */
   readonly stale: readonly Dot[];
-  /** The entries of the in-sync replicas. They have their versions only if the other replica lacks one of the values. */
+  /**
+   * The entries of the in-sync replicas. An entry includes its versions only if the out-of-sync replica lacks one of
+   * their values.
+   */
   readonly entries: readonly ActorEntry[];
 }
 
@@ -78,8 +81,8 @@ export function mergeCorrections(a: Correction, b: Correction): Correction {
  * Removes the stale values from the record of an out-of-sync replica, and restores those that it has wrongly discarded.
  *
  * Invariant: a value is never removed together with one that it superseded. An old disk may hold a write that no other
- * replica saw before the watermark passed it. Its value looks stale, and its discards would spread and remove the values
- * that all other replicas still have. So such a write is undone as a whole.
+ * replica saw before the watermark passed it. Its value looks stale, and its discards would spread and remove the
+ * values that all other replicas still have. So such a write is undone as a whole.
  *
  * A discard by a write above the watermark must stay, because that write may have been acknowledged a moment ago. An
  * entry with versions does not say when it discarded the others, but a stale value shows that the record is still that

@@ -19,7 +19,7 @@ const LEASE_ID_BYTES = 8;
 const LEASE_BYTES = LEASE_ID_BYTES + 8 + 1;
 export const FIELDS_BYTES_MAX = 8 + LEASE_BYTES + 3 * 256;
 
-export interface VersionFields {
+interface VersionFields {
   readonly expiresAt: number | undefined;
   readonly lease: Lease | undefined;
   readonly writeId: WriteId;

@@ -150,7 +150,7 @@ export const QUORUMS: Readonly<Record<string, Mutant>> = {
     first: 33,
     checkers: ["regular", "durability", "write-order"],
     file: "src/coordinator/rounds/known-write",
-    find: 'const acked = await replicate(further, order, { record, timestamp, purpose: "repair" }, modules);',
+    find: 'const acked = await replicate(asRetry, order, { record, timestamp, purpose: "repair" }, modules);',
     replace: "const acked = plan.w;",
   },
   "reused-write-id-accepted": {

@@ -97,7 +97,10 @@ const FLAGS_OFFSET = 2;
 const IDENTITY_END = FLAGS_OFFSET + 1 + 8 + ACTOR_BYTES;
 const FIXED_BYTES = IDENTITY_END + 1 + CHECKSUM_BYTES;
 
-/** The most bytes that a record adds to its value: fixed fields, three short texts, expiry, lease, recent writes and one that a retry adds. */
+/**
+ * The most bytes that a record adds to its value: fixed fields, three short texts, expiry, lease, recent writes and one
+ * that a retry adds.
+ */
 export const LWW_OVERHEAD_BYTES_MAX =
   FIXED_BYTES + FIELDS_BYTES_MAX + (RECENT_MAX + 1) * RECENT_ENTRY_BYTES;
 

@@ -33,7 +33,9 @@ export interface RetriedWrites {
 
 export const NO_RETRIES: RetriedWrites = { collectedUpTo: NO_TIMESTAMP, marks: [] };
 
-/** The oldest marks beyond this are dropped. A fault leaves about one per key, or one per retry just after a restart. */
+/**
+ * The oldest marks beyond this are dropped. A fault leaves about one per key, or one per retry just after a restart.
+ */
 const MARKS_MAX = 255;
 const ID_HASH_BYTES = 8;
 /** Stands for the actor of a version that was already superseded when it was marked. */

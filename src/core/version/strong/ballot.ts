@@ -65,7 +65,11 @@ export function writeBallot(writer: ByteWriter, ballot: Ballot): void {
   writer.text(ballot);
 }
 
-/** A `strong` write decodes about twenty ballots, and this takes a quarter of the time of `reader.text`. @throws DecodeError */
+/**
+ * Takes a quarter of the time of `reader.text`, which matters because a `strong` write decodes about twenty ballots.
+ *
+ * @throws DecodeError
+ */
 export function readBallot(reader: ByteReader): Ballot {
   const { at, source } = reader;
   reader.skip(BALLOT_BYTES);

@@ -32,7 +32,7 @@ export function contentOfCounter(value: number, previous: Content | undefined): 
   return { value: latin1(String(value)), contentType, contentEncoding: undefined };
 }
 
-export interface PendingIncrement {
+interface PendingIncrement {
   readonly identity: WriteIdentity;
   readonly increment: Increment;
   /** The lowest timestamp under which this attempt may have been applied, by a round that was then preempted. */

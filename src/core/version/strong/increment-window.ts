@@ -139,7 +139,9 @@ export class IncrementWindow {
     return this.#retries < this.#limits.entriesMax;
   }
 
-  /** Entries are smaller than the size limit assumes, which leaves room for more retries than `acceptsRetries` allows. */
+  /**
+   * Entries are smaller than the size limit assumes, which leaves room for more retries than `acceptsRetries` allows.
+   */
   get hasRetryReserve(): boolean {
     return this.#retryBytes + ENTRY_BYTES_MAX <= this.#limits.entriesMax * ENTRY_BYTES_MAX;
   }

@@ -27,7 +27,10 @@ export type Intent = PendingIntent | CommitRecord;
 interface IntentBase {
   /** Identifies the intent on the transaction's primary key. No id is ever placed there twice. */
   readonly id: string;
-  /** When whoever waits for the key ends the transaction, by the proposer's wall clock. Safety does not depend on it. */
+  /**
+   * After this time, by the proposer's wall clock, an operation that waits for the key ends the transaction. Safety
+   * does not depend on it.
+   */
   readonly overdueAtMs: number;
   /** All of the transaction's buckets exist in this version of the cluster configuration. */
   readonly configVersion: number;
