@@ -42,6 +42,7 @@ import type { RequestOptions } from "./calls/call-options.ts";
 import type { ConfigCall } from "./calls/config-call.ts";
 import { refusalOf, type HttpResponse } from "./responses/response.ts";
 import { interpretReady, type Readiness } from "./responses/results.ts";
+import { spreadable } from "./arguments.ts";
 
 type Perform = <T>(call: ConfigCall<T>, options: RequestOptions) => Promise<T>;
 type RequestOnce = <T>(
@@ -83,9 +84,10 @@ export class Admin {
   async putBucket(
     name: string,
     settings: BucketSettings,
-    { expect, ...options }: RequestOptions & { readonly expect?: BucketExpectation } = {},
+    options: RequestOptions & { readonly expect?: BucketExpectation } = {},
   ): Promise<Bucket> {
-    return this.#perform(putBucketCall(name, settings, expect), options);
+    const { expect } = options;
+    return this.#perform(putBucketCall(name, settings, expect), without(options, "expect"));
   }
 
   /** Permanently removes a bucket and its keys. The name can be reused once the data is deleted from all disks. */
@@ -111,11 +113,10 @@ export class Admin {
   }
 
   /** Starts removing a member, which serves requests until it has left. For a joining member, cancels the join. */
-  async removeMember(
-    id: string,
-    { acceptDataLoss, dead, ...options }: RequestOptions & Removal = {},
-  ): Promise<MemberList> {
-    return this.#perform(removeMemberCall(id, { acceptDataLoss, dead }), options);
+  async removeMember(id: string, options: RequestOptions & Removal = {}): Promise<MemberList> {
+    const { acceptDataLoss, dead } = options;
+    const call = removeMemberCall(id, { acceptDataLoss, dead });
+    return this.#perform(call, without(options, "acceptDataLoss", "dead"));
   }
 
   /** Returns the rebalance in progress. Requires the role `operator`, as do `makePlan` and `cancelPlan`. */
@@ -199,7 +200,9 @@ export class Admin {
     return this.#requestOnce(endpoint, "/readyz", options, interpretReady);
   }
 
-  #query<T>(call: ConfigCall<T>, { endpoint, ...options }: NodeOptions): Promise<T> {
+  #query<T>(call: ConfigCall<T>, nodeOptions: NodeOptions): Promise<T> {
+    const { endpoint } = nodeOptions;
+    const options = without(nodeOptions, "endpoint");
     if (endpoint === undefined) return this.#perform(call, options);
     return this.#requestOnce(endpoint, call.target, options, (response) => {
       const interpreted = call.interpret(response);
@@ -207,4 +210,10 @@ export class Admin {
       return interpreted.value;
     });
   }
+}
+
+/** The options of the request, without those that the method itself has used. */
+function without(options: RequestOptions, ...names: readonly string[]): RequestOptions {
+  const entries = Object.entries(spreadable(options));
+  return Object.fromEntries(entries.filter(([name]) => !names.includes(name)));
 }

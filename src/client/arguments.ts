@@ -178,6 +178,11 @@ export function copyOfOptions<Options extends object>(options: Options): Options
   return copy;
 }
 
+/** The options in a form that may be spread, which would otherwise drop inherited options and the getters of a class. */
+export function spreadable<Options extends object>(options: Options): Options {
+  return Object.getPrototypeOf(options) === Object.prototype ? options : copyOfOptions(options);
+}
+
 /** Describes an invalid argument for an error message. */
 export function shown(value: unknown): string {
   if (value === null || value === undefined) return String(value);

@@ -7,6 +7,7 @@ import {
   copyOfOptions,
   isThenable,
   shown,
+  spreadable,
 } from "./arguments.ts";
 import type {
   ChangesOptions,
@@ -135,7 +136,7 @@ export class JsonBucket<T = unknown> {
     checkOptions(options, ["ifMatch", "ifAbsent"]);
     if (entry !== undefined && typeof entry?.etag !== "string")
       throw new TypeError(`putIfUnchanged takes the result of getEntry, not ${shown(entry)}`);
-    return this.put(key, value, { ...options, ifMatch: entry?.etag, ifAbsent: !entry });
+    return this.put(key, value, { ...spreadable(options), ifMatch: entry?.etag, ifAbsent: !entry });
   }
 
   async delete(key: Key, options: InBucket<DeleteOptions> = {}): Promise<WriteResult> {
@@ -250,9 +251,12 @@ export class JsonBucket<T = unknown> {
     }
   }
 
-  #scoped<Options>(options: Options, unchecked?: readonly string[]): Options & { bucket: string } {
+  #scoped<Options extends object>(
+    options: Options,
+    unchecked?: readonly string[],
+  ): Options & { bucket: string } {
     checkOptions(options, FIXED, unchecked);
-    return { ...options, bucket: this.name };
+    return { ...spreadable(options), bucket: this.name };
   }
 
   #entry(key: Key, result: ReadResult): JsonEntry<T> | undefined {

@@ -1,5 +1,5 @@
 import { parseWriteId } from "../core/ids.ts";
-import { checkOptions } from "./arguments.ts";
+import { checkOptions, spreadable } from "./arguments.ts";
 import { batchableRead, batchableWrite } from "./calls/batchable.ts";
 import {
   SHARED_START,
@@ -99,7 +99,7 @@ export class Requests {
 
   increment(key: Key, writing: Writing<IncrementOptions>) {
     const { options, writeId } = writing;
-    const increment = { ...options, key };
+    const increment = { ...spreadable(options), key };
     return this.#modules.increments.track(
       (begin) => this.#runner.performOnKey(incrementCall(key, writing, begin(increment, writeId))),
       (sent) => [sent.value],

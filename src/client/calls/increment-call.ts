@@ -9,7 +9,7 @@ import {
   type IncrementResult,
 } from "../responses/results.ts";
 import { updateRefusalOf } from "../responses/update-refusal.ts";
-import { checkOptions } from "../arguments.ts";
+import { checkOptions, spreadable } from "../arguments.ts";
 import type { IncrementOptions, RefundOptions } from "./call-options.ts";
 import type { EarlierAttempts } from "./increment-history.ts";
 import { writeCall, type Identity, type Writing } from "./write-call.ts";
@@ -55,7 +55,7 @@ export function refundIncrement(options: RefundOptions): IncrementOptions {
   const { by = 1 } = options;
   if (!(by > 0)) throw new TypeError(`a refund's option by takes a positive integer, not ${by}`);
   // The options may be shared with the increment, whose `max` must not reject a refund.
-  return { ...options, by: -by, min: 0, max: undefined };
+  return { ...spreadable(options), by: -by, min: 0, max: undefined };
 }
 
 /** @returns undefined unless the error says that the increment would cross its bound */

@@ -11,6 +11,7 @@ import {
 import { HeldLease, type Lease } from "./lease.ts";
 import { checkName, servicePrefix, type Registration } from "./registration.ts";
 import { Registrations } from "./registrations.ts";
+import { spreadable } from "../arguments.ts";
 
 /**
  * How long closing waits for the holder of a lease without a `work` function. Such a holder may leave the release to
@@ -79,7 +80,7 @@ export class Leases {
   elect(name: string, value: Value, options: LeaseOptions): Promise<Lease> {
     checkName("an election's name", name);
     checkLeaseOptions(options, LEASE_OPTIONS);
-    const key = new LeaseKey({ ...options, name, value }, this.#modules);
+    const key = new LeaseKey({ ...spreadable(options), name, value }, this.#modules);
     return this.#take(key, { ifHeld: "wait", ...limitsOf(options, Infinity) });
   }
 
@@ -90,7 +91,7 @@ export class Leases {
     checkName("an instance's name", instance);
     checkLeaseOptions(options, LEASE_OPTIONS);
     const name = servicePrefix(service) + instance;
-    const key = new LeaseKey({ ...options, name, value }, this.#modules);
+    const key = new LeaseKey({ ...spreadable(options), name, value }, this.#modules);
     const limits = limitsOf(options, this.#modules.limits.timeoutMs);
     return this.#registrations.register(key, limits);
   }
@@ -107,7 +108,7 @@ export class Leases {
     checkName("a lock's name", name);
     checkLeaseOptions(options, [...LEASE_OPTIONS, "value"]);
     const { value = "" } = options;
-    return new LeaseKey({ ...options, name, value }, this.#modules);
+    return new LeaseKey({ ...spreadable(options), name, value }, this.#modules);
   }
 
   #take(

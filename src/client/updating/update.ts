@@ -1,5 +1,5 @@
 import { hasCode, KvError } from "../../core/errors.ts";
-import { copyOfKey, isThenable } from "../arguments.ts";
+import { copyOfKey, isThenable, spreadable } from "../arguments.ts";
 import type { BoundedWaits } from "../sending/bounded-waits.ts";
 import {
   SHARED_START,
@@ -64,7 +64,7 @@ export class KeyUpdates {
   ): Promise<WriteResult | undefined> {
     const { bucket, signal } = options;
     const keyCopy = copyOfKey(key);
-    const context = { ...this.#context, options: { ...options, timeoutMs } };
+    const context = { ...this.#context, options: { ...spreadable(options), timeoutMs } };
     const id = targetOf(key, bucket, {});
     return this.#queue.run(id, { timeoutMs, signal, access: "write" }, async () => {
       const backoff = this.#backoffs.get(id) ?? new ContentionBackoff(this.#context.modules.random);

@@ -150,6 +150,35 @@ test("an iterator honours inherited options, and reports invalid ones when it is
   await expect(client.listKeys("b" as never).next()).rejects.toThrow("options must be an object");
 });
 
+const inherited = (options: object): never => Object.create(options) as never;
+const IN_B = inherited({ bucket: "b" });
+const W_3 = inherited({ w: 3 });
+
+test.each<[string, (client: KvClient) => Promise<unknown>, string]>([
+  ["update", (kv) => kv.update("a", () => "v", IN_B), "/b"],
+  ["refund", (kv) => kv.refund("a", IN_B), "/b"],
+  ["tryLock", (kv) => kv.tryLock("a", IN_B), "/b"],
+  ["elect", (kv) => kv.elect("a", "v", IN_B), "/b"],
+  ["register", (kv) => kv.register("s", "a", "v", IN_B), "/b"],
+  ["a transaction", (kv) => kv.transaction().put("a", "v", IN_B).commit(), '"bucket":"b"'],
+  ["a JSON bucket's put", (kv) => kv.jsonBucket("b").put("a", 1, W_3), "w=3"],
+  ["putIfUnchanged", (kv) => kv.jsonBucket("b").putIfUnchanged("a", 1, undefined, W_3), "w=3"],
+])("%s honours inherited options", async (_, call, expected) => {
+  await using node = await FakeNode.open(() => problem("bucket-not-found"));
+  await using client = new KvClient({ endpoints: [node.url] });
+  await expect(call(client)).rejects.toMatchObject({ code: "bucket-not-found" });
+  const [request] = node.requests;
+  expect(`${request?.path}${request?.search} ${request?.body.toString()}`).toContain(expected);
+});
+
+test("an administrative call honours an inherited signal", async () => {
+  await using node = await FakeNode.open(() => problem("member-not-found"));
+  await using client = new KvClient({ endpoints: [node.url] });
+  const options = inherited({ signal: AbortSignal.abort() });
+  await expect(client.admin.removeMember("n1", options)).rejects.toThrow("aborted");
+  expect(node.requests).toEqual([]);
+});
+
 test("modifying a discovered instance does not change the next list", async () => {
   const page = (key: string) => () =>
     json({ changes: [{ key, value: "v" }], cursor: "c", current: true });
