@@ -17,8 +17,8 @@ export interface CopyEstimate {
 }
 
 /**
- * Measures a copy of partitions and estimates the rest. Keys are placed by hash, so the complete partitions are a random
- * sample of all. Times are the caller's monotonic milliseconds.
+ * Measures the progress of a resync or an inbound transfer for the node's status, and estimates the rest. Keys are
+ * placed by hash, so the complete partitions are a random sample of all. Times are the caller's monotonic milliseconds.
  */
 export class CopyProgress {
   readonly #begunAt: number;
@@ -79,6 +79,7 @@ export class CopyProgress {
     return { bytesDone, bytesTotal, bytesPerSecond, leftMs };
   }
 
+  /** All sources supply mostly the same records, so only the one that has supplied most counts. */
   #bytesOf(partition: number): number {
     return Math.max(0, ...(this.#partial.get(partition)?.values() ?? []));
   }

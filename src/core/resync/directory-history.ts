@@ -4,16 +4,28 @@ import {
   type RememberedDirectory,
 } from "../messages/heartbeat.ts";
 
+// The rules by which a node's peers detect that its data directory has lost data. A directory's state has three parts:
+// a random id, a start epoch that grows with every start, and a commit position that counts the batches synced to disk.
+// Each peer keeps the most advanced state that the node has reported, the node's directory history (`updatedHistory`),
+// and sends it back in heartbeats. The node compares that with its directory (`contradicts`).
+//
+// What must hold: a directory that lacks something that a peer has seen is contradicted, however much it has committed
+// since. Comparing current positions is not enough. Say n1 reaches position 900 in epoch 7, and is restored from a copy
+// taken at position 500. It starts in epoch 12, and commits up to position 950 before n2 returns and reports (7, 900).
+// 950 is above 900, yet 400 batches are gone. So a directory lists the position at which each of its runs ended. Here
+// epoch 7 ended at 500, which reveals the loss, and n1 resyncs.
+
 /** A position that no data directory reaches, so the directory is contradicted whenever it returns. */
 const SUPERSEDED = Number.MAX_SAFE_INTEGER;
 
 /**
- * Updates a member's directory history with the state that it reported. For the same data directory, the maximum of
- * each number is kept. A new directory replaces it only once the member reports that it is in sync, because until then
- * the member may still need the history to detect what it lost.
+ * A member's directory history after it has reported `directory`. For the same data directory, the maximum of each
+ * number is kept. A new directory replaces the old one only once the member reports that it is in sync. Until then the
+ * member may crash before it has stored the need to resync, and must be contradicted again.
  *
- * The new directory acknowledges writes during its resync, and the old one lacks them. So once the new one has committed
- * anything, the old one must not count as in sync again, as it would if its disk had only been unmounted.
+ * The new directory acknowledges writes during its resync, and the old one lacks them. So once the new one has
+ * committed anything, the old one gets the position `SUPERSEDED`. If it returns, for example because its disk was only
+ * unmounted, it must resync too.
  */
 export function updatedHistory(
   known: RememberedDirectory | undefined,
@@ -36,6 +48,7 @@ export function idsOf({ directoryId, succeeded = [] }: RememberedDirectory): rea
   return withId(succeeded, directoryId);
 }
 
+/** Appends the id, or moves it to the end. Only the newest `SUCCEEDED_MAX` ids are kept. */
 export function withId(ids: readonly string[], id: string): readonly string[] {
   return [...ids.filter((other) => other !== id), id].slice(-SUCCEEDED_MAX);
 }

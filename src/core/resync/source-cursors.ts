@@ -12,9 +12,10 @@ interface NextPage {
 }
 
 /**
- * Orders the pages of one key range that is read from several sources. Each source is read completely, with its own
- * cursor. The one that is furthest behind goes next, so all read the same keys at nearly the same time, and their pages
- * are mostly identical even while clients write.
+ * Decides which page a node requests next while it copies a key range from several other replicas, its sources. Each
+ * source is read completely, with its own cursor. The one that is furthest behind goes next, so all read the same keys
+ * at nearly the same time. Their pages are then mostly identical even while clients write, and only one of them has to
+ * be sent.
  */
 export class SourceCursors {
   readonly #cursors: Map<NodeId, RecordKey | undefined>;

@@ -8,14 +8,16 @@ import { keyWatermark } from "../mirror/mirror.ts";
 import { bucketOfRecordKey, partitionOfRecordKey, type RecordKey } from "../record-key.ts";
 import type { KvRecord } from "../version/record.ts";
 
-/** The partitions that a node owns for at least one bucket. */
-export function partitionsOf({ layout, buckets }: ClusterConfig, node: NodeId): readonly number[] {
-  const distinctBuckets = [...new Set(buckets.values())];
-  const partitions = Array.from({ length: layout.partitionCount }, (_, i) => i);
-  return partitions.filter((partition) =>
-    distinctBuckets.some((bucket) => layout.replicaSet(partition, bucket).list.includes(node)),
-  );
-}
+// Decides from which other replicas, its sources, a node must copy a partition: in a resync, after its data directory
+// has lost data, or in an inbound transfer, when a rebalance makes it a replica. `node/resync/copier.ts` does the
+// copying.
+//
+// What must hold: the sources that were copied together have every acknowledged write. An acknowledged write is on W of
+// the N replicas, so at most N − W lack it, and any N − W + 1 include one that has it. With one source fewer, a write
+// can be lost. Take N = 3 and W = 2: n1 and n2 acknowledge a write that n3 misses, and n1 loses its disk. If n1 copied
+// only from n3, a read of n1 and n3 would find nothing. So n1 must copy from both n2 and n3.
+//
+// N and W are properties of a bucket, and a partition has keys of all buckets. So the rule must hold for each bucket.
 
 /** A partition that a node copies. */
 export interface Copy {
@@ -26,7 +28,7 @@ export interface Copy {
   readonly isInbound: boolean;
 }
 
-/** The other replicas that have what the node is to copy, for all buckets together, in the layout's order. */
+/** The sources for all buckets together, in the order of the longest preference list. */
 export function sourcesOf(copy: Copy): readonly NodeId[] {
   const lists = sourcesPerBucket(copy).map(({ others }) => others);
   return [...new Set(lists.toSorted((a, b) => b.length - a.length).flat())];
@@ -35,8 +37,10 @@ export function sourcesOf(copy: Copy): readonly NodeId[] {
 /**
  * Whether the replicas in `copied` together have every acknowledged write, for each bucket.
  *
- * An inbound transfer must copy from all previous replicas except those in `skippable`. It then also gets writes that fewer
- * than W replicas have, so that a client that wrote with w=1 still reads its write in its session.
+ * An inbound transfer must also copy from all other previous replicas. It then gets the writes that fewer than W
+ * replicas have, so that a client that wrote with w=1 still reads its write in its session.
+ *
+ * @param skippable previous replicas that have been down for so long that an inbound transfer goes on without them
  */
 export function areEnough(
   copied: ReadonlySet<NodeId>,
@@ -87,9 +91,10 @@ function sourcesPerBucket({
     const sources = layout.sources(partition, bucket);
     const others = sources.filter((other) => other !== node);
     const coveringCount = recoveryQuorum(bucket);
-    // An operator has accepted the loss of writes that only the dead members had.
+    // So many replicas were declared dead that the rest cannot cover every write. The operator has accepted that.
     if (sources.length < coveringCount) return [{ others, needed: others.length }];
-    // If N is being lowered, the node is itself a previous replica and counts towards the number needed.
+    // When N is lowered from 5 to 3 with W = 3, a remaining replica is one of the 3 sources that it needs, and so
+    // copies from 2 others. In a resync its own data does not count, and it can copy from at most N − 1 others.
     const selfCount = sources.includes(node) ? 1 : 0;
     return [
       {
@@ -100,6 +105,15 @@ function sourcesPerBucket({
       },
     ];
   });
+}
+
+/** The partitions that a node owns for at least one bucket. */
+export function partitionsOf({ layout, buckets }: ClusterConfig, node: NodeId): readonly number[] {
+  const distinctBuckets = [...new Set(buckets.values())];
+  const partitions = Array.from({ length: layout.partitionCount }, (_, i) => i);
+  return partitions.filter((partition) =>
+    distinctBuckets.some((bucket) => layout.replicaSet(partition, bucket).list.includes(node)),
+  );
 }
 
 /**

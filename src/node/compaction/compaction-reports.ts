@@ -6,7 +6,10 @@ import type {
 import { queryMembers, type QueryMembersModules } from "../peers/query-members.ts";
 import type { LocalCompaction } from "./local-compaction.ts";
 
-/** Sends the action to all members, and collects their progress. A coordinator-only node has no `local`. */
+/**
+ * Serves `kv compact`: asks every member to start a compaction or only to report on it, and collects their progress. A
+ * coordinator-only node has no data, and so no `local`.
+ */
 export async function collectCompaction(
   action: CompactionAction,
   timeoutMs: number | undefined,

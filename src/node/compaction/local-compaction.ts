@@ -18,7 +18,7 @@ import type { TombstoneGc, TombstoneGcOptions } from "../tombstone-gc/tombstone-
 const POLL_MS = 200;
 /** A member that is slow for less than this does not count as blocking the GC watermark. */
 const BLOCKED_MS_MAX = 3_000;
-/** The first pass may have begun before the request. */
+/** After this many scrubs without progress, the compaction gives up. The first may have begun before the request. */
 const PASSES_MAX = 4;
 /** The other members get this long for their passes, plus three times as long as this one took. */
 const PEERS_MS_MAX = 120_000;
@@ -42,8 +42,9 @@ interface LocalCompactionModules {
 }
 
 /**
- * Frees this member's disk space on an operator's request. It only runs the usual scrub, sweep and LevelDB compaction
- * sooner and faster, so it collects nothing that the rules of tombstone GC would keep.
+ * Runs `kv compact` on this member, to free disk space now. It has three phases: scrub until the cluster GC watermark
+ * has reached the write fence, sweep the tombstones below the watermark, and compact LevelDB. These are the usual
+ * background jobs, only sooner and faster, so it collects nothing that the rules of tombstone GC would keep.
  */
 export class LocalCompaction extends Worker {
   readonly #options: TombstoneGcOptions;
@@ -153,6 +154,7 @@ export class LocalCompaction extends Worker {
       this.#blockers.add(`some records could not be collected: ${sweep.failure}`);
   }
 
+  /** Adds a dead record that the sweep had to keep to the report, grouped by the reason. */
   #count({ bucket, bytes, deadSince, heldBy, heldForMs }: KeptRecord): void {
     const { clock, tombstoneGc } = this.#modules;
     const agedAtMs = tombstoneGc.agedAtMs(deadSince);

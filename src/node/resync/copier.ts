@@ -92,13 +92,22 @@ interface Range {
 }
 
 /**
- * Copies the partitions that this node is missing from enough other replicas, page by page. Copied records are merged
- * like any others, so writes continue during the copy.
+ * Copies the partitions that this node is missing from other replicas, its sources: in a resync after data loss, or in
+ * an inbound transfer during a rebalance. Copied records are merged like any others, so writes continue during the
+ * copy. `PageCopier` fetches and stores each page.
  *
- * A resync starts `requestTimeoutMaxMs` after the loss was detected. A write that the lost data directory acknowledged
- * may still be in flight to the other replicas, and its coordinator may count this node towards W. After that delay,
- * either the coordinator has given up or enough other replicas have the write. An inbound transfer waits for
- * `EpochDrain` instead.
+ * What must hold: a partition counts as in sync only when it has every acknowledged write, and no deleted key. The node
+ * then joins read quorums and is a source for others, so whatever it lacks would be reported as absent.
+ * `#copyPartition` therefore takes these steps in order:
+ *
+ * 1. It reads enough in-sync sources from their first key to their last (`areEnough`).
+ * 2. It purges the local keys that the sources have deleted and garbage-collected (`LocalOnlyKeys`).
+ * 3. It calls `beforeInSync`, which stores the sources' write fence, and then marks the partition as copied.
+ *
+ * A resync starts only `requestTimeoutMaxMs` after the loss was detected. Take N = 3 and W = 2: n1 acknowledges a write
+ * and loses its disk, while the write is still on its way to n2. If n1 copied from n2 at once, it would miss the write.
+ * n2 would then acknowledge it, and the coordinator would report success for a write that only n2 has. After the delay,
+ * either n2 has the write or the coordinator has given up. An inbound transfer waits for `EpochDrain` instead.
  */
 export class Copier extends Worker {
   readonly #options: CopierOptions;
@@ -120,6 +129,7 @@ export class Copier extends Worker {
     this.#pages = new PageCopier(options, modules, this);
   }
 
+  /** The peers that block the copy, with the reason. */
   get blockers(): ReadonlyMap<NodeId, string> {
     return this.#blockers;
   }
@@ -140,6 +150,7 @@ export class Copier extends Worker {
     if (!this.isPending && this.#modules.missingPartitions.checkToCopy().length > 0) super.wake();
   }
 
+  /** Makes passes over the missing partitions until none is left. */
   async #run(): Promise<void> {
     const { missingPartitions, telemetry } = this.#modules;
     telemetry.log.info(
@@ -219,7 +230,11 @@ export class Copier extends Worker {
     });
   }
 
-  /** @returns the sources that were copied; undefined unless they together have every acknowledged write */
+  /**
+   * Copies from as few sources as suffice, and from further ones if some fail.
+   *
+   * @returns the sources that were copied; undefined unless they together have every acknowledged write
+   */
   async #copyEnough(
     copy: Copy,
     localOnly: LocalOnlyKeys | undefined,
@@ -231,7 +246,8 @@ export class Copier extends Worker {
     const blockers = this.#incomplete.get(partition);
     const skippable = this.#unreachableTooLong(copy.clusterConfig, blockers);
     const failed = new Map<NodeId, Instant>();
-    // The other sources were copied before. Try the blockers first, and recopy the rest only if that succeeds.
+    // If an earlier attempt failed on some sources, those go first. While they keep failing, the attempt ends early,
+    // instead of reading the healthy sources again in every pass.
     const rank = (peer: NodeId): number => (blockers?.has(peer) === true ? 0 : 1);
     const untried = sources.toSorted((a, b) => rank(a) - rank(b));
     while (untried.length > 0 && !areEnough(copied, copy, skippable)) {
@@ -337,7 +353,8 @@ export class Copier extends Worker {
           ),
       });
       if (response.kind !== "ok") {
-        // Releases up to 0.7.0 reject partial scans like any others. They do so in their first seconds too.
+        // Releases up to 0.7.0 have no partial scans, so such a source with gaps is skipped. But an intact node also
+        // responds with `resynchronising` in its first seconds, so that counts only if its heartbeats say the same.
         const { reason } = response;
         const isUnreadable =
           reason === "resynchronising" ? this.#modules.isResyncing(peer) : HAS_GAPS.has(reason);
@@ -354,7 +371,7 @@ export class Copier extends Worker {
     { voters }: ClusterConfig,
     blockers: ReadonlyMap<NodeId, Instant> = new Map(),
   ): ReadonlySet<NodeId> {
-    // Without majority voting, no stage of a rebalance ends while a member is down.
+    // Until the configuration has voters, a rebalance needs every member anyway, so skipping one would gain nothing.
     if (voters === undefined) return new Set();
     const before = this.#modules.clock.now() - RESTART_MS_MAX;
     return new Set([...blockers].flatMap(([peer, since]) => (since <= before ? [peer] : [])));
@@ -390,6 +407,7 @@ export class Copier extends Worker {
     return failures;
   }
 
+  /** Reads the range from each peer, page by page in turn. Adds the peers that fail to `failures`. */
   async #copyRange(
     peers: readonly NodeId[],
     range: Range,

@@ -12,7 +12,7 @@ import {
 import type { Resync } from "./resync.ts";
 
 interface CopiersModules extends Omit<CopierModules, "missingPartitions" | "onCopied" | "scan"> {
-  /** Called when this node has copied everything that its peers have. */
+  /** Called when this node has copied everything that its peers have. It then adopts their GC watermark. */
   readonly onCopied: () => Promise<void>;
   /** The partitions that a rebalance moves to this node. */
   readonly inboundTransfers: MissingPartitions & { readonly left: number };
@@ -21,7 +21,10 @@ interface CopiersModules extends Omit<CopierModules, "missingPartitions" | "onCo
   readonly transport: Pick<Transport, "send">;
 }
 
-/** Runs two copiers: one for the resync of lost partitions, and one for inbound transfers. */
+/**
+ * Connects two instances of `Copier` to the peers: one resyncs the partitions that this node's data directory has lost,
+ * and one fetches those that a rebalance moves here. It also reports their progress for the node's status.
+ */
 export class Copiers {
   readonly #modules: CopiersModules;
   readonly #resyncCopier: Copier;

@@ -2,7 +2,9 @@ import type { RememberedDirectory } from "../../core/messages/heartbeat.ts";
 
 const DIRECTORY_ID = /^[0-9a-f]{16}$/;
 
-/** Validates a directory state that was read from disk. */
+/**
+ * Validates the stored state of a data directory: its id, start epoch, commit position and the ids that it replaced.
+ */
 export function isDirectoryState(value: unknown): value is RememberedDirectory {
   if (typeof value !== "object" || value === null) return false;
   const fields = new Map<string, unknown>(Object.entries(value));

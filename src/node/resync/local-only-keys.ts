@@ -71,7 +71,7 @@ interface Difference {
   older?: KvRecord | undefined;
 }
 
-/** What is stored locally, but not on any of the sources in `lackedBy`. */
+/** A local key that may be purged, because the sources in `lackedBy` lack it. */
 interface Candidate extends Difference {
   readonly mode: Mode;
   readonly lackedBy: Set<NodeId>;
@@ -80,8 +80,8 @@ interface Candidate extends Difference {
 }
 
 /**
- * Whether the partition may have keys that others have garbage-collected. False if it is empty, or GC has never run
- * and no name was reused.
+ * Whether the partition may have local keys that the other replicas have removed, so that a copy needs `LocalOnlyKeys`.
+ * False if the partition is empty, or if tombstone GC has never run and no bucket name was reused.
  */
 export async function mayHaveCollectedKeys(
   partition: number,
@@ -95,9 +95,21 @@ export async function mayHaveCollectedKeys(
 }
 
 /**
- * Tracks the keys of a partition that are stored locally but not on its sources, the replicas from which it is being
- * copied. Without this, a data directory that was rolled back would resurrect keys whose tombstones the other replicas
- * have garbage-collected.
+ * Finds and purges the keys of a partition that are stored locally but not on its sources, the replicas from which
+ * `Copier` is copying it. Merging the sources' records cannot remove such a key, because they have no tombstone left.
+ *
+ * Say a key is written on Monday and deleted on Tuesday, and all replicas collect its tombstone on Wednesday. On
+ * Thursday, n1's disk is restored from Monday's backup. Unless n1 purges the value, read repair spreads it again.
+ *
+ * What must hold: a local record is purged only if both of these are true. Otherwise it may be the last copy of a
+ * write.
+ *
+ * - Every source that was copied lacks it, and was in sync. A source that is out of sync may have lost it.
+ * - It is no newer than the local GC watermark of one of those sources. Up to its watermark, a replica has every record
+ *   that any replica has, unless the key was deleted. A newer record may be a write that has only reached this node.
+ *   The commit queue tests this again on the stored record, so a write that arrives meanwhile survives.
+ *
+ * A record that is older than its bucket counts like one below the watermark; see `creationOf`.
  */
 export class LocalOnlyKeys {
   readonly #self: NodeId;
@@ -111,7 +123,11 @@ export class LocalOnlyKeys {
     this.#copy = copy;
   }
 
-  /** @returns false if the page lacks a local key and the source is out of sync, so that it may have lost the key. */
+  /**
+   * Compares a source's page with the local keys in its range, and remembers those that the source lacks.
+   *
+   * @returns false if the page lacks a local key and the source is out of sync, so that it may have lost the key
+   */
   async comparePage(page: Page, { peer, watermark }: Source): Promise<boolean> {
     for await (const { key, correction, older } of this.#differences(page)) {
       const clusterConfig = this.#modules.clusterConfig();
@@ -138,15 +154,18 @@ export class LocalOnlyKeys {
   }
 
   /**
-   * Purges the local records that no source has, if their timestamp is not above the sources' GC watermarks. Such a key
-   * was deleted, and its tombstone has been garbage-collected. A register keeps its promise. A `siblings` record
-   * loses each such value, even if the key has been written again, and gets back what such a value superseded.
+   * Removes what all sources in `copied` lack, up to their GC watermark:
    *
-   * In a mirrored bucket, an `lww` version up to the watermark that no source has gives way to the sources' older one.
-   * The pass behind the watermark would have spread it, so it was on no running replica. As a tombstone it would be
-   * collected at once, possibly before the peer has it, and the peer would keep the value for ever.
+   * - An `lww` record is deleted.
+   * - A `strong` register loses its value, but keeps its promise.
+   * - A `siblings` record loses each such value, even if the key has been written again, and gets back the values that
+   *   those superseded.
+   * - In a mirrored `lww` bucket, the local version is replaced by the sources' older one. The scrub would have spread
+   *   the local version before the watermark passed it, so no running replica had it. If it is a tombstone and stayed,
+   *   it could be collected before the other site has it, and that site would keep the value for ever.
+   *
    * @param isInbound the copy is an inbound transfer, not a resync
-   * @returns false if a purge failed.
+   * @returns false if a purge failed
    */
   async purge(
     copied: ReadonlySet<NodeId>,
@@ -155,7 +174,9 @@ export class LocalOnlyKeys {
     const { commits, clusterConfig, siblingsLimit } = this.#modules;
     for (const candidate of this.#candidates.values()) {
       const { key, mode, lackedBy } = candidate;
-      // While N is lowered, this node counts as one of its own sources, so the others need not have a decided value.
+      // A register may be discarded only if the sources that lack it overlap every majority. Say N is lowered from 5 to
+      // 3, and this node, n1, stays a replica. It counts as one of the 3 sources that it needs, so its copy may end
+      // with only n2 and n3. A value that n1, n4 and n5 have decided is on neither, and must stay.
       if (mode === "strong" && isInbound && isSourceOf(clusterConfig(), key, this.#self)) continue;
       const sources = [...copied].filter((peer) => isSourceOf(clusterConfig(), key, peer));
       if (!sources.every((peer) => lackedBy.has(peer))) continue;
@@ -165,6 +186,7 @@ export class LocalOnlyKeys {
       const collected = keyWatermark(clusterConfig(), key, applied);
       const watermark = Math.max(collected, createdAt) as HlcTimestamp;
       if (createdAt > NO_TIMESTAMP) {
+        // A record of another mode can only belong to an earlier bucket of the same name.
         const canPurge = (record: KvRecord): boolean => record.mode !== mode;
         const purged = await commits.maintain({ kind: "purge", key, canPurge });
         if (purged.kind !== "ok" && !TOLERATED_FAILURES.has(purged.reason)) return false;
@@ -225,8 +247,9 @@ export class LocalOnlyKeys {
 }
 
 /**
- * A record up to this timestamp that no source has belongs to an earlier bucket of the same name: a salvage has lost
- * its purge. A mirror's records may be older than their bucket.
+ * When the key's bucket was created. An older record that no source has belongs to a removed bucket of the same name:
+ * this node had purged it, but a salvage brought it back. A mirror's records may be older than their bucket, so a
+ * mirror gets `NO_TIMESTAMP`.
  */
 function creationOf({ mirrors, removals }: ClusterConfig, key: RecordKey): HlcTimestamp {
   if (removals === undefined) return NO_TIMESTAMP;
@@ -235,7 +258,7 @@ function creationOf({ mirrors, removals }: ClusterConfig, key: RecordKey): HlcTi
   return wallMs === undefined ? NO_TIMESTAMP : timestampOfMs(wallMs);
 }
 
-/** A source that has collected a register has the key again after one prepare request, but still lacks the value. */
+/** A source that has collected a register stores the key again with its next promise, but still lacks the value. */
 function isEmptyRegister(record: KvRecord, fence: HlcTimestamp): boolean {
   return record.mode === "strong" && hasNoValue(record, fence);
 }

@@ -81,8 +81,10 @@ export interface CopiedPage extends ScanPage {
 }
 
 /**
- * Fetches pages from other replicas and merges them into the local storage. Merging a page again would change nothing,
- * so a source whose page equals that of the previous source only confirms its digest.
+ * Fetches single pages of records from other replicas for `Copier`, and merges them into the local storage. A partition
+ * is read from several replicas, its sources, whose pages are mostly equal. So a request carries the digest of the
+ * previous source's page, and a source with the same page only confirms that. Of a page that differs, only the
+ * differing records are merged.
  */
 export class PageCopier {
   readonly pacer: Pacer;
@@ -173,6 +175,7 @@ export class PageCopier {
     const isOutdated = (): boolean =>
       clusterConfig().removals !== undefined && clusterConfig().version !== version;
     if (isOutdated()) return OUTDATED;
+    // New keys are stored in one batch. The rest exist locally, and are merged one by one.
     const rest = await commits.copy(range);
     // Never submit more than the commit queue can hold, or the rest of every page would be rejected forever.
     for (let at = 0; at < rest.length;) {

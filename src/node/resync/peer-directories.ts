@@ -29,9 +29,19 @@ interface PeerHistory {
 }
 
 /**
- * The directory history: the newest directory state that each peer has ever reported, kept across restarts. The state
- * is the directory's random id, its start epoch (which increases with every start) and its commit position (the number
- * of batches synced to disk). A node cannot detect its own data loss, so its peers remember how far it had got.
+ * Keeps the directory history of each peer across restarts: the most advanced state that the peer has ever reported for
+ * its data directory. The state is the directory's random id, its start epoch (which increases with every start) and
+ * its commit position (the number of batches synced to disk). This node sends it back in every heartbeat, which is how
+ * the peer learns that its disk was wiped or rolled back (`Resync`).
+ *
+ * What must hold: a directory id or start epoch is reported back only once it is on this node's disk. A peer with a new
+ * directory takes the reports as a guarantee that its loss would be noticed, and begins to serve. Say n2 and n3
+ * confirmed n1's first directory from memory, and then restarted while n1 lost its disk. They would know of no earlier
+ * directory, and would confirm the empty one too. n1 would then serve reads without the writes that it had
+ * acknowledged.
+ *
+ * The position changes with every batch, so it is stored only every `PERSIST_EVERY_MS`. If all peers restart, a
+ * rollback of just those last seconds can go unnoticed. Tombstone GC cannot allow that, and calls `store`.
  */
 export class PeerDirectories {
   readonly #modules: PeerDirectoriesModules;

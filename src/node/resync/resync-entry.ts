@@ -11,7 +11,7 @@ import type { Directory } from "../store/directory.ts";
  */
 export type ResyncCause = "new" | "lost";
 
-/** The resync state that is stored in the data directory. */
+/** The part of `ResyncState` that survives a restart: which partitions of the data directory are missing, and why. */
 export interface ResyncEntry {
   readonly cause: ResyncCause | undefined;
   readonly missing: readonly number[];
@@ -90,7 +90,7 @@ export class ResyncEntryWriter {
     this.#failed = "none";
     const written =
       kind === "new-identity"
-        ? // This waits for a renewal of the directory that is in progress, and writes the entry as it is by then.
+        ? // This waits for any other change of the identity, and then writes the entry as it is by then.
           directory.replaceId([], (writes) => put(...writes, resyncWrite(entry())))
         : put(resyncWrite(entry()));
     written.catch((error: unknown) => {

@@ -49,15 +49,28 @@ export interface ResyncStateModules {
 
 /**
  * Tracks which partitions of this node's data directory may lack writes that the node once acknowledged. Such a
- * partition serves no reads or timestamp queries until it has been copied from enough other replicas.
+ * partition serves no reads or timestamp queries until it has been copied from enough other replicas. This class turns
+ * the peers' heartbeats into events for the state machine in `state-machine.ts`, and stores the result. There are three
+ * cases:
  *
- * A data directory cannot detect its own loss or rollback. The evidence is that it is new, or that a peer contradicts
- * it: the peer remembers another directory id, or a later commit position, than the directory has (see `Resync`). This
- * class turns that evidence into events for the state machine in `state-machine.ts`.
- * A step towards `in-sync` takes effect only after it is on disk; a step away from it takes effect at once.
+ * - A peer contradicts the directory: it remembers another directory id, or a later commit position. All partitions are
+ *   missing, and the directory gets a new id.
+ * - The directory is new. All partitions are missing until every peer confirms that it knows no earlier directory of
+ *   this node. A majority is not enough: the one peer that is down may be the only one that remembers, and may have the
+ *   only other copy of a write.
+ * - Otherwise the directory is in sync at once, because a restarted node must serve while another one is down.
+ *
+ * What must hold: once a loss is known, a partition is not served until it has been copied, even across a restart. So a
+ * step away from `in-sync` takes effect at once: the peer sends reads as soon as it has the response to the heartbeat
+ * that proved the loss. A step towards `in-sync` takes effect only after it is on disk. The missing partitions are
+ * stored, because the evidence does not last: peers no longer contradict a directory that lists the lost one as its
+ * predecessor. Without the stored list, a node that restarted after copying 100 of 256 partitions would serve the other
+ * 156 with their writes missing.
+ *
  * See docs/design/001-resynchronising.md.
  */
 export class ResyncState {
+  /** These partitions were lost, not moved here by a rebalance; see `MissingPartitions`. */
   readonly areInbound = false;
   readonly #options: ResyncStateOptions;
   readonly #modules: ResyncStateModules;
@@ -96,7 +109,13 @@ export class ResyncState {
     this.#updateGauge();
   }
 
-  /** @throws KvError `directory-damaged` */
+  /**
+   * Loads the stored state. With `--accept-data-loss`, it also gives the directory a new id, under which the directory
+   * takes over the node's vote, and lets a resync in progress end with the data that survives. The progress under the
+   * old id is kept in `renamed`, so that the new id does not hide a rollback.
+   *
+   * @throws KvError `directory-damaged`
+   */
   static async open(
     options: ResyncStateOptions,
     modules: ResyncStateModules,
@@ -209,6 +228,7 @@ export class ResyncState {
     this.#onChange();
   }
 
+  /** The partitions whose copy under the configuration `before` may have omitted a bucket or a source. */
   #outdatedSince(before: ClusterConfig): readonly number[] {
     const after = this.#configuration;
     const partitions = allPartitions(after);
@@ -263,6 +283,7 @@ export class ResyncState {
     return this.#state.entry.renamed?.find((found) => found.directoryId === directoryId);
   }
 
+  /** A directory id from an earlier run is replaced, and all partitions become missing. An id from this run stays. */
   #onContradiction(peer: NodeId, remembered: RememberedDirectory): void {
     const { directory, clusterConfig, telemetry } = this.#modules;
     const own = directory.state;
@@ -370,6 +391,7 @@ function allPartitions({ layout }: ClusterConfig): readonly number[] {
   return Array.from({ length: layout.partitionCount }, (_, partition) => partition);
 }
 
+/** Lets the new directory id vote on the cluster configuration in place of the node's lost directory. */
 const CLAIMS_VOTE = { claims: true } as const;
 
 const DATA_MISSING =

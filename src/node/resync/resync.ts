@@ -22,19 +22,26 @@ type ResyncModules = ResyncStateModules & Omit<ScanServerModules, "isInSync">;
 
 /**
  * Detects whether this node's data directory is missing acknowledged writes, and keeps the replica from serving reads
- * while it is. The missing partitions are then copied from other replicas, which is called a resync (docs/glossary.md).
+ * while it is. `Copier` then copies the missing partitions from other replicas, which is called a resync.
  *
- * A node cannot detect its own data loss. So each peer remembers the most advanced state of this node's data directory
- * that it has seen (directory id, start epoch and commit position), and reports it in its heartbeats. A report that is
- * ahead of the data directory proves a loss. Peers may be down, so callers require different amounts of evidence:
+ * What must hold: a replica that may have lost a write counts in no read quorum and no timestamp query quorum. To a
+ * coordinator, a lost key looks like one that was never written. Take N = 3 and R = W = 2: n1 and n2 acknowledge a
+ * write that n3 misses, and n1 restarts on an empty disk. If n1 served reads, n1 and n3 would agree that the key does
+ * not exist. So n1 refuses reads of a partition until it has copied that partition. It still accepts writes, which are
+ * as durable on its new disk as anywhere.
  *
- * - `hasMajorityOfReports`: a majority has reported, counting this node. Needed to serve queries of coordinator-only nodes.
+ * A node cannot detect its own data loss, because a restored disk looks like an intact one. So each peer remembers the
+ * most advanced state of this node's data directory that it has seen (`PeerDirectories`), and reports it in its
+ * heartbeats. A report that is ahead of the data directory proves a loss (`ResyncState`). Peers may be down, so callers
+ * require different amounts of evidence:
+ *
+ * - `hasMajorityOfReports`: a majority has reported, counting this node. Needed for coordinator-only nodes' queries.
  * - `hasAllPeerReports`: every peer has reported. Needed to trust that no `siblings` version created here was lost.
- * - `ResyncState.isDirectoryChecked`: every peer has reported and, if the directory is new, it is known whether it
- *   replaces a lost one. `startupChecked` is the same condition as a promise.
- * - `hasWaitedForPeers`: `isDirectoryChecked`, or `PEER_REPORTS_MS_MAX` has passed. Needed to serve reads and to vote.
+ * - `startupChecked`: every peer has reported and, if the directory is new, it is known whether it replaces a lost one.
+ * - `hasWaitedForPeers`: the same, or `PEER_REPORTS_MS_MAX` has passed. Needed to serve reads and to vote.
  *
- * These say only that reports have arrived. `isInSync` and `isFullyInSync` say whether data is missing.
+ * These say only that reports have arrived. `isInSync` and `isFullyInSync` say whether data is missing. See
+ * docs/design/001-resynchronising.md.
  */
 export class Resync {
   readonly soleCopies: SoleCopies;
@@ -141,7 +148,7 @@ export class Resync {
     return this.#peerDirectories.remembered(peer);
   }
 
-  /** See `PeerDirectories.store`. */
+  /** Stores the peer's directory history now. @returns whether the history on disk has reached `state` */
   storeHistory(peer: NodeId, state: DirectoryState): Promise<boolean> {
     return this.#peerDirectories.store(peer, state);
   }
@@ -160,6 +167,7 @@ export class Resync {
     this.#resyncState.onConfig();
   }
 
+  /** Serves a page of records to a peer that copies a partition from this node. */
   scan(request: ScanRequest, deadline: Instant): Promise<ReplicaResponse<ScanResponse>> {
     return this.#scans.scan(request, deadline);
   }

@@ -47,11 +47,19 @@ interface Salvage {
 }
 
 /**
- * Copies the intact content of a corrupt database into a new one, page by page with fsync: the records, the peers'
- * directory history, the cluster configuration and the timestamp lease (an upper limit on the timestamps that this node
- * has assigned). The identity, the commit position and the resync progress are deliberately left out. The next start
- * therefore creates a new directory id and actor, and resyncs like any other node that may be missing acknowledged
- * writes. Unless nothing was lost, the new database also records that for `SoleCopies`.
+ * Copies the intact content of a corrupt database into a new one, page by page with fsync. It runs at startup, called
+ * by `io/level/database.ts`, which handles the files. It copies the records with a valid checksum, the peers' directory
+ * histories, the cluster configuration and the timestamp lease (an upper limit on the timestamps that this node has
+ * assigned).
+ *
+ * What must hold: the new database never passes for the old one. A lost block may have held the newest version of any
+ * key, so a record with a valid checksum can still be outdated, and nothing shows which. If n1 kept its directory id
+ * and commit position, its peers would see no loss, and n1 would return old values in read quorums. So the identity,
+ * the position and the resync progress are left out. The next start creates a new directory id and actor, and resyncs
+ * like a node that has lost its disk.
+ *
+ * A resync cannot restore a bucket that has no other replica. So the first batch records that writes may be lost, which
+ * makes `SoleCopies` refuse such buckets. That entry is removed at the end only if nothing was lost.
  */
 export async function salvageDatabase({
   from,
@@ -99,6 +107,7 @@ interface Copy {
   readonly read?: (entries: Entries) => Entries | Promise<Entries>;
 }
 
+/** Copies the valid entries of a key range, and adds them to `count`. It resumes where `progress` says. */
 async function copyIntact(
   { from, to, range, progress, isValid, read = (entries) => entries }: Copy,
   count: SalvageCount,
@@ -120,7 +129,8 @@ async function copyIntact(
     count.damaged += entries.length - intact.length;
     if (page.damaged) count.gaps += 1;
     const last = page.ended ? undefined : page.entries.at(-1)?.key;
-    // `read` may have changed the keys, so the end of the page stands for the skipped ones.
+    // `progress` must not free a table with a skipped record. `read` may have changed the keys, so the last key of the
+    // page is reported, which is at or above every skipped one.
     const skipped = intact.length < entries.length ? page.entries.at(-1)?.key : undefined;
     await progress?.copied(last ?? range.before, skipped);
     if (last === undefined) return;

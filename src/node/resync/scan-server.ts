@@ -40,9 +40,11 @@ export interface ScanServerModules {
 }
 
 /**
- * Serves this node's partitions, page by page, to peers that copy them. It rejects a partition that is out of sync and
- * a page that contains anything corrupt, so that a gap is never mistaken for an absent key. Only a partial scan,
- * whose requester expects gaps, gets the intact records of those.
+ * Serves this node's partitions, page by page, to peers that copy them in a resync or a rebalance.
+ *
+ * The peer takes a key that is not in a page for absent, and may purge its own copy of it. So this rejects a partition
+ * that is out of sync, and a page that contains anything corrupt. The exception is a partial scan, which a peer sends
+ * after an operator has accepted data loss: it expects gaps, and gets the intact records.
  */
 export class ScanServer {
   readonly #modules: ScanServerModules;
@@ -130,6 +132,7 @@ export class ScanServer {
   }
 }
 
+/** Ends the page where another source's page ended, and replaces it with `same` if it has that page's digest. */
 function applyHint(full: ScanPage, { through, digest }: ScanHint): ScanResponse["page"] {
   const end = full.entries.findIndex(
     ({ key }) => through !== undefined && compareBytes(key, through) > 0,

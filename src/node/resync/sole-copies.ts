@@ -27,12 +27,17 @@ export function lossWrite(): StorageWrite {
 }
 
 /**
- * Tracks the buckets whose only replica is a data directory that lost writes in a salvage. No resync can restore those
- * writes, so the replica refuses these buckets until an operator accepts the loss.
+ * Tracks the buckets whose only replica is this node, after a salvage of its database may have lost writes. No resync
+ * can restore those writes, and a read would silently return an old value or none. So the replica refuses these buckets
+ * until an operator starts it with `--accept-data-loss`.
  *
- * Invariant: the stored entry never covers less than this object does. The salvage stores it before the first record,
- * and only `acceptDataLoss` or a bucket's removal takes a bucket out. The buckets are fixed by name as soon as the node
- * knows the newest configuration, so a bucket that is created later is served, and raising N releases none.
+ * The salvage stores an entry before its first record, which says only that writes may be lost. As soon as the node
+ * knows the newest cluster configuration, it replaces that entry with the names of the affected buckets. So a bucket
+ * that is created later is served, and raising N does not end the refusal. A single node may also have lost the
+ * configuration itself: its `undefinedBuckets` have records, but no definition.
+ *
+ * What must hold: every bucket that is refused now is still refused after a restart. Only `--accept-data-loss` or the
+ * bucket's removal takes it out of the stored entry.
  */
 export class SoleCopies {
   readonly #self: NodeId;
@@ -111,6 +116,7 @@ export class SoleCopies {
     );
   }
 
+  /** Determines the affected buckets if that is still to do, drops those that were removed, and stores any change. */
   async #review(): Promise<void> {
     const { clusterConfig, isBehind, put } = this.#modules;
     const config = clusterConfig();
@@ -178,7 +184,10 @@ async function findUndefinedBuckets(
   }
 }
 
-/** A reserved name may have been released and reused in a configuration that the salvage lost. */
+/**
+ * Whether the configuration defines the bucket, or certainly has removed it. Where removed names can be reused
+ * (`removals`), a configuration that the salvage lost may have created the bucket again.
+ */
 function isKnown({ buckets, removals, removed }: ClusterConfig, name: BucketName): boolean {
   return buckets.has(name) || (removals === undefined && removed.has(name));
 }

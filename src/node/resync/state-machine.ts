@@ -109,6 +109,7 @@ function afterContradiction(state: MachineState, event: Contradiction): MachineS
   const predecessors = event.rememberedIds.reduce(withId, entry.predecessors);
   if (identity === "fresh") {
     const cause = awaitsConfirmation(state) ? "lost" : entry.cause;
+    // Data that was kept under an earlier id is no longer trusted, so later reports about that id need no check.
     const { renamed: _distrusted, ...rest } = entry;
     return withEntry(state, { ...rest, cause, predecessors });
   }

@@ -4,7 +4,7 @@ import type { ClientLoad } from "../background/client-load.ts";
 import { Pacer, type StepCost } from "../background/pacer.ts";
 import type { Worker } from "../background/worker.ts";
 
-/** A page of this size earns the full pause. The time of a nearly empty one is latency, not load. */
+/** A smaller page gets a shorter pause, because the time that it took was network latency, not load. */
 const FULL_PAGE_BYTES = 16 * 1024;
 
 export interface TransferPaceOptions {
@@ -17,7 +17,10 @@ export interface TransferPaceModules {
   readonly clusterConfig: () => ClusterConfig;
 }
 
-/** Paces the pages of a resync, an inbound transfer or a handoff cleanup, in bytes. */
+/**
+ * Paces the pages of a resync, an inbound transfer or a handoff cleanup. The limit in bytes per second is that of the
+ * cluster configuration, or else the node's option. While clients are busy, the pacer also pauses after each page.
+ */
 export function transferPacer(
   worker: Worker,
   { resyncBytesPerSecond, canWait = false }: TransferPaceOptions & { readonly canWait?: boolean },
@@ -27,6 +30,12 @@ export function transferPacer(
   return new Pacer(worker, { canWait, clientLoad, isUrgent: () => true, perSecond });
 }
 
+/**
+ * What a page costs the pacer.
+ *
+ * @param readBytes the size of the page, which decides how much of the pause for busy clients applies
+ * @param sentBytes what counts towards the rate limit: 0 if the source only confirmed a digest
+ */
 export function pageCost(readBytes: number, sentBytes = readBytes): StepCost {
   return { units: sentBytes, weight: Math.min(1, readBytes / FULL_PAGE_BYTES) };
 }

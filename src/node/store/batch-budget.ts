@@ -3,17 +3,17 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 import type { QueuedWrite } from "./commit-requests.ts";
 import { storedBytesOf, type KeyCommit, type Mergeable } from "./key-commit.ts";
 
-/** A tombstone is smaller. Such records are limited only by the free space at which they were queued. */
+/** Records up to this size, which includes tombstones, are not charged. The check when they were queued suffices. */
 const SMALL_BYTES_MAX = 1024;
 const NO_SPACE: Failure = { kind: "refused", reason: "no-space" };
 
 /**
- * The disk space that one batch may take for large records.
+ * Limits the disk space that one batch of the `CommitQueue` may take for large records.
  *
  * No batch may take the space that a compaction needs, or nothing could ever be freed again. The check when a write is
- * queued cannot ensure that: it ignores the writes queued before it, and a promise carries no record but rewrites the
- * stored register with its value. So each write is charged here, once the size of the stored record is known. That must
- * precede the merge, which already records the write in the write history and the lease timers.
+ * queued cannot ensure that: it ignores the writes queued before it, and a Paxos promise carries no record but rewrites
+ * the stored register with its value. So each write is charged here, once the size of the stored record is known. Call
+ * `charge` before the merge, because the merge already enters the write in the write history and the lease timers.
  */
 export class BatchBudget {
   spentBytes = 0;

@@ -40,6 +40,7 @@ export interface BucketLog {
   readonly knowsExpiries: boolean;
 }
 
+/** Stored as JSON, so the field names are part of the disk format. */
 interface State {
   /** The highest reserved entry number. No entry has a higher one. */
   readonly lease: number;
@@ -48,6 +49,7 @@ interface State {
   readonly skipped: HlcTimestamp;
   /** The same for each partition whose copy has finished. */
   readonly copied: Readonly<Record<string, HlcTimestamp>>;
+  /** Samples that map timestamps to entry numbers, for subscribers that resume by timestamp. */
   readonly marks: readonly LogMark[];
 }
 
@@ -71,7 +73,15 @@ interface ChangeLogModules {
   readonly storage: Storage;
 }
 
-/** Logs which keys change in the buckets that have a change feed. See docs/design/009-changes.md for the design. */
+/**
+ * Logs which keys change on this replica, in the buckets that have a change feed. The commit queue calls `stage` for
+ * every batch, so an entry is stored atomically with its record. An entry has only a number and the key. `LogReader`
+ * serves the entries to subscribers, and `LogKeeper` truncates the logs. See docs/design/009-changes.md.
+ *
+ * What must hold: an entry number is never used twice, even after a power loss has undone entries without fsync. A
+ * subscriber that has read up to 500 resumes at 501, and would miss a new change that got the number 499. So numbers
+ * are reserved in blocks with fsync, which the code calls the lease, and a restart continues above the reserved ones.
+ */
 export class ChangeLog {
   readonly #modules: ChangeLogModules;
   readonly #logged: Map<BucketName, BucketLog>;
@@ -88,7 +98,7 @@ export class ChangeLog {
   /** The last number assigned. Its entry may not be stored yet. */
   #last: number;
   #end: number;
-  /** Returns the timestamp up to which all other replicas store the same. */
+  /** The lowest local GC watermark of the other members. Up to it, they have every version that any replica has. */
   #watermarkOfOthers: () => HlcTimestamp = () => NO_TIMESTAMP;
 
   private constructor(modules: ChangeLogModules, state: State) {
@@ -202,10 +212,10 @@ export class ChangeLog {
    * Updates the logging state of a bucket.
    * @returns the state to store
    */
-  update(name: BucketName, given: Partial<BucketLog>): StorageWrite | undefined {
+  update(name: BucketName, fields: Partial<BucketLog>): StorageWrite | undefined {
     const logged = this.#logged.get(name);
     if (logged === undefined) return undefined;
-    this.#logged.set(name, { ...logged, ...given });
+    this.#logged.set(name, { ...logged, ...fields });
     return this.#stateWrite();
   }
 
@@ -258,6 +268,7 @@ export class ChangeLog {
       const isLww = merged.mode === "lww";
       const mirror = this.#mirrorOf(bucket);
       const isMirrored = mirror?.role === "two-way" && commit.isMirrored === true;
+      // The other replicas logged such an old version long ago. Logging it again would replay the whole partition.
       if (isCopy && isLww && merged.timestamp <= othersWatermark && mirror?.inbound === undefined)
         skipped = othersWatermark;
       else writes.push(this.#entry(bucket, key, isLww ? merged.timestamp : now, isMirrored));
@@ -318,6 +329,7 @@ export class ChangeLog {
 const NO_VALUE = new Uint8Array();
 const NO_EXPIRIES: readonly StorageWrite[] = [];
 
+/** The entries of the expiry index for a record, through which subscribers learn when its values expire. */
 function expiriesOf(key: RecordKey, record: KvRecord): readonly StorageWrite[] {
   if (record.mode === "lww" && !record.expires) return NO_EXPIRIES;
   return record.versions.flatMap(({ content, expiresAt }) =>
@@ -327,20 +339,20 @@ function expiriesOf(key: RecordKey, record: KvRecord): readonly StorageWrite[] {
   );
 }
 
-/** Whether every record of the bucket in this data directory has one of the `given` keys. */
+/** Whether every record of the bucket in this data directory has one of these keys. */
 export async function hasOnlyKeys(
   storage: Pick<Storage, "scanKeys">,
   bucket: BucketName,
-  given: ReadonlySet<string>,
+  knownKeys: ReadonlySet<string>,
 ): Promise<boolean> {
   for (let partition = 0; partition < PARTITION_COUNT; partition++) {
     const { keys, damaged } = await storage.scanKeys(
       recordKeysOf(partition, bucket),
-      given.size + 1,
+      knownKeys.size + 1,
     );
     const hasOtherKey = keys.some((bytes) => {
       const key = parseRecordKey(bytes);
-      return key === undefined || !given.has(latin1Text(keyOfRecordKey(key)));
+      return key === undefined || !knownKeys.has(latin1Text(keyOfRecordKey(key)));
     });
     if (damaged || hasOtherKey) return false;
   }

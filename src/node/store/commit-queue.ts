@@ -121,12 +121,23 @@ type ProposedWrite = Pick<QueuedWrite, "record"> & Partial<Pick<QueuedWrite, "ke
 
 /**
  * The only path by which a node writes records (group commit). It takes the queued writes, reads the old records that
- * are not cached, merges, writes one batch with at most one fsync, and then responds to all writers. The next batch
- * accumulates meanwhile, so a single write is not delayed and a busy node shares each fsync among many. Only one batch
- * is in progress at a time, so a merge is a plain read-modify-write.
+ * are not cached, merges (`KeyCommit`), writes one batch with at most one fsync, and then responds to all writers. The
+ * next batch accumulates meanwhile, so a single write is not delayed and a busy node shares each fsync among many.
  *
- * There are four entry points: `write` for requests from coordinators, `maintain` for background work on a record, `put`
- * for metadata, and `copy` for bulk loads. `batch-durability.ts` decides how durable each batch is.
+ * There are four entry points: `write` for requests from coordinators, `maintain` for background work on a record,
+ * `put` for metadata, and `copy` for bulk loads. `#commit` shows the steps of a batch.
+ *
+ * What must hold:
+ *
+ * - Only one batch is in progress at a time, because a merge is a read-modify-write without locks. If two batches both
+ *   read version 1 of a key, and one stored version 3 before the other stored version 2, version 3 would be lost
+ *   although it was acknowledged.
+ * - A writer is acknowledged only after its batch is stored, with fsync unless it asked for none
+ *   (`batch-durability.ts`). The batch includes all that describes its records: index entries, change log, Merkle
+ *   trees, write history and commit position. So after a crash these agree with the records.
+ * - After a failed batch, nothing is acknowledged until the database has been reopened. LevelDB would append the next
+ *   batch after a torn log entry, where a restart does not find it. The failed batch may or may not be on disk, so its
+ *   writers get the outcome `unknown`: a refusal would tell the client that the write can never appear.
  */
 export class CommitQueue {
   /** Whether the key's bucket accepts records. The node sets it before the first write. */
@@ -282,14 +293,18 @@ export class CommitQueue {
     this.#schedule();
   }
 
+  /** Maintenance without a record is always admitted, because it purges the records of removed buckets. */
   #isAdmitted({ isMaintenance, key, record }: QueuedWrite): boolean {
     return (isMaintenance === true && record === undefined) || this.admits(key);
   }
 
-  /** A promise has no record. Proposers send it as a repair if the proposal is a delete or a lease. */
+  /**
+   * Whether a nearly full disk accepts the write all the same, from the space that is reserved for deletes and leases.
+   * A Paxos promise has no record that would show this, so proposers mark it as a repair if they propose one of those.
+   */
   #fitsReserve({ key, record }: ProposedWrite, purpose: WritePurpose | MaintenanceWrite): boolean {
     const { intents, space } = this.#modules;
-    // An intent must be able to end with less space than it was placed with, or its key could not even be deleted.
+    // Ending a transaction's intent may use more of the reserve than placing it, or its key could not even be deleted.
     if (purpose === "repair" && key !== undefined && intents.has(key))
       return space.admits("upkeep");
     if (record === undefined) return purpose === "repair" && space.admits("delete");
@@ -317,6 +332,7 @@ export class CommitQueue {
     return this.#waiting.length > 0 || this.#puts.length > 0 || this.#copies.length > 0;
   }
 
+  /** Starts the loop soon instead of now, so that writes that arrive together share a batch. */
   #schedule(): void {
     if (this.#scheduled || this.#running !== undefined) return;
     this.#scheduled = true;
@@ -388,6 +404,8 @@ export class CommitQueue {
   async #commit(writers: readonly QueuedWrite[], puts: readonly WaitingPut[]): Promise<void> {
     const { cache, changeLog, clock, commitPosition, space, storage, telemetry } = this.#modules;
     const takenAt = clock.now();
+
+    // Merge the writes, and assemble the batch.
     const budget = new BatchBudget(space.largeBytesMax, telemetry);
     const commits = await this.#merge(KeyCommit.group(writers, this.#modules), budget);
     const expired = flatten(puts.map((put) => (put.kind === "expiry" ? put.expired : undefined)));
@@ -399,6 +417,8 @@ export class CommitQueue {
     writes.push(...logEntries.writes);
     this.#updateTrees(commits, copied, writes);
     this.#modules.history.stage(writes);
+
+    // Store it.
     const sync = durability !== "buffered";
     const startedAt = clock.now();
     cache.beginWrite(copied.length > 0 ? copied : commits);
@@ -413,6 +433,8 @@ export class CommitQueue {
       );
       return;
     }
+
+    // Update what is kept in memory, and respond.
     if (durability === "tracked") commitPosition.advance();
     changeLog.stored();
     this.#modules.trees.stored();
@@ -438,7 +460,11 @@ export class CommitQueue {
     for (const { onDone } of puts) onDone(undefined);
   }
 
-  /** A batch that only writes records again also gets a journal entry, which reveals the loss of an earlier batch. */
+  /**
+   * Adds the Merkle tree updates to the batch. A batch that only rewrites unchanged records also gets an entry in the
+   * trees' journal. If a power loss undoes the earlier batch that changed those records, the gap in the journal shows
+   * it.
+   */
   #updateTrees(
     commits: readonly KeyCommit[],
     copied: readonly CopiedRecord[],
@@ -524,6 +550,7 @@ export class CommitQueue {
     });
   }
 
+  /** Updates the key's quota, quarantine and cache entry after its batch was stored, and responds to its writers. */
   #finish(commit: KeyCommit): void {
     const { cache, quarantine } = this.#modules;
     const { key, merged } = commit;

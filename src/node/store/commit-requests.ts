@@ -13,6 +13,9 @@ import type { StorageWrite } from "../../ports/storage.ts";
 import type { Span } from "../../ports/tracing.ts";
 import { isWritable, mirrorOfKey, type MirrorConfig } from "../../core/mirror/mirror.ts";
 
+// What callers can submit to the `CommitQueue`. Every request for a record becomes a `QueuedWrite`, which either has a
+// record to merge, or a function that computes the new record at commit time.
+
 /** A write that is waiting in the commit queue. */
 export interface QueuedWrite {
   readonly key: RecordKey;
@@ -25,16 +28,19 @@ export interface QueuedWrite {
   readonly durability: Durability;
   /** A client write, as opposed to a repair or a copy from other replicas. */
   readonly isClientWrite?: boolean;
-  /** As in `ReplicaWrite`. */
+  /** A repair is refused at or below this timestamp, because a newer tombstone may have been collected. */
   readonly above?: HlcTimestamp | undefined;
-  /** As in `ReplicaWrite`. */
+  /**
+   * The stored `siblings` record may be from an old disk, and is first corrected with `record` up to this watermark.
+   */
   readonly correctsUpTo?: HlcTimestamp | undefined;
-  /** As in `ReplicaWrite`. */
+  /** Part of the copy of a partition in a resync or a rebalance. */
   readonly isCopy?: boolean | undefined;
-  /** As in `ReplicaWrite`. */
+  /** A write from the other site of a mirror. */
   readonly isMirrored?: boolean | undefined;
-  /** As in `ReplicaWrite`. */
+  /** One of several keys in a message. */
   readonly isGrouped?: boolean | undefined;
+  /** Made from a `MaintenanceTask`. */
   readonly isMaintenance?: true;
   /** `record` was merged from enough peers to cover all that this replica acknowledged, so it ends a quarantine. */
   readonly isRestore: boolean;
@@ -51,7 +57,10 @@ export interface RegisterWrite extends Pick<QueuedWrite, "key" | "record"> {
   readonly purpose: WritePurpose | MaintenanceWrite;
 }
 
-/** Background work on the record of one key. It is always written with fsync. */
+/**
+ * Background work on the record of one key. It is always written with fsync. A task that removes data tests its
+ * condition at commit time, on the stored record: a client may have written the key since the caller read it.
+ */
 export type MaintenanceTask = { readonly key: RecordKey } & (
   | {
       /** Removes the stored record without leaving a tombstone, if `canPurge` still holds at commit time. */

@@ -1,3 +1,4 @@
+import { assert } from "../../core/assert.ts";
 import { equalBytes, hex } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import { FORMAT_RELEASE } from "../../core/releases/features.ts";
@@ -33,6 +34,7 @@ const POSITION_KEY = metaKey("position");
 /** Far more than a node's metadata entries: about a dozen, plus one for each peer. */
 const ENTRIES_MAX = { entriesMax: 10_000, bytesMax: 64 * 1024 * 1024 };
 
+/** Stored as JSON, so the field names are part of the disk format. */
 interface Identity {
   readonly format: number;
   readonly clusterId: string;
@@ -83,9 +85,21 @@ interface DirectoryModules {
 }
 
 /**
- * The identity and history of a data directory. Its actor id is (random directory id, epoch). Every start that does not
- * follow a clean shutdown stores a new epoch with fsync. So a node that may have lost versions that it created
- * continues with a new actor.
+ * The identity of the data directory, which is the first thing that a node reads at startup. It has three jobs.
+ *
+ * It refuses a directory that belongs to another node or cluster, or whose keys were placed for other members. Reads
+ * would otherwise look for acknowledged writes on nodes that never had them.
+ *
+ * It describes how far the directory has got (`state`): a random id, an epoch that grows with every start, and the
+ * commit position, which counts synced batches. Peers remember these, and so detect a wiped or restored disk
+ * (`Resync`).
+ *
+ * It provides the actor id, (directory id, actor epoch), with which this node signs the versions that it creates. What
+ * must hold: an actor is used only while every version that it created is on this disk. In a `siblings` bucket, having
+ * seen an actor's version means having seen all its earlier ones. Say n1 sends version A to n2, and crashes before its
+ * own disk has A. If n1 kept its actor, its next version B of that key would imply A, and the merge on n2 would discard
+ * A although nobody had superseded it. So the actor changes at every start that does not follow a clean shutdown, after
+ * a write with an unknown outcome (`renewActor`), and after a data loss (`replaceId`).
  */
 export class Directory {
   /** An earlier run may have assigned timestamps up to this one. */
@@ -117,7 +131,11 @@ export class Directory {
     this.isNew = found.isNew;
   }
 
-  /** @throws KvError `directory-refused`, before anything is written. */
+  /**
+   * Checks the stored identity, or creates one, and stores the epoch of this run with fsync.
+   *
+   * @throws KvError `directory-refused`, before anything is written
+   */
   static async open(
     { clusterId, nodeId }: { clusterId: ClusterId; nodeId: NodeId },
     modules: DirectoryModules,
@@ -158,6 +176,7 @@ export class Directory {
       // A salvaged data directory has no identity, but has records that another release may have written.
       since: isEmpty ? 0 : sinceOf(found, nowMs),
     };
+    assert(found === undefined || !isNew || isEmpty, "only an empty directory is reinitialised");
     const staleMetadata = isNew && found !== undefined ? await metadataDeletions(storage) : [];
     // Uses fsync, because a new database fails to open if it loses power before its first synced write.
     const writes = [...staleMetadata, identityWrite(identity), ...(isNew ? firstEntries : [])];
@@ -267,7 +286,9 @@ export class Directory {
     return { directory: this.#isAwaitingNewId ? undefined : directoryId, claims };
   }
 
-  /** It takes over the vote of the node's previous data directory, because an operator has accepted the data loss. */
+  /**
+   * Whether this directory takes over the vote of the node's lost one, because an operator has accepted the data loss.
+   */
   get claims(): boolean {
     return this.#identity.claims === true;
   }
@@ -277,7 +298,7 @@ export class Directory {
     await this.#update((current) => ({ ...current, claims: undefined }), { store });
   }
 
-  /** It is known to be missing data, but its new id is not stored yet, so peers still trust the old one. */
+  /** The directory is known to be missing data, but its new id is not stored yet, so peers still trust the old one. */
   get isAwaitingNewId(): boolean {
     return this.#isAwaitingNewId;
   }
@@ -308,7 +329,12 @@ export class Directory {
     return this.#identityChanges.run(apply);
   }
 
-  /** Records a clean shutdown, so that the next start keeps the actor. Call this after the last commit. */
+  /**
+   * Records a clean shutdown, so that the next start keeps the actor. Call this after the last commit.
+   *
+   * @param lastAssigned replaces the timestamp lease, so that the next start need not wait for the rest of it
+   * @param hasCapacity false if the disk is too full for a flush
+   */
   async close(lastAssigned: HlcTimestamp, { hasCapacity = true } = {}): Promise<void> {
     const clean = identityWrite({ ...this.#identity, format: this.#format, clean: true });
     const { storage } = this.#modules;

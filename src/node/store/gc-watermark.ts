@@ -6,16 +6,38 @@ import { damagedEntry, metaKey, encodeMeta, decodeMeta } from "./meta.ts";
 
 const WATERMARK_KEY = metaKey("floor");
 
-/** Every pass of the scrub with a fence above `above` has made this data directory flush what it compared. */
+/**
+ * Lets a scrub count although this node has restarted since. Every scrub that began with a fence above `above` has made
+ * the data directory with this id flush what it compared, so no power loss can have undone that.
+ */
 interface FlushedPasses {
   readonly directoryId: string;
   readonly above: HlcTimestamp;
 }
 
 /**
- * The two timestamps that make tombstone GC safe on this replica. The write fence (`fence`): client writes at or below
- * it are rejected. The local GC watermark (`local`): up to it, this replica has on disk everything that any replica
- * has, or a newer version. See docs/design/005-tombstone-gc.md.
+ * Stores the two timestamps that make tombstone garbage collection safe on this replica. `TombstoneGc` raises them.
+ *
+ * - The write fence, `fence`: the replica rejects client writes (`KeyCommit`) and ballots (`Replica`) at or below it.
+ * - The local GC watermark, `local`: up to it, the replica has on disk every version that any replica has, or a newer
+ *   one.
+ *
+ * What must hold: once a tombstone is removed, no older version of its key can be stored again. Nothing would be left
+ * to supersede that version. Say a PUT gets timestamp 100, and stalls on its way to n3. A DELETE follows with timestamp
+ * 200, and all replicas later remove its tombstone. If n3 then stored the PUT, read repair would spread the deleted
+ * value.
+ *
+ * So a tombstone is removed only after these steps:
+ *
+ * 1. Every member stores a fence of at least 200. From then on the stalled PUT is rejected wherever it arrives, so the
+ *    set of versions up to 200 can no longer grow. New writes are unaffected: timestamp queries report the fence, and
+ *    so they get a higher timestamp.
+ * 2. A scrub that starts after that makes the replicas of every key equal. Each now has the tombstone instead of the
+ *    value. Without the fence, a version could arrive just behind the scrub.
+ * 3. Every member waits out the repairs in flight, flushes its disk, and raises `local` to that fence.
+ *
+ * The lowest `local` of all members is the cluster GC watermark, up to which tombstones are removed. Neither timestamp
+ * may ever decrease, because other members have acted on it. See docs/design/005-tombstone-gc.md.
  */
 export class GcWatermark {
   #fence: HlcTimestamp;
@@ -48,8 +70,8 @@ export class GcWatermark {
   }
 
   /**
-   * Only a watermark above this applies to registers. Earlier releases raised theirs without fencing ballots or
-   * comparing all registers. undefined until the upgrade is finalised.
+   * Only a watermark above this applies to the registers of `strong` buckets. Releases up to 0.5.0 raised theirs
+   * without fencing ballots or comparing all registers. undefined until the upgrade is finalised.
    */
   get registersAbove(): HlcTimestamp | undefined {
     return this.#registersAbove;
@@ -73,10 +95,13 @@ export class GcWatermark {
     siblingsAbove = this.#siblingsAbove,
     flushed = this.#flushed,
   }: Partial<Omit<GcWatermark, "raise">>): StorageWrite {
+    assert(fence >= this.#fence, "the write fence never decreases");
+    assert(local >= this.#local, "the local GC watermark never decreases");
     this.#fence = fence;
     this.#local = local;
     this.#registersAbove = registersAbove;
     this.#siblingsAbove = siblingsAbove;
+    // The entry is an array without gaps, so each optional field needs those before it.
     assert(siblingsAbove === undefined || registersAbove !== undefined, "registers come first");
     assert(flushed === undefined || siblingsAbove !== undefined, "siblings come first");
     this.#flushed = flushed;

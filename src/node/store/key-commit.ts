@@ -31,7 +31,12 @@ interface KeyCommitModules {
   readonly history: Pick<WriteHistory, "noteArrived" | "noteGap" | "noteReplaced">;
 }
 
-/** All writes of one batch to one key, and their result. */
+/**
+ * All writes to one key in one batch of the `CommitQueue`. `merge` applies them in order to the stored record, and the
+ * queue then reads from this object what to store, what to update in its caches and trees, and how to respond.
+ *
+ * This is where a replica enforces its write fence, and so refuses a write that arrives too late: see `#isFenced`.
+ */
 export class KeyCommit {
   readonly key: RecordKey;
   /** The key as text, for use in Maps. */
@@ -39,9 +44,11 @@ export class KeyCommit {
   readonly writers: QueuedWrite[];
   /** Writes rejected because a tombstone that superseded them may have been garbage-collected. Very rare. */
   #fenced: Set<QueuedWrite> | undefined;
+  /** The record after all writes; undefined if the key is absent. */
   merged: KvRecord | undefined;
   /** Readers may see a different result than before. A register's new promise alone is invisible to them. */
   isVisibleChange = false;
+  /** The stored bytes must be replaced or removed. */
   isChanged = false;
   #before: "intact" | "quarantined" = "intact";
   /** The size of the stored record; undefined if it is corrupt. */
@@ -100,7 +107,8 @@ export class KeyCommit {
         if (stored.kind !== "quarantined") this.#setMerged(next(this.merged));
         continue;
       }
-      // A quarantined register has not voted, and may hold a value whose tombstone the other replicas have collected.
+      // A restore replaces a quarantined register instead of merging with it. What was stored during the quarantine was
+      // no vote, and may be a value whose tombstone the other replicas have collected.
       if (writer.isRestore && stored.kind === "quarantined" && this.merged?.mode === "strong")
         this.merged = undefined;
       if (record === undefined) continue;
@@ -129,7 +137,9 @@ export class KeyCommit {
         : stored.kind === "quarantined" && stored.isUnread === true;
   }
 
-  /** The record into which the write is merged. */
+  /**
+   * The record into which the write is merged. During a resync, a `siblings` record first loses its outdated values.
+   */
   #baseFor({ correctsUpTo, record }: QueuedWrite): KvRecord | undefined {
     const { key, merged } = this;
     return correctsUpTo !== undefined && merged?.mode === "siblings" && record?.mode === "siblings"
@@ -137,7 +147,10 @@ export class KeyCommit {
       : merged;
   }
 
-  /** A lease starts here, because a promise in the same batch already reports what is left of it. */
+  /**
+   * Tells the lease timers, the open intents and the write history of each step, before the batch is stored. A later
+   * promise in the same batch already reports from them, for example what is left of a lease.
+   */
   #setMerged(merged: KvRecord | undefined): void {
     this.#modules.leases.note(this.key, this.merged, merged);
     this.#modules.intents.note(this.key, this.merged, merged);
@@ -146,7 +159,15 @@ export class KeyCommit {
   }
 
   /**
-   * Whether the write would replace the stored record although a newer tombstone may have been garbage-collected here.
+   * Whether the write is so old that it could resurrect a deleted key. Up to the write fence, tombstones may have been
+   * garbage-collected, so the stored record no longer shows whether the write was superseded. Say a PUT with timestamp
+   * 100 was delayed, the key was deleted at 200, and the fence is at 300. The key is absent here, and a merge would
+   * store the deleted value. The replica cannot tell this from a key that was never deleted, so it refuses both.
+   *
+   * - A client write is refused at or below the fence. One that changes nothing is harmless, and is acknowledged.
+   * - A repair is refused only up to its own limit, `above`. Most repairs have none, because the scrub must spread old
+   *   versions, and tombstone GC waits for the repairs of members that are in flight.
+   * - A register is not checked here: `Replica` rejects its ballots up to the fence.
    */
   #isFenced({ above, isClientWrite }: QueuedWrite, record: KvRecord, fence: HlcTimestamp): boolean {
     const limit = isClientWrite === true ? fence : above;
@@ -166,7 +187,11 @@ export class KeyCommit {
     return this.writers.every((writer) => writer.isCopy === true);
   }
 
-  /** The peer of a mirror already has the result. It may lack a mark of a retried write, and so what that discards. */
+  /**
+   * All writes came from the other site of a mirror, so the result need not be sent back there. That does not hold if
+   * the record has marks of retried writes: the other site may lack a mark, and still have the versions that it
+   * discards.
+   */
   get isMirrored(): boolean {
     if (this.merged?.mode === "siblings" && this.merged.retried.marks.length > 0) return false;
     return this.writers.every((writer) => writer.isMirrored === true);

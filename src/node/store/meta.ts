@@ -3,6 +3,9 @@ import { CHECKSUM_BYTES, hasValidChecksum, writeChecksum } from "../../core/enco
 import { ByteWriter } from "../../core/encoding/codec.ts";
 import { KvError } from "../../core/errors.ts";
 
+// The format of the node's metadata entries, such as its identity and the cluster configuration. They share the
+// database with the records.
+
 const KIND_META = "m";
 
 /** The key range of the node's metadata entries. */

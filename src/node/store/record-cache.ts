@@ -39,9 +39,12 @@ export type ReadTicket = number;
 export type ReadTickets = (key: RecordKey) => ReadTicket;
 
 /**
- * A cache of recently used, committed records. A commit adds its result after the batch has succeeded. A storage read
- * adds its result only if no commit to the same slot of keys happened meanwhile, so an entry is never older than the
- * storage.
+ * A cache of recently used, committed records. A commit adds its result after the batch has succeeded.
+ *
+ * What must hold: an entry is never older than the storage, because reads and merges trust it. A storage read could
+ * break that: it fetches version 1, a commit stores and caches version 2, and the read then caches version 1. So
+ * commits are counted per slot, a hash of the key. A read takes the count as its ticket before it starts, and its
+ * result is cached only if the count is still the same.
  */
 export class RecordCache {
   readonly #entries: PackedCache<KnownRecord>;
@@ -153,7 +156,12 @@ export class RecordCache {
   }
 }
 
-/** The size of the full record if only its metadata is known, or 0, 4 | then its checksum, 4 | the record, or nothing */
+/**
+ * An entry's bytes in the cache:
+ *
+ *     in full:        0, 4 bytes                  | the record, or nothing if the key is absent
+ *     metadata only:  the record's size, 4 bytes  | its checksum, 4 bytes | the record without its values
+ */
 const PACKING: Packing<KnownRecord> = {
   sizeOf: (known) => 4 + CHECKSUM_BYTES + (recordIn(known)?.bytes.length ?? 0),
   write(writer, known) {

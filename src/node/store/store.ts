@@ -75,7 +75,11 @@ export type StoreRecords = Pick<
   "cache" | "changeLog" | "commits" | "quarantine" | "storage" | "stored"
 >;
 
-/** The node's data directory, and all the parts that read and write it. */
+/**
+ * Opens the node's data directory, and connects the parts that read and write it. All writes of records go through
+ * `commits`, and reads through `cache` and `stored`. The other parts keep what is derived from the records, such as the
+ * Merkle trees and the change log, or describe the directory itself.
+ */
 export class Store implements StoreParts {
   readonly storage: ValueSeparatingStorage;
   readonly directory: Directory;
@@ -136,6 +140,7 @@ export class Store implements StoreParts {
       onStorageError,
       storage,
       telemetry,
+      // Runs when a batch has failed on a full disk, and there is space again.
       recover: async () => {
         await storage.reopen();
         // The failed batch may be in the storage now, while the cache holds what was there before it.

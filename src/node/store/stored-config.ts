@@ -7,6 +7,8 @@ import { readClusterConfig } from "../../core/messages/cluster-config.ts";
 import type { Storage, StorageReader, StorageWrite } from "../../ports/storage.ts";
 import { damagedEntry, decodeMeta, encodeMeta, metaKey } from "./meta.ts";
 
+// Reads and writes the cluster configuration (buckets, members and layout) in the data directory.
+
 const CONFIG_KEY = metaKey("document");
 /** A configuration salvaged from a corrupt database. The node may have acknowledged newer ones. */
 const SALVAGED_KEY = metaKey("salvaged-document");
@@ -19,8 +21,10 @@ export interface FoundConfig {
 }
 
 /**
+ * The stored configuration, or else a salvaged one, or else `first`, which comes from the node's options.
+ *
  * @throws KvError `directory-damaged`; `directory-refused` if the stored buckets do not fit the members, or the node is
- * no longer a member.
+ * no longer a member
  */
 export async function findClusterConfig(
   self: NodeId,

@@ -54,7 +54,10 @@ interface StoredRecordsModules {
   readonly telemetry: Telemetry;
 }
 
-/** Reads records from the storage, so that a corrupt record affects no other key. */
+/**
+ * Reads and decodes records from the storage, for the replica's reads and for the commit queue. A corrupt record is put
+ * in the `Quarantine`, and does not fail the other keys of the same read.
+ */
 export class StoredRecords {
   readonly #modules: StoredRecordsModules;
   readonly #newerLogLimiter = new LogRateLimiter({ perSecond: 0.1, burst: 1 });

@@ -1,3 +1,4 @@
+import { assert } from "../../core/assert.ts";
 import { hex } from "../../core/encoding/bytes.ts";
 import { ACTOR_BYTES } from "../../core/causal/causal-context.ts";
 import {
@@ -38,9 +39,19 @@ interface TimestampLeaseModules {
 }
 
 /**
- * The node's HLC, protected by a lease on disk. No timestamp at or above the lease is assigned until a higher lease is
- * stored. So a restarted node assigns timestamps above all its earlier ones, whatever its wall clock says. If the lease
- * cannot be stored, `assignPromptly` uses a temporary actor that exists only in this run.
+ * Assigns the HLC timestamps of the writes that this node coordinates.
+ *
+ * What must hold: an actor (the writer identity of a data directory) never assigns a timestamp twice, even across a
+ * restart. The pair of timestamp and actor identifies a version. Say n1 writes A at timestamp 500, which reaches only
+ * n2, and restarts with its clock set back. If it then wrote B at 500 too, two different values would have one
+ * identity, and replicas could not order them.
+ *
+ * Storing every timestamp would cost an fsync per write. So the node stores a lease: an upper limit, `LEASE_MS` ahead
+ * of its clock. It assigns only timestamps below the stored lease, and renews the lease in the background while writes
+ * arrive. A restarted node continues above the lease, whatever its wall clock says.
+ *
+ * If the disk is too slow or too full to store a lease, `assign` waits or fails. `assignPromptly` goes on under a
+ * temporary actor that exists only in this run, so its timestamps cannot collide with those of any other run.
  */
 export class TimestampLease implements Timestamps {
   readonly #directory: { readonly actor: ActorId };
@@ -122,6 +133,7 @@ export class TimestampLease implements Timestamps {
     return isHanging ? this.#assignWithoutLease(wallMs) : this.#assignInTime();
   }
 
+  /** Waits up to `WAIT_MS_MAX` for a new lease, and then falls back to the temporary actor. */
   async #assignInTime(): Promise<Dot> {
     const { checkClock, clock } = this.#modules;
     const leased = this.#assignLater().catch((error: unknown) => {
@@ -148,7 +160,7 @@ export class TimestampLease implements Timestamps {
     return this.#renewingSince + WAIT_MS_MAX - this.#modules.clock.now();
   }
 
-  /** If the clock has passed the new lease by the time it is stored, the timestamp lags behind the clock. */
+  /** Assigns after renewing the lease. If the clock has passed the new lease by then, the timestamp lags behind it. */
   async #assignLater(): Promise<HlcTimestamp> {
     if (this.#waiting >= WAITING_MAX) {
       throw new StorageError(
@@ -165,7 +177,9 @@ export class TimestampLease implements Timestamps {
     }
     this.#modules.checkClock();
     const lastMs = msOfTimestamp((this.#lease - 1) as HlcTimestamp);
-    return this.#hlc.assign(Math.min(this.#modules.clock.wallMs(), lastMs));
+    const timestamp = this.#hlc.assign(Math.min(this.#modules.clock.wallMs(), lastMs));
+    assert(timestamp < this.#lease, "a timestamp is below the stored lease");
+    return timestamp;
   }
 
   /** The number of timestamps left before the lease runs out. */

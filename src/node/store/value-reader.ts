@@ -30,7 +30,13 @@ interface MetadataEntry {
   readonly metadataRecord: MetadataRecord;
 }
 
-/** Replaces record metadata with the full records that are stored separately. */
+/**
+ * The read side of `ValueSeparatingStorage`. A large record is stored as two entries: its metadata under the record
+ * key, and the full record under a value key. This class replaces the first with the second.
+ *
+ * A batch may replace both between the two reads. The metadata has the full record's size and checksum, which reveals
+ * that, and both are then read again in one call. If they still do not match, the record is corrupt.
+ */
 export class ValueReader {
   readonly #storage: Pick<Storage, "getMany">;
   /** How many more reads will fetch value and metadata together. */

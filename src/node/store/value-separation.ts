@@ -32,9 +32,10 @@ interface ValueSeparationOptions {
 }
 
 /**
- * Key-value separation. A large record is stored as two entries, which are written and removed in one batch: its
- * metadata under its own key, and the full record under 'v' plus its key. `getMany` and `scan` hide this and return
- * full records. Only this class writes keys that begin with 'v'.
+ * Wraps the node's storage with key-value separation, so that work that needs no values, such as a digest, a listing or
+ * the scrub, does not read them. A large record is stored as two entries, which are written and removed in one batch:
+ * its metadata under its own key, and the full record under 'v' plus its key. `getMany` and `scan` hide this and return
+ * full records. Only this class writes keys that begin with 'v'. See docs/design/008-value-separation.md.
  */
 export class ValueSeparatingStorage implements MetadataStorage {
   readonly #storage: Storage;
@@ -156,6 +157,9 @@ export class ValueSeparatingStorage implements MetadataStorage {
     return (value?.length ?? 0) < this.#bytesMin && replacedBytes < this.#bytesMin;
   }
 
+  /**
+   * The storage writes for one write: two entries for a large record, and otherwise the removal of any separate value.
+   */
   #split(write: StorageWrite): readonly StorageWrite[] {
     const { key, value, replacedBytes } = write;
     if (!isRecordKey(key) || this.#isSmall(write)) return [write];

@@ -19,8 +19,9 @@ interface Source<T> {
 }
 
 /**
- * The content that is in use, by `Source.what`. Only a member reads the files, and it passes this on to its workers. A
- * worker that polled them itself could miss a revocation, if the next edit made the file unusable.
+ * The content that is in use, by `Source.what`. Only a member's main process reads the files, and it passes this on to
+ * its worker processes. A worker that polled them itself could miss a revocation, if the next edit made the file
+ * unusable.
  */
 export class AppliedFiles {
   readonly contents: Map<string, unknown>;
@@ -55,7 +56,10 @@ export async function firstContent<T>(
   return (appliedFiles?.contents.get(what) as T | undefined) ?? read();
 }
 
-/** Reloads files that may change while the node runs. If new content is unusable, the old content stays in use. */
+/**
+ * Polls files that may change while the node runs, such as certificates and access tokens, and applies their new
+ * content. If that is unusable, the old content stays in use.
+ */
 export class WatchedFiles<T> extends Worker {
   readonly #source: Source<T>;
   readonly #modules: WatchedFilesModules;

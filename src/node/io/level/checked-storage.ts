@@ -31,7 +31,7 @@ import type { StorageLimits } from "./level-options.ts";
 import type { LevelStats } from "./level-stats.ts";
 import { LevelStorage } from "./level-storage.ts";
 
-/** How soon after a write the size of the tables is reconsidered, at the earliest. */
+/** How soon after a write the node checks whether the database needs larger tables, at the earliest. */
 export const GROWTH_CHECK_MS = 60_000;
 /** Replicas grow alike. Each adds a random part of this, so that they do not pause for the reopen together. */
 export const GROWTH_JITTER_MS = 240_000;
@@ -51,17 +51,24 @@ interface Parts {
   readonly witness: SyncWitness;
 }
 
-/** LevelDB with the integrity checks that it lacks, for a database that has passed `checkAtStartup`. */
+/**
+ * The storage of a running node: `LevelStorage` plus the integrity checks that LevelDB lacks, for a database that has
+ * passed `checkAtStartup`. LevelDB silently skips damaged log records, and does not verify the tables that it reads, so
+ * damage could drop an acknowledged write unnoticed. `SyncWitness` records how much of the log was fsynced, and
+ * `TableVerifier` checks the tables in the background. Once damage is found, every read and write fails.
+ *
+ * It also reopens a database that has grown, because only that lets LevelDB switch to larger tables.
+ */
 export class CheckedStorage implements Storage {
   readonly #path: string;
   readonly #modules: CheckedStorageModules;
-  /** The storage does not know clients, so every lookup counts as a request. A write begins with one. */
+  /** Slows the verifier down while clients are busy. Every lookup counts as a request, and a write begins with one. */
   readonly #clientLoad: ClientLoad;
   readonly #level: LevelStorage;
   readonly #verifier: TableVerifier;
   readonly #witness: SyncWitness;
   readonly #growth: Worker;
-  /** Drawn once, because the earliest of many wake-ups counts. */
+  /** Random, but chosen only once. If each write chose again, the shortest delay would win on every replica. */
   readonly #growthCheckMs: number;
   /** The witness and the check of the logs rely on one batch at a time. */
   readonly #writes = new SerialQueue();

@@ -74,12 +74,16 @@ export interface DatabaseModules extends CheckedStorageModules {
 }
 
 /**
- * Opens the database of a data directory. A damaged database is salvaged: what can be read is copied
- * into a new one, and the damaged one is set aside. If the disk has no room for both, the old tables
- * are freed as they are copied; see {@link TableRelease}. If a start is interrupted, the next one
- * resumes at the interrupted step:
+ * Opens the database of a data directory. A damaged database is salvaged: what can be read is copied into a new one,
+ * and the damaged one is set aside. If the disk has no room for both, the old tables are freed as they are copied; see
+ * {@link TableRelease}. If a start is interrupted, the next one resumes at the interrupted step:
  *
  *     db → db.damaged │ copy to db.salvaging or db.moved │ the copy → db │ no marker │ db.damaged → db.damaged-N
+ *
+ * What must hold: a salvage deletes no last copy of a record, wherever it is interrupted. The other replicas may be
+ * damaged too, or there may be none. So the damaged database is kept, and an unfinished new one is deleted only while
+ * the damaged one still has all its tables. Once a table has been freed, `db.moved` has the only copy of its records:
+ * deleting it after a crash, to start again, would lose them.
  *
  * @throws KvError `directory-in-use`, `directory-damaged`, `directory-refused`, `directory-unusable`, `disk-full`
  */
@@ -118,12 +122,14 @@ async function openOrSalvage(
   const { telemetry } = modules;
   await makePrivateFolder(data);
   await restrictAccess(options, modules);
+  // A salvage was interrupted after its new database had got its final name.
   if ((await exists(join(data, DAMAGED))) && (await exists(join(data, DATABASE)))) {
     await completeSalvage(data);
   }
   if (!(await exists(join(data, DAMAGED))) && (await exists(join(data, MOVED)))) {
     await recoverMoved(data, modules);
   }
+  // No salvage is in progress: open the database, or begin one.
   if (!(await exists(join(data, DAMAGED)))) {
     const path = join(data, DATABASE);
     await makePrivateFolder(path);
@@ -266,7 +272,8 @@ async function salvage(
   for (const name of [UNFINISHED, MOVED]) await refuseIfInUse(join(data, name));
   await rm(join(data, UNFINISHED), { recursive: true, force: true });
   await rm(join(data, PARTS), { recursive: true, force: true });
-  // With the marker that 0.7.0 writes for a salvage in parts, that release would ignore the seal after a rollback.
+  // This empties the marker. Release 0.7.0 may have left one that asks for a salvage in parts, and after a rollback it
+  // would then ignore the seal of `TableRelease`.
   if (!(await isFoundAtStartup(data))) await markForSalvage(data);
   const isResumed = await exists(join(data, MOVED));
   const name = isResumed || (await isShortOfSpace(options, modules)) ? MOVED : UNFINISHED;

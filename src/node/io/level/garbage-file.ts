@@ -1,6 +1,9 @@
 import { readFile, rename, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
+// Keeps the counts of `RangeCompactor` across restarts, so that the space of records that were deleted before a restart
+// is still freed.
+
 /** LevelDB ignores files with names that it does not know, and so do earlier releases. */
 const NAME = "garbage.json";
 

@@ -1,6 +1,9 @@
 import { messageOf, type ErrorCode } from "../../../core/errors.ts";
 import { StorageError, type StorageErrorKind } from "../../../ports/storage.ts";
 
+// Classifies the errors of LevelDB and the file system into the three kinds of `StorageError`. A full disk makes the
+// node read-only, corruption leads to a repair or a salvage, and any other failure of a write stops the node.
+
 /** The texts of strerror for ENOSPC and EDQUOT, of glibc and of musl: LevelDB passes on the text without the code. */
 const NO_SPACE = /No space left on device|[Qq]uota exceeded/;
 /** A file of the database is missing, or a table is empty and so cannot be mapped into memory. */

@@ -1,6 +1,8 @@
 import { WATERMARK_FRACTION } from "../../../core/limits/free-space.ts";
 import { divideStorageMemory, STORAGE_MEMORY_BYTES } from "../../../core/limits/storage-memory.ts";
 
+// Sizes LevelDB's write buffer, tables and caches from the node's memory and disk.
+
 const MiB = 1024 * 1024;
 /** LevelDB's default. */
 export const WRITE_BUFFER_BYTES_MIN = 4 * MiB;

@@ -3,6 +3,9 @@ import type { KeyPage, ScanBounds, ScanRange, StoragePage } from "../../../ports
 import { storageError } from "./level-errors.ts";
 import { openIterators } from "./snapshot-gate.ts";
 
+// Range scans for `LevelStorage`. LevelDB's iterators skip corrupt blocks, so a key that they lack may still exist.
+// These functions report that as `damaged`, so that no caller takes a gap for absent keys.
+
 const KEYS_AT_ONCE = 1_000;
 /** More than the keys of any page, so that only the entry limit ends a read. */
 const PAGE_KEYS_BYTES = 2 ** 30;

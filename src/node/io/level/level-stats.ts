@@ -1,5 +1,7 @@
 import type { Telemetry } from "../../../ports/telemetry.ts";
 
+// What LevelDB reports about its levels, for the metrics and for deciding whether compactions have fallen behind.
+
 const MiB = 1024 * 1024;
 /** LevelDB compacts level 0 once it has this many tables, and level n once it exceeds 10ⁿ MiB. */
 const LEVEL_0_COMPACTION_TABLES = 4;

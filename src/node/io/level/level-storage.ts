@@ -74,7 +74,17 @@ interface LevelStorageModules {
   readonly telemetry?: Telemetry;
 }
 
-/** The `Storage` port on LevelDB. Keys and values are raw bytes. */
+/**
+ * The `Storage` port on LevelDB. Keys and values are raw bytes. `CheckedStorage` wraps it with integrity checks.
+ *
+ * Its helpers each work around one weakness of LevelDB 1.20 (docs/design/016-leveldb.md):
+ *
+ * - `SnapshotGate` orders reads and writes, so that a compaction cannot revive an overwritten value.
+ * - `KeyFilter` answers most lookups of absent keys, which would otherwise cause compactions.
+ * - `WriteThrottle` slows writes down gradually when compactions fall behind.
+ * - `RangeCompactor` frees the space of deleted records.
+ * - `FileReaper` keeps the deletion of large files from blocking reads and writes.
+ */
 export class LevelStorage implements Storage {
   readonly #path: string;
   readonly #db: Level<Uint8Array, Uint8Array>;
@@ -97,7 +107,9 @@ export class LevelStorage implements Storage {
   #closingAndOpening: Promise<void> | undefined;
   /** A reopen has begun to close LevelDB, and has not yet made the new files durable. */
   #isHalfReopened = false;
+  /** A scan has met a corrupt block. */
   #isDamaged = false;
+  /** No lookup can return an overwritten version; see `misordered-keys.ts`. */
   #isOrdered = false;
 
   private constructor(
@@ -184,7 +196,11 @@ export class LevelStorage implements Storage {
     }
   }
 
-  /** @param misordered undefined if they are unknown */
+  /**
+   * Makes the opened database durable, and repairs its misordered keys before anything else writes.
+   *
+   * @param misordered undefined if they are unknown
+   */
   async #prepare(
     misordered: readonly Uint8Array[] | undefined,
     { telemetry }: LevelStorageModules,
@@ -312,6 +328,7 @@ export class LevelStorage implements Storage {
     }
   }
 
+  /** Compacts all records, for `kv compact`. @returns what prevented it, if anything */
   async compact({ afterFlush, isCancelled }: CompactRequest): Promise<string | undefined> {
     let obstacle = await this.#compactionObstacle();
     if (obstacle !== undefined) return obstacle;

@@ -1,4 +1,7 @@
-// Finds and repairs what a release without `SnapshotGate` may have left in a database. See design note 016.
+// Finds and repairs misordered keys when a database is opened. LevelDB's lookup tries the levels from the top, and
+// returns the first version that it finds. A fault in LevelDB 1.20 can move a key's newer version below an older one,
+// so that a lookup returns an overwritten or deleted value. `SnapshotGate` prevents that, but releases up to 0.7.0 had
+// no gate. See docs/design/016-leveldb.md.
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Level } from "level";

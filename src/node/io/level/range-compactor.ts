@@ -9,6 +9,7 @@ import type { GarbageCounts } from "./garbage-file.ts";
 import { splitRange, type KeyRange } from "./split-range.ts";
 
 const MiB = 1024 * 1024;
+/** A range is the records of one partition, or its separately stored values; see `rangeOf`. */
 const RANGE_COUNT = 2 * PARTITION_COUNT;
 const CHECK_EVERY_MS = 5_000;
 /** A range is compacted once this share of it is garbage, so a freed byte costs at most three rewritten ones. */

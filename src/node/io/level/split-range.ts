@@ -10,7 +10,11 @@ export interface KeyRange {
 
 type SizeOf = (range: KeyRange) => Promise<number>;
 
-/** Splits a range into consecutive parts of at most `bytesMax`. Only a single larger block exceeds that. */
+/**
+ * Splits a key range into consecutive parts of at most `bytesMax` on disk, so that `RangeCompactor` can compact it in
+ * short steps. Only a single larger block exceeds that. LevelDB can only estimate the size of a given range, so the
+ * boundaries are found by bisection, with keys treated as large numbers.
+ */
 export async function splitRange(
   range: KeyRange,
   bytesMax: number,

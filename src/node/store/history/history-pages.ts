@@ -8,8 +8,8 @@ import type { WriteIdTable } from "../../../core/attempts/write-id-table.ts";
 import type { Storage, StoragePage, StorageWrite } from "../../../ports/storage.ts";
 
 /*
- * The write history on disk, in pages of consecutive entries. The last page is rewritten until it is full, so its
- * header is the current one.
+ * The disk format of `WriteHistory`, the write ids that records have evicted. Its entries are numbered consecutively,
+ * and stored in pages. The last page is rewritten until it is full, so its header is the current one.
  *
  *     'w' | page number, 8      time, 8 | complete since, 8 | first entry, 8 | entries | CRC-32
  */

@@ -41,11 +41,12 @@ const HISTORY_ENTRIES_MAX = 2 ** 20;
 /** Spreads the removal of a burst's pages over later commits. */
 const PAGES_REMOVED_MAX = 64;
 
-/** What is on disk. */
+/** How much of the history is on disk. Entries are numbered consecutively. */
 interface StoredExtent {
   readonly firstPage: number;
-  /** The number of the first entry that is not. */
+  /** The number of the first entry that is not on disk yet. */
   readonly end: number;
+  /** How often `noteGap` had been called. A new gap must be stored even if there is no new entry. */
   readonly gapCount: number;
 }
 
@@ -63,12 +64,23 @@ interface WriteHistoryModules {
 }
 
 /**
- * Remembers the write ids that this replica's records no longer list, for 10 minutes (docs/design/017-write-ids.md).
+ * Remembers for 10 minutes the write ids (idempotency keys) that this replica's records no longer list. A record lists
+ * its last 16 writes, which a busy key passes in milliseconds. The commit queue moves each evicted id here, in the
+ * batch that evicts it. See docs/design/017-write-ids.md.
  *
- * Invariant: if this replica has stored a write of a key within `knownMs`, then the key's record lists its id or `find`
- * returns it. A coordinator that gets "not found" from a quorum applies the write as new. If the invariant failed, it
- * would apply an acknowledged write again, over all that followed it. So whatever loses ids must shorten `knownMs`:
- * the table's limits, an unreadable page, and `noteGap`.
+ * This is what stops a late attempt of a write. Say a client's PUT of A stalls in n1's socket. The client retries on n2
+ * with the same write id, succeeds, and then writes B. When n1 wakes up, it must not store A over B. So before a
+ * coordinator applies a write, it asks a quorum whether they have seen its id, and applies it only if none has. (An
+ * `lww` attempt that stalls after that query already has its timestamp, and so loses against B.)
+ *
+ * "Not found" proves that only if the replica's memory reaches back to when the attempt was sent. So each response
+ * includes `knownMs`, and the coordinator does not count a replica whose `knownMs` is less than the attempt's age. An
+ * attempt that is too old for a quorum fails, however long it was delayed. `knownMs` also ends at the write fence,
+ * because an older write may have been deleted and garbage-collected together with its id.
+ *
+ * What must hold: if this replica has stored a write of a key within `knownMs`, then the key's record lists its id or
+ * `find` returns it. So whatever loses ids must shorten `knownMs`: the table's limits, an unreadable page, and records
+ * that arrive without their history, as in a resync (`noteGap`).
  *
  * The history's time counts only while the node runs. It therefore understates how far back the history reaches.
  */
@@ -83,7 +95,7 @@ export class WriteHistory implements EvictedWrites {
   #batch = 0;
   #gapCount = 0;
   #timeOffsetMs: number;
-  /** With `wasUnstored`: when this node started. */
+  /** Evicted increments may be missing before this time: the start of this run if `wasUnstored`, otherwise never. */
   readonly #incrementsSince: number;
   #stored: StoredExtent;
   #staged: StoredExtent | undefined;
@@ -157,7 +169,7 @@ export class WriteHistory implements EvictedWrites {
     if (arrived.mode === "siblings") this.#noteUnlisted(key, arrived, hide);
   }
 
-  /** A sibling can outlive its entry in the list, and only then reach this replica. */
+  /** Remembers the ids of siblings that had already left their record's list when they first reached this replica. */
   #noteUnlisted(
     key: RecordKey,
     { entries, recent }: SiblingsRecord,
@@ -183,7 +195,7 @@ export class WriteHistory implements EvictedWrites {
     }
   }
 
-  /** No attempt is accepted that could belong to a write up to this timestamp; see `knownMs`. */
+  /** The id of a write up to this timestamp is not needed, because `knownMs` never reaches that far back. */
   #agedUpTo(): number {
     const { clock, fence } = this.#modules;
     return Math.min(fence(), timestampOfMs(clock.wallMs() - RECENT_MS));
@@ -193,6 +205,10 @@ export class WriteHistory implements EvictedWrites {
     this.#note(key, before, after);
   }
 
+  /**
+   * Adds the ids that `before` lists and `after` has evicted. An entry's `tag` is the hash of the write's content. Its
+   * `flag` says that the two lists overlap enough to prove that the write was decided, and not an abandoned proposal.
+   */
   #note(
     key: RecordKey,
     before: RecentWrites,
@@ -214,6 +230,7 @@ export class WriteHistory implements EvictedWrites {
     }
   }
 
+  /** The same for a counter, which lists its increments in a longer window, each with the resulting value. */
   noteEvictedIncrements(key: RecordKey, before: Uint8Array, after: Uint8Array): void {
     const [agedUpTo, now] = [this.#agedUpTo(), this.#now()];
     for (const evicted of evictedEntries(before, after)) {
@@ -250,6 +267,7 @@ export class WriteHistory implements EvictedWrites {
     this.#gapCount += 1;
   }
 
+  /** Looks up a write id that has left the key's record. An entry that is known to be decided is preferred. */
   find(key: RecordKey, idHash: WriteIdHash): PastWrite | undefined {
     if (this.#table.first === this.#table.end) return undefined;
     const id = this.#scopedToGeneration(key, keyedIdOf(key, idHash));
@@ -259,6 +277,10 @@ export class WriteHistory implements EvictedWrites {
     return entry && { timestamp: entry.timestamp, contentHash: entry.tag, isDecided: entry.flag };
   }
 
+  /**
+   * How far back this replica knows all writes of the key: as far as the history is complete, or as far as the record's
+   * own list reaches, but no further than `attemptAgeMsMax`.
+   */
   knownMs(key: RecordKey, record: KvRecord | undefined, fence: HlcTimestamp): number {
     const wallMs = this.#modules.clock.wallMs();
     const msMax = attemptAgeMsMax(wallMs, fence);

@@ -5,11 +5,12 @@ import { keyOfText, keyTextOf, type KeyText } from "../../../core/version/strong
 import type { Clock, Instant } from "../../../ports/clock.ts";
 
 /**
- * The keys whose register on this replica may have an intent, and since when. The transactions in flight limit their
- * number, because `IntentRecovery` ends all others.
+ * The keys whose register on this replica may have an intent, and since when. An intent is the lock and staged write of
+ * a transaction that has not ended. `IntentRecovery` uses this list to end the transactions of failed coordinators, so
+ * its size is limited by the transactions in flight.
  */
 export class OpenIntents {
-  /** false while the index on disk may list more keys. Whoever calls {@link add} for those sets it. */
+  /** false while the index on disk may list more keys. `IntentRecovery` calls {@link add} for those, and sets this. */
   isComplete = false;
   readonly #clock: Clock;
   readonly #since = new Map<KeyText, Instant>();

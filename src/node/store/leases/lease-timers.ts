@@ -31,15 +31,25 @@ interface LeaseTimersModules {
 }
 
 /**
- * Measures the leases of this replica's registers on the monotonic clock, from the moment that it stores them. That is
- * after the client sent its request, so what is left by this measure is an upper bound, whatever wall clocks do.
- * All times here are readings of {@link awakeNow}.
+ * Times the leases that this replica stores. A lease is the TTL of a key in a `strong` bucket, such as a lock. The
+ * commit queue starts the timers, Paxos promises report the time left, and `LeaseRevoker` has ended leases deleted.
+ *
+ * What must hold: a timer never ends before the client's lease does. The wall clock cannot ensure that. If client A
+ * takes a lock for 10 s and the clocks step forward by a minute, client B would get the lock while A still relies on
+ * it. So each replica measures the lease on its monotonic clock, from the moment that it stores it. That is after the
+ * client sent its request, so every replica's time left is an upper bound, and any one of them may end the lease.
  *
  * A timer is kept at least until its lease ends. So a stored lease without a timer has either ended, or was stored
- * before this process started, or lost its timer to the memory limit.
+ * before this process started, or lost its timer to the memory limit; see `leftMs`.
+ *
+ * There are three kinds of lease (docs/design/012-leases.md). A `requested` one was asked for as a lock, and ignores
+ * wall clocks. An `inferred` one is a short conditional write, which may be a lock or a one-time token, and so must
+ * neither end early nor be prolonged. A `plain` one is any other TTL, and ends by its timer or the wall clock.
+ *
+ * All times here are readings of {@link awakeNow}, except `expiresAt`.
  */
 export class LeaseTimers {
-  /** Whether some requested leases may have no timer. Whoever calls {@link restore} for them clears it first. */
+  /** Some requested leases may have no timer. `LeaseRevoker` clears this, and then calls {@link restore} for each. */
   needsRestore = true;
   readonly #modules: LeaseTimersModules;
   /** Separate, so that a flood of sessions or one-time tokens cannot evict the timer of a requested lock. */
@@ -48,6 +58,7 @@ export class LeaseTimers {
     inferred: new TimerTable(),
     plain: new TimerTable(),
   };
+  /** Every lease that was stored after this moment got a timer: the start of the process, or the last `reset`. */
   #timingSince: number;
 
   constructor(modules: LeaseTimersModules) {
@@ -130,10 +141,14 @@ export class LeaseTimers {
     const now = awakeNow(this.#modules.clock);
     const table = this.#tableOf(lease);
     const timer = table.timers.get(latin1Text(key));
+    // The timer belongs to another lease of the key, so only the full length is a safe bound.
     if (timer !== undefined && timer.leaseId !== lease.id) return lease.ms;
+    // The timer may have been evicted while it was still running.
     if (timer === undefined && table.evictedUpTo + lease.ms > now) return undefined;
+    // Without a timer, the lease has ended or began before `#timingSince`.
     const leftMs = (timer?.endsAt ?? this.#timingSince + lease.ms) - now;
     if (leftMs <= 0) return 0;
+    // A timer that did not start with the write would prolong a one-time token.
     return timer?.isLate !== false && kindOfLease(lease) === "inferred" ? undefined : leftMs;
   }
 

@@ -23,9 +23,13 @@ export interface SavedSums {
 }
 
 /**
- * Sums charges by partition, and drops them when they expire. A charge's slot follows from the charge alone, so an
- * overwrite can subtract it again without an index of keys. Each power of two of TTLs has at most about 128 slots of
- * 2 KiB at a time, however many values there are.
+ * Sums the bytes that a bucket's records count towards its quota (their charges), by partition. A value stops counting
+ * when it expires, although no write marks that moment.
+ *
+ * So a charge with a TTL is also added to a slot: an interval of expiry times, whose total is subtracted once all of it
+ * has expired. The slot follows from the charge alone, so an overwrite can subtract the charge again without an index
+ * of keys. Longer TTLs get wider slots. Each power of two of TTLs has at most about 128 slots of 2 KiB at a time,
+ * however many values there are.
  */
 export class ExpiringSums {
   readonly #sums = new Float64Array(PARTITION_COUNT);
@@ -103,7 +107,9 @@ export class ExpiringSums {
   }
 }
 
-/** The start of the slot's interval, which is a multiple of 1,024, plus the logarithm of its width. */
+/**
+ * The start of the slot's interval plus the logarithm of its width. Starts are multiples of 1,024, so ids are unique.
+ */
 function slotIdOf({ atMs, ttlMs }: NonNullable<Charge["expiry"]>): number {
   const log = Math.floor(Math.log2(Math.max(SLOT_MS_MIN, ttlMs * SLOT_SHARE_MAX)));
   return atMs - (atMs % 2 ** log) + log;

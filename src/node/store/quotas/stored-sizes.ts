@@ -66,7 +66,11 @@ export class BucketCount {
   }
 }
 
-/** The sizes of the buckets that have a quota. `QuotaCounter` scans each once, and commits keep the sums exact. */
+/**
+ * The bytes that this replica stores of each bucket with a quota. `QuotaCounter` scans each partition once, and
+ * `covers` is its cursor. The commit queue reports every change behind the cursor, which keeps the sums exact; the scan
+ * will find those ahead of it.
+ */
 export class StoredSizes {
   readonly #clock: Pick<Clock, "wallMs">;
   readonly #buckets = new Map<BucketName, BucketCount>();

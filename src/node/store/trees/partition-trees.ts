@@ -1,10 +1,14 @@
 import type { BucketName } from "../../../core/ids.ts";
 import { MerkleTree } from "../../../core/merkle/merkle-tree.ts";
 
+// The Merkle trees in memory: one for each bucket in each partition. `TreeStore` updates them, and `tree-journal.ts`
+// stores them.
+
 /** What one changed record does to its tree. */
 export interface TreeUpdate {
   readonly partition: number;
   readonly bucket: BucketName;
+  /** The key's position in the tree, from a hash of the key. */
   readonly slot: number;
   /** The XOR of the record's old and new hash. */
   readonly delta: number;

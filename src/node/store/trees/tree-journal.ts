@@ -12,7 +12,11 @@ import type { Storage, StoragePage, StorageWrite } from "../../../ports/storage.
 import { Forest, type TreeUpdate } from "./partition-trees.ts";
 
 /*
- * The trees on disk. Every value starts with a sequence number and ends with a CRC-32.
+ * The Merkle trees of `TreeStore` on disk. Writing a tree with every batch would be too expensive. So each batch adds
+ * its updates to a journal, which is a ring of entries, and every 16th batch has a checkpoint of one partition. A start
+ * replays the journal over the checkpoints.
+ *
+ * Every value starts with a sequence number and ends with a CRC-32.
  *
  *     'h' 'c' | partition, 2              a checkpoint: the partition's trees after that journal entry
  *     'h' 'j' | sequence % ring size, 2   a journal entry: the updates of one batch

@@ -33,8 +33,12 @@ interface TreeScan extends Pick<Observer, "indexes" | "partition"> {
 }
 
 /**
- * Computes trees from the stored records without blocking commits. An update behind the cursor is applied to the new
- * trees, and an update within the page that is being read overrides what the page says about its key.
+ * Computes a partition's Merkle trees from its stored records, to rebuild or to check them. Commits continue during the
+ * scan, so each concurrent update is handled by where its key lies:
+ *
+ * - Behind the cursor, it is applied to the new trees.
+ * - In the page that is being read, it overrides what the page says about its key, which may be the old or new record.
+ * - Further ahead, it is ignored, because a later page will have it.
  *
  * @throws StorageError
  */

@@ -42,8 +42,13 @@ export interface Observer {
 const NO_TREES: Trees = new Map();
 
 /**
- * This node's Merkle trees. They are kept in memory, and each batch of records carries their updates to the disk.
- * Memory is ahead of the disk by the batch in progress. See docs/design/003-anti-entropy.md.
+ * This node's Merkle trees, one per partition and bucket, which the tree exchange compares with those of other
+ * replicas. They are kept in memory. The commit queue calls `stage` for each batch, which updates them and adds the
+ * updates to that batch (`tree-journal.ts`), so that trees and records agree after a crash. Memory is ahead of the disk
+ * by the batch in progress.
+ *
+ * If a change is unknown, as when a corrupt record is replaced, the partition's trees become stale, and are withheld
+ * until `TreeBuilder` has rebuilt them. See docs/design/003-anti-entropy.md.
  */
 export class TreeStore {
   #forest = new Forest();
@@ -80,7 +85,7 @@ export class TreeStore {
     return [...this.#forest.partitions.values()].some(({ isStale }) => isStale);
   }
 
-  /** The partitions that have a stale or overfull tree. */
+  /** The partitions whose trees must be rebuilt, because one is stale or has too many keys for its segments. */
   get unbuilt(): readonly number[] {
     return [...this.#forest.partitions]
       .filter(([, it]) => it.isStale || [...it.trees.values()].some((tree) => tree.isOverfull))

@@ -2,6 +2,9 @@ import { readdir, type FileHandle } from "node:fs/promises";
 import { DecodeError } from "../../../../core/encoding/codec.ts";
 import { hasErrno } from "../../files/has-errno.ts";
 
+// What the readers of LevelDB's logs, tables and manifest share. The node reads these files itself to verify and to
+// salvage them, because LevelDB skips some damage silently and aborts on other damage.
+
 /** One version of a key, in a log or a table. */
 export interface Entry {
   /** One character per byte, so that strings compare like the keys. */

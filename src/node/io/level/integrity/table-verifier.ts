@@ -31,7 +31,15 @@ interface TableVerifierModules {
   readonly onDamage: (damage: string) => void;
 }
 
-/** Verifies the tables of an open database: all of them periodically, and each once more after its compaction. */
+/**
+ * Verifies the checksums of LevelDB's table files in the background, because LevelDB reads them unverified, and a
+ * damaged block can hide a key or expose an older version. It runs two jobs:
+ *
+ * - A pass over all tables: every hour, right after a start for those that the start left out, and when a read has met
+ *   corruption.
+ * - A poll that keeps a hard link to each table (`HeldTables`), and verifies the table once more after a compaction has
+ *   deleted it. The compaction's output has new, valid checksums, so only its input can show the damage.
+ */
 export class TableVerifier {
   readonly #database: string;
   readonly #modules: TableVerifierModules;
