@@ -85,7 +85,7 @@ interface DirectoryModules {
 }
 
 /**
- * The identity of the data directory, which is the first thing that a node reads at startup. It has three jobs.
+ * The identity of the data directory. It has three jobs.
  *
  * It refuses a directory that belongs to another node or cluster, or whose keys were placed for other members. Reads
  * would otherwise look for acknowledged writes on nodes that never had them.
@@ -94,7 +94,7 @@ interface DirectoryModules {
  * commit position, which counts synced batches. Peers remember these, and so detect a wiped or restored disk
  * (`Resync`).
  *
- * It provides the actor id, (directory id, actor epoch), with which this node signs the versions that it creates. What
+ * It provides the actor id, (directory id, actor epoch), with which this node marks the versions that it creates. What
  * must hold: an actor is used only while every version that it created is on this disk. In a `siblings` bucket, having
  * seen an actor's version means having seen all its earlier ones. Say n1 sends version A to n2, and crashes before its
  * own disk has A. If n1 kept its actor, its next version B of that key would imply A, and the merge on n2 would discard

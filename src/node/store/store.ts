@@ -115,19 +115,12 @@ export class Store implements StoreParts {
 
   /** @throws KvError `directory-refused`, `directory-damaged` */
   static async open(options: StoreOptions, modules: StoreModules): Promise<Store> {
-    const { separatedBytesMin, clock, current, firstEntries, onStorageError, rng, telemetry } =
-      modules;
+    const { separatedBytesMin, clock, current, onStorageError, telemetry } = modules;
     const storage = new ValueSeparatingStorage(modules.storage, {
       separatedBytesMin,
       isFinal: () => isFinal(current.get(), FEATURES["values-apart"].since),
     });
-    const { directory, hadConfig } = await openDirectory(options, {
-      clock,
-      current,
-      firstEntries,
-      rng,
-      storage,
-    });
+    const { directory, hadConfig } = await openDirectory(options, { ...modules, storage });
     const cache = new RecordCache(options, { telemetry });
     const quarantine = new Quarantine(cache, telemetry);
     const stored = new StoredRecords({ clock, quarantine, storage, telemetry });
