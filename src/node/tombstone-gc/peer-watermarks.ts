@@ -3,7 +3,10 @@ import type { NodeId } from "../../core/ids.ts";
 import type { HeartbeatResponse } from "../../core/messages/heartbeat.ts";
 import { SiblingsLimit } from "./siblings-limit.ts";
 
-/** The GC watermarks as a coordinator-only node sees them, taken from the members' heartbeat responses. */
+/**
+ * The GC watermarks as a coordinator-only node sees them. It stores no data, so it takes no part in `TombstoneGc`, and
+ * only follows the local watermarks that the members report in their heartbeat responses.
+ */
 export class PeerWatermarks {
   readonly siblingsLimit = new SiblingsLimit();
   readonly #members: () => readonly NodeId[];
@@ -15,12 +18,12 @@ export class PeerWatermarks {
     this.#members = members;
   }
 
-  /** See `TombstoneGc.highestWatermark`. */
+  /** The highest local watermark of any member. Some replica may have collected tombstones up to it. */
   get highestWatermark(): HlcTimestamp {
     return this.#highest;
   }
 
-  /** See `TombstoneGc.clusterWatermark`. */
+  /** The lowest local watermark of all members. No older version below it can reappear. */
   get clusterWatermark(): HlcTimestamp {
     return this.#clusterWatermark;
   }

@@ -26,6 +26,7 @@ import type { CommitQueue } from "../store/commit-queue.ts";
 import { nextMetadataPage, type KeyCursor } from "../replica/metadata-pages.ts";
 import type { TombstoneGc, TombstoneGcOptions } from "./tombstone-gc.ts";
 import { bucketWatermark, retainsTombstones, type Mirror } from "../../core/mirror/mirror.ts";
+import { assert } from "../../core/assert.ts";
 
 /** Pages are small because processing one blocks the event loop. */
 const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
@@ -51,6 +52,7 @@ interface Cursor extends KeyCursor {
   /** The GC watermark and the configuration version with which the sweep began. */
   readonly watermark: HlcTimestamp;
   readonly version: number;
+  /** {@link Retained}, in a form that can be stored as JSON. */
   retained: readonly (readonly [string, number])[];
   /** Some record was left that the sweep should have deleted. */
   hasGaps: boolean;
@@ -62,7 +64,7 @@ export interface KeptRecord {
   readonly bytes: number;
   /** The GC watermark that it needs. */
   readonly deadSince: HlcTimestamp;
-  /** Set if the GC watermark has passed it. */
+  /** Set if the GC watermark has passed it, but the change feed or the mirror of its bucket still needs it. */
   readonly heldBy: "changes" | "mirror" | undefined;
   /** How long the bucket's change feed keeps tombstones. */
   readonly heldForMs: number;
@@ -71,12 +73,32 @@ export interface KeptRecord {
 /** A sweep that an operator waits for, and its progress. */
 export interface SweepRequest {
   readonly onKept: (record: KeptRecord) => void;
+  /** The number of records deleted so far. */
   collected: number;
   failure?: string;
   isDone: boolean;
 }
 
-/** Deletes collectable tombstones, expired values and empty registers, and the records of removed buckets. */
+/**
+ * Scans this member's records, and deletes tombstones, expired values, empty registers and the records of removed
+ * buckets. It leaves no trace of what it deletes, and does not coordinate with the other replicas.
+ *
+ * Invariant: a record of an existing bucket is deleted only if it has no live value, and nothing in it is newer than
+ * the cluster GC watermark (`isCollectable`). `TombstoneGc` raises that watermark to a timestamp only when all members
+ * reject writes up to it, the scrub has made all replicas equal up to it, copies in flight have arrived, and all
+ * members have flushed. So no older version is left anywhere for the tombstone to hide. If n1 deleted a tombstone any
+ * earlier, while n3 still had the value, the next repair would copy the value back to n1.
+ *
+ * A client may write the key between the scan and the deletion. So the commit queue evaluates the condition again, on
+ * the record that is stored at that moment.
+ *
+ * Some buckets keep their tombstones longer, because others have yet to learn of the delete:
+ * - A change feed keeps them for `deletesKeptSeconds`, for subscribers that are disconnected.
+ * - A mirror keeps them until the other site has them (`peerFence`), and while older versions can still arrive from
+ *   that site (`bucketWatermark`).
+ *
+ * Skipping a record only delays its deletion, so a sweep can resume from its stored cursor after a restart.
+ */
 export class Sweeper extends Worker {
   readonly #options: TombstoneGcOptions;
   readonly #modules: SweeperModules;
@@ -86,7 +108,7 @@ export class Sweeper extends Worker {
    * The GC watermark and the configuration version of the last complete sweep. Removed buckets are tracked by version,
    * not by name, because a name can be removed a second time.
    */
-  #swept = NO_TIMESTAMP;
+  #sweptUpTo = NO_TIMESTAMP;
   #versionSwept = 0;
   #retained: Retained = new Map();
   #nextRequest: SweepRequest | undefined;
@@ -142,8 +164,9 @@ export class Sweeper extends Worker {
     const { clusterConfig, clusterWatermarkNow, storage, telemetry } = this.#modules;
     const clusterWatermark = clusterWatermarkNow();
     const { mirrors, removed, version } = clusterConfig();
+    // Besides a higher watermark, a removed bucket or the progress of a mirror can make records collectable.
     const isDue = (removed.size > 0 || mirrors !== undefined) && version > this.#versionSwept;
-    if (clusterWatermark <= this.#swept && !isDue && this.#request === undefined) return;
+    if (clusterWatermark <= this.#sweptUpTo && !isDue && this.#request === undefined) return;
     const range = { after: recordKeyPrefix(0), before: recordKeyPrefix(PARTITION_COUNT) };
     const first = { watermark: clusterWatermark, version, retained: [], hasGaps: false };
     const swept = await this.#scan.run(first, async (cursor) => {
@@ -151,9 +174,9 @@ export class Sweeper extends Worker {
       // A sweep can take a day, during which the watermark rises.
       const watermark = Math.max(clusterWatermark, clusterWatermarkNow()) as HlcTimestamp;
       const retained: Retained = new Map(cursor.retained);
-      const { dropped, left } = await this.#drop(entries, watermark, retained);
+      const { dropped, failures } = await this.#deleteCollectable(entries, watermark, retained);
       telemetry.metrics.forgottenRecords.with().add(dropped);
-      cursor.hasGaps ||= left > 0 || watermark < cursor.watermark;
+      cursor.hasGaps ||= failures > 0 || watermark < cursor.watermark;
       cursor.retained = [...retained];
       cursor.after = after;
       await this.#pacer.pace(entries.length);
@@ -162,29 +185,32 @@ export class Sweeper extends Worker {
     if (swept === undefined || swept.after !== undefined) return;
     this.#retained = new Map(swept.retained);
     if (swept.hasGaps) return;
-    this.#swept = swept.watermark;
+    this.#sweptUpTo = swept.watermark;
     this.#versionSwept = swept.version;
   }
 
-  async #drop(
+  /** Deletes the collectable records of one page, and adds to `retained` those that only a mirror keeps. */
+  async #deleteCollectable(
     entries: readonly { readonly key: Uint8Array; readonly value: Uint8Array }[],
     clusterWatermark: HlcTimestamp,
     retained: Retained,
-  ): Promise<{ dropped: number; left: number }> {
-    const drops = entries.flatMap(({ key: bytes, value }) => {
+  ): Promise<{ dropped: number; failures: number }> {
+    const purges = entries.flatMap(({ key: bytes, value }) => {
       const key = parseRecordKey(bytes);
       if (key === undefined) return [];
       const bucket = bucketOfRecordKey(key);
+      // The limit if the bucket had no mirror.
       const unmirrored = this.#collectableUpTo(bucket, clusterWatermark);
       const mirror = this.#modules.clusterConfig().mirrors?.get(bucket);
       const peerFence =
         mirror !== undefined && retainsTombstones(mirror) ? mirror.peerFence : unmirrored;
       const until = Math.min(bucketWatermark(mirror, unmirrored), peerFence) as HlcTimestamp;
-      const mayDrop = (record: KvRecord): boolean =>
-        this.#isOfNoBucket(key, { record, clusterWatermark }) || isCollectable(record, until);
+      assert(until <= clusterWatermark, "no tombstone above the GC watermark is deleted");
+      const canPurge = (record: KvRecord): boolean =>
+        this.#isOrphan(key, { record, clusterWatermark }) || isCollectable(record, until);
       const decoded = decodeMetadataRecord(key, value);
       if (decoded.kind !== "metadata") return [];
-      if (mayDrop(decoded.record)) return [{ key, mayDrop }];
+      if (canPurge(decoded.record)) return [{ key, canPurge }];
       if (this.#request !== undefined)
         this.#reportKept(key, decoded, { clusterWatermark, unmirrored });
       if (mirror !== undefined && isCollectable(decoded.record, unmirrored)) {
@@ -195,7 +221,7 @@ export class Sweeper extends Worker {
     });
     const { commits } = this.#modules;
     const responses = await Promise.all(
-      drops.map(({ key, mayDrop }) => commits.maintain({ kind: "purge", key, canPurge: mayDrop })),
+      purges.map(({ key, canPurge }) => commits.maintain({ kind: "purge", key, canPurge })),
     );
     const dropped = responses.filter(({ kind }) => kind === "ok").length;
     if (this.#request !== undefined) {
@@ -203,9 +229,10 @@ export class Sweeper extends Worker {
       const failed = responses.find((response) => response.kind !== "ok");
       if (failed !== undefined) this.#request.failure = `the member ${reasonText(failed.reason)}`;
     }
-    return { dropped, left: drops.length - dropped };
+    return { dropped, failures: purges.length - dropped };
   }
 
+  /** Tells the operator's request why a record without a live value is still there. */
   #reportKept(
     key: RecordKey,
     { record, recordBytes }: MetadataRecord,
@@ -235,7 +262,7 @@ export class Sweeper extends Worker {
   #collectableUpTo(bucket: BucketName, clusterWatermark: HlcTimestamp): HlcTimestamp {
     const { clock, clusterConfig, tombstoneGc } = this.#modules;
     const properties = clusterConfig().buckets.get(bucket);
-    // An unknown bucket may be `strong`.
+    // An unknown bucket may be `strong`, to which an old watermark does not apply.
     const watermark = tombstoneGc.watermarkFor(properties?.mode ?? "strong", clusterWatermark);
     if (properties?.changesSince === undefined) return watermark;
     const kept = timestampOfMs(Math.max(0, clock.wallMs() - 1_000 * properties.deletesKeptSeconds));
@@ -249,7 +276,7 @@ export class Sweeper extends Worker {
    * Such records are deleted up to the cluster GC watermark. That cannot affect a new bucket that this node does not
    * know yet, because all of its records are above the watermark.
    */
-  #isOfNoBucket(
+  #isOrphan(
     key: RecordKey,
     {
       record,
@@ -269,7 +296,7 @@ export class Sweeper extends Worker {
   }
 }
 
-/** A size does not apply to a later epoch. */
+/** Includes the epoch, because what was kept for the peer before a promotion says nothing about the time after it. */
 function retentionId({ id, epoch }: Mirror): string {
   return `${id} ${epoch}`;
 }

@@ -24,7 +24,7 @@ const DELIVERY_MS = 1_000;
 export interface TombstoneGcOptions {
   /** 0 disables tombstone garbage collection. */
   readonly forgetAfterMs: number;
-  /** 0 disables the key-by-key pass, without which a fence has no use. */
+  /** 0 disables the scrub, without which a fence has no use. */
   readonly antiEntropyKeysPerSecond: number;
   readonly requestTimeoutMaxMs: number;
 }
@@ -46,10 +46,11 @@ interface TombstoneGcModules {
   /** The upgrade to the release with this feature is finalised. */
   readonly isFinal: (feature: "register-gc" | "siblings-gc") => boolean;
   /**
-   * The id of this data directory, once every peer has had its say about a rollback of it, and the upgrade to the
-   * release with `SyncBarrier` is finalised.
+   * The id of this data directory. undefined until every peer has had the chance to report that it was rolled back, and
+   * until the upgrade to the release with `SyncBarrier` is finalised.
    */
   readonly confirmedDirectory: () => string | undefined;
+  /** Writes metadata with fsync. */
   readonly put: (write: StorageWrite) => Promise<void>;
   readonly telemetry: Telemetry;
 }
@@ -61,38 +62,58 @@ interface ReceivedHeartbeat {
   readonly aheadMs: number;
 }
 
-const NOTHING = { fence: NO_TIMESTAMP, compared: NO_TIMESTAMP, local: NO_TIMESTAMP };
+const NO_PROGRESS = { fence: NO_TIMESTAMP, compared: NO_TIMESTAMP, local: NO_TIMESTAMP };
 
 /**
- * Agrees with all members on the timestamp up to which tombstones and expired values can be garbage-collected, because
- * no older version can reappear. Each member reports three timestamps in its heartbeats, and raises them in this order:
+ * Computes the cluster GC watermark: the timestamp up to which `Sweeper` may delete tombstones and expired values.
  *
- * 1. `fence`, the write fence: it rejects client writes and ballots up to this time, at least `forgetAfterMs` ago.
- * 2. `compared`: a key-by-key pass has made the replicas of its keys equal up to the lowest fence of all members.
- * 3. `local`, the local GC watermark: it has flushed to disk everything up to the lowest `compared` of all members.
+ * Invariant: a tombstone is deleted only when no older version of its key can be stored on any replica again. Suppose
+ * that n1, n2 and n3 store a value with timestamp 100, and a delete with timestamp 200 reaches only n1 and n2. If they
+ * deleted the tombstone after a fixed time, the next repair would copy the value back from n3. So age alone proves
+ * nothing. Each member instead raises three timestamps in turn, and reports them in its heartbeats. Each step closes
+ * one way for an older version to return:
  *
- * The lowest `local` is the cluster GC watermark, up to which `Sweeper` deletes. Steps 1 and 3 run on a timer, so one
- * complete pass suffices. Nothing advances while a member is down or out of sync. See docs/design/005-tombstone-gc.md.
+ * 1. `fence`, the write fence, stops late writes. The member rejects client writes and ballots up to this timestamp,
+ *    which is at least `forgetAfterMs` old. Once all fences are at 200, a delayed write with timestamp 150 is rejected
+ *    everywhere, and the set of versions up to 200 can no longer grow.
+ * 2. `compared` repairs stale replicas. A complete pass of the member's `Scrub` began when all fences were at least
+ *    this high, and made all replicas of its share of the keys equal. Once all members report 200, n3 has the tombstone
+ *    too.
+ * 3. `local`, the local GC watermark, covers copies in flight and power losses. A read may have fetched the value just
+ *    before the pass replaced it, and may write it back until its deadline. So the member waits out the longest request
+ *    timeout. It then flushes its disk, so that a power loss cannot undo the tombstone and uncover the value. Only then
+ *    does it raise `local` to the lowest `compared` of all members.
+ *
+ * The cluster GC watermark is the lowest `local` of all members. Up to it, every replica has on disk the newest version
+ * of every key, and no older one is on its way. A tombstone up to it therefore hides nothing, and each replica can
+ * delete it at its own pace.
+ *
+ * Nothing advances while a member is down or out of sync, or during a rebalance, because the pass would miss a replica.
+ * Data that predates the watermark can still come back on a disk, and that is handled elsewhere: a resync drops it from a
+ * restored disk, `HandoffCleanup` deletes it from a former replica, and the data directory of a removed member is never
+ * readmitted. Clocks decide only when a tombstone is deleted, not whether that is safe. See
+ * docs/design/005-tombstone-gc.md.
  */
 export class TombstoneGc extends Worker {
   readonly #options: TombstoneGcOptions;
   readonly #modules: TombstoneGcModules;
   readonly #peerStates = new Map<NodeId, ReceivedHeartbeat>();
-  #announced: Omit<WatermarkState, "highestFence" | "siblingsAbove"> = NOTHING;
+  /** The three timestamps that this member reports. */
+  #announced: Omit<WatermarkState, "highestFence" | "siblingsAbove"> = NO_PROGRESS;
   #clusterWatermark = NO_TIMESTAMP;
   #highestFence: HlcTimestamp;
   /** Readings of the slowest member clock during this run, oldest first. */
   #readings: readonly { readonly at: Instant; readonly timestamp: HlcTimestamp }[] = [];
   /** The first write fence of this run. Data that was compared before it, and not flushed, may have been lost since. */
-  #since: HlcTimestamp | undefined;
+  #firstFence: HlcTimestamp | undefined;
   #generation: string;
   /** The generation in which the current pass began. */
   #passGeneration: string | undefined;
-  /** The next local watermark, and for how long older versions below it may still be in flight. */
+  /** The next local watermark, and for how much longer copies of older versions may be in flight. */
   #pending: { readonly compared: HlcTimestamp; leftMs: number } | undefined;
   /** The work of the latest tick. */
-  #step: Promise<void> | undefined;
-  /** The last fence that `adoptFence` has stored. One that is raised in memory may not be on disk. */
+  #tickWork: Promise<void> | undefined;
+  /** The last fence that `adoptFence` has stored. `watermark.fence` rises before it is on disk, so it cannot tell. */
   #adoptedFence = NO_TIMESTAMP;
   readonly siblingsLimit = new SiblingsLimit();
 
@@ -108,15 +129,16 @@ export class TombstoneGc extends Worker {
     this.#highestFence = modules.watermark.fence;
     this.siblingsLimit.note(modules.watermark.siblingsAbove);
     const { fence, flushed, local } = modules.watermark;
-    // Without sync barriers, a pass up to a fence of an earlier run would not count.
-    this.#announce({ ...NOTHING, local, ...(flushed && { fence }) });
+    // Without sync barriers, only a pass up to a fence of this run counts, so the stored fence is not reported.
+    this.#announce({ ...NO_PROGRESS, local, ...(flushed && { fence }) });
   }
 
+  /** What this member reports in its heartbeat responses. */
   get state(): WatermarkState {
     const { generation, isFullyInSync } = this.#modules;
     const isStale = generation() !== this.#generation;
-    const known = isStale ? { ...NOTHING, local: this.#announced.local } : this.#announced;
-    const state = isFullyInSync() ? known : NOTHING;
+    const known = isStale ? { ...NO_PROGRESS, local: this.#announced.local } : this.#announced;
+    const state = isFullyInSync() ? known : NO_PROGRESS;
     return { ...state, highestFence: this.#highestFence, siblingsAbove: this.siblingsLimit.above };
   }
 
@@ -137,11 +159,12 @@ export class TombstoneGc extends Worker {
 
   /** The peer's local GC watermark; undefined while the peer is out of sync or has not reported. */
   watermarkOf(peer: NodeId): HlcTimestamp | undefined {
-    const heard = this.#peerStates.get(peer);
-    const isUnknown = heard === undefined || heard.isResyncing;
+    const peerState = this.#peerStates.get(peer);
+    const isUnknown = peerState === undefined || peerState.isResyncing;
+    // While no member has a fence, no member has a watermark either, so the peer need not have reported it.
     return isUnknown && this.#highestFence > NO_TIMESTAMP
       ? undefined
-      : (heard?.state.local ?? NO_TIMESTAMP);
+      : (peerState?.state.local ?? NO_TIMESTAMP);
   }
 
   /** No replica's write fence rejects a timestamp above this. */
@@ -244,7 +267,7 @@ export class TombstoneGc extends Worker {
     return mode === "siblings" ? this.siblingsLimit.applied(highest) : highest;
   }
 
-  /** The watermark if it applies to records of this mode, otherwise {@link NO_TIMESTAMP}. */
+  /** The watermark if it applies to records of this mode (see `#enableModes`), otherwise {@link NO_TIMESTAMP}. */
   watermarkFor(mode: Mode, watermark: HlcTimestamp): HlcTimestamp {
     if (mode === "lww") return watermark;
     if (mode === "siblings") return this.siblingsLimit.applied(watermark);
@@ -253,18 +276,18 @@ export class TombstoneGc extends Worker {
   }
 
   /**
-   * Call this before a key-by-key pass.
+   * Call this before each segment of a scrub pass.
    * @returns the timestamp up to which all replicas reject new writes; {@link NO_TIMESTAMP} while that is not known for
    * all of them.
    */
   async beginPass(): Promise<HlcTimestamp> {
     this.#passGeneration = this.#modules.generation();
-    await this.#step;
+    await this.#tickWork;
     const isCurrent = this.#passGeneration === this.#generation;
     return isCurrent && this.blocker === undefined ? this.lowestFence : NO_TIMESTAMP;
   }
 
-  /** Called when the pass since `begin` has found all of this node's keys equal on their replicas, or repaired them. */
+  /** Step 2 of the protocol: the scrub has found all of this node's keys equal on their replicas, or repaired them. */
   onPassComplete(fence: HlcTimestamp): void {
     if (this.#modules.generation() !== this.#passGeneration) return;
     if (fence > this.#announced.compared) this.#announce({ compared: fence });
@@ -305,8 +328,8 @@ export class TombstoneGc extends Worker {
   #tick(): Promise<void> {
     // Counted in ticks, not by the clock: a process that was paused has yet to handle the messages of that time.
     if (this.#pending !== undefined) this.#pending.leftMs -= tickMsOf(this.#options);
-    this.#step = this.#advance();
-    return this.#step;
+    this.#tickWork = this.#advance();
+    return this.#tickWork;
   }
 
   /** Raises the watermark and the fence if they are due. */
@@ -314,14 +337,14 @@ export class TombstoneGc extends Worker {
     const { generation } = this.#modules;
     if (generation() !== this.#generation) {
       this.#generation = generation();
-      this.#since = undefined;
+      this.#firstFence = undefined;
       this.#pending = undefined;
-      this.#announce({ ...NOTHING, local: this.#modules.watermark.local });
+      this.#announce({ ...NO_PROGRESS, local: this.#modules.watermark.local });
     }
     if (this.blocker !== undefined) return;
     try {
-      await this.#includeModes();
-      await this.#includeFlushedPasses();
+      await this.#enableModes();
+      await this.#enableResumedPasses();
       await this.#raiseWatermark();
       await this.#raiseFence();
     } catch (error) {
@@ -330,10 +353,12 @@ export class TombstoneGc extends Worker {
   }
 
   /**
-   * All members have just reported their highest fence, and know that the upgrade is finalised. So they raise any
-   * higher fence, and compare up to it, under the rules for registers and for `siblings` records.
+   * Starts to collect registers and `siblings` records once the upgrade that supports it is finalised. Earlier releases
+   * did not fence or compare them, so a watermark that those releases prepared proves nothing about them. Only a
+   * watermark above today's highest fence applies: nothing blocks this tick, so all members know of the finalisation,
+   * and follow the new rules for every higher fence.
    */
-  async #includeModes(): Promise<void> {
+  async #enableModes(): Promise<void> {
     const { watermark, isFinal, put } = this.#modules;
     if (!this.collectsRegisters && isFinal("register-gc"))
       await put(watermark.raise({ registersAbove: this.highestFence }));
@@ -344,11 +369,12 @@ export class TombstoneGc extends Worker {
   }
 
   /**
-   * All members know that the upgrade is finalised, and none has a higher fence yet. So a pass up to a higher one begins
-   * after this, and covers this data directory with sync barriers. A new directory id needs a new limit, because earlier
-   * passes compared the data that was lost.
+   * Lets scrub passes count that began before this node's last restart. That is safe only for passes that made this
+   * data directory flush (`SyncBarrier`). All members now know that the upgrade is finalised, and none has a higher
+   * fence yet, so every pass up to a higher fence does. A new directory id needs a new limit, because earlier passes
+   * compared the data that was lost.
    */
-  async #includeFlushedPasses(): Promise<void> {
+  async #enableResumedPasses(): Promise<void> {
     const { confirmedDirectory, put, watermark } = this.#modules;
     const directoryId = confirmedDirectory();
     if (directoryId === undefined || directoryId === watermark.flushed?.directoryId) return;
@@ -357,11 +383,14 @@ export class TombstoneGc extends Worker {
     await put(watermark.raise({ flushed: { directoryId, above: this.highestFence } }));
   }
 
-  /** Whether this node still has all that passes up to this fence have seen on it: they began in this run, or flushed. */
-  #retains(compared: HlcTimestamp): boolean {
+  /**
+   * Whether this node still stores what the passes up to `compared` saw on it. A crash could have undone an unsynced
+   * tombstone after a pass had seen it. So the passes must have begun in this run, or have made this node flush.
+   */
+  #stillHasCompared(compared: HlcTimestamp): boolean {
     const { confirmedDirectory, watermark } = this.#modules;
     const { flushed } = watermark;
-    if (this.#since !== undefined && compared >= this.#since) return true;
+    if (this.#firstFence !== undefined && compared >= this.#firstFence) return true;
     return (
       flushed !== undefined &&
       flushed.directoryId === confirmedDirectory() &&
@@ -369,11 +398,12 @@ export class TombstoneGc extends Worker {
     );
   }
 
+  /** Step 3 of the protocol. */
   async #raiseWatermark(): Promise<void> {
     const { commits, watermark, generation, put } = this.#modules;
     const { forgetAfterMs, requestTimeoutMaxMs } = this.#options;
     const lowest = this.#lowest("compared");
-    if (!this.#retains(lowest) || lowest <= watermark.local) return;
+    if (!this.#stillHasCompared(lowest) || lowest <= watermark.local) return;
     // A read that fetched a value just before the pass replaced it may write it back until its deadline.
     const leftMs = Math.min(requestTimeoutMaxMs, forgetAfterMs) + DELIVERY_MS;
     this.#pending ??= { compared: lowest, leftMs };
@@ -387,16 +417,17 @@ export class TombstoneGc extends Worker {
     this.#announce({ local: compared });
   }
 
+  /** Step 1 of the protocol. */
   async #raiseFence(): Promise<void> {
     const { watermark, put } = this.#modules;
-    const reading = this.#earlierReading();
+    const reading = this.#agedClockReading();
     const aheadMs = msOfTimestamp(reading) - msOfTimestamp(this.#highestFence);
     const isDue = aheadMs >= this.#options.forgetAfterMs / FENCE_STEPS;
     // Another member's higher fence is adopted immediately, because that member has already waited `forgetAfterMs`.
     const fence = isDue ? reading : this.#highestFence;
     if (fence <= watermark.fence) return;
     await put(watermark.raise({ fence }));
-    this.#since ??= fence;
+    this.#firstFence ??= fence;
     this.#announce({ fence });
   }
 
@@ -404,7 +435,7 @@ export class TombstoneGc extends Worker {
    * What the slowest member's clock showed `forgetAfterMs` ago. Subtracting that time from the current reading would be
    * wrong: after the clocks jump forward, tombstones from a minute ago could look old enough to collect.
    */
-  #earlierReading(): HlcTimestamp {
+  #agedClockReading(): HlcTimestamp {
     const { clock, peers } = this.#modules;
     const now = awakeNow(clock);
     const aheadMs = Math.min(0, ...peers().map((peer) => this.#peerStates.get(peer)?.aheadMs ?? 0));
@@ -428,7 +459,7 @@ export class TombstoneGc extends Worker {
     );
   }
 
-  #announce(state: Partial<typeof NOTHING>): void {
+  #announce(state: Partial<typeof NO_PROGRESS>): void {
     const { watermark, telemetry } = this.#modules;
     this.#announced = { ...this.#announced, ...state };
     telemetry.metrics.gcWatermark.with().set(msOfTimestamp(watermark.local) / 1_000);
@@ -448,7 +479,7 @@ export class TombstoneGc extends Worker {
     ) as HlcTimestamp;
   }
 
-  #lowest(which: keyof typeof NOTHING): HlcTimestamp {
+  #lowest(which: keyof typeof NO_PROGRESS): HlcTimestamp {
     const { peers } = this.#modules;
     const others = peers().map((peer) => this.#peerStates.get(peer)?.state[which] ?? NO_TIMESTAMP);
     return Math.min(this.#announced[which], ...others) as HlcTimestamp;
