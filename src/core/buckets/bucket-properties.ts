@@ -25,14 +25,14 @@ interface PropertySpec<T> {
   /** Only buckets of these modes can choose the property; undefined: all can. */
   readonly modes?: readonly Mode[];
   /** Earlier releases do not know the property, so the cluster configuration omits it while it has its default. */
-  readonly isLater?: true;
+  readonly isOmittedByDefault?: true;
   readonly doc: string;
 }
 
 const N_DEFAULT = 3;
 const DELETES_KEPT_SECONDS = 7 * 24 * 3_600;
 const REPLICAS_MAX = 999;
-const words = <const T extends string>(...choices: readonly T[]) =>
+const enumeration = <const T extends string>(...choices: readonly T[]) =>
   ({ json: "text", parse: oneOf(...choices), choices }) as const;
 const replicas = integer({ min: 1, max: REPLICAS_MAX });
 const segments = integer({ min: 1, max: PARTITION_SEGMENTS_MAX });
@@ -46,7 +46,7 @@ export const PROPERTIES: {
   readonly [K in keyof BucketProperties]-?: PropertySpec<BucketProperties[K]>;
 } = {
   mode: {
-    ...words("lww", "siblings", "strong"),
+    ...enumeration("lww", "siblings", "strong"),
     default: () => "lww",
     fixed: true,
     doc: "how concurrent writes are resolved: lww keeps the newest; siblings keeps all until a client merges them; strong makes each key linearizable and supports conditional writes",
@@ -73,13 +73,13 @@ export const PROPERTIES: {
     doc: "replicas that must acknowledge a write; raising it does not affect earlier writes",
   },
   durability: {
-    ...words("sync", "async"),
+    ...enumeration("sync", "async"),
     default: () => "sync",
     modes: ["lww", "siblings"],
     doc: "sync: on disk before it is acknowledged; async: handed to the operating system",
   },
   readRepair: {
-    ...words("blocking", "background"),
+    ...enumeration("blocking", "background"),
     default: () => "blocking",
     modes: ["lww", "siblings"],
     doc: "blocking: a read whose replicas disagree repairs them first; background: it responds first and repairs afterwards",
@@ -102,11 +102,11 @@ export const PROPERTIES: {
     size: QUOTA_BYTES,
     parse: (text) => (text === "none" ? undefined : quota(text)),
     default: () => undefined,
-    isLater: true,
+    isOmittedByDefault: true,
     doc: "approximate limit on the bytes of all keys and values, without replicas; a full bucket rejects writes that add bytes",
   },
   blindWrites: {
-    ...words("overwrite", "sibling", "refuse"),
+    ...enumeration("overwrite", "sibling", "refuse"),
     default: () => "overwrite",
     modes: ["siblings"],
     doc: "a write without a causal context: overwrite replaces the stored values, sibling keeps both, refuse rejects the write",
@@ -119,16 +119,16 @@ export const PROPERTIES: {
     doc: "maximum siblings per key; a write that would exceed it is rejected",
   },
   changes: {
-    ...words("off", "on"),
+    ...enumeration("off", "on"),
     default: () => "off",
-    isLater: true,
+    isOmittedByDefault: true,
     doc: "on: enables the bucket's change feed, which makes writes more expensive",
   },
   deletesKeptSeconds: {
     json: "number",
     parse: integer({ min: 3_600, max: TTL_SECONDS_MAX }),
     default: () => DELETES_KEPT_SECONDS,
-    isLater: true,
+    isOmittedByDefault: true,
     doc: "with changes on: minimum time that tombstones are kept; a subscriber disconnected for longer must restart from a snapshot, and raising it restarts all subscribers",
   },
   partitionSegments: {
@@ -185,7 +185,9 @@ function textOf(value: unknown, json: "number" | "text"): string | undefined {
 /** Whether the cluster configuration omits the property: earlier releases do not know it, and it has its default. */
 export function isLeftOut(name: string, value: unknown): boolean {
   const spec = Object.entries(PROPERTIES).find(([known]) => known === name)?.[1];
-  return spec?.isLater === true && (value ?? undefined) === spec.default({ members: 0, n: 0 });
+  return (
+    spec?.isOmittedByDefault === true && (value ?? undefined) === spec.default({ members: 0, n: 0 })
+  );
 }
 
 /** Properties of the bucket that always exists: n = 3, or all members if there are fewer; r = w = majority. */
@@ -212,10 +214,10 @@ function checkMode({ mode, n }: BucketProperties, input: Partial<BucketPropertie
   // Defaults are allowed, so that a client can send back all the properties that it has read.
   const isChosen = (name: PropertyName): boolean =>
     input[name] !== undefined && input[name] !== PROPERTIES[name].default({ members: 0, n });
-  const idle = NAMES.find((name) => !hasProperty(mode, name) && isChosen(name));
-  if (idle === undefined) return;
+  const unsupported = NAMES.find((name) => !hasProperty(mode, name) && isChosen(name));
+  if (unsupported === undefined) return;
   throw invalid(
-    `${idle}: only buckets of mode ${PROPERTIES[idle].modes?.join(" or ")} have this property, and this bucket has mode ${mode}`,
+    `${unsupported}: only buckets of mode ${PROPERTIES[unsupported].modes?.join(" or ")} have this property, and this bucket has mode ${mode}`,
   );
 }
 

@@ -1,3 +1,6 @@
+// A write first queries some replicas for the key's newest timestamp, and then takes a higher one, as in ABD. These
+// functions say how many replicas must respond to that query.
+
 /**
  * The size of the timestamp query quorum: L = max(R, N + 1 − min(R, W)). It intersects every write quorum W' with R +
  * W' > N, whichever W earlier writers chose, so a new timestamp is above every acknowledged one. It also intersects

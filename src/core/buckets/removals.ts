@@ -2,8 +2,13 @@ import { fieldsOf } from "../encoding/json-fields.ts";
 import { parseBucketName, type BucketName } from "../ids.ts";
 
 /**
- * What keeps a bucket apart from earlier buckets of the same name (docs/design/002-buckets.md). Removals are numbered
- * from 1, and their names are released in that order.
+ * What keeps a bucket apart from earlier buckets of the same name (docs/design/002-buckets.md). A record's key contains
+ * only the name, so a delayed write could otherwise put an old record into the new bucket.
+ *
+ * Removals are numbered from 1. A removed name stays reserved until all members have deleted its records, and names are
+ * released in the order of their numbers. A bucket's generation is the highest released number at its creation. If
+ * `carts` is removal 3, a new `carts` therefore has a generation of at least 3. An operation that began before that
+ * removal knows only of removal 2, and is refused for the new bucket (`isCurrentFor`).
  */
 export interface Removals {
   /** The number of the latest removal. */

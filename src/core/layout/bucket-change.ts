@@ -11,6 +11,9 @@ import type { Bucket } from "./replica-set.ts";
 import { mirrorOf, type Mirror } from "../mirror/mirror.ts";
 import { copiedProperties, type CopiedProperties } from "../mirror/properties.ts";
 
+// How the creation, modification and removal of buckets and their mirrors change the cluster configuration. All
+// functions are pure, and return the same object if a change has no effect, so that a retry is harmless.
+
 /** Buckets are limited because every node has all of them, sends them in one message, and compares them serially. */
 export const BUCKETS_MAX = 4_096;
 /** Limit on the names of removed buckets that are reserved until their data has been deleted. */
@@ -18,8 +21,11 @@ const REMOVED_MAX = 4 * BUCKETS_MAX;
 /** Each mirror polls its peer, and reports to every member. */
 export const MIRRORS_MAX = 64;
 
-/** Set by the first node that gets a change, which may then be delayed. Releases up to 0.7.0 ignore it. */
-interface Stamped {
+/**
+ * Says which bucket of this name a change is meant for, since a name can be reused while the change is delayed. The
+ * first node that gets the change sets it, and it is sent as `stamp`. Releases up to 0.7.0 ignore it.
+ */
+interface WithGeneration {
   readonly stamp?:
     | {
         /** The change is not meant for a bucket of a later generation. */
@@ -30,7 +36,7 @@ interface Stamped {
 }
 
 /** A change to one bucket, requested by an operator. */
-export type BucketChange = Stamped &
+export type BucketChange = WithGeneration &
   (
     | {
         readonly kind: "put";
@@ -46,7 +52,7 @@ export type BucketChange = Stamped &
   );
 
 /** A compare-and-set of a bucket's mirror. Only nodes create it. */
-export interface MirrorChange extends Stamped {
+export interface MirrorChange extends WithGeneration {
   readonly kind: "mirror";
   readonly name: BucketName;
   readonly expected: Mirror | undefined;
@@ -150,8 +156,8 @@ function withBucket(
     );
   }
   // Buckets with equal properties share one object, as in a parsed configuration.
-  const alike = [...config.buckets.values()].find((one) => sameProperties(one, after));
-  const buckets = new Map(config.buckets).set(name, alike ?? after);
+  const shared = [...config.buckets.values()].find((one) => sameProperties(one, after));
+  const buckets = new Map(config.buckets).set(name, shared ?? after);
   return { ...config, version: config.version + 1, buckets };
 }
 
@@ -310,7 +316,7 @@ export function parseBucketChange(json: unknown): BucketChange | undefined {
   return { kind, ...common, properties: parseProperties(given), expect };
 }
 
-function parseStamp(json: unknown): Stamped {
+function parseStamp(json: unknown): WithGeneration {
   const fields = fieldsOf(json);
   const [generation, wallMs] = [fields?.get("generation"), fields?.get("wallMs")];
   const isValid = typeof generation === "number" && typeof wallMs === "number";

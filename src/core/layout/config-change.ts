@@ -43,15 +43,19 @@ import {
   type VoterChange,
 } from "./voters.ts";
 
+// Every kind of change to the cluster configuration: `changedConfig` applies one, and `changeJson` and `parseChange`
+// carry one between nodes. The rules of each kind are in a file of their own. A configuration without `voters` is from
+// before majority voting, and supports only the simple membership changes of `member-change.ts`.
+
 /** Changes that require majority voting, because release 0.2.0 does not support them. */
-type LaterChange = PlanChange | CancelPlanChange | VoterChange;
+type VotedChange = PlanChange | CancelPlanChange | VoterChange;
 
 export type ConfigChange =
   | BucketChange
   | NamesChange
   | MemberChange
   | FinaliseChange
-  | LaterChange
+  | VotedChange
   | MirrorChange
   | MirrorsChange
   | TransferLimitChange;
@@ -60,16 +64,16 @@ export type ConfigChange =
  * The configuration after the change, with the next version number; the same object if nothing changes. Changes are
  * therefore idempotent: a retry after a failure completes the first attempt.
  *
- * @param away as for `planned`
+ * @param unreachable members that are down, to which a rebalance should move no partitions
  * @throws KvError as `changedBuckets`, `changedMembers` and `planned` do; `upgrade-incomplete`
  */
 export function changedConfig(
   config: ClusterConfig,
   change: ConfigChange,
-  away: readonly NodeId[] = [],
+  unreachable: readonly NodeId[] = [],
 ): ClusterConfig {
-  if (change.kind === "mirrors") return changedTogether(config, change);
-  const next = changedOnce(config, change, away);
+  if (change.kind === "mirrors") return changedMirrors(config, change);
+  const next = changedByKind(config, change, unreachable);
   if (next === config || !isFinal(next, FEATURES.removals.since)) return next;
   const isOfBucket = change.kind === "put" || change.kind === "remove" || change.kind === "mirror";
   if (isOfBucket) checkGeneration(config, change);
@@ -77,9 +81,9 @@ export function changedConfig(
   return removals === undefined ? next : { ...next, removals };
 }
 
-function changedTogether(config: ClusterConfig, { changes }: MirrorsChange): ClusterConfig {
+function changedMirrors(config: ClusterConfig, { changes }: MirrorsChange): ClusterConfig {
   const { version } = config;
-  // Each step starts from the same version, so that whatever it dates gets the version of the result.
+  // Each step starts from the same version, so that a version that it records (`changesSince`) is that of the result.
   return changes.reduce((before, change) => {
     const base = { ...before, version };
     const after = changedConfig(base, change);
@@ -87,10 +91,10 @@ function changedTogether(config: ClusterConfig, { changes }: MirrorsChange): Clu
   }, config);
 }
 
-function changedOnce(
+function changedByKind(
   config: ClusterConfig,
   change: Exclude<ConfigChange, MirrorsChange>,
-  away: readonly NodeId[],
+  unreachable: readonly NodeId[],
 ): ClusterConfig {
   switch (change.kind) {
     case "release-names":
@@ -104,15 +108,15 @@ function changedOnce(
     case "put":
       return config.voters === undefined
         ? changedBuckets(config, change)
-        : putBucket(config, change, away);
+        : putBucket(config, change, unreachable);
     case "remove":
       return changedBuckets(config, change);
     case "add-member":
       if (config.voters === undefined) return changedMembers(config, change);
-      return planned(config, { ...NO_PLAN, join: [change.member] }, away);
+      return planned(config, { ...NO_PLAN, join: [change.member] }, unreachable);
     case "remove-member":
       if (config.voters === undefined) return changedMembers(config, change);
-      return planned(config, { ...NO_PLAN, leave: [change.id] }, away);
+      return planned(config, { ...NO_PLAN, leave: [change.id] }, unreachable);
     case "advance":
       return config.voters === undefined
         ? changedMembers(config, change)
@@ -122,19 +126,19 @@ function changedOnce(
     case "introduce":
     case "retire":
     case "settle":
-      return changedLater(config, change, away);
+      return changedByVote(config, change, unreachable);
   }
 }
 
-function changedLater(
+function changedByVote(
   config: ClusterConfig,
-  change: LaterChange,
-  away: readonly NodeId[],
+  change: VotedChange,
+  unreachable: readonly NodeId[],
 ): ClusterConfig {
   if (config.voters === undefined) throw notFinal("plans are available", "majority-decides");
   if (change.kind === "plan") {
     checkVotesWithout(change.dead, config);
-    return planned(config, change, away);
+    return planned(config, change, unreachable);
   }
   return change.kind === "take-back" ? planCancelled(config) : changedVoters(config, change);
 }
@@ -153,7 +157,7 @@ function withTransferLimit(config: ClusterConfig, change: TransferLimitChange): 
 function putBucket(
   config: ClusterConfig,
   change: Extract<BucketChange, { readonly kind: "put" }>,
-  away: readonly NodeId[],
+  unreachable: readonly NodeId[],
 ): ClusterConfig {
   const { name, properties, expect } = change;
   const before = config.buckets.get(name);
@@ -163,7 +167,7 @@ function putBucket(
   if (!isResized) return changedBuckets(config, change);
   const changed = changedBuckets(config, { ...change, properties: others });
   const sizes = { n, ...(r !== undefined && { r }), ...(w !== undefined && { w }) };
-  const resized = planned(changed, { ...NO_PLAN, sizes: new Map([[name, sizes]]) }, away);
+  const resized = planned(changed, { ...NO_PLAN, sizes: new Map([[name, sizes]]) }, unreachable);
   return resized === config ? config : { ...resized, version: config.version + 1 };
 }
 

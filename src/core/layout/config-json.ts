@@ -16,6 +16,9 @@ import { parseSizes } from "./quorum-resize.ts";
 import { parseDirectoryIds, parseVoters } from "./voters.ts";
 import type { Mirror } from "../mirror/mirror.ts";
 
+// Converts the cluster configuration to and from the JSON that nodes store and exchange. Earlier releases read the same
+// JSON during an upgrade, so field names never change, and a newer field is omitted until it is used.
+
 /** The JSON form of a cluster configuration, as stored and sent. */
 export interface ClusterConfigJson {
   readonly version: number;
@@ -102,15 +105,15 @@ export function propertiesJson(
  */
 export function parseClusterConfig(json: unknown, known: Layout): ClusterConfig | undefined {
   const fields = fieldsOf(json);
-  const placed = fields?.has("layout") === true ? fieldsOf(fields.get("layout")) : undefined;
-  const layout = placed === undefined ? known : parseLayout(placed, known);
-  const buckets = fields && layout && parseBuckets(fields.get("buckets"), layout, placed);
+  const layoutFields = fields?.has("layout") === true ? fieldsOf(fields.get("layout")) : undefined;
+  const layout = layoutFields === undefined ? known : parseLayout(layoutFields, known);
+  const buckets = fields && layout && parseBuckets(fields.get("buckets"), layout, layoutFields);
   const [version, removed] = ["version", "removed"].map((name) => fields?.get(name));
   if (typeof version !== "number" || !Number.isSafeInteger(version) || version < 1)
     return undefined;
   if (layout === undefined || buckets === undefined || !Array.isArray(removed)) return undefined;
-  const decided = parseDecided(fields ?? new Map());
-  if (decided === undefined) return undefined;
+  const laterFields = parseLaterFields(fields ?? new Map());
+  if (laterFields === undefined) return undefined;
   const segments = [...(fieldsOf(fields?.get("removedSegments")) ?? [])].map(
     ([name, count]) => [parseBucketName(name), Number(count)] as const,
   );
@@ -124,12 +127,12 @@ export function parseClusterConfig(json: unknown, known: Layout): ClusterConfig 
     removed: new Set(removed.map((name: unknown) => parseBucketName(String(name)))),
     ...(segments.length > 0 && { removedSegments: new Map(segments) }),
     ...(mirrors.length > 0 && { mirrors: new Map(mirrors) }),
-    ...decided,
+    ...laterFields,
   };
 }
 
 /** Parses the fields added by later releases. @returns undefined if a field is invalid */
-function parseDecided(
+function parseLaterFields(
   fields: ReadonlyMap<string, unknown>,
 ):
   | Pick<
@@ -161,12 +164,12 @@ function parseDecided(
 function parseBuckets(
   json: unknown,
   { fullMembers }: Layout,
-  placed: ReadonlyMap<string, unknown> | undefined,
+  layoutFields: ReadonlyMap<string, unknown> | undefined,
 ): ClusterConfig["buckets"] | undefined {
   const named = fieldsOf(json);
   // The default bucket always exists. Accepting a configuration without it would remove it from every node.
   if (named?.has(DEFAULT_BUCKET) !== true) return undefined;
-  const sizes = parseSizes(fieldsOf(placed?.get("transfer"))?.get("sizes"));
+  const sizes = parseSizes(fieldsOf(layoutFields?.get("transfer"))?.get("sizes"));
   if (sizes === undefined) return undefined;
   const members = fullMembers.length;
   const bucketOf = memoised(
@@ -234,15 +237,16 @@ function transferJson(
 function parseLayout(fields: ReadonlyMap<string, unknown>, known: Layout): Layout | undefined {
   const number = fields.get("number");
   const members = parseMembers(fields.get("members"));
-  const isMoved = fields.has("transfer");
-  const transfer = isMoved ? parseTransfer(fields.get("transfer")) : undefined;
+  const hasTransfer = fields.has("transfer");
+  const transfer = hasTransfer ? parseTransfer(fields.get("transfer")) : undefined;
   if (typeof number !== "number" || !Number.isSafeInteger(number) || members === undefined)
     return undefined;
-  if (isMoved && transfer === undefined) return undefined;
+  if (hasTransfer && transfer === undefined) return undefined;
   const hash = fields.get("hash");
   // Computing the placement is expensive, and most configuration changes leave the layout alone.
-  const isPlaced = known.epoch.number === number && known.epoch.hash === hash;
-  if (isPlaced && isReachedAlike(known, [...members, ...(transfer?.to ?? [])])) return known;
+  const isSamePlacement = known.epoch.number === number && known.epoch.hash === hash;
+  if (isSamePlacement && hasSameAddresses(known, [...members, ...(transfer?.to ?? [])]))
+    return known;
   const kept = parseKept(fields.get("kept"));
   const layout = new Layout({ number, members, kept, transfer });
   if (layout.epoch.hash === hash) return layout;
@@ -254,7 +258,7 @@ function parseLayout(fields: ReadonlyMap<string, unknown>, known: Layout): Layou
 }
 
 /** Compares the members' addresses, which the epoch hash does not cover. */
-function isReachedAlike(known: Layout, members: readonly Member[]): boolean {
+function hasSameAddresses(known: Layout, members: readonly Member[]): boolean {
   const addresses = new Map(known.members.map(({ id, address }) => [id, addressText(address)]));
   return members.every(({ id, address }) => addresses.get(id) === addressText(address));
 }

@@ -2,6 +2,9 @@ import type { BucketName, NodeId } from "../ids.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
 import { quorumMin } from "./replica-set.ts";
 
+// What it costs to declare members dead: which acknowledged writes may be lost, and when the rebalance can no longer be
+// cancelled or restarted. `plan.ts` rejects a plan on these grounds, and `kv status` uses them for its advice.
+
 /** Writes in a bucket that may have been acknowledged only by replicas that are declared dead. */
 export interface DataRisk {
   readonly bucket: BucketName;
@@ -23,6 +26,7 @@ export function dataAtRisk(
       layout.sources(partition, properties),
     ).filter((replicas) => {
       const left = replicas.filter((node) => !isDead(node)).length;
+      // Only N − W + 1 replicas are sure to include one of the W that acknowledged a write.
       return left < properties.n - w + 1;
     }).length;
     return partitions === 0 ? [] : [{ bucket, w, partitions }];

@@ -7,6 +7,10 @@ import { isEarlier, isRelease, withoutPatch } from "../releases/release.ts";
 import type { ClusterConfig, Finalisation } from "./cluster-config.ts";
 import { parseVoters } from "./voters.ts";
 
+// Finalisation ends a rolling upgrade. Until then, nodes use only what the previous release understands, so that any of
+// them can be rolled back. Afterwards the cluster configuration names the release, new features and disk formats are
+// enabled (`isFinal`), and earlier releases are refused. The first finalisation also gives the cluster its identity.
+
 /** Finalises an upgrade: from now on, the cluster accepts only this release and later ones. */
 export interface FinaliseChange extends Finalisation {
   readonly kind: "finalise";
@@ -40,6 +44,7 @@ export function isFinal(
   return result;
 }
 
+/** The cluster identity that tokens may carry, and the one to put into new tokens once all nodes can read it. */
 export function tokenIdentityOf(config: Pick<ClusterConfig, "finalisation">): TokenIdentity {
   const accepted = config.finalisation?.identity;
   const isIssued = isFinal(config, FEATURES["bound-tokens"].since);
@@ -71,7 +76,8 @@ export function canSucceed(
 export function finalised(config: ClusterConfig, change: FinaliseChange): ClusterConfig {
   if (isFinal(config, change.release)) return config;
   const identity = config.finalisation?.identity ?? change.identity;
-  // Only the first voters must reach every member. A member that misses a later finalisation loses its lease.
+  // `votedSince` makes the first voters wait for every member, because one that missed them would keep serving without a
+  // configuration lease. A later finalisation needs no such wait: a member that misses it loses its lease.
   const firstVoters = config.voters === undefined ? parseVoters(change.voters) : undefined;
   return {
     ...config,

@@ -40,7 +40,7 @@ export interface Transfer {
   readonly to: readonly Member[];
   /** Leaving members that an operator declared dead. No node waits for them or accepts their messages. */
   readonly dead?: readonly NodeId[] | undefined;
-  /** See {@link keptOrders}. */
+  /** Partitions that stay in place, because they would move to a member that is down; see {@link keptOrders}. */
   readonly kept?: KeptOrders | undefined;
 }
 
@@ -51,7 +51,19 @@ interface LayoutParts {
   readonly transfer?: Transfer | undefined;
 }
 
-/** The preference list of every partition. Immutable. */
+/**
+ * Says which members store each partition. It is immutable, and every node computes the same one from the cluster
+ * configuration. Each partition has an order of all members, and a bucket uses the first N of them.
+ *
+ * During a rebalance (`transfer`), a layout has two placements: the current one, of the "full" members, and the next
+ * one, of `transfer.to`. Each stage of the rebalance is a new layout with the next epoch number.
+ *
+ * Invariant: every quorum of one epoch intersects the quorums of the adjacent epochs, because nodes do not all switch
+ * at the same moment. Say that a partition moves from [n1, n2, n3] to [n2, n3, n4], with R=W=2. After a direct switch,
+ * n1 and n2 could acknowledge a write in the old epoch, and a read of n3 and n4 in the new one would miss it. So the
+ * stage `moving` lies between them, in which all four are replicas and a quorum is three. Any three include two of the
+ * old replicas and two of the new ones (`movingReplicaSet`).
+ */
 export class Layout {
   readonly epoch: Epoch;
   /** In the order of their ids. During a transfer, members that join or leave are included. */
@@ -60,8 +72,9 @@ export class Layout {
   /** Partitions that the last rebalance left in place; see {@link keptOrders}. */
   readonly kept: KeptOrders;
   readonly partitionCount = PARTITION_COUNT;
-  readonly #full: PreferenceLists;
+  readonly #current: PreferenceLists;
   readonly #next: PreferenceLists | undefined;
+  /** Cache for {@link preferenceList} while partitions move, by N. */
   readonly #unions = new Map<number, readonly (readonly NodeId[])[]>();
   /** Cache of replica sets. Buckets with equal properties share one object, and so one entry. */
   readonly #sets = new WeakMap<Bucket, (ReplicaSet | undefined)[]>();
@@ -71,22 +84,22 @@ export class Layout {
   /** The same for every permutation of `members`, so every node computes the same from its peer list. */
   constructor({ number, members, kept = NOTHING_KEPT, transfer }: LayoutParts) {
     this.kept = kept;
-    this.#full = new PreferenceLists(members, kept);
+    this.#current = new PreferenceLists(members, kept);
     this.#next = transfer && new PreferenceLists(transfer.to, transfer.kept);
     this.transfer = transfer;
     const joining = transfer?.to.filter(({ id }) => !this.isFullMember(id)) ?? [];
     this.members = byId([...members, ...joining]);
     const identity = [
       `partitions ${PARTITION_COUNT}`,
-      ...this.#full.identity,
+      ...this.#current.identity,
       ...(transfer === undefined ? [] : [transfer.stage, ...(this.#next?.identity ?? [])]),
     ];
     this.epoch = { number, hash: hash32(utf8(identity.join("\n"))) };
   }
 
-  /** All members except joining ones. They know every layout, so no change needs a response from a joining member. */
+  /** The members before the current rebalance: all except the joining ones. */
   get fullMembers(): readonly Member[] {
-    return this.#full.members;
+    return this.#current.members;
   }
 
   /** Whether the node is a full member, or partitions are moving to it. False if it has only been invited to join. */
@@ -139,12 +152,12 @@ export class Layout {
    * both the previous and the next replicas.
    */
   preferenceList(partition: number, n: number): readonly NodeId[] {
-    if (this.transfer?.stage !== "moving") return this.#full.list(partition, n);
+    if (this.transfer?.stage !== "moving") return this.#current.list(partition, n);
     let lists = this.#unions.get(n);
     if (lists === undefined) {
-      lists = Array.from({ length: PARTITION_COUNT }, (_, each) => {
-        const joining = this.gaining(each, { n });
-        return [...this.#full.list(each, n), ...joining];
+      lists = Array.from({ length: PARTITION_COUNT }, (_, index) => {
+        const joining = this.gaining(index, { n });
+        return [...this.#current.list(index, n), ...joining];
       });
       this.#unions.set(n, lists);
     }
@@ -162,10 +175,10 @@ export class Layout {
 
   #replicaSet(partition: number, bucket: Bucket): ReplicaSet {
     const { n, r, w, next = { n, r, w } } = bucket;
-    const previous = { list: this.#full.list(partition, n), n, r, w };
+    const previous = { list: this.#current.list(partition, n), n, r, w };
     if (this.#next === undefined || this.transfer?.stage !== "moving") return replicaSet(previous);
-    const coming = { list: this.#next.list(partition, next.n), ...next };
-    return movingReplicaSet(previous, coming, (node) => this.isDead(node));
+    const after = { list: this.#next.list(partition, next.n), ...next };
+    return movingReplicaSet(previous, after, (node) => this.isDead(node));
   }
 
   /** Whether an operator declared the member dead. It is being removed and no longer counts in quorums. */
@@ -179,30 +192,31 @@ export class Layout {
   }
 
   /**
-   * The replicas that must copy the partition before the rebalance can finish. If N is being lowered, these are all the
-   * remaining replicas, because an acknowledged write may be on none of them.
+   * The replicas that must copy the partition before the rebalance can finish. Normally these are the new replicas. If
+   * N is being lowered, all remaining replicas must copy. With N=5 and W=3, a write may be only on the last three
+   * replicas, and after a change to N=3 a read of the first two would miss it.
    */
   gaining(partition: number, { n, next }: Pick<Bucket, "n" | "next">): readonly NodeId[] {
     if (this.#next === undefined) return [];
     const before = this.currentReplicas(partition, { n });
-    const coming = this.nextReplicas(partition, { n, next });
-    const isFalling = next !== undefined && next.n < n;
-    return isFalling ? coming : coming.filter((node) => !before.includes(node));
+    const after = this.nextReplicas(partition, { n, next });
+    const isLoweringN = next !== undefined && next.n < n;
+    return isLoweringN ? after : after.filter((node) => !before.includes(node));
   }
 
   /** The partitions that a rebalance to these members leaves in place, because some of the members are down. */
   keptFor(to: readonly Member[], change: Parameters<typeof keptOrders>[2]): KeptOrders {
-    return keptOrders(this.#full, to, change);
+    return keptOrders(this.#current, to, change);
   }
 
   /** The N replicas of a partition before the current rebalance, in order. */
   currentReplicas(partition: number, { n }: Pick<Bucket, "n">): readonly NodeId[] {
-    return this.#full.list(partition, n);
+    return this.#current.list(partition, n);
   }
 
   /** The replicas of a partition after the current rebalance, in order; without one, its current replicas. */
   nextReplicas(partition: number, { n, next }: Pick<Bucket, "n" | "next">): readonly NodeId[] {
-    return (this.#next ?? this.#full).list(partition, next?.n ?? n);
+    return (this.#next ?? this.#current).list(partition, next?.n ?? n);
   }
 }
 

@@ -6,6 +6,9 @@ import { notFinal } from "./finalisation.ts";
 import { Layout, type Transfer } from "./layout.ts";
 import { isSameMember, type Member } from "./member.ts";
 
+// Membership changes in a cluster that has no voters yet: one member joins or leaves at a time. With voters, `plan.ts`
+// handles these changes instead. It shares `withLayout` and the errors at the end of this file.
+
 /** Members are limited because each keeps a connection to every other one, with several heartbeats a second. */
 export const MEMBERS_MAX = 64;
 
@@ -19,7 +22,7 @@ export type MemberChange =
 export interface AdvanceChange {
   readonly kind: "advance";
   readonly epoch: number;
-  /** The data directory ids of the leaving members, as far as their peers know them. */
+  /** The data directory ids of the leaving members, as far as their peers know them. Sent under this name. */
   readonly gone?: readonly string[] | undefined;
 }
 
@@ -47,16 +50,16 @@ function withMember(config: ClusterConfig, member: Member): ClusterConfig {
     throw notFinal("weights are available", "majority-decides");
   }
   const { fullMembers, transfer } = config.layout;
-  const stays = (transfer?.to ?? fullMembers).find(({ id }) => id === member.id);
-  if (stays !== undefined) {
-    if (isSameMember(stays, member)) return config;
-    const { address, id, zone } = stays;
+  const existing = (transfer?.to ?? fullMembers).find(({ id }) => id === member.id);
+  if (existing !== undefined) {
+    if (isSameMember(existing, member)) return config;
+    const { address, id, zone } = existing;
     const where = zone === undefined ? "" : ` in zone ${zone}`;
     throw refusedMembers(`${id} is a member already, at ${addressText(address)}${where}`);
   }
   if (transfer !== undefined) {
-    const leaves = fullMembers.find(({ id }) => id === member.id);
-    if (leaves !== undefined && isSameMember(leaves, member))
+    const leaving = fullMembers.find(({ id }) => id === member.id);
+    if (leaving !== undefined && isSameMember(leaving, member))
       return withLayout(config, fullMembers);
     throw inProgress(config);
   }

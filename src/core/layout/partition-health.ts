@@ -8,24 +8,25 @@ export type PartitionHealth = "ok" | "degraded" | "no-quorum";
 /**
  * Counts the partitions in each health state. A partition's state is that of its least healthy bucket.
  *
- * @param isThere whether the replica can serve reads of the partition
+ * @param isAvailable whether the replica can serve reads of the partition
  */
 export function partitionHealth(
   { layout, buckets }: ClusterConfig,
-  isThere: (node: NodeId, partition: number) => boolean,
+  isAvailable: (node: NodeId, partition: number) => boolean,
 ): ReadonlyMap<PartitionHealth, number> {
-  const alike = [...new Set(buckets.values())];
+  const distinctBuckets = [...new Set(buckets.values())];
   const counts = new Map<PartitionHealth, number>([
     ["ok", 0],
     ["degraded", 0],
     ["no-quorum", 0],
   ]);
   for (let partition = 0; partition < layout.partitionCount; partition++) {
-    const healths = alike.map((bucket): PartitionHealth => {
+    const healths = distinctBuckets.map((bucket): PartitionHealth => {
       const { list, n } = layout.replicaSet(partition, bucket);
-      const there = list.filter((node) => isThere(node, partition)).length;
-      if (there === list.length) return "ok";
-      return there >= majority(n) + list.length - n ? "degraded" : "no-quorum";
+      const available = list.filter((node) => isAvailable(node, partition)).length;
+      if (available === list.length) return "ok";
+      // While the partition moves, it has more than N replicas, and a majority grows by the surplus.
+      return available >= majority(n) + list.length - n ? "degraded" : "no-quorum";
     });
     const worst = (["no-quorum", "degraded"] as const).find((one) => healths.includes(one)) ?? "ok";
     counts.set(worst, (counts.get(worst) ?? 0) + 1);

@@ -4,6 +4,8 @@ import { memberJson, parseMember, parseWeight } from "./member.ts";
 import { NO_PLAN, type Adjustment, type PlanChange } from "./plan.ts";
 import type { WantedSizes } from "./quorum-resize.ts";
 
+// Converts a rebalance plan to and from JSON, in which operators submit it and nodes forward it.
+
 const REPLICAS_MAX = 999;
 
 export function planJson({ kind, join, sizes, ...others }: PlanChange): unknown {

@@ -19,8 +19,25 @@ import type { Bucket, ReplicaSizes } from "./replica-set.ts";
 import { sizesAfter, type WantedSizes } from "./quorum-resize.ts";
 import { withRemovedDirectories } from "./voters.ts";
 
+// How a rebalance changes the cluster configuration. An operator's plan (members that join, leave or are dead, new
+// zones and weights, a new N) becomes the layout's `transfer` in `planned`. `advanced` takes it to the stage `moving`,
+// and then makes its target the current layout. All functions are pure; `node/transfer/transfers.ts` decides when to
+// advance.
+//
+// Invariant: until the last step, every acknowledged write is on a quorum of the previous replicas, because they remain
+// replicas and keep their data. So a rebalance can be cancelled, or restarted with another target, without copying
+// anything back.
+//
+// Only members that are declared dead can break this, and three checks guard against it. With N=3 and W=2:
+// - If n1 and n2 are both declared dead, writes that only they acknowledged are lost. The operator must accept that
+//   (`checkDataAtRisk`).
+// - Once partitions move, n3 then acknowledges writes without them. If the plan were cancelled, a read of n1 and n2
+//   would miss those, so the dead cannot come back (`checkDeadStayDead`).
+// - If n3 is dead too, new writes are only on the next replicas. A plan with another target would delete them there, so
+//   that also needs the operator's consent (`checkDataAtRisk`).
+
 /** From this many members on the bucket `default` has three replicas, unless an operator chose otherwise. */
-const SAFE_MEMBERS = 3;
+const DEFAULT_N = 3;
 
 /** A member's new zone or weight. Undefined fields stay unchanged. */
 export interface Adjustment {
@@ -62,13 +79,13 @@ export const NO_PLAN: PlanChange = {
  * The configuration with a rebalance that combines this change with any earlier one. A rebalance in progress restarts,
  * or is cancelled if the result equals the current layout.
  *
- * @param away members that are down and cannot copy data; they are assigned no new partitions if that can be avoided
+ * @param unreachable members that are down and cannot copy data; they are assigned no new partitions if that can be avoided
  * @throws KvError `members-refused`, `member-not-found`, `bucket-not-found`, `bucket-property-invalid`, `data-at-stake`
  */
 export function planned(
   config: ClusterConfig,
   change: PlanChange,
-  away: readonly NodeId[] = [],
+  unreachable: readonly NodeId[] = [],
 ): ClusterConfig {
   const { fullMembers, members, transfer } = config.layout;
   const leaving = new Set([...change.leave, ...change.dead]);
@@ -86,20 +103,20 @@ export function planned(
   const added = joining.filter(({ id }) => !members.some((member) => member.id === id));
   for (const member of added) checkAddressFree(member, listening);
   checkMembers(fullMembers, to);
-  checkDead(config, dead);
+  checkDeadStayDead(config, dead);
   const buckets = resized(config, change.sizes, to.length);
   const isMoving = !isSameList(to, fullMembers) || [...buckets.values()].some(({ next }) => next);
   if (!isMoving) return planCancelled(config);
-  const isKnown =
+  const isUnchanged =
     transfer !== undefined &&
     isSameList(to, transfer.to) &&
     dead.join() === (transfer.dead ?? []).join() &&
     [...buckets].every(([name, bucket]) => config.buckets.get(name) === bucket);
-  if (isKnown) return config;
+  if (isUnchanged) return config;
   if (!change.acceptsLoss) checkDataAtRisk(config, change.dead);
   const sizes = [...new Set(buckets.values())].map(({ n, next }): SizeChange => [n, next?.n ?? n]);
-  const staying = away.filter((id) => to.some((member) => member.id === id));
-  const kept = config.layout.keptFor(to, { away: staying, sizes });
+  const staying = unreachable.filter((id) => to.some((member) => member.id === id));
+  const kept = config.layout.keptFor(to, { unreachable: staying, sizes });
   const next: Transfer = {
     stage: "planned",
     to,
@@ -117,15 +134,15 @@ export function planned(
 export function planCancelled(config: ClusterConfig): ClusterConfig {
   const { fullMembers, transfer } = config.layout;
   if (transfer === undefined) return config;
-  checkDead(config, []);
-  const buckets = mapped(config.buckets, (bucket) => settled(bucket, undefined));
+  checkDeadStayDead(config, []);
+  const buckets = mapBuckets(config.buckets, (bucket) => withFinalSizes(bucket, undefined));
   return { ...withLayout(config, fullMembers), buckets };
 }
 
 /** Advances the rebalance to its next stage. After the last stage, the planned layout becomes the current one. */
 export function advanced(
   config: ClusterConfig,
-  { epoch, gone = [] }: AdvanceChange,
+  { epoch, gone: reportedDirectories = [] }: AdvanceChange,
 ): ClusterConfig {
   const { fullMembers, transfer, epoch: current } = config.layout;
   if (transfer === undefined || current.number !== epoch) return config;
@@ -133,14 +150,14 @@ export function advanced(
     return withLayout(config, fullMembers, { ...transfer, stage: "moving" });
   }
   const left = fullMembers.filter(({ id }) => !transfer.to.some((member) => member.id === id));
-  const voted = left.flatMap(({ id }) => config.voters?.get(id) ?? []);
-  const buckets = mapped(config.buckets, (bucket) => settled(bucket, bucket.next));
+  const votingDirectories = left.flatMap(({ id }) => config.voters?.get(id) ?? []);
+  const buckets = mapBuckets(config.buckets, (bucket) => withFinalSizes(bucket, bucket.next));
   return {
     ...withLayout(config, transfer.to, undefined, transfer.kept ?? NOTHING_KEPT),
     buckets,
     removedDirectories: withRemovedDirectories(
       config,
-      left.length === 0 ? [] : [...gone, ...voted],
+      left.length === 0 ? [] : [...reportedDirectories, ...votingDirectories],
     ),
   };
 }
@@ -177,14 +194,14 @@ function adjusted(
   const unknown = adjustments.find(({ id }) => !members.some((member) => member.id === id));
   if (unknown !== undefined) throw memberNotFound(config, unknown.id);
   return members.map((member) => {
-    const own = adjustments.filter(({ id }) => id === member.id);
-    return own.reduce<Member>((before, { zone, weight }) => {
+    const ofMember = adjustments.filter(({ id }) => id === member.id);
+    return ofMember.reduce<Member>((before, { zone, weight }) => {
       const { zone: previousZone, weight: previousWeight, ...others } = before;
-      const heavier = weight ?? previousWeight;
+      const newWeight = weight ?? previousWeight;
       return {
         ...others,
         zone: zone === undefined ? previousZone : (zone ?? undefined),
-        ...(heavier !== undefined && heavier !== 1 && { weight: heavier }),
+        ...(newWeight !== undefined && newWeight !== 1 && { weight: newWeight }),
       };
     }, member);
   });
@@ -212,14 +229,17 @@ function checkDataAtRisk(config: ClusterConfig, dead: readonly NodeId[]): void {
   throw new KvError("data-at-stake", detail);
 }
 
-function checkDead(config: ClusterConfig, dead: readonly NodeId[]): void {
-  const back = config.layout.transfer?.dead?.filter((id) => !dead.includes(id)) ?? [];
-  if (back.length === 0 || !servesWithoutQuorum(config)) return;
+function checkDeadStayDead(config: ClusterConfig, dead: readonly NodeId[]): void {
+  const readmitted = config.layout.transfer?.dead?.filter((id) => !dead.includes(id)) ?? [];
+  if (readmitted.length === 0 || !servesWithoutQuorum(config)) return;
   const why = "some partitions have moved without a quorum of their previous replicas";
-  throw refusedMembers(`${back.join(", ")} cannot come back: ${why}`);
+  throw refusedMembers(`${readmitted.join(", ")} cannot come back: ${why}`);
 }
 
-/** @throws KvError `members-refused` if a bucket has more replicas than there will be members */
+/**
+ * The buckets, each with its sizes after the rebalance in `next` if its N changes.
+ * @throws KvError `members-refused` if a bucket has more replicas than there will be members
+ */
 function resized(
   config: ClusterConfig,
   wanted: PlanChange["sizes"],
@@ -229,21 +249,21 @@ function resized(
     if (config.buckets.has(name)) continue;
     throw new KvError("bucket-not-found", `bucket '${name}' was never created, or was removed`);
   }
-  return mapped(config.buckets, (bucket, name) => {
-    const { next: before, ...own } = bucket;
+  return mapBuckets(config.buckets, (bucket, name) => {
+    const { next: before, ...current } = bucket;
     const sizes = wanted.get(name) ?? before ?? grownDefault(config, name, members);
     const next =
-      sizes === undefined || sizes.n === own.n ? undefined : sizesAfter(name, own, sizes);
-    const n = next?.n ?? own.n;
+      sizes === undefined || sizes.n === current.n ? undefined : sizesAfter(name, current, sizes);
+    const n = next?.n ?? current.n;
     if (n > members) {
       const advice = "add members, or lower its n in the same plan";
       throw refusedMembers(
         `the bucket '${name}' keeps ${n} replicas, and there would be ${members === 1 ? "one member" : `${members} members`}: ${advice}`,
       );
     }
-    if (next === undefined) return before === undefined ? bucket : own;
+    if (next === undefined) return before === undefined ? bucket : current;
     const isSame = before?.n === next.n && before.r === next.r && before.w === next.w;
-    return isSame ? bucket : { ...own, next };
+    return isSame ? bucket : { ...current, next };
   });
 }
 
@@ -256,20 +276,20 @@ function grownDefault(
   members: number,
 ): WantedSizes | undefined {
   const bucket = buckets.get(name);
-  const isGrowing = layout.fullMembers.length < SAFE_MEMBERS && members >= SAFE_MEMBERS;
+  const isGrowing = layout.fullMembers.length < DEFAULT_N && members >= DEFAULT_N;
   if (name !== DEFAULT_BUCKET || bucket === undefined || !isGrowing) return undefined;
   const { n, r, w } = bucket;
-  const isUsual = n < SAFE_MEMBERS && r === majority(n) && w === majority(n);
-  return isUsual ? { n: SAFE_MEMBERS } : undefined;
+  const hasMajorityQuorums = n < DEFAULT_N && r === majority(n) && w === majority(n);
+  return hasMajorityQuorums ? { n: DEFAULT_N } : undefined;
 }
 
 /** The bucket with these sizes and no pending change of them. */
-function settled(bucket: Bucket, sizes: ReplicaSizes | undefined): Bucket {
+function withFinalSizes(bucket: Bucket, sizes: ReplicaSizes | undefined): Bucket {
   return bucket.next === undefined ? bucket : { ...bucket, ...sizes, next: undefined };
 }
 
 /** Maps the buckets, so that those with equal results still share one object. */
-function mapped(
+function mapBuckets(
   buckets: ClusterConfig["buckets"],
   change: (bucket: Bucket, name: BucketName) => Bucket,
 ): ReadonlyMap<BucketName, Bucket> {
@@ -279,9 +299,9 @@ function mapped(
       const after = change(bucket, name);
       if (after === bucket) return [name, bucket];
       const text = JSON.stringify(after);
-      const alike = changed.get(text) ?? after;
-      changed.set(text, alike);
-      return [name, alike];
+      const shared = changed.get(text) ?? after;
+      changed.set(text, shared);
+      return [name, shared];
     }),
   );
 }

@@ -69,34 +69,41 @@ export type SizeChange = readonly [before: number, after: number];
 
 /**
  * The partitions that a rebalance leaves in place because they would move to a member that is down, which would block
- * the rebalance. The next plan gives every member its fair share again.
+ * the rebalance. Such a partition keeps its remaining members in their current order, unless that would spread its
+ * replicas over fewer zones. The next plan gives every member its fair share again.
  */
 export function keptOrders(
   current: PreferenceLists,
   to: readonly Member[],
-  { away, sizes }: { readonly away: readonly NodeId[]; readonly sizes: readonly SizeChange[] },
+  {
+    unreachable,
+    sizes,
+  }: { readonly unreachable: readonly NodeId[]; readonly sizes: readonly SizeChange[] },
 ): KeptOrders {
-  if (away.length === 0) return NOTHING_KEPT;
+  if (unreachable.length === 0) return NOTHING_KEPT;
   const next = new PreferenceLists(to);
   const zones = new Map(to.map(({ id, zone }) => [id, zone]));
   const kept = new Map<number, readonly NodeId[]>();
   const partitions = Array.from({ length: PARTITION_COUNT }, (_, partition) => partition);
   for (const partition of partitions) {
-    const isGain = (order: readonly NodeId[]): boolean =>
+    const movesToUnreachable = (order: readonly NodeId[]): boolean =>
       sizes.some(([before, after]) => {
         const previous = current.list(partition, before);
-        return order.slice(0, after).some((id) => away.includes(id) && !previous.includes(id));
+        return order
+          .slice(0, after)
+          .some((id) => unreachable.includes(id) && !previous.includes(id));
       });
-    const spread = (order: readonly NodeId[]): number =>
+    const zoneSpread = (order: readonly NodeId[]): number =>
       sizes.reduce(
         (sum, [, after]) => sum + new Set(order.slice(0, after).map((id) => zones.get(id))).size,
         0,
       );
     const placed = next.order(partition);
-    if (!isGain(placed)) continue;
+    if (!movesToUnreachable(placed)) continue;
     const staying = current.order(partition).filter((id) => zones.has(id));
     const order = [...staying, ...placed.filter((id) => !staying.includes(id))];
-    if (!isGain(order) && spread(order) >= spread(placed)) kept.set(partition, order);
+    if (!movesToUnreachable(order) && zoneSpread(order) >= zoneSpread(placed))
+      kept.set(partition, order);
   }
   return kept;
 }

@@ -21,12 +21,12 @@ export function sizesAfter(name: BucketName, bucket: Bucket, wanted: WantedSizes
   const { n } = wanted;
   const r = wanted.r ?? scaledQuorum(bucket.r, bucket.n, n);
   const w = scaledQuorum(bucket.w, bucket.n, n);
-  const isSeen = bucket.r + bucket.w > bucket.n;
-  const after = { n, r, w: wanted.w ?? (isSeen ? Math.max(w, n + 1 - r) : w) };
-  const by = n - bucket.n;
+  const quorumsIntersect = bucket.r + bucket.w > bucket.n;
+  const after = { n, r, w: wanted.w ?? (quorumsIntersect ? Math.max(w, n + 1 - r) : w) };
+  const change = n - bucket.n;
   for (const size of ["r", "w"] as const) {
     const [least, most] =
-      by < 0 ? [bucket[size] + by, bucket[size]] : [bucket[size], bucket[size] + by];
+      change < 0 ? [bucket[size] + change, bucket[size]] : [bucket[size], bucket[size] + change];
     const [from, to] = [Math.max(1, least), Math.min(n, most)];
     if (after[size] >= from && after[size] <= to) continue;
     const range = from === to ? `${from}` : `${from} to ${to}`;

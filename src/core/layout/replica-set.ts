@@ -33,28 +33,29 @@ export function replicaSet({ list, n, r, w }: ReplicaSide): ReplicaSet {
 }
 
 /**
- * The union of the previous and the next replicas. Its quorums are those of the smaller N plus all additional replicas.
- * Only joining replicas are outside the previous set and only leaving ones outside the next, so each quorum contains a
- * quorum of both sides. This holds as long as R and W change by no more than N does (`sizesAfter`).
+ * The replicas of a moving partition: the union of the previous and the next ones. Its quorums are those of the smaller
+ * N plus all additional replicas. Only joining replicas are outside the previous set and only leaving ones outside the
+ * next, so each quorum contains a quorum of both sides. For example, from [n1, n2, n3] to [n2, n3, n4] with W=2, the
+ * list has all four and `extra` is 1, so a write needs three. This holds as long as R and W change by no more than N
+ * does (`sizesAfter`).
  *
  * Previous replicas that were declared dead are left out, and each quorum needs as many of the remaining ones as
- * before. If too few remain, nothing can have been acknowledged without the dead, and all remaining replicas must
- * respond.
+ * before. If fewer than a quorum remain, all replicas in the list must respond.
  */
 export function movingReplicaSet(
   previous: ReplicaSide,
   next: ReplicaSide,
   isDead: (node: NodeId) => boolean,
 ): ReplicaSet {
-  const left = previous.list.filter((node) => !isDead(node));
-  if (left.length === 0) return replicaSet(next);
-  const list = [...left, ...next.list.filter((node) => !left.includes(node))];
-  const n = Math.min(left.length, next.n);
+  const surviving = previous.list.filter((node) => !isDead(node));
+  if (surviving.length === 0) return replicaSet(next);
+  const list = [...surviving, ...next.list.filter((node) => !surviving.includes(node))];
+  const n = Math.min(surviving.length, next.n);
   const extra = list.length - n;
-  if (left.length < quorumMin(previous)) return { list, n, r: n, w: n, extra };
+  if (surviving.length < quorumMin(previous)) return { list, n, r: n, w: n, extra };
   /** The quorum size out of `n` that, with the extra replicas added, satisfies both sides. */
   const sizeOf = (size: "r" | "w"): number =>
-    n + Math.max(previous[size] - left.length, next[size] - next.n);
+    n + Math.max(previous[size] - surviving.length, next[size] - next.n);
   return { list, n, r: sizeOf("r"), w: sizeOf("w"), extra };
 }
 

@@ -7,6 +7,10 @@ import type { ClusterConfig } from "./cluster-config.ts";
 import { FIRST_EPOCH_NUMBER, Layout } from "./layout.ts";
 import type { Member } from "./member.ts";
 
+// The voters of a cluster configuration: the members whose majority decides the next one by Paxos. A vote belongs to a
+// data directory, not to a node id, because a node that has lost its disk has also lost its promises. This file has the
+// rules for counting votes and for changing the voters; `node/cluster-config/voter-enrolment.ts` proposes the changes.
+
 /** Limit on the recorded data directories of removed members. The oldest are evicted. */
 const REMOVED_DIRECTORIES_MAX = 4_096;
 const DIRECTORY = /^[0-9a-f]{16}$/;
@@ -58,9 +62,11 @@ export function isVoter(
 }
 
 /**
- * The votes needed for a decision, normally a majority. Voters that have lost their data directory will never vote with
- * it again, so a majority of the others is enough, provided that it intersects every earlier majority. If too many are
- * lost for that, all the remaining voters together decide, since none is left that could decide differently.
+ * The votes needed for a decision, normally a majority. A voter that has lost its data directory will never vote with
+ * it again, so a majority of the others is enough, provided that it intersects every earlier majority. With four voters
+ * of which one is lost, that is two of the other three. If too many are lost for that, all remaining voters together
+ * decide, since none is left that could decide differently. With two voters of which one is lost, the other decides
+ * alone.
  *
  * @param lost the number of voters that report a different data directory
  */
@@ -79,7 +85,7 @@ export function changedVoters(config: ClusterConfig, change: VoterChange): Clust
   const { layout, version, voters } = config;
   if (voters === undefined) return config;
   const next = new Map(voters);
-  const takeVote = (id: NodeId): void => {
+  const removeVote = (id: NodeId): void => {
     next.delete(id);
     if (!layout.isDead(id))
       checkVotesWithout(layout.transfer?.dead ?? [], { layout, voters: next });
@@ -91,17 +97,18 @@ export function changedVoters(config: ClusterConfig, change: VoterChange): Clust
   if (change.kind === "retire") {
     if (remainsMember(layout, change.id) || voters.size === 1 || !voters.has(change.id))
       return config;
-    takeVote(change.id);
+    removeVote(change.id);
     return { ...config, version: version + 1, voters: next };
   }
   const { claims, directory, id } = change;
   const known = voters.get(id);
-  const isNews = known !== directory && layout.isFullMember(id) && remainsMember(layout, id);
-  if (isNews && (known === undefined || claims === true || voters.size === 1)) {
+  const hasNewDirectory =
+    known !== directory && layout.isFullMember(id) && remainsMember(layout, id);
+  if (hasNewDirectory && (known === undefined || claims === true || voters.size === 1)) {
     next.set(id, directory);
-  } else if (isNews) takeVote(id);
-  const moved = movedTo(layout, change);
-  if (!isNews && moved === layout) return config;
+  } else if (hasNewDirectory) removeVote(id);
+  const moved = withNewAddress(layout, change);
+  if (!hasNewDirectory && moved === layout) return config;
   return { ...config, version: version + 1, layout: moved, voters: next };
 }
 
@@ -139,18 +146,19 @@ export function remainsMember({ fullMembers, transfer }: Layout, id: NodeId): bo
  */
 export function nextToRetire(
   { layout, voters = new Map() }: Pick<ClusterConfig, "layout" | "voters">,
-  isThere: (id: NodeId) => boolean,
+  isUp: (id: NodeId) => boolean,
 ): NodeId | undefined {
   const leaving = [...voters.keys()].filter((id) => !remainsMember(layout, id));
-  const away = leaving.find((id) => layout.isDead(id)) ?? leaving.find((id) => !isThere(id));
-  const areEnough = [...voters.keys()].filter(isThere).length > majority(voters.size - 1);
-  return away ?? (areEnough ? leaving[0] : undefined);
+  const absent = leaving.find((id) => layout.isDead(id)) ?? leaving.find((id) => !isUp(id));
+  const areEnough = [...voters.keys()].filter(isUp).length > majority(voters.size - 1);
+  return absent ?? (areEnough ? leaving[0] : undefined);
 }
 
 /**
- * The layout with the member's new address. The epoch advances only if it is the first, whose members are not stored.
+ * The layout with the member's new address. An address moves no partition, so the epoch stays. The exception is the
+ * first epoch: its members come from `--peers` and are not stored, so the address could not be stored either.
  */
-function movedTo(layout: Layout, { id, address }: IntroduceChange): Layout {
+function withNewAddress(layout: Layout, { id, address }: IntroduceChange): Layout {
   const isMoved = (member: Member): boolean =>
     member.id === id &&
     address !== undefined &&

@@ -29,7 +29,10 @@ export function changedAt(record: KvRecord): HlcTimestamp {
   return record.mode === "strong" ? timestampOfBallot(record.accepted) : record.timestamp;
 }
 
-/** CRCs are linear: without mixing, the same change to two records could cancel out in an XOR. */
+/**
+ * CRCs are linear: without mixing, the same change to two records could cancel out in an XOR. The result is never
+ * {@link NO_HASH}.
+ */
 function combine(a: number, b: number): number {
   return mix32(a ^ b) | 0 || 1;
 }

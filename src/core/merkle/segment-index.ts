@@ -9,6 +9,10 @@ import {
 } from "../record-key.ts";
 import type { Segment } from "./merkle-tree.ts";
 
+// The storage keys of the segment index. A Merkle tree hashes each key to a slot, and a leaf covers a range of slots,
+// its segment. Records are stored in key order, so finding the keys under a leaf that differs would need a full scan.
+// The index lists the same keys in slot order.
+
 const KIND_INDEX = 0x69;
 const SLOT_BYTES = 2;
 const RECORD_KIND = recordKeyPrefix(0).subarray(0, 1);

@@ -36,10 +36,10 @@ export function participants({
   const members = layout.members.map(({ id }) => id);
   // Without majority voting, every member must store each stage.
   if (voters === undefined) return members;
-  const alike = [...new Set(buckets.values())];
+  const distinctBuckets = [...new Set(buckets.values())];
   const gaining = new Set(
     Array.from({ length: layout.partitionCount }, (_, partition) =>
-      alike.flatMap((bucket) => layout.gaining(partition, bucket)),
+      distinctBuckets.flatMap((bucket) => layout.gaining(partition, bucket)),
     ).flat(),
   );
   return members.filter((member) => gaining.has(member) || !layout.isFullMember(member));

@@ -2,6 +2,8 @@ import type { BucketName, NodeId } from "../ids.ts";
 import type { ClusterConfig } from "../layout/cluster-config.ts";
 import type { Bucket } from "../layout/replica-set.ts";
 
+// How many partitions each member owns before and after a rebalance, as shown to operators.
+
 /** How many partitions of some buckets a member owns, before and after the current rebalance. */
 export interface MemberOwnership {
   readonly id: NodeId;
@@ -22,15 +24,15 @@ export interface OwnershipBySize {
 
 /** Each member's partition ownership, grouped by N, with members in id order. */
 export function ownershipOf({ buckets, layout }: ClusterConfig): readonly OwnershipBySize[] {
-  const alike = new Map<string, { readonly bucket: Bucket; readonly names: BucketName[] }>();
+  const groups = new Map<string, { readonly bucket: Bucket; readonly names: BucketName[] }>();
   for (const [name, bucket] of buckets) {
     const sizes = `${bucket.n} ${bucket.next?.n ?? bucket.n}`;
-    const known = alike.get(sizes);
-    if (known === undefined) alike.set(sizes, { bucket, names: [name] });
+    const known = groups.get(sizes);
+    if (known === undefined) groups.set(sizes, { bucket, names: [name] });
     else known.names.push(name);
   }
   const partitions = Array.from({ length: layout.partitionCount }, (_, partition) => partition);
-  return [...alike.values()]
+  return [...groups.values()]
     .toSorted((a, b) => a.bucket.n - b.bucket.n || nextN(a.bucket) - nextN(b.bucket))
     .map(({ bucket, names }) => {
       const now = countsOf(partitions, (it) => layout.currentReplicas(it, bucket));

@@ -14,7 +14,10 @@ export interface RequestedChanges {
   readonly sizes: ReadonlyMap<BucketName, ReplicaSizes>;
 }
 
-/** @returns undefined if no rebalance is in progress */
+/**
+ * Reconstructs the operator's plan for display, because the configuration stores only its target.
+ * @returns undefined if no rebalance is in progress
+ */
 export function requestedBy({ buckets, layout }: ClusterConfig): RequestedChanges | undefined {
   const { fullMembers, transfer } = layout;
   if (transfer === undefined) return undefined;

@@ -8,6 +8,8 @@ import {
   type Usage,
 } from "./usage.ts";
 
+// Combines the key and byte counts that the members report into figures per bucket and per node.
+
 /** A member's figures, or the reason why there are none. */
 export type UsageResponse = { readonly node: string } & (
   | { readonly usage: MemberUsage }

@@ -7,8 +7,13 @@ import type { KvRecord } from "../version/record.ts";
 import type { Version } from "../version/version.ts";
 import { isLease } from "./reserve-writes.ts";
 
-/** Fewer partitions say too little about the others. */
+// The arithmetic of bucket quotas: what a record counts for, and how a bucket's size is estimated. Each member keeps a
+// sum per partition (`node/usage/quota-counter.ts`), and a coordinator combines the members' sums. A full bucket
+// rejects writes that add bytes, except for a small allowance of leases.
+
+/** A bucket's size is estimated only from at least this many partitions. */
 const SAMPLE_PARTITIONS_MIN = 4;
+/** The allowance for leases in a full bucket, as a share of its quota. */
 const LEASE_SHARE = 1 / 16;
 const LEASE_BYTES_MIN = 64 * 1024;
 
@@ -57,7 +62,7 @@ function endOf({ expiresAt = Infinity }: Version): number {
   return expiresAt;
 }
 
-/** @throws KvError `quota-exceeded` if a key's next record counts for more than the one before it does now */
+/** @throws KvError `quota-exceeded` if `next` counts for more than `before`, which counts for nothing once expired */
 export function checkGrowth(
   key: RecordKey,
   { before, next, clock }: { before: KvRecord | undefined; next: KvRecord; clock: HlcTimestamp },
@@ -68,7 +73,7 @@ export function checkGrowth(
   throw growthError();
 }
 
-/** The coordinator replaces it with an error that has the bucket's usage. */
+/** A placeholder: the coordinator replaces this error with one that states the bucket's usage. */
 export function growthError(): KvError {
   return new KvError("quota-exceeded", "the write would enlarge a key of a full bucket");
 }

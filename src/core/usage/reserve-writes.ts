@@ -9,6 +9,11 @@ import { EXCLUSIVE_MS_MAX, kindOfLease } from "../version/strong/lease.ts";
 import type { Update } from "../version/update.ts";
 import { ttlMsOf, type Content, type Version } from "../version/version.ts";
 
+// Which writes are still accepted when a disk or a bucket's quota is full. Clients must be able to free space, so
+// deletes pass. So do small leases (locks, elections and registrations), because a consumer may have to take a lock
+// before it can delete. A lease is recognised by the request's `lease` flag, or by a label in its content type.
+
+/** The parts of a client's write that decide whether it passes. A delete has neither `content` nor `update`. */
 export interface RequestedWrite {
   readonly content: Content | undefined;
   readonly update?: Update | undefined;
@@ -16,7 +21,7 @@ export interface RequestedWrite {
   readonly ttlSeconds: number | undefined;
 }
 
-/** Classifies a request. The version that a `lease` writes satisfies {@link isLease}. */
+/** Classifies a request at its coordinator. @returns undefined for an ordinary write */
 export function reserveWriteOf(request: RequestedWrite): ReserveWrite | undefined {
   const { content, update, condition, ttlSeconds } = request;
   if (content === undefined) return update === undefined ? "delete" : undefined;
@@ -54,6 +59,7 @@ export function addsNothing(write: RequestedWrite, present: Version | undefined)
   return (write.content?.value.length ?? 0) <= present.content.value.length;
 }
 
+/** Whether the key is still a lease after the write. */
 function keepsLease(write: RequestedWrite, version: Version): boolean {
   const { condition, ttlSeconds, update } = write;
   if (update?.kind === "increment") return false;

@@ -24,7 +24,7 @@ import type { ConfigManager } from "./config-manager.ts";
 const BALLOT_KEY = metaKey("ballot");
 
 /** What this member has promised and accepted for the next version of the cluster configuration. */
-interface Entry {
+interface AcceptorState {
   readonly version: number;
   readonly promised: ConfigBallot;
   readonly accepted?: AcceptedConfig | undefined;
@@ -42,25 +42,30 @@ interface BallotsModules {
 }
 
 /**
- * The Paxos acceptor for cluster configurations. Each version is decided by single-decree Paxos (Lamport, "Paxos Made
- * Simple", 2001) among the voters of the previous version. A member writes every promise and accepted proposal to disk
- * before it responds, because a majority may depend on it.
+ * The Paxos acceptor for cluster configurations; `MajorityChanges` is the proposer. Each version is decided by
+ * single-decree Paxos (Lamport, "Paxos Made Simple", 2001) among the voters of the previous version. It serves three
+ * requests: `promise` (phase 1), `accept` (phase 2), and `take`, which delivers a decided configuration.
+ *
+ * Invariant: a voter never forgets a promise or an accepted proposal. If n1 and n2 accepted version 8 and n2 forgot it,
+ * n2 and n3 could decide a different version 8. So both are on disk before the response. A lost or restored disk
+ * forgets them anyway. Every vote therefore names its data directory, and counts only if the configuration lists that
+ * directory for the member.
  */
 export class Ballots {
   readonly #modules: BallotsModules;
-  #entry: Entry | undefined;
+  #state: AcceptorState | undefined;
   readonly #voting = new SerialQueue();
 
-  private constructor(modules: BallotsModules, entry: Entry | undefined) {
+  private constructor(modules: BallotsModules, entry: AcceptorState | undefined) {
     this.#modules = modules;
-    this.#entry = entry;
+    this.#state = entry;
   }
 
   /** @throws KvError `directory-damaged`, because a member that lost a promise could vote against that promise. */
   static async open(storage: Storage, modules: BallotsModules): Promise<Ballots> {
     const [bytes] = await storage.getMany([BALLOT_KEY]);
     if (bytes === undefined) return new Ballots(modules, undefined);
-    const entry = parseEntry(decodeMeta(BALLOT_KEY, bytes));
+    const entry = parseState(decodeMeta(BALLOT_KEY, bytes));
     if (entry !== undefined) {
       if (entry.accepted !== undefined) reportAccepted(entry, modules);
       return new Ballots(modules, entry);
@@ -80,7 +85,7 @@ export class Ballots {
       await configManager.adopt(clusterConfig);
       const granted = configManager.current.version >= clusterConfig.version;
       const { quietMs } = coordinators;
-      return this.#voteOf({
+      return this.#response({
         granted,
         quietMs: membership.propagation.previousLeaseAgesMs(),
         ...(Number.isFinite(quietMs) && { coordinatorsQuietMs: quietMs }),
@@ -88,21 +93,21 @@ export class Ballots {
     }
     const { version } = await configManager.stored();
     if (version >= request.version) {
-      return this.#voteOf({ granted: false, decided: clusterConfigJson(configManager.current) });
+      return this.#response({ granted: false, decided: clusterConfigJson(configManager.current) });
     }
     // This member lacks the previous version, whose voters decide this one. The next heartbeat will announce it.
-    if (version < request.version - 1) return this.#voteOf({ granted: false });
+    if (version < request.version - 1) return this.#response({ granted: false });
     // Until peers have had time to report a rollback, the data directory may be missing earlier promises.
     if (!resync.hasWaitedForPeers || store.directory.isAwaitingNewId)
-      return this.#voteOf({ granted: false });
-    const entry = this.#entry?.version === request.version ? this.#entry : undefined;
+      return this.#response({ granted: false });
+    const entry = this.#state?.version === request.version ? this.#state : undefined;
     const { ballot } = request;
-    const isPassed =
+    const isPreempted =
       entry !== undefined &&
       (request.ask === "promise"
         ? !isLater(ballot, entry.promised)
         : isLater(entry.promised, ballot));
-    if (isPassed) return this.#voteOf({ granted: false, promised: entry.promised });
+    if (isPreempted) return this.#response({ granted: false, promised: entry.promised });
     if (!store.space.admits("upkeep")) {
       throw new KvError(
         "change-unknown",
@@ -113,31 +118,34 @@ export class Ballots {
       request.ask === "accept" ? { ballot, document: request.document } : entry?.accepted;
     const next = { version: request.version, promised: ballot, ...(accepted && { accepted }) };
     await store.putTracked({ key: BALLOT_KEY, value: encodeMeta(BALLOT_KEY, next) });
-    this.#entry = next;
+    this.#state = next;
     if (accepted !== undefined) reportAccepted(next, this.#modules);
-    return this.#voteOf({ granted: true, promised: ballot, accepted: entry?.accepted });
+    return this.#response({ granted: true, promised: ballot, accepted: entry?.accepted });
   }
 
-  #voteOf(reported: Omit<ConfigVote, "claims" | "directory" | "version">): ConfigVote {
+  #response(fields: Omit<ConfigVote, "claims" | "directory" | "version">): ConfigVote {
     const { configManager, store } = this.#modules;
     const { claims, state } = store.directory;
     return {
       directory: state.directoryId,
       claims,
       version: configManager.current.version,
-      ...reported,
+      ...fields,
     };
   }
 }
 
 /** An accepted proposal may become decided, so this node's lease on the previous configuration may have to end. */
-function reportAccepted({ accepted, version }: Entry, { membership }: BallotsModules): void {
+function reportAccepted(
+  { accepted, version }: AcceptorState,
+  { membership }: BallotsModules,
+): void {
   const voters =
     fieldsOf(fieldsOf(accepted?.document)?.get("voters")) ?? new Map<string, unknown>();
   membership.configLease.onAccepted(version, new Set(voters.keys()));
 }
 
-function parseEntry(json: unknown): Entry | undefined {
+function parseState(json: unknown): AcceptorState | undefined {
   const fields = fieldsOf(json);
   const [version, promised] = [fields?.get("version"), parseBallot(fields?.get("promised"))];
   if (!Number.isSafeInteger(version) || promised === undefined) return undefined;

@@ -19,6 +19,7 @@ import type { ClientLoad } from "../background/client-load.ts";
 import { Pacer } from "../background/pacer.ts";
 import { Worker } from "../background/worker.ts";
 import type { Store } from "../store/store.ts";
+import { assert } from "../../core/assert.ts";
 
 /** Together they limit the purge's share of the commit queue. */
 const PARTITIONS_AT_ONCE = 8;
@@ -52,18 +53,32 @@ interface BucketPurgerModules {
 /**
  * Deletes this member's records of removed buckets, and keeps new ones from being stored.
  *
- * Invariant: the records under a bucket's name belong to the generation that this node's configuration has for it. So
- * the node purges a name before it adopts a new generation. That cannot delete a record of the new bucket: once it
- * knows of any removal, it stores no record of a bucket that is not in its configuration, and until then
- * `isFencedByRemoval` refuses the requests of every node that has released a name.
+ * A record's key contains only its bucket's name, and a name can be reused. So each bucket also has a generation, which
+ * is higher than that of any earlier bucket with its name (`core/buckets/removals.ts`).
+ *
+ * Invariant: the records under a name belong to the generation that this node's configuration has for that name. It has
+ * two sides:
+ *
+ * 1. No old record survives into the new bucket. Normally every member purges `carts` right after its removal, and only
+ *    then is the name released (`RemovedBucketNames`). But if n3's disk is restored to a state from before the removal,
+ *    n3 has the old records again, and next learns of a configuration with a new `carts`. Repairs would copy them to
+ *    the other replicas. So a node also purges a name before it adopts a new generation of it (`prepareFor`).
+ * 2. No purge deletes a record of the new bucket. This holds because n3 cannot store one before it adopts the new
+ *    generation. While it has missed the removal, `isFencedByRemoval` refuses the requests of the nodes that have
+ *    released the name. Once it knows of the removal, `admits` refuses records of buckets that are not in its
+ *    configuration. And each deletion checks at its commit that the name has not been reused meanwhile.
+ *
+ * A salvage can keep new records while it loses the configuration that describes them, so it suspends both kinds of
+ * purge. See docs/design/002-buckets.md.
  */
 export class BucketPurger extends Worker {
   readonly #modules: BucketPurgerModules;
   readonly #pacer: Pacer;
+  /** Removals are numbered. The records of all up to this one are deleted. */
   #purgedUpTo = 0;
   #failure: string | undefined;
   /** The buckets that the configuration of this version replaces. They accept no writes until it is adopted. */
-  #replaced: { readonly version: number; readonly names: ReadonlySet<BucketName> } | undefined;
+  #replacement: { readonly version: number; readonly names: ReadonlySet<BucketName> } | undefined;
 
   constructor(modules: BucketPurgerModules) {
     super(modules.clock, {
@@ -105,7 +120,7 @@ export class BucketPurger extends Worker {
   admits(key: RecordKey): boolean {
     const { clusterConfig, running } = this.#modules;
     const config = clusterConfig();
-    if (config.removals === undefined && this.#replaced === undefined) return true;
+    if (config.removals === undefined && this.#replacement === undefined) return true;
     const name = bucketOfRecordKey(key);
     return !this.#isReplaced(name) && isCurrentFor(config, name, running.drainedRemovals);
   }
@@ -117,13 +132,13 @@ export class BucketPurger extends Worker {
       .filter(([name, generation]) => generationOf(clusterConfig(), name) !== generation)
       .flatMap(([name]) => (isSalvaged(name) ? [] : [name]));
     if (names.length === 0) return;
-    this.#replaced = { version: next.version, names: new Set(names) };
+    this.#replacement = { version: next.version, names: new Set(names) };
     await store.commits.rejectUnadmitted();
     for (const name of names) await this.#purge(name, () => this.#isReplaced(name));
   }
 
   #isReplaced(name: BucketName): boolean {
-    const replaced = this.#replaced;
+    const replaced = this.#replacement;
     return (
       replaced !== undefined &&
       replaced.version > this.#modules.clusterConfig().version &&
@@ -131,13 +146,15 @@ export class BucketPurger extends Worker {
     );
   }
 
+  /** Purges the buckets whose names are reserved. Writes of them that are already queued are refused first. */
   async #purgeRemoved(): Promise<void> {
     const { clusterConfig, hasClusterConfig, awaitsOperator, store } = this.#modules;
     if (!hasClusterConfig()) return;
-    const { removals } = clusterConfig();
+    const { buckets, removals } = clusterConfig();
     if (removals === undefined || removals.last <= this.#purgedUpTo) return;
     await store.commits.rejectUnadmitted();
     for (const [name, number] of removals.reserved) {
+      assert(!buckets.has(name), "no bucket has a reserved name");
       if (number > this.#purgedUpTo && !awaitsOperator(name))
         await this.#purge(name, () => clusterConfig().removed.has(name));
     }
@@ -146,21 +163,25 @@ export class BucketPurger extends Worker {
   }
 
   /** @param isDue checked at each commit, because a member that restarts may still be here when the name is reused */
-  async #purge(name: BucketName, isDue: () => boolean): Promise<void> {
+  async #purge(name: BucketName, canPurge: () => boolean): Promise<void> {
     const partitions = Array.from(
       { length: PARTITION_COUNT },
       (_, partition) => partition,
     ).values();
     const work = async (): Promise<void> => {
-      for (const partition of partitions) await this.#purgePartition(partition, name, isDue);
+      for (const partition of partitions) await this.#purgePartition(partition, name, canPurge);
     };
     const results = await Promise.allSettled(Array.from({ length: PARTITIONS_AT_ONCE }, work));
     for (const result of results) if (result.status === "rejected") throw result.reason;
   }
 
-  async #purgePartition(partition: number, name: BucketName, isDue: () => boolean): Promise<void> {
+  async #purgePartition(
+    partition: number,
+    name: BucketName,
+    canPurge: () => boolean,
+  ): Promise<void> {
     const range = recordKeysOf(partition, name);
-    for (let { after } = range; isDue();) {
+    for (let { after } = range; canPurge();) {
       if (this.isStopped) throw new Error("the node is stopping");
       const page = await this.#modules.store.storage.scanKeys({ ...range, after }, PAGE_KEYS_MAX);
       const last = page.keys.at(-1);
@@ -170,7 +191,7 @@ export class BucketPurger extends Worker {
         return key === undefined ? [] : [key];
       });
       const purged = await this.#pacer.step(
-        () => Promise.all(keys.map((key) => this.#purgeKey(key, isDue))),
+        () => Promise.all(keys.map((key) => this.#purgeKey(key, canPurge))),
         () => ({ units: keys.length, weight: 1 }),
       );
       if (purged.includes(false)) await this.pause(OVERLOADED_PAUSE_MS);
@@ -180,15 +201,16 @@ export class BucketPurger extends Worker {
   }
 
   /** @returns false if it must be tried again */
-  async #purgeKey(key: RecordKey, isDue: () => boolean): Promise<boolean> {
+  async #purgeKey(key: RecordKey, canPurge: () => boolean): Promise<boolean> {
     const { store, telemetry } = this.#modules;
-    const response = await store.commits.maintain({ kind: "purge", key, canPurge: isDue });
+    const response = await store.commits.maintain({ kind: "purge", key, canPurge });
     if (response.kind === "ok") {
       telemetry.metrics.forgottenRecords.with().add();
       return true;
     }
     if (response.reason === "damaged-record") {
-      if (isDue())
+      // A quarantined record cannot be read, and so not purged. Restoring it to nothing deletes it.
+      if (canPurge())
         await store.commits.maintain({
           kind: "restore",
           key,

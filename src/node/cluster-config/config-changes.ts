@@ -22,7 +22,7 @@ export const CHANGE_MS_MAX = 20_000;
 /** How long a change waits for the response of a joining member. */
 const JOINING_MS_MAX = 1_000;
 /** A new cluster is finalised within this time, unless one of its members has not started yet. */
-const NEW_MS_MAX = 5_000;
+const NEW_CLUSTER_MS_MAX = 5_000;
 const POLL_MS = 50;
 
 type FailureCode = "members-missing" | "change-unknown" | "upgrade-incomplete";
@@ -41,17 +41,19 @@ interface ConfigChangesModules {
 }
 
 /**
- * Changes the cluster configuration (buckets and members), one change at a time. Once the cluster is finalised at
- * release 0.3.0, a majority decides each change ({@link MajorityChanges}).
+ * The entry point for changes of the cluster configuration (buckets and members), which it runs one at a time. Normally
+ * it only queues them for {@link MajorityChanges}, which decides each by Paxos.
  *
- * Before that, a single member orders all changes. Each change starts by reading the configuration of every other
- * member, and ends when all have stored the new one. So two different configurations are never acknowledged with the
+ * Paxos needs voters, and a cluster gets those in the change that first finalises it. For that change, and in a cluster
+ * that was last finalised before release 0.3.0, this class runs a simpler protocol that needs every member. One member,
+ * the sequencer, orders all changes. It reads the configuration of every other member, applies the change to the
+ * newest, and succeeds when all have stored the result. So two different configurations are never acknowledged with the
  * same version, even if members crash or lose a disk in between. A member that is joining or has just left is notified,
  * but the change does not depend on its response.
  */
 export class ConfigChanges {
   readonly #modules: ConfigChangesModules;
-  #last: Promise<unknown> = Promise.resolve();
+  #lastQueued: Promise<unknown> = Promise.resolve();
   #waiting = 0;
 
   constructor(modules: ConfigChangesModules) {
@@ -66,13 +68,13 @@ export class ConfigChanges {
    */
   async change(change: ConfigChange, timeoutMs: number = CHANGE_MS_MAX): Promise<ClusterConfig> {
     const { clock } = this.#modules;
-    const until = clock.now() + Math.min(timeoutMs, NEW_MS_MAX);
+    const until = clock.now() + Math.min(timeoutMs, NEW_CLUSTER_MS_MAX);
     for (;;) {
       try {
         return await this.#change(change, timeoutMs);
       } catch (error) {
-        const isSoonPossible = this.#isNew && clock.now() < until;
-        if (!isSoonPossible || !hasCode(error, "members-missing", "upgrade-incomplete"))
+        const maySucceedSoon = this.#isNewCluster && clock.now() < until;
+        if (!maySucceedSoon || !hasCode(error, "members-missing", "upgrade-incomplete"))
           throw error;
       }
       await sleep(clock, POLL_MS);
@@ -82,7 +84,7 @@ export class ConfigChanges {
   /**
    * No earlier release has used this cluster, so it is finalised automatically as soon as all members are connected.
    */
-  get #isNew(): boolean {
+  get #isNewCluster(): boolean {
     const { configManager, releases } = this.#modules;
     const mayBeNew = ({ release, since }: MemberReleaseInfo): boolean =>
       release === undefined || since === 0;
@@ -91,24 +93,24 @@ export class ConfigChanges {
 
   async #change(change: ConfigChange, timeoutMs: number): Promise<ClusterConfig> {
     const { client, clock, configManager, self } = this.#modules;
-    const first = configManager.current.voters === undefined ? this.#sequencer : self;
+    const proposer = configManager.current.voters === undefined ? this.#sequencer : self;
     // Also checked here, because a sequencer that runs an earlier release does not know this kind of change.
-    this.#checkPrograms(change, "upgrade-incomplete");
-    const grantedMs = Math.min(timeoutMs, CHANGE_MS_MAX);
-    const deadline = clock.now() + grantedMs;
-    if (first === self) return this.#inTime(this.enqueue(change, deadline), grantedMs);
+    this.#checkMemberReleases(change, "upgrade-incomplete");
+    const limitMs = Math.min(timeoutMs, CHANGE_MS_MAX);
+    const deadline = clock.now() + limitMs;
+    if (proposer === self) return this.#withTimeout(this.enqueue(change, deadline), limitMs);
     const query = { ask: "change", change } as const;
-    const response = await client.send(first, query, deadline);
+    const response = await client.send(proposer, query, deadline);
     if (response.kind === "ok") {
       await this.#adopt(response.value, "change-unknown");
       return response.value;
     }
-    const why = `${first}, which orders configuration changes, ${reasonText(response.reason)}`;
+    const why = `${proposer}, which orders configuration changes, ${reasonText(response.reason)}`;
     throw new KvError(response.kind === "refused" ? "members-missing" : "change-unknown", why);
   }
 
   /** Applies the caller's timeout. A hanging disk blocks the change itself, but must not block the caller. */
-  async #inTime(change: Promise<ClusterConfig>, timeoutMs: number): Promise<ClusterConfig> {
+  async #withTimeout(change: Promise<ClusterConfig>, timeoutMs: number): Promise<ClusterConfig> {
     const deadline = new Deadline(this.#modules.clock, timeoutMs);
     try {
       const changed = await deadline.race(change, "change");
@@ -142,65 +144,71 @@ export class ConfigChanges {
       return Promise.reject(new KvError("overloaded", detail));
     }
     this.#waiting += 1;
-    const done = this.#last
-      .then(() => this.#make(change, deadline))
+    const done = this.#lastQueued
+      .then(() => this.#apply(change, deadline))
       .finally(() => {
         this.#waiting -= 1;
       });
-    this.#last = done.catch(() => {});
+    this.#lastQueued = done.catch(() => {});
     return done;
   }
 
-  async #make(requested: ConfigChange, deadline: Instant): Promise<ClusterConfig> {
+  async #apply(requested: ConfigChange, deadline: Instant): Promise<ClusterConfig> {
     const { configManager, majority } = this.#modules;
     configManager.checkPeerList();
     if (configManager.current.voters !== undefined) return majority.change(requested, deadline);
+    // The rest is the protocol for a cluster without voters: read from all members, then write to all.
     const change = this.#withVoters(requested);
     // The previous change may have made another member the sequencer.
     if (!this.isSequencer) {
       const detail = `${this.#sequencer} now orders configuration changes, not ${this.#modules.self}; retry the change`;
       throw new KvError("members-missing", detail);
     }
-    const responses = await this.#readFromOthers({ ask: "get", toTake: true }, deadline);
+    const responses = await this.#queryOthers({ ask: "get", toTake: true }, deadline);
     throwIfFailed(responses, "members-missing");
     const known = [...responses.values()].flatMap((response) =>
       response.kind === "ok" ? [response.value] : [],
     );
     const newest = known.reduce((a, b) => (isNewer(b, a) ? b : a), configManager.current);
     // This node lost its disk or was down. The newer configuration may have other members and another sequencer.
-    const isLater = newest.layout.epoch.number > configManager.current.layout.epoch.number;
-    if (isLater || newest.voters !== undefined) {
+    const hasLaterLayout = newest.layout.epoch.number > configManager.current.layout.epoch.number;
+    if (hasLaterLayout || newest.voters !== undefined) {
       await this.#adopt(newest, "members-missing");
-      return this.#make(change, deadline);
+      return this.#apply(change, deadline);
     }
-    const rivals = [configManager.current, ...known].filter((it) => it.version === newest.version);
-    this.#checkPrograms(change, "upgrade-incomplete");
+    const sameVersion = [configManager.current, ...known].filter(
+      (it) => it.version === newest.version,
+    );
+    this.#checkMemberReleases(change, "upgrade-incomplete");
     const changed = changedConfig(newest, change);
-    const isSplit = changed === newest && rivals.some((rival) => !isSame(rival, newest));
+    const isSplit = changed === newest && sameVersion.some((other) => !isSame(other, newest));
     // Members store different configurations with this version, none acknowledged. The next version replaces them.
     const next = isSplit ? { ...newest, version: newest.version + 1 } : changed;
     await this.#adopt(next, "change-unknown");
     // A member that has been rolled back meanwhile would store the configuration without its finalisation.
-    this.#checkPrograms(change, "change-unknown");
-    const taken = await this.#readFromOthers(adoptRequest(next), deadline, newest);
+    this.#checkMemberReleases(change, "change-unknown");
+    const adoptions = await this.#queryOthers(adoptRequest(next), deadline, newest);
     const text = clusterConfigText(next);
-    const confirmed = new Map([...taken].map(([member, response]) => [member, of(text, response)]));
+    const confirmed = new Map(
+      [...adoptions].map(([member, response]) => [member, confirmationOf(text, response)]),
+    );
     throwIfFailed(confirmed, "change-unknown");
     return next;
   }
 
   /** Finalising at a release that supports majority voting also sets the initial voters. */
   #withVoters(change: ConfigChange): ConfigChange {
-    const isDecided =
+    const usesVoters =
       change.kind === "finalise" && !isEarlier(change.release, FEATURES["majority-decides"].since);
-    if (!isDecided) return change;
+    if (!usesVoters) return change;
     const directories = this.#modules
       .releases()
       .flatMap(({ id, directoryId }) => (directoryId === undefined ? [] : [[id, directoryId]]));
     return { ...change, voters: Object.fromEntries(directories) };
   }
 
-  #checkPrograms(change: ConfigChange, code: FailureCode): void {
+  /** Rejects a finalisation unless all members are connected and run the release. */
+  #checkMemberReleases(change: ConfigChange, code: FailureCode): void {
     if (change.kind !== "finalise") return;
     const { configManager, releases } = this.#modules;
     const blocker = finalisationBlocker(change.release, configManager.current, releases());
@@ -221,7 +229,7 @@ export class ConfigChanges {
   }
 
   /** @returns the responses of all full members, and the configurations that the other members returned in time. */
-  async #readFromOthers(
+  async #queryOthers(
     query: ConfigQuery,
     deadline: Instant,
     { layout }: ClusterConfig = this.#modules.configManager.current,
@@ -249,12 +257,12 @@ function failedResponse(error: unknown): ReplicaResponse<ClusterConfig> {
 }
 
 /** A member that has a different configuration with this version has not stored this one. */
-function of(
+function confirmationOf(
   next: string,
   response: ReplicaResponse<ClusterConfig>,
 ): ReplicaResponse<ClusterConfig> {
-  const isTaken = response.kind !== "ok" || clusterConfigText(response.value) === next;
-  return isTaken ? response : { kind: "unknown", reason: "damaged-answer" };
+  const isStored = response.kind !== "ok" || clusterConfigText(response.value) === next;
+  return isStored ? response : { kind: "unknown", reason: "damaged-answer" };
 }
 
 /**

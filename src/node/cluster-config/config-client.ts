@@ -13,7 +13,7 @@ import type { ConfigVote, VoteRequest } from "../../core/messages/config-vote.ts
 import type { Instant } from "../../ports/clock.ts";
 import { requestPeer, type PeerRequestModules } from "../request-peer.ts";
 
-/** Sends requests about the cluster configuration to members. */
+/** Sends requests about the cluster configuration to a member's `ConfigServer`, and decodes the responses. */
 export class ConfigClient {
   readonly #modules: PeerRequestModules;
 
@@ -21,7 +21,10 @@ export class ConfigClient {
     this.#modules = modules;
   }
 
-  /** @throws KvError the failure that the member reports */
+  /**
+   * Fetches, delivers or changes the configuration, and returns the one that the member then has.
+   * @throws KvError the failure that the member reports
+   */
   async send(
     member: NodeId,
     query: ConfigQuery,
@@ -44,7 +47,10 @@ export class ConfigClient {
     }
   }
 
-  /** @throws KvError the failure that the member reports */
+  /**
+   * Sends a Paxos message.
+   * @throws KvError the failure that the member reports
+   */
   async vote(
     member: NodeId,
     query: VoteRequest,

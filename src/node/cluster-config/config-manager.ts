@@ -13,7 +13,7 @@ import type { ConfigClient } from "./config-client.ts";
 /** How long an operation waits for a newer configuration that a peer has announced. */
 const CATCH_UP_MS_MAX = 2_000;
 const RETRY_AFTER_MS = 1_000;
-const OUTDATED =
+const PEER_LIST_OUTDATED =
   "this node's --peers lists none of the current members; restart it with the current members in --peers";
 
 interface ConfigManagerModules {
@@ -40,11 +40,11 @@ export class ConfigManager {
   prepare: ((next: ClusterConfig) => Promise<void>) | undefined;
   readonly #modules: ConfigManagerModules;
   /** Peers that have not yet reported whether they know the newest configuration. Empty once this node knows it. */
-  readonly #awaited: Set<NodeId>;
+  readonly #awaitedPeers: Set<NodeId>;
   /** A node that is not in this node's peer list has a later layout, so the list is out of date. */
-  #isOutdated = false;
-  /** Another member has the same version. Any later acknowledged change would be on the disks of both. */
-  #isShared = false;
+  #isPeerListOutdated = false;
+  /** A known member has reported the same version. So this node has found its cluster, and ignores `onLaterEpoch`. */
+  #isConfirmedByPeer = false;
   /** The version that each peer reported last. */
   readonly #peerVersions = new Map<NodeId, number>();
   #newestSeen = 0;
@@ -53,13 +53,13 @@ export class ConfigManager {
   #storing: Promise<void> = Promise.resolve();
   readonly #waiting = new Set<() => void>();
   /** The directory ids of peers that returned the configuration of another cluster. */
-  readonly #foreignDirectories = new Map<NodeId, string>();
+  readonly #otherClusterDirectories = new Map<NodeId, string>();
   readonly #onChange: (() => void)[] = [];
 
   constructor(modules: ConfigManagerModules) {
     this.#modules = modules;
     const { current, self, store } = modules;
-    this.#awaited = new Set(store.hadConfig ? [] : current.get().layout.others(self));
+    this.#awaitedPeers = new Set(store.hadConfig ? [] : current.get().layout.others(self));
   }
 
   /** Calls `onChange` when a newer configuration becomes current, or the current one is confirmed to be the newest. */
@@ -73,7 +73,7 @@ export class ConfigManager {
 
   /** False until this node has learned which configuration its cluster uses. */
   get hasClusterConfig(): boolean {
-    return this.#awaited.size === 0 && !this.#isOutdated;
+    return this.#awaitedPeers.size === 0 && !this.#isPeerListOutdated;
   }
 
   /** The version to report in heartbeats; 0 while this node does not know whether it has the newest. */
@@ -81,6 +81,7 @@ export class ConfigManager {
     return this.hasClusterConfig ? this.current.version : 0;
   }
 
+  /** Whether this node's configuration may be out of date, so that it must not coordinate requests. */
   get isBehind(): boolean {
     return !this.hasClusterConfig || this.#knowsOfNewer || !this.isMember;
   }
@@ -99,10 +100,14 @@ export class ConfigManager {
     return this.#isMember && !this.#modules.membership.isRemoved;
   }
 
-  /** Stops serving requests until a known member responds, because reads could miss writes to the new members. */
+  /**
+   * Called when a node that this one does not know has a later layout. This node may have lost its disk, and been
+   * restarted with a `--peers` list of former members. It serves no requests until a known member responds, because its
+   * reads could miss writes to the current members.
+   */
   onLaterEpoch(): void {
-    if (this.#isOutdated || this.#isShared || !this.isMember) return;
-    this.#isOutdated = true;
+    if (this.#isPeerListOutdated || this.#isConfirmedByPeer || !this.isMember) return;
+    this.#isPeerListOutdated = true;
     this.#modules.telemetry.log.error(
       {},
       "the cluster membership has changed: restart this node with the current members in --peers",
@@ -111,8 +116,8 @@ export class ConfigManager {
 
   /** @throws KvError `starting-or-draining` if this node knows no current member. It must not proceed alone. */
   checkPeerList(): void {
-    if (this.#isOutdated) {
-      throw new KvError("starting-or-draining", OUTDATED, { reason: "peers-outdated" });
+    if (this.#isPeerListOutdated) {
+      throw new KvError("starting-or-draining", PEER_LIST_OUTDATED, { reason: "peers-outdated" });
     }
   }
 
@@ -122,14 +127,14 @@ export class ConfigManager {
     // The maximum can decrease: a version whose only copy was lost with a disk was never acknowledged.
     this.#newestSeen = Math.max(...this.#peerVersions.values());
     this.#notifyWaiters();
-    if (version === this.current.version) this.#share();
+    if (version === this.current.version) this.#onPeerHasSameVersion();
     if (version > this.current.version) {
       void this.#catchUp(peer);
-    } else if (this.#awaited.size > 0) {
+    } else if (this.#awaitedPeers.size > 0) {
       // One member that knows the newest configuration is enough. If none knows it, there has never been a change.
-      if (version > 0) this.#awaited.clear();
-      else this.#awaited.delete(peer);
-      if (this.#awaited.size === 0) this.#onVersionSeen();
+      if (version > 0) this.#awaitedPeers.clear();
+      else this.#awaitedPeers.delete(peer);
+      if (this.#awaitedPeers.size === 0) this.#onConfirmedNewest();
     }
   }
 
@@ -164,17 +169,18 @@ export class ConfigManager {
     const { clock } = this.#modules;
     return new Promise((resolve, reject) => {
       const end = (): void => {
-        late.cancel();
+        timer.cancel();
         resolve();
       };
       this.#waiting.add(end);
-      const late = clock.after(Math.min(CATCH_UP_MS_MAX, until - clock.now()), () => {
+      const timer = clock.after(Math.min(CATCH_UP_MS_MAX, until - clock.now()), () => {
         this.#waiting.delete(end);
-        const from = this.#awaited.size > 0 ? [...this.#awaited].join(", ") : "another member";
-        const detail = this.#isOutdated
-          ? OUTDATED
+        const from =
+          this.#awaitedPeers.size > 0 ? [...this.#awaitedPeers].join(", ") : "another member";
+        const detail = this.#isPeerListOutdated
+          ? PEER_LIST_OUTDATED
           : `this node has not received the current cluster configuration from ${from} yet; retry, or try another node`;
-        const reason = this.#isOutdated ? "peers-outdated" : "config-stale";
+        const reason = this.#isPeerListOutdated ? "peers-outdated" : "config-stale";
         const data = { reason, outcome, retryAfterMs: RETRY_AFTER_MS } as const;
         reject(new KvError("starting-or-draining", detail, data));
       });
@@ -193,34 +199,34 @@ export class ConfigManager {
     await this.#modules.store.putClusterConfig(clusterConfigWrite(clusterConfig), clusterConfig);
     this.#modules.current.set(clusterConfig);
     this.#isMember = this.#modules.includesSelf(clusterConfig);
-    this.#awaited.clear();
-    this.#isShared = false;
+    this.#awaitedPeers.clear();
+    this.#isConfirmedByPeer = false;
     const { version, layout } = clusterConfig;
-    const about = {
+    const fields = {
       configVersion: version,
       epoch: layout.epoch.number,
       stage: layout.transfer?.stage,
       final: clusterConfig.finalisation?.release,
     };
-    this.#modules.telemetry.log.info(about, "the cluster configuration has changed");
+    this.#modules.telemetry.log.info(fields, "the cluster configuration has changed");
     for (const onChange of this.#onChange) onChange();
     this.#notifyWaiters();
   }
 
-  #share(): void {
-    this.#isShared = true;
-    if (!this.#isOutdated) return;
-    this.#isOutdated = false;
+  #onPeerHasSameVersion(): void {
+    this.#isConfirmedByPeer = true;
+    if (!this.#isPeerListOutdated) return;
+    this.#isPeerListOutdated = false;
     this.#notifyWaiters();
   }
 
   /** The current configuration is confirmed to be the newest. Store it, so that the next start finds it. */
-  #onVersionSeen(): void {
+  #onConfirmedNewest(): void {
     this.#storing = this.#storing
       .then(() =>
         this.#modules.store.putClusterConfig(clusterConfigWrite(this.current), this.current),
       )
-      .catch((error: unknown) => this.#notStored(error));
+      .catch((error: unknown) => this.#logStoreFailure(error));
     for (const onChange of this.#onChange) onChange();
     this.#notifyWaiters();
   }
@@ -237,26 +243,27 @@ export class ConfigManager {
         response.value.version > this.current.version &&
         !canSucceed(response.value, this.current)
       ) {
-        this.#ignoreForeignPeer(peer);
+        this.#ignorePeerOfOtherCluster(peer);
         return;
       }
       // A joining node may get a configuration from another joining node that does not list it yet. It has not left.
-      const isNew = this.#awaited.size > 0 && !this.#modules.includesSelf(response.value);
-      if (!isNew) await this.adopt(response.value);
+      const isNotListedYet =
+        this.#awaitedPeers.size > 0 && !this.#modules.includesSelf(response.value);
+      if (!isNotListedYet) await this.adopt(response.value);
     } catch (error) {
-      this.#notStored(error);
+      this.#logStoreFailure(error);
     } finally {
       this.#fetching = false;
     }
   }
 
   /** Ignores the peer's version. Otherwise this node would wait forever for a configuration that it rejects. */
-  #ignoreForeignPeer(peer: NodeId): void {
+  #ignorePeerOfOtherCluster(peer: NodeId): void {
     this.#peerVersions.delete(peer);
     this.#newestSeen = Math.max(0, ...this.#peerVersions.values());
     const { membership } = this.#modules;
     const directoryId = membership.nodeInfoOf(peer)?.directoryId;
-    if (directoryId !== undefined) this.#foreignDirectories.set(peer, directoryId);
+    if (directoryId !== undefined) this.#otherClusterDirectories.set(peer, directoryId);
     membership.follow();
     this.#notifyWaiters();
   }
@@ -265,10 +272,10 @@ export class ConfigManager {
    * The id of the peer's data directory if that belongs to another cluster. With a new directory, the peer may rejoin.
    */
   otherClusterDirectoryOf(peer: NodeId): string | undefined {
-    return this.#foreignDirectories.get(peer);
+    return this.#otherClusterDirectories.get(peer);
   }
 
-  #notStored(error: unknown): void {
+  #logStoreFailure(error: unknown): void {
     this.#modules.telemetry.log.warn({ err: error }, "could not store the cluster configuration");
   }
 

@@ -21,7 +21,11 @@ interface ConfigServerModules {
   readonly store: Pick<Store, "space">;
 }
 
-/** Handles peers' requests about the cluster configuration. `answer` rejects only because of a bug. */
+/**
+ * Serves peers' requests about the cluster configuration, which `ConfigClient` sends. Paxos messages go to `Ballots`.
+ * The other requests fetch the configuration (`get`), deliver a newer one (`adopt`) or forward a change (`change`), and
+ * are all answered with the resulting configuration. Failures are returned as responses.
+ */
 export class ConfigServer {
   readonly #modules: ConfigServerModules;
 
@@ -34,16 +38,20 @@ export class ConfigServer {
       if (request.ask === "promise" || request.ask === "accept" || request.ask === "take") {
         return { kind: "vote", vote: await this.#modules.ballots.respond(request) };
       }
-      return { kind: "document", document: clusterConfigJson(await this.#done(request, deadline)) };
+      return {
+        kind: "document",
+        document: clusterConfigJson(await this.#handleQuery(request, deadline)),
+      };
     } catch (error) {
       return { kind: "failed", error: asKvError(error) };
     }
   }
 
-  async #done(request: ConfigQuery, deadline: Instant): Promise<ClusterConfig> {
+  async #handleQuery(request: ConfigQuery, deadline: Instant): Promise<ClusterConfig> {
     const { changes, configManager, store } = this.#modules;
     const { layout } = configManager.current;
     if (request.ask === "change") return changes.enqueue(request.change, deadline);
+    // `toTake` announces a change that every member must store. It is better refused now than stored by only some.
     if (request.ask === "get" && request.toTake === true && !store.space.admits("upkeep")) {
       throw new KvError(
         "change-unknown",

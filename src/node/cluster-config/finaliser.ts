@@ -42,7 +42,7 @@ interface FinaliserModules {
 export class Finaliser extends Worker {
   readonly #options: FinaliserOptions;
   readonly #modules: FinaliserModules;
-  #announcedMs: number | undefined;
+  #loggedAtMs: number | undefined;
   #lastFailure: string | undefined;
 
   constructor(options: FinaliserOptions, modules: FinaliserModules) {
@@ -58,12 +58,12 @@ export class Finaliser extends Worker {
 
   async #check(): Promise<void> {
     if (isFinal(this.#modules.configManager.current)) return this.stop();
-    const release = this.#due();
+    const release = this.#dueRelease();
     if (release !== undefined) await this.#finalise(release);
   }
 
   /** The release at which to finalise the cluster now; undefined if finalisation is not due. */
-  #due(): string | undefined {
+  #dueRelease(): string | undefined {
     const { changes, clock, configManager, isClockSafe, releases } = this.#modules;
     const { current, isBehind } = configManager;
     if (isBehind) return undefined;
@@ -79,13 +79,13 @@ export class Finaliser extends Worker {
     // A clock that is a day ahead would end the rollback window for the whole cluster immediately.
     if (!isClockSafe()) return undefined;
     const inMs = atMs - clock.wallMs();
-    if (inMs > 0) this.#announce(atMs, inMs);
+    if (inMs > 0) this.#logSchedule(atMs, inMs);
     return inMs > 0 ? undefined : FORMAT_RELEASE;
   }
 
-  #announce(atMs: number, inMs: number): void {
-    if (this.#announcedMs === atMs) return;
-    this.#announcedMs = atMs;
+  #logSchedule(atMs: number, inMs: number): void {
+    if (this.#loggedAtMs === atMs) return;
+    this.#loggedAtMs = atMs;
     this.#modules.telemetry.log.info(
       { release: FORMAT_RELEASE, inMs },
       "the upgrade will be finalised automatically",

@@ -46,14 +46,14 @@ export class JoinCheck {
    */
   async check(change: ConfigChange, { layout, voters }: ClusterConfig): Promise<void> {
     const joining = layout.members.filter(
-      ({ id }) => joinsBy(change).includes(id) && !layout.isFullMember(id),
+      ({ id }) => joiningIdsOf(change).includes(id) && !layout.isFullMember(id),
     );
     if (voters === undefined || joining.length === 0) return;
     const { clock, membership } = this.#modules;
     const until = clock.now() + CONNECT_MS_MAX;
     // A refusal does not end the wait: it may be left from an earlier attempt with another address.
-    const isSilent = ({ id }: Member): boolean => membership.nodeInfoOf(id) === undefined;
-    while (joining.some(isSilent) && clock.now() < until) await sleep(clock, POLL_MS);
+    const isUnconnected = ({ id }: Member): boolean => membership.nodeInfoOf(id) === undefined;
+    while (joining.some(isUnconnected) && clock.now() < until) await sleep(clock, POLL_MS);
     const rejections = joining.flatMap((member): JoinRejection[] => {
       const reason = this.#wrongZone(member) ?? this.#wrongAddress(member, layout);
       return reason === undefined ? [] : [{ id: member.id, reason }];
@@ -65,9 +65,9 @@ export class JoinCheck {
   }
 
   #wrongZone({ id, zone }: Member): string | undefined {
-    const own = this.#modules.membership.nodeInfoOf(id)?.zone;
-    if (own === undefined || own === zone) return undefined;
-    return `${id} was started in zone ${own}, but the change puts it in ${zone === undefined ? "no zone" : `zone ${zone}`}`;
+    const actual = this.#modules.membership.nodeInfoOf(id)?.zone;
+    if (actual === undefined || actual === zone) return undefined;
+    return `${id} was started in zone ${actual}, but the change puts it in ${zone === undefined ? "no zone" : `zone ${zone}`}`;
   }
 
   #wrongAddress({ address, id }: Member, layout: Layout): string | undefined {
@@ -98,7 +98,7 @@ export class JoinCheck {
   }
 }
 
-function joinsBy(change: ConfigChange): readonly NodeId[] {
+function joiningIdsOf(change: ConfigChange): readonly NodeId[] {
   if (change.kind === "add-member") return [change.member.id];
   return change.kind === "plan" ? change.join.map(({ id }) => id) : [];
 }

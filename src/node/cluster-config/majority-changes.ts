@@ -23,11 +23,12 @@ import type { Store } from "../store/store.ts";
 import type { Ballots } from "./ballots.ts";
 import type { ConfigClient } from "./config-client.ts";
 import type { ConfigManager } from "./config-manager.ts";
+import { assert } from "../../core/assert.ts";
 
 /** The pause before a retry, after this proposer was preempted or too few voters responded. */
 const PAUSE_MS = 100;
 /** How long to retry without a majority before rejecting a change that no voter was asked to accept yet. */
-const MISSING_MS_MAX = 3_000;
+const NO_MAJORITY_MS_MAX = 3_000;
 /** A failure is reported this long before the caller's deadline, so that the response arrives in time. */
 const DEADLINE_MARGIN_MS = 200;
 /** The polling interval while waiting for votes, or for a configuration to take effect. */
@@ -59,10 +60,22 @@ interface Votes {
 }
 
 /**
- * The Paxos proposer for cluster configurations; any member can run it. The voters of each configuration decide the
- * next one (see `Ballots`). A change returns once the new configuration is in effect, which means that no node can
- * still coordinate with the previous one. No further change starts until then, so active nodes are never more than one
- * version apart.
+ * The Paxos proposer for cluster configurations; any member can run it. Each version is one instance of single-decree
+ * Paxos, whose acceptors (`Ballots`) are the voters of the version before it. There is no log and no leader.
+ *
+ * Invariant 1: each version number has at most one configuration. Suppose that n1 and n2 accept n1's version 8, and n1
+ * crashes before it tells anyone that it is decided. If n3 now decided its own version 8 with n2, the members could
+ * place keys differently under one version number. So a proposer first collects promises from a majority. If one of
+ * them has accepted a proposal, the proposer completes the one with the highest ballot, and then proposes its own
+ * change as version 9.
+ *
+ * Invariant 2: a version is proposed only when the one before it is in effect, which means that every node has it or
+ * has lost its configuration lease. So nodes that coordinate requests are at most one version apart. Safe changes rely
+ * on that. With N=3, going from R=1, W=3 over R=2, W=3 to R=2, W=2 is safe step by step. But a partitioned node that
+ * still read with R=1 would miss writes that others acknowledge with W=2. The stages of a rebalance work in the same
+ * way. A change also returns only once its own version is in effect.
+ *
+ * See docs/design/002-buckets.md.
  */
 export class MajorityChanges {
   readonly #modules: MajorityChangesModules;
@@ -100,8 +113,9 @@ export class MajorityChanges {
           : readClusterConfig(accepted.document, base.layout);
       if (next === base) return base;
       attempt.mayBeDecided ||= accepted === undefined;
-      if (!(await this.#decide(base, next, { ballot, attempt }))) continue;
+      if (!(await this.#accept(base, next, { ballot, attempt }))) continue;
       const responses = await this.#distribute(base, next, attempt.deadline);
+      // That completed an earlier proposal. The requested change comes next, and does nothing if it was that proposal.
       if (accepted !== undefined) continue;
       await this.#untilInEffect(next, attempt, responses);
       return next;
@@ -119,7 +133,7 @@ export class MajorityChanges {
     const ballot = this.#nextBallot();
     const request = { ask: "promise", version: base.version + 1, ballot } as const;
     const votes = await this.#requestVotes(base, request, attempt.deadline);
-    if (!(await this.#isMet(votes, base, attempt))) return undefined;
+    if (!(await this.#checkQuorum(votes, base, attempt))) return undefined;
     const accepted = [...votes.responses.values()]
       .flatMap((vote) => (vote.granted ? (vote.accepted ?? []) : []))
       .reduce<AcceptedConfig | undefined>(
@@ -129,11 +143,13 @@ export class MajorityChanges {
     return { ballot, accepted };
   }
 
-  async #decide(
+  /** Paxos phase 2. @returns whether `next` is decided */
+  async #accept(
     base: ClusterConfig,
     next: ClusterConfig,
     { ballot, attempt }: { readonly ballot: ConfigBallot; readonly attempt: Attempt },
   ): Promise<boolean> {
+    assert(next.version === base.version + 1, "the voters of a version decide only the next one");
     const clusterConfig = clusterConfigJson(next);
     const request = {
       ask: "accept",
@@ -142,11 +158,11 @@ export class MajorityChanges {
       document: clusterConfig,
     } as const;
     const votes = await this.#requestVotes(base, request, attempt.deadline);
-    return this.#isMet(votes, base, attempt);
+    return this.#checkQuorum(votes, base, attempt);
   }
 
   /** Whether enough voters granted the request. If not, adopts a newer configuration from them, or backs off. */
-  async #isMet(votes: Votes, base: ClusterConfig, attempt: Attempt): Promise<boolean> {
+  async #checkQuorum(votes: Votes, base: ClusterConfig, attempt: Attempt): Promise<boolean> {
     const { clock, configManager, rng } = this.#modules;
     const decided = [...votes.responses.values()]
       .filter(({ version }) => version > base.version)
@@ -155,7 +171,7 @@ export class MajorityChanges {
       try {
         await configManager.adopt(readClusterConfig(decided, base.layout));
       } catch (error) {
-        attempt.failures = notStored(error);
+        attempt.failures = voteErrorText(error);
         throw failureOf(attempt);
       }
       return false;
@@ -166,7 +182,7 @@ export class MajorityChanges {
       if (promised !== undefined) this.#round = Math.max(this.#round, promised.round);
     }
     const { begun, deadline, mayBeDecided } = attempt;
-    const until = mayBeDecided ? deadline : Math.min(deadline, begun + MISSING_MS_MAX);
+    const until = mayBeDecided ? deadline : Math.min(deadline, begun + NO_MAJORITY_MS_MAX);
     if (clock.now() >= until) throw failureOf(attempt);
     await sleep(clock, PAUSE_MS * (0.5 + rng.fraction()));
     return false;
@@ -183,7 +199,7 @@ export class MajorityChanges {
   ): Promise<ReadonlyMap<NodeId, ConfigVote>> {
     const request = { ask: "take", document: clusterConfigJson(next) } as const;
     // The configuration is decided, whether or not this node can store it.
-    await this.#modules.configManager.adopt(next).catch(notStored);
+    await this.#modules.configManager.adopt(next).catch(voteErrorText);
     const members = [...base.layout.members, ...next.layout.members].map(({ id }) => id);
     const { responses } = await this.#queryMembers([...new Set(members)], next, {
       request,
@@ -205,7 +221,8 @@ export class MajorityChanges {
     const { clock, configManager, membership } = this.#modules;
     const leasesExpireAt = clock.now() + this.#leaseExpiryMs(clusterConfig, responses);
     while (this.#versionInEffect < clusterConfig.version) {
-      // A later version is decided only after this one is in effect. If its disk failed, this node has an earlier one.
+      // If this node has a later version, this one is in effect by invariant 2. If it has an earlier one, because its
+      // disk failed, `checkInEffect` is about that one, and only the expiry of the leases counts.
       const ahead = configManager.current.version - clusterConfig.version;
       if (
         ahead > 0 ||
@@ -215,14 +232,17 @@ export class MajorityChanges {
         this.#versionInEffect = clusterConfig.version;
         membership.propagation.recordInEffect(clusterConfig.version);
       } else if (clock.now() >= attempt.deadline) {
-        attempt.failures = this.#leaseWait(clusterConfig, attempt);
+        attempt.failures = this.#leaseWaitText(clusterConfig, attempt);
         throw failureOf(attempt);
       } else await sleep(clock, POLL_MS);
     }
   }
 
   /** Says whose configuration lease a stored change is waiting for. */
-  #leaseWait({ layout, version, votedSince }: ClusterConfig, { mayBeDecided }: Attempt): string {
+  #leaseWaitText(
+    { layout, version, votedSince }: ClusterConfig,
+    { mayBeDecided }: Attempt,
+  ): string {
     const { membership, self } = this.#modules;
     const behind = layout
       .others(self)
@@ -242,28 +262,31 @@ export class MajorityChanges {
     return `${which} is stored, but ${wait}. It is safe to repeat the command then`;
   }
 
-  /** The time until the leases of all nodes that have not stored this configuration have expired. */
+  /**
+   * The time until all nodes without this configuration have lost their leases; Infinity if the responses do not tell.
+   */
   #leaseExpiryMs(clusterConfig: ClusterConfig, responses: ReadonlyMap<NodeId, ConfigVote>): number {
     const { voters = new Map<NodeId, string>(), layout } = clusterConfig;
     const absent = layout.members.filter(({ id }) => !responses.has(id));
     const votes = [...responses].filter(([id, vote]) => isVoter(clusterConfig, id, vote));
-    const areQuiet = votes.every(
+    const hasNoCoordinators = votes.every(
       ([, { coordinatorsQuietMs }]) => coordinatorsQuietMs === undefined,
     );
-    if (absent.length === 0 && areQuiet) return 0;
+    if (absent.length === 0 && hasNoCoordinators) return 0;
     if (clusterConfig.version === clusterConfig.votedSince) return Infinity;
-    const needed = votesNeeded(voters, lostOf(voters, responses));
+    const needed = votesNeeded(voters, lostVoterCount(voters, responses));
     if (votes.length < needed) return Infinity;
-    // A lease needs confirmation from a majority, and every majority includes at least one of these voters.
-    const leftOf = (quietOf: (vote: ConfigVote) => number): number => {
+    // Each voter reports how long ago it last confirmed an earlier lease of each node. A lease needs a majority, which
+    // includes one of any `needed` voters. So it has expired once that many have not confirmed it for a lease's length.
+    const leaseLeftMs = (quietOf: (vote: ConfigVote) => number): number => {
       const quiet = votes.map(([, vote]) => quietOf(vote)).toSorted((a, b) => b - a);
       return LEASE_EXPIRY_MS - (quiet[needed - 1] ?? 0);
     };
-    const ofMembers = absent.map(({ id }) => leftOf(({ quietMs }) => quietMs?.[id] ?? 0));
+    const ofMembers = absent.map(({ id }) => leaseLeftMs(({ quietMs }) => quietMs?.[id] ?? 0));
     return Math.max(
       0,
       ...ofMembers,
-      leftOf((vote) => vote.coordinatorsQuietMs ?? Infinity),
+      leaseLeftMs((vote) => vote.coordinatorsQuietMs ?? Infinity),
     );
   }
 
@@ -290,6 +313,7 @@ export class MajorityChanges {
     return this.#queryMembers(requested, clusterConfig, { request, deadline });
   }
 
+  /** Sends the request to the members, and returns once enough voters have granted it, or all have responded. */
   async #queryMembers(
     members: readonly NodeId[],
     clusterConfig: ClusterConfig,
@@ -302,16 +326,16 @@ export class MajorityChanges {
     const tally = (): Votes => {
       const isGranted = ([id, vote]: readonly [NodeId, ConfigVote]): boolean =>
         vote.granted && isVoter(clusterConfig, id, vote);
-      const each = [...failures].map(([id, why]) => `${id} ${why}`);
+      const reasons = [...failures].map(([id, why]) => `${id} ${why}`);
       return {
         responses,
         granted: [...responses].filter(isGranted).length,
-        needed: votesNeeded(voters, lostOf(voters, responses)),
-        failures: each.length === 0 ? "" : ` (${each.join(", ")})`,
+        needed: votesNeeded(voters, lostVoterCount(voters, responses)),
+        failures: reasons.length === 0 ? "" : ` (${reasons.join(", ")})`,
       };
     };
-    const pauseMs = request.ask === "take" ? STRAGGLER_MS_MAX : 0;
-    let restUntil = deadline;
+    const stragglerMs = request.ask === "take" ? STRAGGLER_MS_MAX : 0;
+    let waitUntil = deadline;
     const requests = members.map(async (member) => {
       const vote = await this.#voteOf(member, request, deadline);
       if (typeof vote === "string") failures.set(member, vote);
@@ -322,8 +346,9 @@ export class MajorityChanges {
       const end = await Promise.race([all, sleep(clock, POLL_MS)]);
       const votes = tally();
       const isEnough = votes.granted >= votes.needed;
-      if (isEnough && restUntil === deadline) restUntil = Math.min(deadline, clock.now() + pauseMs);
-      if (end === "all" || clock.now() >= restUntil) return votes;
+      if (isEnough && waitUntil === deadline)
+        waitUntil = Math.min(deadline, clock.now() + stragglerMs);
+      if (end === "all" || clock.now() >= waitUntil) return votes;
     }
   }
 
@@ -339,7 +364,7 @@ export class MajorityChanges {
       const response = await client.vote(member, request, deadline);
       return response.kind === "ok" ? response.value : reasonText(response.reason);
     } catch (error) {
-      return notStored(error);
+      return voteErrorText(error);
     }
   }
 }
@@ -358,7 +383,7 @@ interface Attempt {
  * @returns an expected error as the text that follows a member's name.
  * @throws any other error, which is a bug
  */
-function notStored(error: unknown): string {
+function voteErrorText(error: unknown): string {
   if (error instanceof KvError || error instanceof StorageError)
     return `could not vote: ${error.message}`;
   throw error;
@@ -369,7 +394,7 @@ function failureOf({ mayBeDecided, failures }: Attempt): KvError {
 }
 
 /** The number of voters that responded with a different data directory than the one registered for their vote. */
-function lostOf(
+function lostVoterCount(
   voters: ReadonlyMap<NodeId, string>,
   responses: ReadonlyMap<NodeId, ConfigVote>,
 ): number {

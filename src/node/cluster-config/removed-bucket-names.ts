@@ -30,8 +30,11 @@ interface RemovedBucketNamesModules extends PurgeQueryModules {
 }
 
 /**
- * Releases the names of removed buckets once every member has purged them. A member that had not would have to purge
- * before it could adopt the configuration, and would serve nothing meanwhile.
+ * Makes the names of removed buckets available again. One member, the sequencer, polls the `BucketPurger` of every
+ * member, and releases a name when all have deleted its records.
+ *
+ * An earlier release of the name would be safe, but slow: a member with records left would have to purge them before it
+ * could adopt a configuration with the new bucket, and would serve nothing meanwhile.
  */
 export class RemovedBucketNames extends Worker {
   readonly #modules: RemovedBucketNamesModules;

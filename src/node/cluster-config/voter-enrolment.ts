@@ -27,9 +27,13 @@ interface VoterEnrolmentModules {
 }
 
 /**
- * Keeps the voters in the cluster configuration up to date. Each member enrols itself after it has joined, and again
- * whenever it has a new data directory. The sequencer retires the voters that are leaving and down, and records
- * members' new addresses. It is woken when a change may be due.
+ * Keeps the voters up to date: the members whose majority decides the next cluster configuration. A vote belongs to a
+ * data directory, because a new directory has forgotten the member's Paxos promises.
+ *
+ * Each member enrols itself (`introduce`) after it has joined, and again whenever it has a new data directory. The
+ * sequencer, the one member that drives automatic changes, does the rest. It records that all members know the first
+ * voters (`settle`), removes the votes of leaving members (`retire`), and records members' new addresses. Each run
+ * proposes at most one change. The worker is woken when one may be due.
  */
 export class VoterEnrolment extends Worker {
   readonly #modules: VoterEnrolmentModules;
@@ -47,7 +51,7 @@ export class VoterEnrolment extends Worker {
     this.#modules = modules;
   }
 
-  #due(): VoterChange | undefined {
+  #nextChange(): VoterChange | undefined {
     const { changes, configManager, isUp, self, store } = this.#modules;
     const { layout, votedSince, voters } = configManager.current;
     const { directory } = store;
@@ -55,8 +59,8 @@ export class VoterEnrolment extends Worker {
       return undefined;
     const { claims, state } = directory;
     const { directoryId } = state;
-    const isOwed = layout.isFullMember(self) && remainsMember(layout, self);
-    if (isOwed && voters.get(self) !== directoryId) {
+    const shouldVote = layout.isFullMember(self) && remainsMember(layout, self);
+    if (shouldVote && voters.get(self) !== directoryId) {
       return { kind: "introduce", id: self, directory: directoryId, claims, address: undefined };
     }
     if (!changes.isSequencer) return undefined;
@@ -64,13 +68,13 @@ export class VoterEnrolment extends Worker {
     const id = nextToRetire(configManager.current, isUp);
     // A leaving voter that is up keeps its vote until the last stage of the rebalance begins; see `Transfers`.
     const isDue = id !== undefined && (layout.transfer === undefined || !isUp(id));
-    return isDue ? { kind: "retire", id } : this.#moved();
+    return isDue ? { kind: "retire", id } : this.#addressChange();
   }
 
   /**
    * Finds a member whose address has changed. The cluster secret and its directory id prove that it is the same node.
    */
-  #moved(): VoterChange | undefined {
+  #addressChange(): VoterChange | undefined {
     const { configManager, membership } = this.#modules;
     const { layout, voters } = configManager.current;
     for (const { id, address: before } of layout.members) {
@@ -86,11 +90,12 @@ export class VoterEnrolment extends Worker {
 
   async #change(): Promise<void> {
     const { changes, clock, self, store } = this.#modules;
-    const change = this.#due();
+    const change = this.#nextChange();
     if (change === undefined) return;
     const { voters } = await changes.enqueue(change, clock.now() + CHANGE_MS_MAX);
     const { directory } = store;
     const isAdmitted = voters?.get(self) === directory.state.directoryId;
+    // After `--accept-data-loss`, the directory has claimed the vote of the lost one. It now has a vote of its own.
     if (isAdmitted && directory.claims) await directory.dropClaim((writes) => store.put(...writes));
   }
 }

@@ -31,8 +31,12 @@ interface EpochDrainModules {
 }
 
 /**
- * Decides when no operation that uses an earlier layout can succeed any more. Such an operation could write to a
- * replica after it was copied, or read from one after its handoff cleanup.
+ * Decides when no operation that uses an earlier layout can succeed any more. Copying and handoff cleanup wait for
+ * that.
+ *
+ * An operation picks its replicas once, and may succeed up to `requestTimeoutMaxMs` later. Say that a partition moves
+ * from n1 to n4, with N=3, R=W=2, and a slow write has picked n1, n2 and n3. If n4 copied the partition now, and n1 and
+ * n2 acknowledged the write afterwards, a later read of n3 and n4 would miss it.
  *
  * The current epoch is drained once it is in effect, and either every member reports that those operations have ended,
  * or the longest request timeout has passed. Members that are declared dead or have left need not report, because no
@@ -42,7 +46,7 @@ export class EpochDrain {
   readonly #options: EpochDrainOptions;
   readonly #modules: EpochDrainModules;
   /** The newest epoch that was found to be drained. */
-  #drained = 0;
+  #drainedEpoch = 0;
   /** When the wait for an epoch times out, by `awakeNow`: a step of the wall clock must not shorten it. */
   #timeout: { readonly epoch: number; readonly at: number } | undefined;
 
@@ -51,7 +55,9 @@ export class EpochDrain {
     this.#modules = modules;
   }
 
-  /** What this node reports in heartbeat responses. */
+  /**
+   * For heartbeat responses: the oldest epoch that this node, or a coordinator-only node that it serves, still uses.
+   */
   get report(): DrainReport {
     const { coordinators, running } = this.#modules;
     return coordinators.drainReports.reduce(
@@ -64,14 +70,14 @@ export class EpochDrain {
   checkDrained(): boolean {
     const { checkInEffect, clock, clusterConfig, telemetry } = this.#modules;
     const epoch = clusterConfig().layout.epoch.number;
-    if (this.#drained === epoch) return true;
+    if (this.#drainedEpoch === epoch) return true;
     if (this.#timeout?.epoch !== epoch) {
       if (!checkInEffect()) return false;
       this.#timeout = { epoch, at: awakeNow(clock) + this.#options.requestTimeoutMaxMs };
     }
-    const awaited = this.#awaited();
+    const awaited = this.#undrainedNodes();
     if (awaited.length > 0 && awakeNow(clock) < this.#timeout.at) return false;
-    this.#drained = epoch;
+    this.#drainedEpoch = epoch;
     if (epoch > FIRST_EPOCH_NUMBER) {
       const unreported = awaited.map(({ node, why }) => `${node} ${why}`);
       const how = awaited.length === 0 ? "all nodes have reported" : "the timeout has passed";
@@ -80,10 +86,10 @@ export class EpochDrain {
     return true;
   }
 
-  /** undefined if no node is awaited. */
+  /** What the drain waits for, for status reports; undefined if it waits for no node. */
   get progress(): DrainProgress | undefined {
     const { clock, clusterConfig } = this.#modules;
-    const awaited = this.checkDrained() ? [] : this.#awaited();
+    const awaited = this.checkDrained() ? [] : this.#undrainedNodes();
     if (awaited.length === 0) return undefined;
     const { epoch, at = 0 } = this.#timeout ?? {};
     const isTimed = epoch === clusterConfig().layout.epoch.number;
@@ -91,7 +97,7 @@ export class EpochDrain {
   }
 
   /** This node counts even if it has left the cluster, because its own cleanup must wait for its own operations. */
-  #awaited(): readonly UndrainedNode[] {
+  #undrainedNodes(): readonly UndrainedNode[] {
     const { clusterConfig, responseOf } = this.#modules;
     const { id } = this.#options;
     const { layout, version } = clusterConfig();

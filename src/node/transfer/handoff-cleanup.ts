@@ -60,8 +60,18 @@ interface Cursor extends KeyCursor {
 }
 
 /**
- * Deletes the records of partitions that this node no longer owns. No further membership change starts until that is
- * done: if a partition moved back, its stale records would resurrect keys that have been deleted since.
+ * Deletes the records of partitions that a rebalance has moved to other members. It leaves no tombstones.
+ *
+ * Invariant: a record is deleted only if this node is not a replica of its key, both in the configuration with which
+ * the run began and in the current one at the time of the commit. While a partition moves, its previous replicas remain
+ * replicas, so nothing is deleted until the new ones have copied it. The run also waits until the configuration is in
+ * effect, and until operations of earlier layouts have ended (`EpochDrain`). Such an operation could otherwise take
+ * this node's empty response to mean that the key is absent, or store a record here after the cleanup.
+ *
+ * The cleanup must also finish before a partition can move back. Suppose that a partition moves from n1 to n4, and n1
+ * keeps its records. A client deletes a key, and the replicas later collect the tombstone. If the partition then
+ * returned to n1, its old value would be the only version of the key, and a repair would spread it. So a member that
+ * gains partitions blocks the next rebalance until `isDone`.
  */
 export class HandoffCleanup extends Worker {
   readonly #options: HandoffCleanupOptions;
@@ -69,9 +79,9 @@ export class HandoffCleanup extends Worker {
   readonly #pacer: Pacer;
   readonly #scan: ResumableScan<Cursor>;
   /** The newest layout epoch for which the cleanup is complete. */
-  #cleared: number;
+  #clearedEpoch: number;
   /** The newest layout epoch for which the cleanup has renewed the actor. */
-  #renewed = 0;
+  #actorRenewedInEpoch = 0;
 
   private constructor(
     options: HandoffCleanupOptions,
@@ -87,7 +97,7 @@ export class HandoffCleanup extends Worker {
     this.#modules = modules;
     this.#pacer = transferPacer(this, { ...options, canWait: true }, modules);
     this.#scan = new ResumableScan("handoff", this, modules);
-    this.#cleared = cleared;
+    this.#clearedEpoch = cleared;
   }
 
   static async open(
@@ -102,7 +112,7 @@ export class HandoffCleanup extends Worker {
   }
 
   get isDone(): boolean {
-    return lastUnmoved(this.#modules.clusterConfig().layout) <= this.#cleared;
+    return epochToClear(this.#modules.clusterConfig().layout) <= this.#clearedEpoch;
   }
 
   /**
@@ -111,29 +121,30 @@ export class HandoffCleanup extends Worker {
    */
   get needsDrain(): boolean {
     const { layout } = this.#modules.clusterConfig();
-    const hadKeys = layout.isFullMember(this.#options.id) || this.#cleared > FIRST_EPOCH_NUMBER;
-    const isOverdue = hadKeys && this.#cleared < layout.epoch.number - 1;
+    const mayHaveRecords =
+      layout.isFullMember(this.#options.id) || this.#clearedEpoch > FIRST_EPOCH_NUMBER;
+    const isOverdue = mayHaveRecords && this.#clearedEpoch < layout.epoch.number - 1;
     return layout.transfer === undefined || isOverdue;
   }
 
   /** Runs whenever there may be something to delete. */
   async #run(): Promise<void> {
     const { checkDrained, checkInEffect, clusterConfig, put, telemetry } = this.#modules;
-    const begunUnder = clusterConfig();
+    const configAtStart = clusterConfig();
     // A node that was declared dead by mistake keeps its data, which may still be needed.
-    if (this.isDone || begunUnder.layout.isDead(this.#options.id)) return;
+    if (this.isDone || configAtStart.layout.isDead(this.#options.id)) return;
     if (!checkInEffect() || (this.needsDrain && !checkDrained())) return;
-    const epoch = lastUnmoved(begunUnder.layout);
+    const epoch = epochToClear(configAtStart.layout);
     const cleared = await this.#scan.run(
       { epoch, partition: 0, dropped: 0 },
-      (cursor) => this.#clearPage(cursor, begunUnder),
+      (cursor) => this.#clearPage(cursor, configAtStart),
       (cursor) => cursor.epoch === epoch,
     );
     if (cleared === undefined) return;
     const { dropped, failure } = cleared;
     if (failure !== undefined) throw new Error(`could not delete a record: ${failure}`);
     await put({ key: CLEARED_KEY, value: encodeMeta(CLEARED_KEY, epoch) });
-    this.#cleared = epoch;
+    this.#clearedEpoch = epoch;
     telemetry.log.info(
       { records: dropped },
       "handoff cleanup complete: deleted the records that moved to other members",
@@ -145,9 +156,9 @@ export class HandoffCleanup extends Worker {
    * their drain.
    * @returns whether more is left
    */
-  async #clearPage(cursor: Cursor, begunUnder: ClusterConfig): Promise<boolean> {
-    const { partitionCount } = begunUnder.layout;
-    while (cursor.partition < partitionCount && this.#isOwn(cursor.partition))
+  async #clearPage(cursor: Cursor, configAtStart: ClusterConfig): Promise<boolean> {
+    const { partitionCount } = configAtStart.layout;
+    while (cursor.partition < partitionCount && this.#isReplicaOfAllBuckets(cursor.partition))
       cursor.partition += 1;
     const { epoch, partition } = cursor;
     if (partition === partitionCount) return false;
@@ -158,10 +169,10 @@ export class HandoffCleanup extends Worker {
     const { entries, after } = await nextMetadataPage(this.#modules.storage, range, page, cursor);
     const keys = entries
       .flatMap(({ key }) => parseRecordKey(key) ?? [])
-      .filter((key) => this.#isForeign(key, begunUnder) && this.#isForeign(key));
+      .filter((key) => this.#hasMovedAway(key, configAtStart) && this.#hasMovedAway(key));
     if (keys.length > 0) await this.#renewActor(epoch);
     const responses = await this.#pacer.step(
-      () => Promise.all(keys.map((key) => this.#drop(key))),
+      () => Promise.all(keys.map((key) => this.#purge(key))),
       () => pageCost(entries.reduce((sum, { value }) => sum + value.length, 0)),
     );
     for (const response of responses) {
@@ -174,36 +185,32 @@ export class HandoffCleanup extends Worker {
   }
 
   /**
-   * The cleanup also deletes versions that this node created. If it kept the same actor, its later versions would
-   * appear to supersede the deleted ones. The actor is renewed before the first deletion, because a node that is
-   * stopped halfway may find nothing left to delete after its restart.
+   * Gives this node a new actor id for the versions that it creates in `siblings` buckets. The cleanup deletes versions
+   * that this node created. If the partition came back and the node kept its actor, its later versions would appear to
+   * supersede the deleted ones, which other replicas still have. The actor is renewed before the first deletion,
+   * because a node that is stopped halfway may find nothing left to delete after its restart.
    */
   async #renewActor(epoch: number): Promise<void> {
-    if (this.#renewed === epoch) return;
+    if (this.#actorRenewedInEpoch === epoch) return;
     await this.#modules.renewActor();
-    this.#renewed = epoch;
+    this.#actorRenewedInEpoch = epoch;
   }
 
-  #drop(key: RecordKey): ReturnType<CommitQueue["maintain"]> {
-    const canPurge = (): boolean => this.#isForeign(key);
+  #purge(key: RecordKey): ReturnType<CommitQueue["maintain"]> {
+    const canPurge = (): boolean => this.#hasMovedAway(key);
     return this.#modules.commits.maintain({ kind: "purge", key, canPurge });
   }
 
-  /**
-   * Whether this node owns the partition for all buckets. A bucket with fewer replicas may have moved away on its own.
-   */
-  #isOwn(partition: number): boolean {
+  /** Whether the partition has nothing to delete. This node may have lost it only for the buckets with a small N. */
+  #isReplicaOfAllBuckets(partition: number): boolean {
     const { buckets, layout } = this.#modules.clusterConfig();
     return [...new Set(buckets.values())].every((bucket) =>
       layout.replicaSet(partition, bucket).list.includes(this.#options.id),
     );
   }
 
-  /**
-   * Whether this node is not a replica of the key. Keys of buckets that it does not know yet are kept, because it may
-   * be.
-   */
-  #isForeign(key: RecordKey, { buckets, layout } = this.#modules.clusterConfig()): boolean {
+  /** Whether this node is not a replica of the key. False for an unknown bucket, of which it may be a replica. */
+  #hasMovedAway(key: RecordKey, { buckets, layout } = this.#modules.clusterConfig()): boolean {
     const bucket = buckets.get(bucketOfRecordKey(key));
     if (bucket === undefined) return false;
     const list = layout.replicaSet(partitionOfRecordKey(key), bucket).list;
@@ -212,9 +219,10 @@ export class HandoffCleanup extends Worker {
 }
 
 /**
- * The last epoch in which no partition had more than N replicas. The cleanup runs once more before partitions move,
- * because long-delayed messages may have arrived since the last one.
+ * The epoch that needs a cleanup: the current one, or the one before it while partitions move. The stage `planned` has
+ * an epoch of its own, so the cleanup runs once more before partitions move. That deletes the records that long-delayed
+ * repairs have stored since the last one.
  */
-function lastUnmoved({ epoch, transfer }: Layout): number {
+function epochToClear({ epoch, transfer }: Layout): number {
   return epoch.number - (transfer?.stage === "moving" ? 1 : 0);
 }

@@ -8,8 +8,8 @@ import type { MissingPartitions } from "../resync/copier.ts";
 
 const INBOUND_KEY = metaKey("arrivals");
 
-/** The partitions that are still to be copied in one layout epoch. */
-interface Entry {
+/** The partitions that are still to be copied in one layout epoch. Stored as JSON. */
+interface Progress {
   readonly epoch: number;
   readonly left: readonly number[];
 }
@@ -25,20 +25,22 @@ interface InboundTransfersModules {
 }
 
 /**
- * Tracks the partitions that are moving to this node and have yet to be copied from their previous replicas. The node
- * already counts as their replica. That is safe because, during the move, every quorum includes as many of the previous
- * replicas as before.
+ * Tracks the partitions that a rebalance is moving to this node, and that it has yet to copy. The copier that also
+ * serves resyncs does the copying, and the rebalance cannot finish until the list is empty.
+ *
+ * The node counts as a replica from the start, although it has no data yet. That is safe because quorums grow during
+ * the move: with N=3 and R=2, a read needs three of the four replicas, and so at least two of the previous ones.
  */
 export class InboundTransfers implements MissingPartitions {
   readonly areInbound = true;
   readonly #id: NodeId;
   readonly #modules: InboundTransfersModules;
-  #entry: Entry;
+  #progress: Progress;
 
-  private constructor(id: NodeId, modules: InboundTransfersModules, stored: Entry | undefined) {
+  private constructor(id: NodeId, modules: InboundTransfersModules, stored: Progress | undefined) {
     this.#id = id;
     this.#modules = modules;
-    this.#entry = stored ?? { epoch: 0, left: [] };
+    this.#progress = stored ?? { epoch: 0, left: [] };
     this.onConfig();
   }
 
@@ -46,45 +48,43 @@ export class InboundTransfers implements MissingPartitions {
     const isFirst = modules.clusterConfig().layout.epoch.number === FIRST_EPOCH_NUMBER;
     const [bytes] = isFirst ? [] : await modules.storage.getMany([INBOUND_KEY]);
     const stored = bytes && decodeMeta(INBOUND_KEY, bytes);
-    return new InboundTransfers(id, modules, isEntry(stored) ? stored : undefined);
+    return new InboundTransfers(id, modules, isProgress(stored) ? stored : undefined);
   }
 
   /** The partitions to copy now; empty while an operation may still write to the previous replicas alone. */
   checkToCopy(): readonly number[] {
-    const { left } = this.#entry;
+    const { left } = this.#progress;
     return left.length > 0 && this.#modules.checkDrained() ? left : [];
   }
 
   get generation(): number {
-    return this.#entry.epoch;
+    return this.#progress.epoch;
   }
 
   get isFullyInSync(): boolean {
-    return this.#entry.left.length === 0;
+    return this.#progress.left.length === 0;
   }
 
   /** The number of partitions still to be copied. */
   get left(): number {
-    return this.#entry.left.length;
+    return this.#progress.left.length;
   }
 
-  /**
-   * Resets the list for a new epoch. Progress within an epoch is on disk; without that entry, everything is copied
-   * again.
-   */
+  /** Starts a new list if the epoch has changed. A restart within an epoch continues with the stored list. */
   onConfig(): void {
     const clusterConfig = this.#modules.clusterConfig();
     const epoch = clusterConfig.layout.epoch.number;
-    if (this.#entry.epoch === epoch) return;
+    if (this.#progress.epoch === epoch) return;
     this.#update({ epoch, left: gainedBy(clusterConfig, this.#id) });
   }
 
+  /** Records that the partition was copied, unless the epoch (`generation`) has changed since the copy began. */
   async copied(partition: number, generation: number): Promise<void> {
-    const { epoch, left } = this.#entry;
+    const { epoch, left } = this.#progress;
     if (epoch !== generation) return;
-    const entry = { epoch, left: left.filter((other) => other !== partition) };
+    const progress = { epoch, left: left.filter((other) => other !== partition) };
     try {
-      await this.#modules.put({ key: INBOUND_KEY, value: encodeMeta(INBOUND_KEY, entry) });
+      await this.#modules.put({ key: INBOUND_KEY, value: encodeMeta(INBOUND_KEY, progress) });
     } catch (error) {
       this.#modules.telemetry.log.warn(
         { err: error },
@@ -92,26 +92,26 @@ export class InboundTransfers implements MissingPartitions {
       );
       return;
     }
-    if (this.#entry.epoch !== epoch) return;
-    this.#update(entry);
+    if (this.#progress.epoch !== epoch) return;
+    this.#update(progress);
   }
 
-  #update(entry: Entry): void {
-    this.#entry = entry;
-    this.#modules.telemetry.metrics.arrivingPartitions.with().set(entry.left.length);
+  #update(progress: Progress): void {
+    this.#progress = progress;
+    this.#modules.telemetry.metrics.arrivingPartitions.with().set(progress.left.length);
   }
 }
 
 function gainedBy({ layout, buckets }: ClusterConfig, node: NodeId): readonly number[] {
   if (layout.transfer?.stage !== "moving") return [];
-  const alike = [...new Set(buckets.values())];
+  const distinctBuckets = [...new Set(buckets.values())];
   const partitions = Array.from({ length: layout.partitionCount }, (_, partition) => partition);
   return partitions.filter((partition) =>
-    alike.some((bucket) => layout.gaining(partition, bucket).includes(node)),
+    distinctBuckets.some((bucket) => layout.gaining(partition, bucket).includes(node)),
   );
 }
 
-function isEntry(value: unknown): value is Entry {
+function isProgress(value: unknown): value is Progress {
   if (typeof value !== "object" || value === null) return false;
   const { epoch, left } = value as Readonly<Record<string, unknown>>;
   return Number.isSafeInteger(epoch) && Array.isArray(left) && left.every(Number.isSafeInteger);

@@ -23,10 +23,13 @@ interface StageModules {
   };
 }
 
-/** This node's view of the current stage of a rebalance. */
+/**
+ * Tells whether the current stage of a rebalance is finished, from the heartbeat responses of the members that join or
+ * gain partitions. `Transfers` then starts the next stage, and status reports show which members are awaited.
+ */
 export class Stage {
   readonly #modules: StageModules;
-  #last:
+  #cached:
     | { readonly clusterConfig: ClusterConfig; readonly participants: readonly NodeId[] }
     | undefined;
 
@@ -62,10 +65,11 @@ export class Stage {
     };
   }
 
+  /** Cached per configuration, because it examines every partition. */
   #participants(clusterConfig: ClusterConfig): readonly NodeId[] {
-    if (this.#last?.clusterConfig !== clusterConfig) {
-      this.#last = { clusterConfig, participants: participants(clusterConfig) };
+    if (this.#cached?.clusterConfig !== clusterConfig) {
+      this.#cached = { clusterConfig, participants: participants(clusterConfig) };
     }
-    return this.#last.participants;
+    return this.#cached.participants;
   }
 }

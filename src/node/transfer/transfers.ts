@@ -17,7 +17,7 @@ const RETRY_MS = 1_000;
 /** The polling interval. A member that waits only for itself or for dead members gets no heartbeats to wake it. */
 const POLL_MS = 1_000;
 /** After this time another member starts the next stage, because the sequencer may not reach all participants. */
-const WAIT_MS_MAX = 15_000;
+const TAKEOVER_AFTER_MS = 15_000;
 
 interface TransfersModules {
   readonly clock: Clock;
@@ -25,7 +25,7 @@ interface TransfersModules {
   readonly configManager: Pick<ConfigManager, "current">;
   /** Whether the member is responding, or is this node. */
   readonly isUp: (member: NodeId) => boolean;
-  /** The directory history of a member. */
+  /** What this node knows of a member's current and earlier data directories. */
   readonly remembered: (member: NodeId) => RememberedDirectory | undefined;
   readonly stage: Pick<Stage, "checkDone">;
   readonly telemetry: Telemetry;
@@ -34,8 +34,17 @@ interface TransfersModules {
 }
 
 /**
- * Advances a rebalance through its stages. One member starts each stage as soon as all participants have finished the
- * previous one. A rebalance survives any restart, because its stage is part of the cluster configuration.
+ * Drives a rebalance through its stages. Each stage is a version of the cluster configuration, so a rebalance survives
+ * any restart, and any member can continue it. Say that n4 replaces n1 as a replica of a partition, with N=3, R=W=2:
+ *
+ * 1. `planned`: n1, n2 and n3 still serve it. n4 must be up, and must have deleted any old records of the partition.
+ * 2. `moving`: all four serve it, and a quorum is three of them. n4 copies the partition (`InboundTransfers`).
+ * 3. No transfer: n2, n3 and n4 serve it. n1 deletes its records (`HandoffCleanup`).
+ *
+ * Invariant: a stage starts only when the previous one is in effect on all nodes, and every participant has done its
+ * part (`Stage.checkDone`). The quorums of adjacent stages intersect, but those of stages 1 and 3 do not. If a node
+ * still used stage 1, n1 and n2 could acknowledge its write, and a read of n3 and n4 would miss it. The same would
+ * happen to earlier writes if stage 3 began before n4 had finished its copy. See docs/design/006-members.md.
  */
 export class Transfers extends Worker {
   readonly #modules: TransfersModules;
@@ -63,28 +72,33 @@ export class Transfers extends Worker {
     wakeOwnership();
     const isDone = configManager.current.layout.transfer !== undefined && stage.checkDone();
     this.#doneSince = isDone ? (this.#doneSince ?? clock.now()) : undefined;
-    const next = isDone && this.#isDriving ? this.#next() : undefined;
+    const next = isDone && this.#isDriving ? this.#nextChange() : undefined;
     if (next === undefined) return;
     this.#doneSince = undefined;
     await changes.enqueue(next, clock.now() + ADVANCE_MS_MAX);
   }
 
-  /** With majority voting, it is harmless if two members start the same stage. */
+  /**
+   * Whether this member proposes the next stage: the sequencer at once, and any other member after a delay. With
+   * majority voting, it is harmless if two members propose the same stage.
+   */
   get #isDriving(): boolean {
     const { changes, clock, configManager } = this.#modules;
     const forMs = clock.now() - (this.#doneSince ?? clock.now());
     return (
-      changes.isSequencer || (configManager.current.voters !== undefined && forMs >= WAIT_MS_MAX)
+      changes.isSequencer ||
+      (configManager.current.voters !== undefined && forMs >= TAKEOVER_AFTER_MS)
     );
   }
 
   /**
-   * The next change to propose. The last stage records the directory ids of the leaving members, whose data may be
-   * deleted from then on. Their votes are retired first, because they may be stopped afterwards.
+   * The next change to propose. Before the last stage, the leaving members lose their votes one by one, because an
+   * operator may stop them once they have left. The last stage records their directory ids, so that they are never
+   * readmitted: tombstones that they miss will be collected, and their old values would return.
    *
    * @returns undefined if no majority of the remaining members is up
    */
-  #next(): AdvanceChange | RetireChange | undefined {
+  #nextChange(): AdvanceChange | RetireChange | undefined {
     const { configManager, isUp, remembered } = this.#modules;
     const { layout, voters } = configManager.current;
     const { epoch, fullMembers, transfer } = layout;
@@ -94,10 +108,10 @@ export class Transfers extends Worker {
       const id = nextToRetire(configManager.current, isUp);
       return id && { kind: "retire", id };
     }
-    const gone = fullMembers
+    const leavingDirectories = fullMembers
       .filter(({ id }) => !transfer.to.some((member) => member.id === id))
       .flatMap(({ id }) => remembered(id) ?? [])
       .flatMap(idsOf);
-    return { ...advance, gone };
+    return { ...advance, gone: leavingDirectories };
   }
 }

@@ -63,7 +63,7 @@ export const CLUSTER_CONFIG: Readonly<Record<string, Mutant>> = {
     breaks: "when N is lowered, the remaining replicas are assumed to store everything",
     checkers: ["regular"],
     file: "src/core/layout/layout",
-    find: "return isFalling ? coming :",
+    find: "return isLoweringN ? after :",
     replace: "return",
   },
   "transfer-waits-for-dead-member": {

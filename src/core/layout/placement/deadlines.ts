@@ -3,9 +3,13 @@ import { PARTITION_COUNT } from "../../partition.ts";
 import { leastOf, type Weighted } from "./fair-shares.ts";
 
 /**
- * Look-ahead for weighted placement. A member whose fair share is all partitions at some N must appear within the first
- * N positions of every preference list; that N is its deadline. Zones have similar deadlines for their first, second
- * and further uses. A list that postpones them for too long cannot meet them all.
+ * Look-ahead for weighted placement, which fills each partition's preference list one position at a time. Members are
+ * indices into the member list.
+ *
+ * Say that a member is so heavy that its fair share at N=2 is all partitions. It must then be within the first two
+ * positions of every list, so its deadline is 2. A zone likewise has a deadline for its first, second and further
+ * members in a list. A greedy choice could postpone them until it cannot meet them all. So this class narrows the
+ * candidates for a position to those that cannot wait.
  */
 export class Deadlines {
   readonly #zoneOf: readonly (Zone | undefined)[];
@@ -27,11 +31,11 @@ export class Deadlines {
       .toSorted((a, b) => this.#ofMember(a) - this.#ofMember(b));
     for (const zone of new Set(this.#zoneOf)) {
       const inZone = this.#members.filter((member) => this.#zoneOf[member] === zone);
-      const held = (share: readonly number[]): number =>
+      const zoneShare = (share: readonly number[]): number =>
         inZone.reduce((sum, member) => sum + (share[member] ?? 0), 0);
       this.#ofZones.set(
         zone,
-        inZone.map((_, uses) => firstWith((uses + 1) * PARTITION_COUNT, held)),
+        inZone.map((_, uses) => firstWith((uses + 1) * PARTITION_COUNT, zoneShare)),
       );
     }
   }

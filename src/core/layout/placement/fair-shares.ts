@@ -23,26 +23,27 @@ const HALVINGS = 48;
 export function fairShares(members: readonly Weighted[], n: number): readonly number[] {
   const zones = new Map<Zone | undefined, Weighted[]>();
   for (const member of members) zones.set(member.zone, [...(zones.get(member.zone) ?? []), member]);
-  const rounds = fullRounds([...zones.values()], n);
+  const rounds = replicasPerZone([...zones.values()], n);
   /** A zone's share at `perUnit` partitions per unit of weight, clamped to keep the zones even. */
-  const heldBy = (zone: readonly Weighted[], perUnit: number): number => {
+  const zoneShare = (zone: readonly Weighted[], perUnit: number): number => {
     const least = PARTITION_COUNT * Math.min(rounds, zone.length);
     const most = PARTITION_COUNT * Math.min(rounds + 1, zone.length);
-    return Math.min(Math.max(held(zone, perUnit), least), most);
+    return Math.min(Math.max(partitionsOf(zone, perUnit), least), most);
   };
-  const perUnit = whereReached(PARTITION_COUNT * n, (it) =>
-    sum([...zones.values()].map((zone) => heldBy(zone, it))),
+  const perUnit = bisect(PARTITION_COUNT * n, (it) =>
+    sum([...zones.values()].map((zone) => zoneShare(zone, it))),
   );
   const perUnitIn = new Map<Zone | undefined, number>();
   for (const [name, zone] of zones) {
     perUnitIn.set(
       name,
-      whereReached(heldBy(zone, perUnit), (it) => held(zone, it)),
+      bisect(zoneShare(zone, perUnit), (it) => partitionsOf(zone, it)),
     );
   }
-  return members.map((member) => held([member], perUnitIn.get(member.zone) ?? 0));
+  return members.map((member) => partitionsOf([member], perUnitIn.get(member.zone) ?? 0));
 }
 
+/** A member's share is fractional, so it may own from `leastOf` to `mostOf` partitions. */
 export function leastOf(share: number): number {
   return Math.floor(share + TOLERANCE);
 }
@@ -56,18 +57,19 @@ export function hasWeights(members: readonly Weighted[]): boolean {
 }
 
 /** The number of replicas that each partition has in every zone with at least that many members. */
-function fullRounds(zones: readonly (readonly Weighted[])[], n: number): number {
+function replicasPerZone(zones: readonly (readonly Weighted[])[], n: number): number {
   let rounds = 0;
   while (rounds < n && sum(zones.map((zone) => Math.min(zone.length, rounds + 1))) <= n) rounds++;
   return rounds;
 }
 
-function held(members: readonly Weighted[], perUnit: number): number {
+/** The partitions that the members own together, at `perUnit` partitions per unit of weight. */
+function partitionsOf(members: readonly Weighted[], perUnit: number): number {
   return sum(members.map(({ weight = 1 }) => Math.min(PARTITION_COUNT, perUnit * weight)));
 }
 
 /** By bisection, the smallest argument up to {@link PARTITION_COUNT} at which non-decreasing `f` reaches the target. */
-function whereReached(target: number, f: (at: number) => number): number {
+function bisect(target: number, f: (at: number) => number): number {
   let [below, reached] = [0, PARTITION_COUNT];
   for (let i = 0; i < HALVINGS; i++) {
     const middle = (below + reached) / 2;

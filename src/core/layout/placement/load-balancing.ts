@@ -1,3 +1,7 @@
+// The correction step of weighted placement. `placeMembers` fills one position of all preference lists greedily, which
+// can leave members above or below their fair share. Members are indices, and a member's load is the number of
+// positions that it has.
+
 /** One position in the preference list of one partition. */
 export interface Place {
   /** The members eligible for this position. */
@@ -31,9 +35,9 @@ export function balanceLoad(
       if (paths.length === 0) break;
       const moved = new Set<Place>();
       for (const path of paths) {
-        const giver = path.at(-1)?.place.chosen ?? 0;
+        const overloaded = path.at(-1)?.place.chosen ?? 0;
         // An earlier path in this round may have invalidated this one.
-        if (path.some(({ place }) => moved.has(place)) || (surplus[giver] ?? 0) <= 0) continue;
+        if (path.some(({ place }) => moved.has(place)) || (surplus[overloaded] ?? 0) <= 0) continue;
         for (const { place, to } of path) {
           surplus[place.chosen] = (surplus[place.chosen] ?? 0) - 1;
           surplus[to] = (surplus[to] ?? 0) + 1;
@@ -89,9 +93,9 @@ function cheapestSteps(
 ): readonly Step[] {
   const extraCosts = isSeen.map((it) => (it ? -Infinity : Infinity));
   const steps: (Step | undefined)[] = isSeen.map(() => undefined);
-  const givers = new Set(from);
+  const sources = new Set(from);
   for (const place of places) {
-    if (!givers.has(place.chosen)) continue;
+    if (!sources.has(place.chosen)) continue;
     const cost = place.costs[place.chosen] ?? 0;
     for (const to of place.candidates) {
       const extraCost = (place.costs[to] ?? 0) - cost;

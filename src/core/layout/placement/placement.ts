@@ -13,7 +13,7 @@ interface Placeable extends Weighted {
 
 /**
  * Orders all members for each partition; a bucket takes the first n of an order. Pure and deterministic in the
- * set of members.
+ * set of members. The result must never change between releases, because it says where stored data is.
  *
  * This is rendezvous hashing (Thaler & Ravishankar, 1998) with bounded loads. Each position goes to a member
  * from the zones used least so far in this order; among these, to one that is not yet over its share; among
@@ -50,10 +50,10 @@ export function placeMembers(members: readonly Placeable[]): readonly (readonly 
     const places = orders.map((order, partition): Place => {
       const open = leastUsed(zones, order);
       const candidates = deadlines?.pressing(open, order) ?? open;
-      const of = { candidates, costs: costs[partition] ?? [] };
-      const chosen = choose(of, loads, most);
+      const options = { candidates, costs: costs[partition] ?? [] };
+      const chosen = choose(options, loads, most);
       loads[chosen] = (loads[chosen] ?? 0) + 1;
-      return { ...of, chosen };
+      return { ...options, chosen };
     });
     if (isWeighted) balanceLoad(places, loads, { least: share.map(leastOf), most });
     for (const [partition, { chosen }] of places.entries()) orders[partition]?.push(chosen);
