@@ -7,8 +7,8 @@ const SAMPLE_MS = 250;
 const REQUESTS_PER_REPAIR = 5;
 
 /**
- * The one definition of "clients are busy": this node's replica serves many requests, or its coordinator had operations
- * in flight in two consecutive samples.
+ * Tells background work whether to yield to clients. Clients are busy if this node's replica serves many requests, or
+ * its coordinator had operations in flight in two consecutive samples.
  */
 export class ClientLoad {
   /** Whether client operations are in flight on this node. Set by its coordinator, which is created later. */

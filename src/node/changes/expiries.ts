@@ -29,7 +29,12 @@ export interface ExpiriesModules {
   readonly stored: Pick<StoredRecords, "getMetadata">;
 }
 
-/** Adds a change log entry when a value expires in a bucket that has a change feed. */
+/**
+ * Adds a change log entry when a value expires in a bucket that has a change feed. An expiry writes nothing, so
+ * subscribers would otherwise never learn of it. Each write of a value with a TTL also adds an entry to the expiry
+ * index, which is sorted by time. `LogKeeper` calls this class every second to turn the entries that are due into log
+ * entries.
+ */
 export class Expiries {
   readonly #modules: ExpiriesModules;
   #loggedUpToMs: number | undefined;
@@ -42,20 +47,20 @@ export class Expiries {
    * Logs the values that have expired since the last call.
    * @throws StorageError
    */
-  async look(): Promise<void> {
+  async logDue(): Promise<void> {
     const { changeLog, commits } = this.#modules;
     if (changeLog.buckets.size === 0) return;
-    await this.#checkClock();
+    await this.#reindexIfClockWentBack();
     await this.#logExpired();
-    const due = [...changeLog.buckets].find(([, { knowsExpiries }]) => !knowsExpiries);
-    // The bucket had values before its change feed was enabled, so their expiry times must be indexed.
-    if (due === undefined || !(await this.#index(due[0], 0))) return;
-    const write = changeLog.update(due[0], { knowsExpiries: true });
+    // A bucket that had values before its change feed was enabled needs their expiry times indexed. One per call.
+    const unindexed = [...changeLog.buckets].find(([, { knowsExpiries }]) => !knowsExpiries);
+    if (unindexed === undefined || !(await this.#index(unindexed[0], 0))) return;
+    const write = changeLog.update(unindexed[0], { knowsExpiries: true });
     if (write !== undefined) await commits.put({ kind: "local", writes: [write] });
   }
 
   /** If the clock was set back, expired values become visible again and will expire a second time, so reindex them. */
-  async #checkClock(): Promise<void> {
+  async #reindexIfClockWentBack(): Promise<void> {
     const { changeLog, clock, commits } = this.#modules;
     this.#loggedUpToMs ??= await this.#storedMs();
     const nowMs = clock.wallMs();
@@ -90,6 +95,7 @@ export class Expiries {
       const found = await stored.getMetadata(keys);
       const expired = keys.filter((_, at) => {
         const each = found[at];
+        // The key may have been overwritten since it was indexed. If it is unreadable, a needless log entry is harmless.
         if (each === undefined || each.kind === "failed" || each.kind === "newer") return true;
         const record = each.kind === "metadata" ? each.metadata.record : each.record;
         return (

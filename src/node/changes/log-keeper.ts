@@ -25,14 +25,18 @@ const ENTRIES_MAX = 5_000_000;
 /** The log is checked for trimming after this many new entries. */
 const TRIM_EVERY = 100_000;
 /** How many log entries are read to check whether a bucket was empty. A bucket with more is assumed to be in use. */
-const NAMES_MAX = 1_000;
+const EMPTY_CHECK_ENTRIES_MAX = 1_000;
 
 interface LogKeeperModules extends Omit<ExpiriesModules, "isEnding"> {
   readonly clusterConfig: () => ClusterConfig;
   readonly telemetry: Telemetry;
 }
 
-/** Maintains this node's change log: tracks which buckets are logged, logs expired values and trims old entries. */
+/**
+ * The background work for this node's change log, the numbered list of changed keys from which change feeds are served.
+ * Commits append to the log (`ChangeLog`). This class starts and stops the logging of buckets as the configuration
+ * changes, logs expired values, and trims old entries.
+ */
 export class LogKeeper extends Worker {
   readonly #modules: LogKeeperModules;
   readonly #expiries: Expiries;
@@ -58,11 +62,11 @@ export class LogKeeper extends Worker {
     const write = changeLog.onConfig(clusterConfig());
     if (write === undefined) return;
     this.#trimAt = 0;
-    const begun = [...changeLog.buckets].filter(([, logged]) => !before.has(logged));
+    const newlyLogged = [...changeLog.buckets].filter(([, logged]) => !before.has(logged));
     this.#pendingStart = this.#pendingStart
       .then(() => commits.put({ kind: "local", writes: [write] }))
-      .then(() => changeLog.onReady(begun.map(([name]) => name)))
-      .then(() => this.#detectEmptyBuckets(begun))
+      .then(() => changeLog.onReady(newlyLogged.map(([name]) => name)))
+      .then(() => this.#detectEmptyBuckets(newlyLogged))
       .catch((error: unknown) => this.#failed(error));
   }
 
@@ -83,7 +87,7 @@ export class LogKeeper extends Worker {
 
   async #run(): Promise<void> {
     await this.#makeReady();
-    await this.#expiries.look();
+    await this.#expiries.logDue();
     await this.#trim();
   }
 
@@ -103,22 +107,28 @@ export class LogKeeper extends Worker {
   }
 
   /**
-   * Detects buckets that were empty when logging began. Their log covers everything this data directory ever stored.
+   * Detects buckets that were empty when logging began: every key that they store has a log entry. Their log covers all
+   * that this data directory ever stored of them, so it can serve a subscriber from any timestamp, without a snapshot.
    */
-  async #detectEmptyBuckets(begun: readonly (readonly [BucketName, BucketLog])[]): Promise<void> {
+  async #detectEmptyBuckets(
+    newlyLogged: readonly (readonly [BucketName, BucketLog])[],
+  ): Promise<void> {
     const { changeLog, commits, storage } = this.#modules;
-    for (const [bucket, { from }] of begun) {
+    for (const [bucket, { from }] of newlyLogged) {
       const range = {
         after: changeKey(bucket, from - 1),
         before: changeKey(bucket, changeLog.end + 1),
       };
-      const { entries, ended } = await storage.scan(range, { ...PAGE, entriesMax: NAMES_MAX });
-      const named = entries.flatMap(
+      const { entries, ended } = await storage.scan(range, {
+        ...PAGE,
+        entriesMax: EMPTY_CHECK_ENTRIES_MAX,
+      });
+      const loggedKeys = entries.flatMap(
         ({ key, value }) =>
           parseChangeValue(key, value) ?? parseChangeValue(mirroredName(key), value) ?? [],
       );
       const isFullyLogged =
-        ended && (await hasOnlyKeys(storage, bucket, new Set(named.map(latin1Text))));
+        ended && (await hasOnlyKeys(storage, bucket, new Set(loggedKeys.map(latin1Text))));
       if (!isFullyLogged) continue;
       const write = changeLog.update(bucket, { stamp: NO_TIMESTAMP, knowsExpiries: true });
       if (write !== undefined) await commits.put({ kind: "local", writes: [write] });
@@ -130,9 +140,9 @@ export class LogKeeper extends Worker {
     const { changeLog, commits, storage } = this.#modules;
     if (changeLog.end < this.#trimAt) return;
     this.#trimAt = changeLog.end + TRIM_EVERY;
-    const cut = changeLog.end - ENTRIES_MAX;
+    const lastToDelete = changeLog.end - ENTRIES_MAX;
     for (const name of changeLog.buckets.keys()) {
-      const write = changeLog.truncate(name, cut);
+      const write = changeLog.truncate(name, lastToDelete);
       if (write !== undefined) await commits.put({ kind: "local", writes: [write] });
     }
     let range: ScanRange = CHANGES_RANGE;

@@ -2,7 +2,10 @@ import type { ConvergenceAction, MemberConvergence, RepairStatus } from "../../c
 import { queryMembers, type QueryMembersModules } from "../peers/query-members.ts";
 import type { LocalConvergence } from "./local-convergence.ts";
 
-/** Sends the action to all members, and collects their states. A coordinator-only node has no `local`. */
+/**
+ * Asks every member whether it has all writes of its peers, and with the action `repair` makes each start a repair
+ * (`LocalConvergence`). A member that does not respond is listed as `unknown`. A coordinator-only node has no `local`.
+ */
 export async function collectConvergence(
   action: ConvergenceAction,
   timeoutMs: number | undefined,

@@ -23,7 +23,11 @@ interface LocalConvergenceModules {
   readonly treeExchange: Pick<TreeExchange, "runNow" | "view">;
 }
 
-/** Reports whether this member has all writes of its peers, and starts a repair on an operator's request. */
+/**
+ * This member's side of `kv repair` and of the convergence report. It derives from the results of its tree exchanges
+ * whether it has all writes of its peers (`verified`), lacks some (`behind`) or cannot tell (`unverified`), and starts
+ * a round of exchanges on an operator's request.
+ */
 export class LocalConvergence {
   readonly #modules: LocalConvergenceModules;
   #requestedRound: number | undefined;

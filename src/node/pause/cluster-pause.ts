@@ -28,11 +28,16 @@ interface ClusterPauseModules
 type Responses = ReadonlyMap<NodeId, DrainState | string>;
 
 /**
- * Holds back writes on all members, and ends the transactions in flight.
+ * Briefly holds back writes to `strong` buckets on all members, and has the members drain: end the transactions in
+ * flight. It has two users. A consistent backup needs a moment at which no transaction is half applied (`pause`). And
+ * the removal of a bucket must not delete the commit record of a transaction that also writes other buckets
+ * (`removing`). `PauseMember` is each member's side.
  *
  * Invariant: once a majority of every partition's replicas has drained, each transaction that had locked a key before
- * the request can no longer commit, or is complete. Its primary's intent was on a majority, and only an abort or the
- * removal of the commit record takes it from a replica.
+ * the request is complete, or can no longer commit. A transaction is decided at its first key, the primary, whose
+ * intent is on a majority of that key's replicas. So one of the drained replicas had that intent. It has drained only
+ * when the intent is gone, and that takes an abort, or the removal of the commit record after all other keys have been
+ * written.
  */
 export class ClusterPause implements Pauses {
   readonly #modules: ClusterPauseModules;
@@ -56,11 +61,12 @@ export class ClusterPause implements Pauses {
     }
     const until = clock.now() + TIMEOUT_MS;
     await checkLease({ version: config.version, outcome: "not-applied", until }, this.#modules);
-    const own = strong.filter(([name]) => {
+    // A read-only mirror target gets its writes from the other site, so the pause says nothing about its transactions.
+    const writtenHere = strong.filter(([name]) => {
       const mirror = config.mirrors?.get(name);
       return mirror?.role !== "target" || isWritable(mirror);
     });
-    return { atMs, buckets: own.map(([name]) => name) };
+    return { atMs, buckets: writtenHere.map(([name]) => name) };
   }
 
   async resume(): Promise<void> {
@@ -128,7 +134,7 @@ export class ClusterPause implements Pauses {
       const timer = clock.after(TIMEOUT_MS, () => {
         for (const peer of members) onResponse(peer, reasonText("deadline"));
       });
-      const ask = async (peer: NodeId): Promise<DrainState | string> => {
+      const queryMember = async (peer: NodeId): Promise<DrainState | string> => {
         const response = await (peer === self && member !== undefined
           ? member.respond(request.json)
           : requestPeer({ ...sending, peer }, this.#modules));
@@ -136,21 +142,24 @@ export class ClusterPause implements Pauses {
         const state = decodeMeta(EMPTY_BYTES, response.value) as DrainState | undefined;
         return state ?? reasonText("damaged-answer");
       };
-      for (const peer of members) ask(peer).then((each) => onResponse(peer, each), reject);
+      for (const peer of members) queryMember(peer).then((each) => onResponse(peer, each), reject);
     });
   }
 }
 
+/** Whether enough replicas of every partition of these buckets have drained. */
 function isQuorum(
   { layout }: ClusterConfig,
   buckets: readonly Bucket[],
   responses: Responses,
 ): boolean {
-  const counts = new Map<NodeId, ReadonlySet<number>>();
+  const drainedPartitions = new Map<NodeId, ReadonlySet<number>>();
   for (const [node, state] of responses)
-    if (typeof state !== "string" && state.isDrained) counts.set(node, new Set(state.partitions));
+    if (typeof state !== "string" && state.isDrained)
+      drainedPartitions.set(node, new Set(state.partitions));
   return buckets.every(
-    (bucket) => uncoveredPartitions((at) => layout.replicaSet(at, bucket), counts).length === 0,
+    (bucket) =>
+      uncoveredPartitions((at) => layout.replicaSet(at, bucket), drainedPartitions).length === 0,
   );
 }
 

@@ -11,7 +11,7 @@ import { CHANGE_MS_MAX } from "../cluster-config/config-changes.ts";
 import type { IntentRecovery } from "../repair/intent-recovery.ts";
 import { encodeMeta } from "../store/meta.ts";
 
-/** Outlasts the drain and the configuration change that follow. */
+/** How long a bucket stays closed. It outlasts the drain and the configuration change that removes the bucket. */
 const CLOSED_MS = CHANGE_MS_MAX + 5_000;
 
 /** A request to a member, as JSON. `pause` and `close` also drain its intents. */
@@ -23,7 +23,7 @@ export type PauseRequest =
 export interface DrainState {
   /** The intents that the member had when the request arrived have ended. */
   readonly isDrained: boolean;
-  /** The partitions for which that counts towards a quorum. */
+  /** The partitions that were in sync throughout. Only for these does the drain count towards a quorum. */
   readonly partitions: readonly number[];
 }
 
@@ -35,7 +35,11 @@ interface PauseMemberModules {
   readonly telemetry: Telemetry;
 }
 
-/** A member's part in `ClusterPause`. */
+/**
+ * A member's side of `ClusterPause`. `pause` holds back writes to all `strong` buckets for a consistent backup, and
+ * `close` keeps transactions out of one bucket that is about to be removed. Both then drain: they end the transactions
+ * that have an intent, a lock on a key, on this member. `resume` and `reopen` undo them early; both also time out.
+ */
 export class PauseMember {
   readonly #modules: PauseMemberModules;
 

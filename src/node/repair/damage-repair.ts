@@ -41,12 +41,15 @@ interface Task {
 }
 
 /**
- * Repairs quarantined keys in the background. It takes a few keys at a time, reads each from its other replicas, and
- * retries until that succeeds. The queue is no larger than the quarantine, which has a limit.
+ * Repairs the keys whose local record is corrupt, and which the replica has therefore quarantined and does not serve.
+ * It takes a few keys at a time, reads each from enough other replicas (`readFromOthers`), and retries until that
+ * succeeds. The queue is no larger than the quarantine, which has a limit.
  *
- * A repair starts only after `requestTimeoutMaxMs`. A write that this replica acknowledged and then lost may still be
- * in flight to the other replicas, and its coordinator may count this replica towards W. After that delay, either the
- * coordinator has given up or enough other replicas have the write.
+ * Invariant: the repaired record has every write that this replica acknowledged. So a repair starts only after
+ * `requestTimeoutMaxMs`. Suppose that n1 acknowledges a write with W=2, and its record turns out corrupt while the
+ * write is still in flight to n2. An immediate repair would restore the old value. n2 then acknowledges, the write
+ * succeeds, and a read of n1 and n3 misses it. After the delay, either the coordinator has given up, or enough other
+ * replicas have the write.
  */
 export class DamageRepair extends Worker {
   readonly #waitMs: number;
@@ -96,6 +99,7 @@ export class DamageRepair extends Worker {
     this.#runDue();
   }
 
+  /** @returns `unproven` if too few other replicas responded, `refused` if the result could not be stored */
   async #repair(task: Task): Promise<"repaired" | "unproven" | "refused"> {
     const { key } = task;
     const { clock, commits, clusterConfig, replicas } = this.#modules;
@@ -130,8 +134,9 @@ export class DamageRepair extends Worker {
     if (clusterConfig().buckets.get(bucketOfRecordKey(key))?.mode !== "siblings") return true;
     if (this.#modules.actor() !== actor) return true;
     const now = clock.now();
-    const isSoon = now - this.#renewedAt < RENEWAL_EVERY_MS && this.#renewals >= RENEWALS_AT_ONCE;
-    if (this.#renewal === undefined && isSoon) return false;
+    const isTooSoon =
+      now - this.#renewedAt < RENEWAL_EVERY_MS && this.#renewals >= RENEWALS_AT_ONCE;
+    if (this.#renewal === undefined && isTooSoon) return false;
     this.#renewal ??= renewActor()
       .then(() => {
         this.#renewals += 1;

@@ -1,27 +1,23 @@
 import { latin1, latin1Text } from "../../core/encoding/bytes.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { RecordKey } from "../../core/record-key.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { Replicas } from "../../ports/replicas.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import type { ClientLoad } from "../background/client-load.ts";
 import { Pacer } from "../background/pacer.ts";
 import { Worker } from "../background/worker.ts";
-import { repairOnLiveReplicas, Repairs } from "./repairs.ts";
+import { repairOnLiveReplicas, Repairs, type RepairModules } from "./repairs.ts";
 
-/** The hints kept for one peer, about 10 MB. Anti-entropy finds any further missed writes. */
+/** The hints kept for one peer, about 10 MB. A tree exchange finds any further missed writes. */
 const HINTS_MAX = 100_000;
 /** Long enough for a reconnected peer to respond to a heartbeat, and for a delayed write to arrive. */
 const RETRY_EVERY_MS = 1_000;
 /** Keys per batch. Small enough that new client requests are noticed soon. */
-const REPAIRED_AT_A_TIME = 64;
+const BATCH_KEYS = 64;
 /** Keys per batch while clients are not busy. */
-const REPAIRED_AT_A_TIME_QUIET = 512;
-/** Concurrent repairs. Higher than for anti-entropy, because concurrent repairs share an fsync on the peer. */
+const BATCH_KEYS_IDLE = 512;
+/** Concurrent repairs. Higher than for the scrub, because concurrent repairs share an fsync on the peer. */
 const AT_ONCE_MAX = 64;
-/** Hints are repaired at this multiple of the anti-entropy rate. */
-const PACE = 10;
+/** Hints are repaired at this multiple of the scrub's rate. */
+const RATE_FACTOR = 10;
 /**
  * The hints are dropped after this many failed attempts. A node that has just started rejects queries only briefly, but
  * one with a full disk rejects repairs for a long time.
@@ -35,27 +31,17 @@ interface Missed {
   failedAttempts: number;
 }
 
-interface HintsModules {
-  readonly clock: Clock;
-  readonly clusterConfig: () => ClusterConfig;
+interface HintsModules extends RepairModules {
   readonly clientLoad: Pick<ClientLoad, "checkBusy">;
   /** Reports to the peer that it has missed writes. @returns whether it will find them with its Merkle trees */
   readonly notifyBehind: (peer: NodeId) => Promise<boolean>;
-  readonly replicas: Replicas;
-  /**
-   * Reads the key from this many replicas, which triggers read repair.
-   * @returns the size of its record in bytes
-   * @throws KvError as a read does
-   */
-  readonly repair: (key: RecordKey, replicas: number) => Promise<number>;
-  readonly telemetry: Telemetry;
 }
 
 /**
  * Records the keys for which a peer missed a write from this node, and repairs them as soon as the peer is reachable.
  * Dynamo's hinted handoff (section 4.6) stores the writes themselves. Here a hint is only the key, kept in memory,
- * because reading its replicas yields the newest version. Anti-entropy covers whatever the hints miss, including hints
- * lost when this process exits.
+ * because reading its replicas yields the newest version. Tree exchanges and the scrub cover whatever the hints miss,
+ * including hints lost when this process exits.
  */
 export class Hints extends Worker {
   readonly #pacer: Pacer;
@@ -68,7 +54,7 @@ export class Hints extends Worker {
       run: () => this.#round(),
       isDisabled: options.antiEntropyKeysPerSecond === 0,
     });
-    const perSecond = (): number => PACE * options.antiEntropyKeysPerSecond;
+    const perSecond = (): number => RATE_FACTOR * options.antiEntropyKeysPerSecond;
     this.#pacer = new Pacer(this, {
       clientLoad: modules.clientLoad,
       isUrgent: () => true,
@@ -92,9 +78,9 @@ export class Hints extends Worker {
   async #round(): Promise<number> {
     for (const [peer, missed] of this.#missed) {
       await this.#handOff(peer, missed);
-      const isGone = !this.#isMember(peer);
-      if (missed.failedAttempts >= FAILED_ATTEMPTS_MAX || isGone) missed.keys.clear();
-      if (!isGone) this.#updateGauge(peer, missed);
+      const hasLeft = !this.#isMember(peer);
+      if (missed.failedAttempts >= FAILED_ATTEMPTS_MAX || hasLeft) missed.keys.clear();
+      if (!hasLeft) this.#updateGauge(peer, missed);
       if (missed.keys.size === 0) this.#missed.delete(peer);
     }
     return this.#missed.size > 0 ? RETRY_EVERY_MS : Infinity;
@@ -112,16 +98,16 @@ export class Hints extends Worker {
     if (isFull && (await this.#modules.notifyBehind(peer))) keys.clear();
     let failed = 0;
     let left = keys.size;
-    let atATime = REPAIRED_AT_A_TIME;
+    let batchKeys = BATCH_KEYS;
     while (left > 0 && failed === 0 && replicas.isPrompt(peer) && !this.isStopped) {
-      const some: RecordKey[] = [];
+      const batch: RecordKey[] = [];
       for (const text of keys) {
-        if (some.length === Math.min(left, atATime)) break;
-        some.push(latin1(text) as RecordKey);
+        if (batch.length === Math.min(left, batchKeys)) break;
+        batch.push(latin1(text) as RecordKey);
       }
-      left -= some.length;
-      for (const key of some) keys.delete(latin1Text(key));
-      await this.#repairs.run(some, {
+      left -= batch.length;
+      for (const key of batch) keys.delete(latin1Text(key));
+      await this.#repairs.run(batch, {
         repair: (key) => repairOnLiveReplicas(key, this.#modules),
         onFailure: (key) => {
           failed += 1;
@@ -131,12 +117,12 @@ export class Hints extends Worker {
         atOnceMax: AT_ONCE_MAX,
       });
       // The peer went down meanwhile, so the reads may have reached only the other replicas.
-      if (!replicas.isPrompt(peer)) for (const key of some) keys.add(latin1Text(key));
-      missed.failedAttempts = failed < some.length ? 0 : missed.failedAttempts + 1;
+      if (!replicas.isPrompt(peer)) for (const key of batch) keys.add(latin1Text(key));
+      missed.failedAttempts = failed < batch.length ? 0 : missed.failedAttempts + 1;
       this.#updateGauge(peer, missed);
-      await this.#pacer.pace(some.length);
-      const doubled = Math.min(2 * atATime, REPAIRED_AT_A_TIME_QUIET);
-      atATime = this.#pacer.isYielding ? REPAIRED_AT_A_TIME : doubled;
+      await this.#pacer.pace(batch.length);
+      const doubled = Math.min(2 * batchKeys, BATCH_KEYS_IDLE);
+      batchKeys = this.#pacer.isYielding ? BATCH_KEYS : doubled;
     }
   }
 

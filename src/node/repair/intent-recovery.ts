@@ -1,15 +1,12 @@
 import type { BucketName } from "../../core/ids.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { PATIENCE_MS_MAX, type Intent } from "../../core/version/strong/intent.ts";
-import { sleep, type Clock } from "../../ports/clock.ts";
-import type { Replicas } from "../../ports/replicas.ts";
+import { sleep } from "../../ports/clock.ts";
 import { StorageError } from "../../ports/storage.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import { Worker } from "../background/worker.ts";
 import { INTENT_INDEX } from "../store/indexes/key-index.ts";
 import type { Store } from "../store/store.ts";
-import { repairOnLiveReplicas, Repairs } from "./repairs.ts";
+import { repairOnLiveReplicas, Repairs, type RepairModules } from "./repairs.ts";
 
 const SWEEP_INTERVAL_MS = 500;
 /** How long a drain lets running transactions finish before it aborts them. */
@@ -17,18 +14,18 @@ const DRAIN_GRACE_MS = 100;
 const DRAIN_MS_MAX = 1_000;
 const DRAIN_POLL_MS = 5;
 
-interface IntentRecoveryModules {
-  readonly clock: Clock;
-  readonly clusterConfig: () => ClusterConfig;
-  readonly repair: (key: RecordKey, replicas: number) => Promise<number>;
-  readonly replicas: Replicas;
+interface IntentRecoveryModules extends RepairModules {
   /** Aborts or completes the intent's transaction. @throws KvError */
   readonly resolve: (key: RecordKey, intent: Intent) => Promise<void>;
   readonly store: Pick<Store, "commits" | "intents" | "storage" | "stored">;
-  readonly telemetry: Telemetry;
 }
 
-/** Ends the transactions whose coordinator has failed, so that listings, the change feed and mirrors get all their writes. */
+/**
+ * Ends the transactions whose coordinator has failed. A transaction locks each of its keys with an intent, which also
+ * holds the staged write. A client that meets an abandoned intent resolves it, but a key that nobody touches would keep
+ * it, and listings, the change feed and mirrors would never get that write. So each replica looks for intents that it
+ * has stored for too long, and aborts or completes their transactions.
+ */
 export class IntentRecovery extends Worker {
   readonly #modules: IntentRecoveryModules;
   readonly #repairs: Repairs;
@@ -46,14 +43,14 @@ export class IntentRecovery extends Worker {
   async drain(bucket?: BucketName): Promise<boolean> {
     const { clock, store } = this.#modules;
     const { intents } = store;
-    if (!intents.isComplete) await this.#load();
+    if (!intents.isComplete) await this.#loadIndex();
     const begun = clock.now();
     let recovery: Promise<void> | undefined;
     while (intents.isComplete && !this.isStopped && clock.now() < begun + DRAIN_MS_MAX) {
-      const isPatient = clock.now() < begun + DRAIN_GRACE_MS;
-      const left = intents.keysUpTo(isPatient ? Infinity : begun, bucket);
+      const isInGracePeriod = clock.now() < begun + DRAIN_GRACE_MS;
+      const left = intents.keysUpTo(isInGracePeriod ? Infinity : begun, bucket);
       if (left.length === 0) return true;
-      if (!isPatient) recovery ??= this.#recoverAll(left);
+      if (!isInGracePeriod) recovery ??= this.#recoverAll(left);
       await sleep(clock, DRAIN_POLL_MS);
     }
     return false;
@@ -62,7 +59,7 @@ export class IntentRecovery extends Worker {
   async #sweep(): Promise<void> {
     const { clock, store, telemetry } = this.#modules;
     const { intents } = store;
-    if (!intents.isComplete) await this.#load();
+    if (!intents.isComplete) await this.#loadIndex();
     const overdueAt = clock.now() - PATIENCE_MS_MAX;
     await this.#recoverAll(intents.keysUpTo(overdueAt));
     telemetry.metrics.stuckIntents.with().set(intents.keysUpTo(overdueAt).length);
@@ -78,7 +75,7 @@ export class IntentRecovery extends Worker {
     });
   }
 
-  async #load(): Promise<void> {
+  async #loadIndex(): Promise<void> {
     const { intents, storage } = this.#modules.store;
     try {
       for await (const keys of INTENT_INDEX.pages(storage)) {
@@ -99,12 +96,13 @@ export class IntentRecovery extends Worker {
     if (found?.kind !== "full") return 0;
     const { record } = found;
     if (record?.mode !== "strong" || record.intent === undefined) {
+      // The index is out of date. The rewrite removes its stored entry.
       store.intents.dismiss(key, readAt);
       await store.commits.maintain({ kind: "rewrite", key });
       return 0;
     }
     await resolve(key, record.intent);
-    // The other replicas may have resolved it long ago, so that the steps changed nothing.
+    // If the other replicas resolved it long ago, `resolve` wrote nothing, and only a repair removes the intent here.
     if (!this.isStopped) await repairOnLiveReplicas(key, this.#modules);
     return record.bytes.length;
   }

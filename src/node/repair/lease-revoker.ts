@@ -1,14 +1,12 @@
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { bucketOfRecordKey, type RecordKey } from "../../core/record-key.ts";
 import { kindOfLease } from "../../core/version/strong/lease.ts";
 import { versionWithTtl } from "../../core/version/record.ts";
-import { awakeNow, type Clock } from "../../ports/clock.ts";
+import { awakeNow } from "../../ports/clock.ts";
 import { StorageError } from "../../ports/storage.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import { Worker } from "../background/worker.ts";
 import { LEASE_INDEX } from "../store/indexes/key-index.ts";
 import type { Store } from "../store/store.ts";
-import { Repairs } from "./repairs.ts";
+import { Repairs, type RepairModules } from "./repairs.ts";
 import { isWritable, mirrorOfKey } from "../../core/mirror/mirror.ts";
 
 /** A sweep visits every timer, so leases that end at about the same time share one. */
@@ -16,17 +14,18 @@ const SWEEP_INTERVAL_MS = { min: 100, max: 1_000 };
 /** The proposer's timer may end a little later than this replica's, so a revocation is repeated for this long. */
 const REPEAT_MS = 2_000;
 
-interface LeaseRevokerModules {
-  readonly clock: Clock;
-  readonly clusterConfig: () => ClusterConfig;
+interface LeaseRevokerModules extends RepairModules {
   readonly store: Pick<Store, "commits" | "intents" | "leases" | "storage" | "stored">;
-  readonly repair: (key: RecordKey, replicas: number) => Promise<number>;
-  readonly telemetry: Telemetry;
 }
 
 /**
- * Replaces ended leases with tombstones where the wall clock does not hide them: requested leases, and the others after
- * the clock was set back. Listings and the change feed then report the end, and no restart can undo it.
+ * Replaces leases that have ended with tombstones. A lease is a value in a `strong` bucket whose TTL each replica
+ * measures with a monotonic timer (`LeaseTimers`).
+ *
+ * An ordinary value with a TTL needs no tombstone, because everyone can compare its expiry with the wall clock. That
+ * does not work for a lease that a client has requested as exclusive, which only its timers end, nor for any lease
+ * after the clock was set back. And timers are in memory. With a tombstone, listings and the change feed report the
+ * end, and no restart can undo it.
  */
 export class LeaseRevoker extends Worker {
   readonly #clockOffsetMaxMs: number;
@@ -66,7 +65,9 @@ export class LeaseRevoker extends Worker {
     );
   }
 
-  /** @returns whether every lease in the index has a timer now */
+  /**
+   * Starts the timers of the stored leases, as after a restart. @returns whether every lease in the index has one now
+   */
   async #restoreTimers(): Promise<boolean> {
     const { commits, leases, storage, stored } = this.#modules.store;
     try {
@@ -92,7 +93,10 @@ export class LeaseRevoker extends Worker {
     }
   }
 
-  /** Any proposal replaces an expired value with a tombstone. @returns the size of the record */
+  /**
+   * Repairs the key. In a `strong` bucket that is a Paxos proposal, which replaces an expired value with a tombstone.
+   * @returns the size of the record
+   */
   async #revoke(key: RecordKey): Promise<number> {
     const { clock, clusterConfig, repair, store } = this.#modules;
     const begun = awakeNow(clock);

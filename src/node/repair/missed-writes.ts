@@ -1,21 +1,17 @@
 import { latin1, latin1Text } from "../../core/encoding/bytes.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { MISSED_KEYS_MAX } from "../../core/messages/missed-writes.ts";
 import type { RecordKey } from "../../core/record-key.ts";
-import type { Clock } from "../../ports/clock.ts";
 import { Worker } from "../background/worker.ts";
 import { requestPeer, type PeerRequestModules } from "../request-peer.ts";
 import type { Membership } from "../membership/membership.ts";
 
-/** The keys buffered until a member accepts them. Anti-entropy finds any further missed writes. */
+/** The keys buffered until a member accepts them. Tree exchanges find any further missed writes. */
 const KEYS_MAX = 10_000;
 const REPORT_EVERY_MS = 200;
 const RESPONSE_MS_MAX = 1_000;
 
 interface MissedWritesModules extends PeerRequestModules {
-  readonly clock: Clock;
-  readonly clusterConfig: () => ClusterConfig;
   readonly membership: Pick<Membership, "isAtLeast">;
 }
 
@@ -54,7 +50,7 @@ export class MissedWritesReporter extends Worker {
       const pending = [...keys];
       for (let from = 0; from < pending.length; from += MISSED_KEYS_MAX) {
         const page = pending.slice(from, from + MISSED_KEYS_MAX);
-        if (!(await this.#isTaken(replica, page))) return;
+        if (!(await this.#sendToMember(replica, page))) return;
         for (const key of page) keys.delete(key);
         this.#count -= page.length;
       }
@@ -62,7 +58,8 @@ export class MissedWritesReporter extends Worker {
     }
   }
 
-  async #isTaken(replica: NodeId, keys: readonly string[]): Promise<boolean> {
+  /** @returns whether a member other than the replica has accepted the keys */
+  async #sendToMember(replica: NodeId, keys: readonly string[]): Promise<boolean> {
     const { clock, clusterConfig, membership } = this.#modules;
     const member = clusterConfig()
       .layout.others(replica)

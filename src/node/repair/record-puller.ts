@@ -9,23 +9,17 @@ import type { DigestResponse, ReadResponse } from "../../core/messages/response.
 import type { TreeEntry, TreeId } from "../../core/messages/tree.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { GroupResponse } from "../../core/response.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { Replicas } from "../../ports/replicas.ts";
 import { KEYS_AT_A_TIME, type StoredMetadata } from "../store/stored-records.ts";
-import { repairOnLiveReplicas, Repairs } from "./repairs.ts";
+import { repairOnLiveReplicas, Repairs, type RepairModules } from "./repairs.ts";
 import type { TreeReader, TreeReaderModules } from "./tree-reader.ts";
 import { keyWatermark } from "../../core/mirror/mirror.ts";
 
 /** What one response to `readMany` can hold. */
 const GROUP_BYTES_MAX = 1024 * 1024;
 
-export interface RecordPullerModules extends TreeReaderModules {
-  readonly clock: Clock;
+export interface RecordPullerModules extends TreeReaderModules, RepairModules {
   readonly isEnded: () => boolean;
   readonly reader: TreeReader;
-  /** Reads the key from this many replicas, which triggers read repair. @throws KvError */
-  readonly repair: (key: RecordKey, replicas: number) => Promise<number>;
-  readonly replicas: Replicas;
   readonly running: RunningOperations;
 }
 
@@ -37,10 +31,17 @@ export interface Difference {
   readonly isNewer: boolean;
 }
 
-/** How a peer's record relates to the local one. */
+/** How a peer's record relates to the local one. `covered`: it has nothing that this node needs. */
 type Relation = "covered" | "different" | "newer";
 
-/** Finds out which of a peer's records this node needs, and merges them into its own. */
+/**
+ * The last step of a tree exchange. Given the keys and hashes that a peer has listed, it finds the records that this
+ * node needs, fetches them, and merges them into its own.
+ *
+ * A pull must not undo tombstone garbage collection. It may fetch a value just before a delete, and deliver it after
+ * the tombstone was collected. So the commit refuses values at or below the GC watermark (`above`). Such a key takes a
+ * read repair instead, which asks all live replicas.
+ */
 export class RecordPuller {
   readonly #timeoutMs: number;
   readonly #modules: RecordPullerModules;
@@ -73,13 +74,13 @@ export class RecordPuller {
     const { isEnded, store } = this.#modules;
     // The space that is left is for more urgent repairs.
     if (store.space.readOnly) return differences.length;
-    const singles = differences.filter((it) => !this.#isGroupable(it));
+    const ungrouped = differences.filter((it) => !this.#isGroupable(it));
     for (const group of groupsOf(differences.filter((it) => this.#isGroupable(it)))) {
       const left = isEnded() ? undefined : await this.#pullGroup(peer, group);
       if (left === undefined) return differences.length;
-      singles.push(...left);
+      ungrouped.push(...left);
     }
-    const entries = new Map(singles.map(({ entry }) => [entry.key, entry]));
+    const entries = new Map(ungrouped.map(({ entry }) => [entry.key, entry]));
     let failed = 0;
     await this.#repairs.run([...entries.keys()], {
       repair: (key) => this.#readRepair(entries.get(key)),

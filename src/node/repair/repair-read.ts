@@ -21,9 +21,11 @@ interface RepairReadRequest {
 }
 
 /**
- * Reads the key from enough other replicas that at least one has every write this replica acknowledged and may have
- * lost. A version on fewer than W replicas was neither acknowledged nor returned by a read. With W = 1 there are never
- * enough other replicas. A removed bucket is no longer read, so its records need no recovery.
+ * Reads the key from N − W + 1 other replicas, to replace a corrupt local record. A write that this replica
+ * acknowledged is on W − 1 of the others, so at least one of those that respond has it. With N=3 and W=2, both others
+ * must respond; one alone might be the one that missed the write. With W=1 there are never enough. A version on fewer
+ * than W replicas may be lost, but it was neither acknowledged nor returned by a read. A removed bucket is no longer
+ * read, so its records need no recovery.
  *
  * @returns undefined if too few other replicas responded.
  */

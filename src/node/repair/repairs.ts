@@ -3,6 +3,7 @@ import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { bucketOfRecordKey, partitionOfRecordKey, type RecordKey } from "../../core/record-key.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
+import type { Clock } from "../../ports/clock.ts";
 
 const AT_ONCE_MAX = 16;
 /**
@@ -10,7 +11,21 @@ const AT_ONCE_MAX = 16;
  */
 const BYTES_AT_ONCE_MAX = 4 * 1024 * 1024;
 
-interface Repair {
+/** What the tasks share that repair keys by reading them. */
+export interface RepairModules {
+  readonly clock: Clock;
+  readonly clusterConfig: () => ClusterConfig;
+  /**
+   * Reads the key from this many replicas, which triggers read repair.
+   * @returns the size of its record in bytes
+   * @throws KvError as a read does
+   */
+  readonly repair: (key: RecordKey, replicas: number) => Promise<number>;
+  readonly replicas: Replicas;
+  readonly telemetry: Telemetry;
+}
+
+interface RepairJob {
   /**
    * Reads the key, which triggers read repair.
    * @returns the size of its record in bytes
@@ -31,7 +46,7 @@ interface Repair {
 export class Repairs {
   readonly #telemetry: Telemetry;
   /** How many records fit into the byte limit. Until the first one has been read, assume 1 MiB each. */
-  #fitting = BYTES_AT_ONCE_MAX / (1024 * 1024);
+  #recordsInByteLimit = BYTES_AT_ONCE_MAX / (1024 * 1024);
   /** A congestion window as in TCP: halved by each failure, and increased by one after a full window of successes. */
   #window = Number.POSITIVE_INFINITY;
 
@@ -39,28 +54,30 @@ export class Repairs {
     this.#telemetry = telemetry;
   }
 
-  /** Attempts each key once. The next anti-entropy pass finds the failed ones again. */
-  async run(keys: readonly RecordKey[], modules: Repair): Promise<void> {
+  /** Attempts each key once. The caller decides what happens to the failed ones. */
+  async run(keys: readonly RecordKey[], job: RepairJob): Promise<void> {
     const running = new Set<Promise<void>>();
-    const { atOnceMax = AT_ONCE_MAX } = modules;
+    const { atOnceMax = AT_ONCE_MAX } = job;
     this.#window = Math.min(this.#window, atOnceMax);
     for (const key of keys) {
-      if (modules.isEnded()) break;
-      const one = this.#repair(key, modules).finally(() => running.delete(one));
+      if (job.isEnded()) break;
+      const one = this.#repair(key, job).finally(() => running.delete(one));
       running.add(one);
-      while (running.size >= Math.min(this.#fitting, Math.floor(this.#window), atOnceMax)) {
+      while (
+        running.size >= Math.min(this.#recordsInByteLimit, Math.floor(this.#window), atOnceMax)
+      ) {
         await Promise.race(running);
       }
     }
     await Promise.all(running);
   }
 
-  async #repair(key: RecordKey, { repair, onFailure }: Repair): Promise<void> {
+  async #repair(key: RecordKey, { repair, onFailure }: RepairJob): Promise<void> {
     const { log, metrics } = this.#telemetry;
     let result = "ok";
     try {
       const bytes = await repair(key);
-      this.#fitting = Math.max(1, Math.floor(BYTES_AT_ONCE_MAX / Math.max(1, bytes)));
+      this.#recordsInByteLimit = Math.max(1, Math.floor(BYTES_AT_ONCE_MAX / Math.max(1, bytes)));
       this.#window += 1 / Math.floor(this.#window);
     } catch (error) {
       if (!(error instanceof KvError)) log.error({ err: error }, "bug");
@@ -75,11 +92,7 @@ export class Repairs {
 /** Reads the key from all its replicas that are up. @returns the size of its record in bytes */
 export async function repairOnLiveReplicas(
   key: RecordKey,
-  modules: {
-    readonly clusterConfig: () => ClusterConfig;
-    readonly repair: (key: RecordKey, replicas: number) => Promise<number>;
-    readonly replicas: Replicas;
-  },
+  modules: RepairModules,
 ): Promise<number> {
   const { clusterConfig, repair, replicas } = modules;
   const { buckets, layout } = clusterConfig();

@@ -3,7 +3,6 @@ import type { BucketProperties } from "../../core/buckets/bucket.ts";
 import { equalBytes, latin1, latin1Text } from "../../core/encoding/bytes.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import type { BucketName, Key, NodeId } from "../../core/ids.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { mergePages } from "../../core/listing/merge-pages.ts";
 import { replicaGroups } from "../../core/listing/replica-groups.ts";
 import type { ListResponse } from "../../core/messages/list.ts";
@@ -15,16 +14,13 @@ import {
 } from "../../core/record-key.ts";
 import { hasExpired, isCollectable } from "../../core/version/gc-eligibility.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { Replicas } from "../../ports/replicas.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import type { ClientLoad } from "../background/client-load.ts";
 import { Pacer } from "../background/pacer.ts";
 import { ResumableScan, type ResumableScanModules } from "../resumable-scan.ts";
 import { Worker } from "../background/worker.ts";
 import type { SyncBarrier } from "./sync-barrier.ts";
 import type { TombstoneGc, TombstoneGcOptions } from "../tombstone-gc/tombstone-gc.ts";
-import { Repairs } from "./repairs.ts";
+import { Repairs, type RepairModules } from "./repairs.ts";
 import { bucketWatermark } from "../../core/mirror/mirror.ts";
 import { locksKey } from "../../core/version/strong/intent.ts";
 
@@ -33,33 +29,23 @@ const PAGE_KEYS = 250;
 /** The timeout for the replicas' responses for one page. */
 const PAGE_MS_MAX = 10_000;
 /** The polling interval and the time limit while waiting for reconnected peers to respond to heartbeats. */
-const RETURN_MS = 1_000;
-const RETURN_MS_MAX = 30_000;
+const RECONNECT_POLL_MS = 1_000;
+const RECONNECT_MS_MAX = 30_000;
 /** A segment, the work that a restart can cost, takes a twelfth of `forgetAfterMs` within these limits. */
 const SEGMENT_MS = { min: 2_000, max: 300_000 };
 /** After this many failures, a pass that only repairs comes first, so that one bad key does not starve all others. */
 const SEGMENT_ATTEMPTS_MAX = 3;
 
 export interface AntiEntropyOptions {
-  /** 0 disables anti-entropy. */
+  /** 0 disables the scrub, hints and periodic tree exchanges. */
   readonly antiEntropyKeysPerSecond: number;
   readonly antiEntropyEveryMs: number;
 }
 
-interface ScrubModules extends ResumableScanModules {
+interface ScrubModules extends RepairModules, ResumableScanModules {
   readonly barrier: Pick<SyncBarrier, "close" | "open">;
   readonly clientLoad: Pick<ClientLoad, "checkBusy">;
-  readonly clock: Clock;
-  readonly clusterConfig: () => ClusterConfig;
   readonly tombstoneGc: TombstoneGc;
-  readonly replicas: Replicas;
-  /**
-   * Reads the key from this many replicas, which triggers read repair.
-   * @returns the size of its record in bytes
-   * @throws KvError as a read does
-   */
-  readonly repair: (key: RecordKey, replicas: number) => Promise<number>;
-  readonly telemetry: Telemetry;
 }
 
 /** The next page to compare. Buckets are compared in the order of their names. */
@@ -99,12 +85,19 @@ interface PartitionGroup extends PlacedBucket {
 }
 
 /**
- * Finds keys whose replicas differ, without waiting for a client to read them (anti-entropy: Demers et al., PODC 1987;
- * Dynamo, section 4.7). It repairs such a key with an ordinary read from all replicas, so this class never overwrites
- * anything itself.
+ * The scrub: a slow pass over all keys that finds replicas that differ, without waiting for a client to read them
+ * (anti-entropy: Demers et al., PODC 1987). Each partition is compared by the first of its replicas that is up. The
+ * replicas return record metadata page by page, as for a key listing. A key that differs is repaired by an ordinary
+ * read from all replicas, so this class never overwrites anything itself.
  *
- * Each partition is compared by the first of its replicas that is up. The replicas return record metadata page by page,
- * as for a key listing. See docs/design/003-anti-entropy.md for the rationale and the costs.
+ * Hints and tree exchanges repair most differences sooner. But only the scrub reads every record, so only its passes
+ * count as evidence for `TombstoneGc`.
+ *
+ * Invariant: a pass is reported to `TombstoneGc` only if it compared every key on all its replicas, and repaired every
+ * difference. If it skipped one page of n3, which had missed a delete, the other replicas would collect the tombstone,
+ * and n3's value would come back. A pass can take hours, so it advances in segments of a few minutes. A segment with a
+ * gap is repeated. While a member is down, the node runs passes that only repair, with a cursor of their own. See
+ * docs/design/003-anti-entropy.md.
  */
 export class Scrub extends Worker {
   /** Set while an operator waits for the GC watermark. */
@@ -112,9 +105,11 @@ export class Scrub extends Worker {
   /** The passes that have ended. */
   passes = 0;
   readonly #segmentMs: number;
+  /** The stored progress of the passes that count as evidence. */
   readonly #evidence: ResumableScan<Evidence>;
   /** The position of passes that only repair, because they cannot count as evidence. */
-  readonly #repairing: ResumableScan<Position>;
+  readonly #repairOnlyCursor: ResumableScan<Position>;
+  /** Consecutive failed attempts at a segment that should count as evidence. */
   #failures = 0;
   readonly #modules: ScrubModules;
   readonly #repairs: Repairs;
@@ -138,7 +133,7 @@ export class Scrub extends Worker {
       SEGMENT_MS.max,
     );
     this.#evidence = new ResumableScan("scrub-evidence", this, modules);
-    this.#repairing = new ResumableScan("scrub", this, modules);
+    this.#repairOnlyCursor = new ResumableScan("scrub", this, modules);
     this.#pacer = new Pacer(this, {
       clientLoad: modules.clientLoad,
       isUrgent: () => this.isUrgent,
@@ -156,7 +151,7 @@ export class Scrub extends Worker {
     await this.#waitForReconnected();
     this.#isWaiting = false;
     for (let isOver = false; !isOver && !this.isStopped;)
-      isOver = (await this.#proveSegment()) ?? (await this.#repairSegment());
+      isOver = (await this.#evidenceSegment()) ?? (await this.#repairOnlySegment());
     this.passes += 1;
     this.#modules.telemetry.metrics.antiEntropyWalks.with().add();
   }
@@ -166,7 +161,7 @@ export class Scrub extends Worker {
    * that had no gap and whose barrier has closed.
    * @returns whether the segment reached the last key; undefined if no evidence can be gathered now
    */
-  async #proveSegment(): Promise<boolean | undefined> {
+  async #evidenceSegment(): Promise<boolean | undefined> {
     const { barrier, tombstoneGc } = this.#modules;
     const stored = await this.#evidence.load();
     const fence = await tombstoneGc.beginPass();
@@ -180,7 +175,7 @@ export class Scrub extends Worker {
     if (pass.fence === NO_TIMESTAMP) return undefined;
     const next = await this.#compareSegment(pass.next);
     if (!this.#isComplete || this.isStopped || !(await barrier.close(opening, this))) {
-      // A single segment has repaired all that it could.
+      // A pass that fits into one segment has already reached every key, so it needs no pass that only repairs.
       if (next !== undefined || known.pass !== undefined) this.#failures += 1;
       return next === undefined;
     }
@@ -195,9 +190,9 @@ export class Scrub extends Worker {
   }
 
   /** @returns whether the segment reached the last key */
-  async #repairSegment(): Promise<boolean> {
-    const next = await this.#compareSegment((await this.#repairing.load()) ?? START);
-    if (!this.isStopped) await this.#repairing.save(next);
+  async #repairOnlySegment(): Promise<boolean> {
+    const next = await this.#compareSegment((await this.#repairOnlyCursor.load()) ?? START);
+    if (!this.isStopped) await this.#repairOnlyCursor.save(next);
     if (next === undefined) this.#failures = 0;
     return next === undefined;
   }
@@ -245,14 +240,14 @@ export class Scrub extends Worker {
    */
   async #waitForReconnected(): Promise<void> {
     const { clock, clusterConfig, replicas } = this.#modules;
-    const until = clock.now() + RETURN_MS_MAX;
-    const isComing = (peer: NodeId): boolean =>
+    const until = clock.now() + RECONNECT_MS_MAX;
+    const isReconnecting = (peer: NodeId): boolean =>
       replicas.isConnected(peer) && !replicas.isPrompt(peer);
-    do await this.pause(RETURN_MS);
+    do await this.pause(RECONNECT_POLL_MS);
     while (
       !this.isStopped &&
       clock.now() < until &&
-      clusterConfig().layout.others(replicas.self).some(isComing)
+      clusterConfig().layout.others(replicas.self).some(isReconnecting)
     );
   }
 
@@ -322,27 +317,28 @@ export class Scrub extends Worker {
     const damaged = responses.filter(
       (it) => it.kind !== "ok" && it.reason === "damaged-record",
     ).length;
-    if (pages.length < group.replicas.length) this.#missed(group.bucket);
+    if (pages.length < group.replicas.length) this.#noteGap(group.bucket);
     if (pages.length + damaged < group.responsesMin) return { keys: 0, through: undefined };
     // Every responding replica has corruption somewhere, but probably not all in the same partition.
     if (pages.length === 0 && group.partitions.length > 1) await this.#compareEachPartition(group);
     const { entries, through } = mergePages(pages);
-    const due = entries.filter(({ values }) => {
+    const toRepair = entries.filter(({ values }) => {
       if (values.some((record) => this.#holdsBackWatermark(record))) this.#isComplete = false;
       const state = damaged > 0 ? "different" : this.#classify(group, values, pages.length);
       metrics.antiEntropyKeys.with(state).add();
       return state !== "alike";
     });
     await this.#repair(
-      due.map(({ key }) => recordKey(group.bucket, key, group.partitionSegments)),
+      toRepair.map(({ key }) => recordKey(group.bucket, key, group.partitionSegments)),
       { intact: pages.length, damaged },
     );
     return { keys: entries.length, through };
   }
 
   /**
-   * A transaction's versions get the timestamp of its intents, however late they are applied. The watermark promises
-   * that no older version is still to come, so it must not pass an intent. A mirror would drop that version.
+   * A transaction's versions get the timestamp of its intents, however late they are applied. The watermark guarantees
+   * that no version below it is still to come, so it must not pass an intent. Otherwise a mirror would drop the version
+   * as too old.
    */
   #holdsBackWatermark(record: KvRecord): boolean {
     const intent = record.mode === "strong" ? record.intent : undefined;
@@ -374,8 +370,9 @@ export class Scrub extends Worker {
     if (others.length < replicas - 1 && !isCollectable(first, watermark)) return "different";
     if (first.mode === "strong" && tombstoneGc.collectsRegisters) return "alike";
     // Without a change feed the sweep is about to delete the record, values and all.
-    const isKept = clusterConfig().buckets.get(bucket)?.changesSince !== undefined;
-    if (first.mode === "siblings" && !isKept && isCollectable(first, watermark)) return "alike";
+    const hasChangeFeed = clusterConfig().buckets.get(bucket)?.changesSince !== undefined;
+    if (first.mode === "siblings" && !hasChangeFeed && isCollectable(first, watermark))
+      return "alike";
     return hasExpired(first, clusterWatermark) ? "expired" : "alike";
   }
 
@@ -397,7 +394,7 @@ export class Scrub extends Worker {
   }
 
   /** Marks the segment as incomplete. That matters only for buckets with more than one replica. */
-  #missed(bucket: BucketName): void {
+  #noteGap(bucket: BucketName): void {
     const properties = this.#modules.clusterConfig().buckets.get(bucket);
     if (properties !== undefined && properties.n > 1) this.#isComplete = false;
   }
@@ -405,7 +402,7 @@ export class Scrub extends Worker {
   async #repair(keys: readonly RecordKey[], counts: PageCounts): Promise<void> {
     await this.#repairs.run(keys, {
       repair: (key) => this.#repairKey(key, counts),
-      onFailure: (key) => this.#missed(bucketOfRecordKey(key)),
+      onFailure: (key) => this.#noteGap(bucketOfRecordKey(key)),
       isEnded: () => this.isStopped,
     });
   }

@@ -27,10 +27,11 @@ interface SyncBarrierModules {
   readonly store: Pick<Store, "commits" | "directory" | "put" | "putTracked" | "watermark">;
 }
 
-/** The members as they were before a part of the scrub. */
+/** The members' data directories at the start of a segment of the scrub. */
 export interface Opening {
-  /** Progress of the scrub is valid only within the same scope. */
+  /** The layout and all directory ids, as text. If it changes, the scrub's pass starts again. */
   readonly scope: string;
+  /** Identifies each member's current run, the time from one start of its process to the next. */
   readonly runs: ReadonlyMap<NodeId, DirectoryState>;
 }
 
@@ -54,6 +55,7 @@ export interface Opening {
  */
 export class SyncBarrier {
   readonly #modules: SyncBarrierModules;
+  /** The write fence at the last flush. */
   #trackedFence: HlcTimestamp | undefined;
 
   constructor(modules: SyncBarrierModules) {
@@ -88,7 +90,8 @@ export class SyncBarrier {
     const { fence } = store.watermark;
     try {
       await store.commits.flush();
-      // Either advances the commit position past unsynced batches. The scrub also relies on the stored fence.
+      // Both writes advance the commit position past the unsynced batches, so peers can detect a rollback to before
+      // them. A fence that has risen since the last flush always needs a new position, because the scrub relies on it.
       await (fence === this.#trackedFence ? store.put() : store.putTracked());
     } catch (error) {
       if (error instanceof StorageError) return undefined;

@@ -32,7 +32,12 @@ interface TreeBuilderModules {
   readonly telemetry: Telemetry;
 }
 
-/** Rebuilds stale Merkle trees from the records, and gives overfull ones more segments. */
+/**
+ * Builds Merkle trees by scanning records. Commits normally keep the trees up to date, so this is needed in two cases.
+ * A partition's trees are stale, for example after a gap in their journal, and cannot be compared until they are
+ * rebuilt. Or a tree is overfull: it has too many keys per leaf (segment), and grows to more segments. A tree with
+ * several segments also needs the segment index, which lists its keys by segment.
+ */
 export class TreeBuilder extends Worker {
   readonly #modules: TreeBuilderModules;
   /** By partition. */
@@ -72,7 +77,10 @@ export class TreeBuilder extends Worker {
     return store.trees.unbuilt.length > 0 ? START_AFTER_MS : Infinity;
   }
 
-  /** The stored trees are its cursor: a restart finds only the other partitions stale. @returns false if work is left */
+  /**
+   * Needs no cursor: finished trees are stored every minute, so a restart finds only the remaining partitions stale.
+   * @returns false if work is left
+   */
   async #buildAll(): Promise<boolean> {
     const { clock, isCopying, store } = this.#modules;
     const { commits, space, trees } = store;
@@ -87,6 +95,7 @@ export class TreeBuilder extends Worker {
         if (isCopying() || space.readOnly) isComplete = false;
         else await this.#grow(partition, bucket, tree);
       }
+      // A commit stores the unsaved trees, even if it has no writes.
       const isLong = clock.now() - begun >= CHECKPOINT_EVERY_MS;
       if (isLong && trees.hasUnsaved) await commits.put({ kind: "local", writes: [] });
     }

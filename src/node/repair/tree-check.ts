@@ -19,7 +19,11 @@ interface TreeCheckModules {
   readonly telemetry: Telemetry;
 }
 
-/** The local part of the scrub: it slowly recomputes this node's Merkle trees from the records, to find wrong ones. */
+/**
+ * Slowly recomputes this node's Merkle trees from its records, and discards those that turn out wrong. Commits update
+ * the trees incrementally, so a tree does not notice if the disk loses a record, and tree exchanges would not repair
+ * it.
+ */
 export class TreeCheck extends Worker {
   readonly #modules: TreeCheckModules;
   readonly #pacer: Pacer;
@@ -68,6 +72,7 @@ export class TreeCheck extends Worker {
   }
 }
 
+/** Marks the partition's trees as stale, so that `TreeBuilder` rebuilds them. */
 export function discardWrongTrees(
   partition: number,
   { store, telemetry }: Pick<TreeCheckModules, "store" | "telemetry">,

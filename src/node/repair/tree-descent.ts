@@ -18,8 +18,9 @@ const LOOKUP_COST = 2;
 const ALL_SLOTS: Segment = { first: 0, end: SLOT_COUNT };
 
 /**
- * For each tree in which the peer had nothing to offer although the roots differed: the XOR of the two roots. Writes that
- * reach both nodes do not change it, so tombstones that only one has collected are listed once, not in every round.
+ * The trees whose roots differ although the peer has nothing that this node needs, each with the XOR of the two roots.
+ * This happens when only one of the nodes has collected a tombstone. A write that reaches both nodes changes both roots
+ * alike, and leaves the XOR as it is. So the tree is skipped until the XOR changes, and is not listed in every round.
  */
 export type KnownDifferences = Map<string, number>;
 
@@ -36,7 +37,11 @@ interface TreeDescentModules {
   readonly onProgress: (partitions: number) => void;
 }
 
-/** One comparison with one peer: from partitions to buckets, segments and keys, wherever the hashes differ. */
+/**
+ * One tree exchange with one peer. It compares hashes from coarse to fine, and descends wherever they differ:
+ * partitions, then the roots of each bucket's Merkle tree, then its leaves (segments), and then the keys in a segment.
+ * The keys that differ are repaired in batches.
+ */
 export class TreeDescent {
   /** For the next comparison with this peer. */
   readonly known: KnownDifferences = new Map();
@@ -59,13 +64,13 @@ export class TreeDescent {
     const theirs = await this.#request({ kind: "partitions", from: self });
     if (theirs === undefined) return false;
     const ours = reader.partitionHashes(this.#peer);
-    const due: number[] = [];
+    const differing: number[] = [];
     for (const [partition, hash] of theirs.hashes) {
       if (hash === undefined || reader.treesOf(partition) === undefined) this.#isComplete = false;
-      else if (hash !== ours.get(partition)) due.push(partition);
+      else if (hash !== ours.get(partition)) differing.push(partition);
     }
-    onProgress(PARTITION_COUNT - due.length);
-    const queue = due.values();
+    onProgress(PARTITION_COUNT - differing.length);
+    const queue = differing.values();
     const work = async (): Promise<void> => {
       for (const partition of queue) {
         await this.#comparePartition(partition);
@@ -111,6 +116,7 @@ export class TreeDescent {
     return isCovered;
   }
 
+  /** @returns one segment of all slots if scanning the whole tree is cheaper; undefined if the request failed */
   async #differingSegments(tree: TreeId): Promise<readonly Segment[] | undefined> {
     if (!this.#local(tree).isIndexed) return [ALL_SLOTS];
     const theirs = (await this.#request({ kind: "leaves", ...tree }))?.tree;

@@ -39,9 +39,13 @@ interface TreeExchangeModules extends Omit<RecordPullerModules, "isEnded" | "rea
 }
 
 /**
- * Merkle-tree anti-entropy (Dynamo, section 4.7). In each round this node compares its trees with those of every peer,
- * and pulls the records that it lacks. A round only speeds up repair: tombstone garbage collection never depends on it.
- * See docs/design/003-anti-entropy.md.
+ * Finds missed writes quickly by comparing Merkle trees (Dynamo, section 4.7). In each round, this node runs an
+ * exchange with every peer in turn: `TreeDescent` narrows the differing hashes down to keys, and `RecordPuller` fetches
+ * the records that this node lacks. An exchange only pulls, so the peer catches up in its own round. This class
+ * schedules and paces the rounds, and serves the requests of the peers' rounds through `TreeReader`.
+ *
+ * A round only speeds up repair. Tombstone garbage collection relies on the scrub alone, so a wrong tree cannot
+ * resurrect a value. See docs/design/003-anti-entropy.md.
  */
 export class TreeExchange extends Worker {
   readonly #options: AntiEntropyOptions;
@@ -49,23 +53,26 @@ export class TreeExchange extends Worker {
   readonly #reader: TreeReader;
   readonly #puller: RecordPuller;
   readonly #peers = new Map<NodeId, PeerConvergence>();
-  readonly #known = new Map<NodeId, KnownDifferences>();
+  readonly #knownDifferences = new Map<NodeId, KnownDifferences>();
   /** The peers that have writes that this node has missed. */
-  readonly #ahead = new Set<NodeId>();
+  readonly #peersAhead = new Set<NodeId>();
   readonly #pacer: Pacer;
   #begunRound = 0;
   #completedRound = 0;
   #repairedKeysTotal = 0;
   /** A further round is wanted, for a reason that arose during this one. */
-  #isWoken = false;
+  #needsAnotherRound = false;
   /** There is a reason to expect missed writes, or an operator is waiting. */
   #isUrgent = false;
   /** A rebalance has kept an exchange from covering all of this node's partitions. */
   #awaitsRebalance = false;
   #retryMs = SETTLE_MS;
   #progress = { done: 0, total: 0, repairedKeys: 0 };
-  /** Keys repaired since this node last had to wait for a peer. So two nodes never wait for each other. */
-  #streak = 0;
+  /**
+   * Keys repaired in the current exchange; see {@link CATCHING_UP_KEYS}. It is reset when the peer defers a request of
+   * this node, so that two nodes that are both catching up never wait for each other.
+   */
+  #repairedWithoutWaiting = 0;
   /** The work since the last pause, as a number of keys that the scrub compares. */
   #cost = 0;
 
@@ -97,7 +104,7 @@ export class TreeExchange extends Worker {
       completedRound: this.#completedRound,
       repairedKeysTotal: this.#repairedKeysTotal,
       progress: { ...this.#progress },
-      isBehind: peers.some((peer) => this.#ahead.has(peer)),
+      isBehind: peers.some((peer) => this.#peersAhead.has(peer)),
       peers: peers.map(
         (id) => this.#peers.get(id) ?? { id, result: "unknown", verifiedAtMs: undefined },
       ),
@@ -107,7 +114,7 @@ export class TreeExchange extends Worker {
   /** Schedules a round, because this node may have missed writes. */
   onMissed(): void {
     this.#isUrgent = true;
-    this.#isWoken = true;
+    this.#needsAnotherRound = true;
     this.#retryMs = SETTLE_MS;
     if (this.#isEnabled) this.wake(SETTLE_MS);
   }
@@ -132,7 +139,7 @@ export class TreeExchange extends Worker {
   runNow(): number {
     const round = this.#begunRound + 1;
     this.#isUrgent = true;
-    this.#isWoken = true;
+    this.#needsAnotherRound = true;
     this.wake();
     return round;
   }
@@ -154,7 +161,8 @@ export class TreeExchange extends Worker {
         ? { kind: "ok", value: request }
         : { kind: "refused", reason: "resynchronising" };
     }
-    if (this.#streak >= CATCHING_UP_KEYS) return { kind: "refused", reason: "overloaded" };
+    if (this.#repairedWithoutWaiting >= CATCHING_UP_KEYS)
+      return { kind: "refused", reason: "overloaded" };
     return this.#reader.respond(request);
   }
 
@@ -192,7 +200,7 @@ export class TreeExchange extends Worker {
 
   /** @returns the delay before the next round */
   async #run(): Promise<number> {
-    this.#isWoken = false;
+    this.#needsAnotherRound = false;
     this.#begunRound += 1;
     await this.#round();
     this.#completedRound += 1;
@@ -201,7 +209,7 @@ export class TreeExchange extends Worker {
     const needsRetry = this.view.peers.some(
       ({ id, result }) => result !== "verified" && this.#modules.replicas.isConnected(id),
     );
-    this.#isUrgent &&= needsRetry || this.#isWoken;
+    this.#isUrgent &&= needsRetry || this.#needsAnotherRound;
     const delayMs = needsRetry ? this.#retryMs : everyMs;
     this.#retryMs = needsRetry ? Math.min(2 * this.#retryMs, everyMs) : SETTLE_MS;
     return this.#isEnabled ? delayMs : Infinity;
@@ -217,15 +225,15 @@ export class TreeExchange extends Worker {
       const begunAtMs = clock.wallMs();
       const result = await this.#exchange(id, begunAtMs);
       const verifiedAtMs = result === "verified" ? begunAtMs : this.#peers.get(id)?.verifiedAtMs;
-      if (result === "verified") this.#ahead.delete(id);
+      if (result === "verified") this.#peersAhead.delete(id);
       this.#peers.set(id, { id, result, verifiedAtMs });
       this.#progress.done = PARTITION_COUNT * (i + 1);
-      this.#streak = 0;
+      this.#repairedWithoutWaiting = 0;
       telemetry.metrics.treeExchanges.with(result).add();
     }
     // A peer may have failed in the middle of a pull. If all that are left are verified, nothing more can be pulled.
     const results = new Set(this.view.peers.map(({ result }) => result));
-    if (results.has("verified") && !results.has("incomplete")) this.#ahead.clear();
+    if (results.has("verified") && !results.has("incomplete")) this.#peersAhead.clear();
     const { repairedKeys: keys } = this.#progress;
     const tookMs = Math.round(clock.now() - begun);
     if (keys > 0) telemetry.log.info({ keys, tookMs }, "anti-entropy repaired missed writes");
@@ -237,7 +245,7 @@ export class TreeExchange extends Worker {
     const isGaining = this.#isGaining();
     this.#awaitsRebalance ||= isGaining;
     let isAbandoned = false;
-    const descent = new TreeDescent(peer, this.#known.get(peer), {
+    const descent = new TreeDescent(peer, this.#knownDifferences.get(peer), {
       reader: this.#reader,
       puller: this.#puller,
       request: async (request) => {
@@ -247,19 +255,20 @@ export class TreeExchange extends Worker {
       },
       repair: (differences) => {
         isAbandoned ||= store.space.readOnly;
+        // A write that is more recent may merely be in flight to this node.
         const isMissed = ({ entry, isNewer }: Difference): boolean =>
           isNewer && msOfTimestamp(entry.changedAt) < begunAtMs - SETTLE_MS;
-        if (differences.some(isMissed)) this.#ahead.add(peer);
+        if (differences.some(isMissed)) this.#peersAhead.add(peer);
         return this.#repair(peer, differences);
       },
       throttled: (step) => this.#throttled(step),
       onListed: (keys) => {
-        if (!this.#isUrgent && this.#ahead.size === 0) this.#cost += keys / ROUTINE_LIST_PACE;
+        if (!this.#isUrgent && this.#peersAhead.size === 0) this.#cost += keys / ROUTINE_LIST_PACE;
       },
       onProgress: (partitions) => void (this.#progress.done += partitions),
     });
     const isComplete = await descent.run(self);
-    this.#known.set(peer, descent.known);
+    this.#knownDifferences.set(peer, descent.known);
     return isComplete && !isGaining && !this.isStopped ? "verified" : "incomplete";
   }
 
@@ -270,7 +279,7 @@ export class TreeExchange extends Worker {
     const repaired = Math.max(0, differences.filter(({ isNewer }) => isNewer).length - failed);
     this.#repairedKeysTotal += repaired;
     this.#progress.repairedKeys += repaired;
-    this.#streak += repaired;
+    this.#repairedWithoutWaiting += repaired;
     return failed === 0;
   }
 
@@ -294,7 +303,7 @@ export class TreeExchange extends Worker {
       const response = await this.#send(peer, request);
       if (response.kind === "ok" || PARTITION_FAILURES.has(response.reason)) return response;
       if (response.reason !== "overloaded") break;
-      this.#streak = 0;
+      this.#repairedWithoutWaiting = 0;
       await this.pause(SETTLE_MS);
     }
     return undefined;

@@ -68,7 +68,10 @@ export class TreeReader {
     return replicas.includes(self) && replicas.includes(peer);
   }
 
-  /** As in `TreeResponse`. */
+  /**
+   * One hash per partition: the XOR of the roots of the buckets that both nodes replicate. A partition without such
+   * records is left out, and one whose trees are unavailable has undefined.
+   */
   partitionHashes(peer: NodeId): ReadonlyMap<number, number | undefined> {
     const hashes = new Map<number, number | undefined>();
     const { buckets } = this.#modules.clusterConfig();
@@ -85,7 +88,7 @@ export class TreeReader {
     return hashes;
   }
 
-  /** Never rejects. */
+  /** Serves one step of a peer's `TreeDescent`. Never rejects. */
   async respond(request: Exclude<TreeRequest, { kind: "behind" }>): Promise<Response> {
     const { kind } = request;
     if (kind === "partitions") return ok({ kind, hashes: this.partitionHashes(request.from) });
@@ -138,7 +141,10 @@ export class TreeReader {
     return ok({ kind: "keys", entries: this.#entriesOf(hashRecords(page.entries)), next });
   }
 
-  /** If the page has the entire segment and no commit has touched it, its records must add up to the segment's hash. */
+  /**
+   * Lists the keys of a segment through the segment index. This also checks the tree: if the page has the entire
+   * segment and no commit has touched it meanwhile, the XOR of its records' hashes must equal the segment's hash.
+   */
   async #lookUpAndVerify(request: TreeKeysRequest): Promise<Response> {
     const { trees } = this.#modules.store;
     const { partition, bucket, segment, after } = request;

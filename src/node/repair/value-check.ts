@@ -32,13 +32,14 @@ interface ValueCheckModules {
 
 /** `after` is a record key. */
 interface Cursor extends KeyCursor {
+  /** The scan of the values met corruption, so the rest of this pass finds them through their metadata. */
   usesMetadata?: true;
 }
 
 type Page = KeyCursor & { readonly keys: readonly RecordKey[] };
 
 /**
- * Periodically scrubs the values that are stored separately from their record metadata. Anti-entropy reads only the
+ * Periodically reads the large values, which are stored separately from their record metadata. The scrub reads only the
  * metadata, so a corrupt value would otherwise be found only when it is needed, perhaps as the last copy. Reading a
  * corrupt value quarantines it, and it is then repaired from the other replicas. A value without metadata is an orphan
  * and is removed.
@@ -100,8 +101,10 @@ export class ValueCheck extends Worker {
     for (const [i, key] of keys.entries()) {
       if (this.isStopped) return;
       const found = metadata[i];
+      // The key has no record, or one with an inline value. So the separate value is an orphan, which a rewrite removes.
       if (found?.kind === "full") await commits.maintain({ kind: "rewrite", key });
       if (found?.kind !== "metadata") continue;
+      // The read verifies the checksum.
       await stored.getMany([key]);
       await this.#pacer.pace(found.metadata.recordBytes);
     }

@@ -8,9 +8,14 @@ import { awakeNow, type Clock } from "../../ports/clock.ts";
 const ATTEMPTS_MAX = 2 ** 18;
 
 /**
- * The attempts of `lww` and `siblings` writes that have queried this replica, and the timestamps that they may write
- * with. Such an attempt may have stalled, or reached only one replica, so a retry must guard later writes against it
- * (docs/design/017-write-ids.md).
+ * Remembers, in memory, the attempts of `lww` and `siblings` writes that have queried this replica for a timestamp, and
+ * the timestamps that they may write with.
+ *
+ * A client that times out retries with the same write id, but its first attempt may still be alive. Say that it has
+ * taken timestamp 300 and stalled. If the retry succeeded with 200, and another client then wrote with 250, the first
+ * attempt could still arrive and overwrite that later write. So the response to a query has the highest timestamp of
+ * the write's other attempts (`rivalOf`), and the retry makes sure that later writes go above it. See
+ * docs/design/017-write-ids.md.
  */
 export class AttemptLog {
   readonly #clock: Clock;
@@ -25,12 +30,13 @@ export class AttemptLog {
     this.#now = this.#openedAt;
   }
 
-  /** Whether it has every attempt that the last query, as a retry, can follow. */
+  /** Whether the log reaches back as far as a retry can: no restart or overflow has lost an earlier attempt of it. */
   get isComplete(): boolean {
     const since = Math.max(this.#openedAt, this.#table.droppedUpTo);
     return this.#now - since >= RETRY_HORIZON_MS;
   }
 
+  /** Records the timestamp that the attempt proposes. `attempt.tag` tells it from the write's other attempts. */
   note({ key, idHash, attempt }: TimestampQuery): void {
     this.#now = awakeNow(this.#clock);
     if (attempt === undefined || attempt.timestamp === NO_TIMESTAMP) return;
@@ -38,7 +44,9 @@ export class AttemptLog {
     this.#table.add(keyedIdOf(key, idHash), entry, this.#now);
   }
 
-  /** Notes the higher timestamp that the attempt takes if this is the key's newest. */
+  /**
+   * If the key's newest timestamp is not below the proposed one, the attempt will take the next higher. Records that.
+   */
   noteAbove({ key, idHash, attempt }: TimestampQuery, newest: HlcTimestamp): void {
     if (attempt === undefined || attempt.timestamp === NO_TIMESTAMP || attempt.timestamp > newest)
       return;

@@ -46,9 +46,9 @@ export class KeyFinder {
   }
 
   /** @throws StorageError */
-  async find(requested: KeyQuery): Promise<FoundKeys | Failure> {
-    const { partitions, keysMax } = requested;
-    const order = orderOf(requested.range);
+  async find(query: KeyQuery): Promise<FoundKeys | Failure> {
+    const { partitions, keysMax } = query;
+    const order = orderOf(query.range);
     const share = keysMax / partitions.length;
     // Keys are spread over the partitions by hash, so few partitions have many more than their share.
     const runKeys = Math.ceil(share + 3 * Math.sqrt(share)) + 2;
@@ -57,11 +57,11 @@ export class KeyFinder {
     );
     let open = [...runs.values()];
     for (let extensions = 0; ; extensions++) {
-      const failure = await this.#extend(runs, open, { ...requested, runKeys });
+      const failure = await this.#extend(runs, open, { ...query, runKeys });
       if (failure !== undefined) return failure;
       const all = [...runs.values()];
       const { entries, through } = mergePages(all, order);
-      open = shortest(all, order);
+      open = runsToExtend(all, order);
       if (entries.length < keysMax && open.length > 0 && extensions < EXTENSIONS_MAX) continue;
       const keys = entries.slice(0, keysMax).flatMap(({ values }) => values);
       return { keys, ended: through === undefined && keys.length === entries.length };
@@ -116,7 +116,7 @@ function entriesOf(keys: readonly Uint8Array[]): readonly PageEntry<RecordKey>[]
 }
 
 /** The unfinished runs with the earliest last keys. They determine where the page ends. */
-function shortest(runs: readonly Run[], order: KeyOrder): Run[] {
+function runsToExtend(runs: readonly Run[], order: KeyOrder): Run[] {
   return runs
     .filter(({ ended }) => !ended)
     .toSorted((a, b) => order(lastOf(a), lastOf(b)))
@@ -127,4 +127,5 @@ function lastOf({ entries }: Run): Uint8Array {
   return entries.at(-1)?.key ?? new Uint8Array();
 }
 
+/** The response to a listing that meets corrupt data. */
 export const DAMAGED: Failure = { kind: "refused", reason: "damaged-record" };

@@ -12,16 +12,12 @@ import {
 } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { isLive } from "../../core/version/view.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
-import type { MetadataStorage } from "../../ports/storage.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { Instant } from "../../ports/clock.ts";
 import { DAMAGED, KeyFinder, type FoundKeys } from "./key-finder.ts";
-import { isHeavy, LiveFinder, type LiveFinderModules } from "./live-finder.ts";
-import { MetadataCache } from "./metadata-cache.ts";
+import { isHeavy, LiveFinder } from "./live-finder.ts";
 import { MetadataReader } from "./metadata-reader.ts";
-import type { Quarantine } from "../store/quarantine.ts";
-import type { RecordCache } from "../store/record-cache.ts";
-import { NEWER, type StoredRecords } from "../store/stored-records.ts";
+import { NEWER } from "../store/stored-records.ts";
+import type { ReplicaModules } from "./replica-modules.ts";
 
 /** The concurrency limit for listings across all callers, and how many more may be queued. */
 const LISTS_MAX = 4;
@@ -45,15 +41,6 @@ interface ReadPage extends ListPage {
   readonly recordBytes: number;
 }
 
-interface ListerModules {
-  readonly cache: Pick<RecordCache, "ticket"> & LiveFinderModules["cache"];
-  readonly clock: Clock;
-  readonly quarantine: Pick<Quarantine, "filter" | "has">;
-  readonly storage: Pick<MetadataStorage, "scanKeys" | "scanMetadata">;
-  readonly stored: Pick<StoredRecords, "getMany" | "getMetadata">;
-  readonly telemetry: Telemetry;
-}
-
 interface ListQueue {
   running: number;
   readonly runningMax: number;
@@ -69,19 +56,24 @@ interface PageLimits {
 }
 
 /**
- * Lists the keys that this replica stores, page by page, in key order across many partitions. If dead keys are
- * requested too, or the records are large, it first finds the page's keys and then reads only their records. A page
- * that contains anything corrupt is rejected, so that a gap is never mistaken for an absent key.
+ * Lists the keys that this replica stores, page by page, in key order across many partitions. It serves client listings
+ * and the scrub. There are two ways to build a page:
+ *
+ * - A listing of live keys (`aliveAt`) normally scans the records themselves, with `LiveFinder`.
+ * - If deleted keys are wanted too, or the bucket's records are large, `KeyFinder` first finds the page's keys, and
+ *   `MetadataReader` then reads only their records.
+ *
+ * A page that contains anything corrupt is rejected, so that a gap is never mistaken for an absent key.
  */
 export class Lister {
-  readonly #modules: ListerModules;
+  readonly #modules: ReplicaModules;
   readonly #finder: KeyFinder;
   readonly #liveFinder: LiveFinder;
   readonly #metadata: MetadataReader;
   /**
    * Buckets with large records, whose keys are found before their records are read. Reset by a page of small records.
    */
-  readonly #heavy = new Set<BucketName>();
+  readonly #bucketsWithLargeRecords = new Set<BucketName>();
   #isClosed = false;
   #onIdle = (): void => {};
   readonly #scans: ListQueue = {
@@ -97,11 +89,11 @@ export class Lister {
     waitingMax: RANGE_READS_WAITING_MAX,
   };
 
-  constructor(modules: ListerModules) {
+  constructor(modules: ReplicaModules) {
     this.#modules = modules;
     this.#finder = new KeyFinder(modules);
     this.#liveFinder = new LiveFinder(modules);
-    this.#metadata = new MetadataReader({ ...modules, memory: new MetadataCache(modules) });
+    this.#metadata = new MetadataReader(modules);
   }
 
   page(request: ListRequest, deadline: Instant, onResponse: OnResponse<ListPage>): void {
@@ -155,10 +147,10 @@ export class Lister {
       if ("kind" in page) return page;
       const end = page.ended ? undefined : (page.through ?? page.entries.at(-1)?.key);
       // A key that was repaired meanwhile may have been scanned while it was still missing.
-      const lacks = [...before, ...this.#quarantined(request)].some(
+      const mayLackKey = [...before, ...this.#quarantined(request)].some(
         (key) => end === undefined || orderOf(request.range)(key, end) <= 0,
       );
-      return lacks ? DAMAGED : { kind: "ok", value: page };
+      return mayLackKey ? DAMAGED : { kind: "ok", value: page };
     } catch (error) {
       this.#modules.telemetry.log.error({ err: error }, "a key listing failed");
       return STORAGE_ERROR;
@@ -190,12 +182,12 @@ export class Lister {
       return this.#pageOf(found, {
         withRecent: false,
         withSizes,
-        until: this.#until(deadline),
+        until: this.#readUntil(deadline),
         refusal,
       });
     }
-    if (aliveAt === undefined) return this.#read(request, deadline);
-    if (!this.#heavy.has(range.bucket)) {
+    if (aliveAt === undefined) return this.#findThenRead(request, deadline);
+    if (!this.#bucketsWithLargeRecords.has(range.bucket)) {
       const valueBytesMax = withValues === true ? keysMax * LISTED_RECORD_BYTES_MAX : 0;
       const live = await this.#liveFinder.find({
         range,
@@ -210,18 +202,18 @@ export class Lister {
         refusal,
       });
       if (live !== "heavy") return live;
-      this.#heavy.add(range.bucket);
+      this.#bucketsWithLargeRecords.add(range.bucket);
     }
-    const page = await this.#read(request, deadline);
+    const page = await this.#findThenRead(request, deadline);
     if ("kind" in page) return page;
     const { entries, ended, recordBytes } = page;
-    const isLight = entries.length > 0 && !isHeavy(recordBytes, entries.length);
-    if (isLight) this.#heavy.delete(range.bucket);
+    const areSmall = entries.length > 0 && !isHeavy(recordBytes, entries.length);
+    if (areSmall) this.#bucketsWithLargeRecords.delete(range.bucket);
     const live = entries.filter(({ value }) => isLive(value, aliveAt));
     return { entries: live, ended, through: entries.at(-1)?.key, scanned: entries.length };
   }
 
-  async #read(
+  async #findThenRead(
     { range, partitions, entriesMax: keysMax, withRecent, withSizes }: ListRequest,
     deadline: Instant,
   ): Promise<ReadPage | Failure> {
@@ -234,7 +226,7 @@ export class Lister {
       const requested = { range: { ...range, after }, partitions, keysMax, refusal };
       const found = await this.#finder.find(requested);
       if ("kind" in found) return found;
-      const until = this.#until(deadline, clock.now() - begun);
+      const until = this.#readUntil(deadline, clock.now() - begun);
       const page = await this.#pageOf(found, { withRecent, withSizes, until, refusal });
       const last = found.keys.at(-1);
       if ("kind" in page || page.entries.length > 0 || page.ended || last === undefined)
@@ -244,7 +236,7 @@ export class Lister {
   }
 
   /** When to stop reading records for a response, given how long it took to find its keys. */
-  #until(deadline: Instant, searchMs = 0): Instant {
+  #readUntil(deadline: Instant, searchMs = 0): Instant {
     const now = this.#modules.clock.now();
     return now + Math.min(Math.max(READ_MS, READ_PER_SEARCH * searchMs), (deadline - now) / 2);
   }

@@ -25,7 +25,7 @@ import type { ReadTickets, RecordCache } from "../store/record-cache.ts";
 import { NEWER, type StoredRecords } from "../store/stored-records.ts";
 
 /** The records that one page may scan across all partitions, most of them dead. */
-const PASSED_MAX = 32 * 1024;
+const PAGE_RECORDS_MAX = 32 * 1024;
 /** The same limit for one partition. Processing its records blocks the event loop. */
 const RUN_RECORDS_MAX = 2_048;
 /** The first partition of a page is read for this multiple of its share of the keys, and at least this many records. */
@@ -45,7 +45,7 @@ const MEAN_BYTES_MAX = 16 * 1024;
 const PAGE_BYTES = 32 * 1024 * 1024;
 const TIME_SHARE = 0.25;
 /** How far the budget used may exceed the share of partitions done. The margin grows by this with each shortening. */
-const AHEAD = 0.25;
+const BUDGET_MARGIN = 0.25;
 /** Reading ahead pays only if a page takes at most this many records from a partition, of at most this mean size. */
 const FEW_RECORDS = 16;
 const SMALL_BYTES = 1_024;
@@ -71,7 +71,7 @@ interface ReadRun extends LiveRun<KvRecord> {
   readonly entries: StoragePage["entries"];
 }
 
-export interface LiveFinderModules {
+interface LiveFinderModules {
   readonly cache: Pick<
     RecordCache,
     "partitionTicket" | "isBeingWritten" | "observe" | "tickets" | "addRead"
@@ -83,8 +83,15 @@ export interface LiveFinderModules {
 }
 
 /**
- * Finds the next live keys of a range across many partitions. It reads each partition's records in one scan, in which a
- * dead record costs a few microseconds.
+ * Builds one page of a listing of live keys, those that are neither deleted nor expired.
+ *
+ * Keys are placed by hash, so the next keys in order are spread over all partitions, and each partition must be
+ * scanned. The first few partitions show roughly at which key the page will end, and the others are scanned only up to
+ * that key. What one partition contributes is a run. `LiveKeys` merges the runs, and the page ends where the first
+ * incomplete run does. If the page costs too much time or too many bytes (`PageCost`), it is shortened.
+ *
+ * Two caches save reads: `DeadRuns` skips long stretches of tombstones, and `ReadAhead` keeps records for the next
+ * pages.
  */
 export class LiveFinder {
   readonly #modules: LiveFinderModules;
@@ -101,12 +108,12 @@ export class LiveFinder {
    * @returns `heavy` if the records are so large that only those of the page should be read
    * @throws StorageError
    */
-  async find(requested: LiveKeyQuery): Promise<ListPage | Failure | "heavy"> {
-    const { range, partitions, responseBytesMax, refusal } = requested;
+  async find(query: LiveKeyQuery): Promise<ListPage | Failure | "heavy"> {
+    const { range, partitions, responseBytesMax, refusal } = query;
     // With partition keys, one partition says nothing about the keys of the others.
     const isUniform = range.partitionSegments === undefined;
-    const keys = new LiveKeys<KvRecord>(requested, orderOf(range));
-    const cost = new PageCost(this.#modules.clock, requested.deadline);
+    const keys = new LiveKeys<KvRecord>(query, orderOf(range));
+    const cost = new PageCost(this.#modules.clock, query.deadline);
     let done = 0;
     for (
       let count = 1;
@@ -120,7 +127,7 @@ export class LiveFinder {
       // Most listings end with their first page.
       const readsAhead = range.after !== undefined && cost.isSparse;
       const runs = await Promise.all(
-        some.map((partition) => this.#read({ partition, through, readsAhead }, requested)),
+        some.map((partition) => this.#readPartition({ partition, through, readsAhead }, query)),
       );
       for (const run of runs) {
         if ("kind" in run) return run;
@@ -131,23 +138,28 @@ export class LiveFinder {
       done += some.length;
       const share = done / partitions.length;
       keys.fit(isUniform ? share : 1);
-      const end = cost.isAhead(share) ? cost.halfway() : undefined;
+      const end = cost.isOverBudget(share) ? cost.halfway() : undefined;
       if (end !== undefined) keys.shorten(end);
     }
     return { ...keys.page(listEntryBytes, responseBytesMax), scanned: cost.records };
   }
 
   /** Reads the partition's records between the known dead runs, until it has enough live keys or has read too many. */
-  async #read(scan: PartitionScan, requested: LiveKeyQuery): Promise<ReadRun | Failure> {
-    const { range, aliveAt, keysMax, partitions } = requested;
+  async #readPartition(scan: PartitionScan, query: LiveKeyQuery): Promise<ReadRun | Failure> {
+    const { range, aliveAt, keysMax, partitions } = query;
     const { partition, through } = scan;
+    // An ascending listing whose keys are placed by hash, so that each partition has about the same share of the page.
     const isSpread = range.partitionSegments === undefined && range.reverse !== true;
     // The first partitions determine where the page ends. The others have about as many records up to that key.
-    const share = isSpread && through === undefined ? PASSED_MAX / partitions.length : Infinity;
+    const share =
+      isSpread && through === undefined ? PAGE_RECORDS_MAX / partitions.length : Infinity;
     const recordsMax = Math.min(Math.ceil(share), RUN_RECORDS_MAX);
     const isFirst = share !== Infinity;
-    const due = Math.max(FIRST_RECORDS_MIN, Math.ceil((FIRST_SLACK * keysMax) / partitions.length));
-    const liveMax = isFirst ? Math.min(keysMax, due) : keysMax;
+    const fairShare = Math.max(
+      FIRST_RECORDS_MIN,
+      Math.ceil((FIRST_SLACK * keysMax) / partitions.length),
+    );
+    const liveMax = isFirst ? Math.min(keysMax, fairShare) : keysMax;
     const live: PageEntry<KvRecord>[] = [];
     const entries: StoragePage["entries"][number][] = [];
     const dead = this.#dead.begin(partition, boundsIn(range, partition, through), aliveAt);
@@ -160,14 +172,14 @@ export class LiveFinder {
         const least = isFirst ? Math.max(liveMax, FIRST_RECORDS_MIN) : keysMax;
         const wanted = isSpread && !isFirst ? recordsMax : Math.max(least, GROWTH * entries.length);
         const entriesMax = Math.min(wanted, recordsMax - entries.length);
-        const tickets = requested.warmsCache === true ? this.#modules.cache.tickets() : undefined;
-        const ahead = isSpread ? await this.#fromReadAhead(scan, gap, requested) : undefined;
+        const tickets = query.warmsCache === true ? this.#modules.cache.tickets() : undefined;
+        const ahead = isSpread ? await this.#fromReadAhead(scan, gap, query) : undefined;
         const page =
           ahead ??
           (await this.#modules.storage.scanMetadata(gap, { entriesMax, bytesMax: RUN_BYTES_MAX }));
         const found = page.damaged
           ? DAMAGED
-          : await this.#liveEntries(page, { dead, tickets }, requested);
+          : await this.#liveEntries(page, { dead, tickets }, query);
         if ("kind" in found) return found;
         live.push(...found);
         entries.push(...page.entries);
@@ -249,7 +261,7 @@ class PageCost {
   readonly #msMax: number;
   #bytes = 0;
   #records = 0;
-  #ahead = AHEAD;
+  #margin = BUDGET_MARGIN;
   /** The entries last read from one partition. They serve as a sample of the key distribution in the others. */
   #sample: StoragePage["entries"] = [];
 
@@ -287,14 +299,14 @@ class PageCost {
    * Whether the page is over budget.
    * @param share the fraction of the partitions that are done
    */
-  isAhead(share: number): boolean {
+  isOverBudget(share: number): boolean {
     const ms = this.#clock.now() - this.#begun;
-    return Math.max(ms / this.#msMax, this.#bytes / PAGE_BYTES) > share + this.#ahead;
+    return Math.max(ms / this.#msMax, this.#bytes / PAGE_BYTES) > share + this.#margin;
   }
 
   /** The key up to which the remaining partitions cost half as much. */
   halfway(): Key | undefined {
-    this.#ahead += AHEAD;
+    this.#margin += BUDGET_MARGIN;
     return keyOf(this.#sample[(this.#sample.length - 1) >> 1]);
   }
 }

@@ -10,15 +10,10 @@ import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { LogResponse, LogEntry, LogRequest } from "../../core/messages/changes.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import { recordKey } from "../../core/record-key.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
-import type { Storage } from "../../ports/storage.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
-import { MetadataCache } from "./metadata-cache.ts";
+import type { Instant } from "../../ports/clock.ts";
 import { MetadataReader, type MetadataResult } from "./metadata-reader.ts";
-import type { ChangeLog, BucketLog } from "../store/change-log.ts";
-import type { Directory } from "../store/directory.ts";
-import type { RecordCache } from "../store/record-cache.ts";
-import type { StoredRecords } from "../store/stored-records.ts";
+import type { BucketLog } from "../store/change-log.ts";
+import type { ReplicaModules } from "./replica-modules.ts";
 
 /** The size of one log read, and the reads allowed for one response. Most keys may not match the prefix. */
 const READ = { entriesMax: 512, bytesMax: 256 * 1024 };
@@ -26,37 +21,26 @@ const READS_MAX = 16;
 /** The limit on record metadata in one response. A response always has room for one entry. */
 const RESPONSE_BYTES_MAX = 512 * 1024;
 
-interface LogReaderModules {
-  readonly cache: Pick<RecordCache, "ticket">;
-  readonly changeLog: ChangeLog;
-  readonly clock: Clock;
-  /** The clock reading that decides expiry. */
-  readonly clockReading: () => HlcTimestamp;
-  readonly directory: Pick<Directory, "state">;
-  readonly clusterWatermark: () => HlcTimestamp;
-  /** Whether this replica has every write that it acknowledged in the partition. */
-  readonly isInSync: (partition: number) => boolean;
-  readonly storage: Pick<Storage, "scan">;
-  readonly stored: Pick<StoredRecords, "getMetadata">;
-  readonly telemetry: Telemetry;
-}
-
-type Names = Pick<LogResponse, "ended"> & {
+type ChangedKeys = Pick<LogResponse, "ended"> & {
   readonly through: number;
   readonly entries: readonly Omit<LogEntry, "metadata">[];
 };
 
-/** Serves this replica's change log to the coordinators of change feeds. */
+/**
+ * Serves pages of this replica's change log to the coordinators of change feeds. A log entry has only a sequence number
+ * and a key, so a page lists the keys that changed after the subscriber's position, each with its current record
+ * metadata. The coordinator merges the pages of several replicas. See docs/design/009-changes.md.
+ */
 export class LogReader {
-  readonly #modules: LogReaderModules;
+  readonly #modules: ReplicaModules;
   readonly #metadata: MetadataReader;
   /** Requests in progress. */
   readonly #running = new Set<Promise<unknown>>();
   #isClosed = false;
 
-  constructor(modules: LogReaderModules) {
+  constructor(modules: ReplicaModules) {
     this.#modules = modules;
-    this.#metadata = new MetadataReader({ ...modules, memory: new MetadataCache(modules) });
+    this.#metadata = new MetadataReader(modules);
   }
 
   /** Resolves when no read is in progress, so that the storage can be closed. */
@@ -91,12 +75,12 @@ export class LogReader {
     const { changeLog, clockReading, directory, clusterWatermark } = this.#modules;
     const { directoryId } = directory.state;
     // Computed before reading, so that a partition copied meanwhile counts only from the next page.
-    const counts = this.#counting(request);
-    const begin = this.#beginning(request, logged);
+    const counts = this.#coveredPartitions(request);
+    const begin = this.#startNumber(request, logged);
     const copied = Array.from({ length: PARTITION_COUNT }, (_, at) =>
       changeLog.copiedTo(at, request.bucket),
     );
-    const facts = {
+    const common = {
       clusterWatermark: Math.max(
         changeLog.watermarkOf(request.bucket, clusterWatermark()),
         ...copied,
@@ -105,16 +89,20 @@ export class LogReader {
       counts,
     };
     if (begin === undefined) {
-      return { ...facts, clock: clockReading(), through: undefined, ended: false, entries: [] };
+      return { ...common, clock: clockReading(), through: undefined, ended: false, entries: [] };
     }
-    const names = await this.#names(request, begin);
+    const changed = await this.#changedKeys(request, begin);
     const page = request.withMetadata
-      ? await this.#withMetadata(request, names)
-      : withoutMetadata(names);
-    return { ...facts, ...page, clock: clockReading() };
+      ? await this.#withMetadata(request, changed)
+      : withoutMetadata(changed);
+    return { ...common, ...page, clock: clockReading() };
   }
 
-  #counting({ bucket, fence, position }: LogRequest): ReadonlySet<number> {
+  /**
+   * The partitions for which this log has every change that the subscriber lacks. Records that were copied here may
+   * have no log entry, so a copied partition counts only if the subscriber already has everything up to them (`fence`).
+   */
+  #coveredPartitions({ bucket, fence, position }: LogRequest): ReadonlySet<number> {
     const { changeLog, isInSync } = this.#modules;
     const counts = new Set<number>();
     for (let partition = 0; partition < PARTITION_COUNT; partition++) {
@@ -126,7 +114,12 @@ export class LogReader {
     return counts;
   }
 
-  #beginning({ fence, position }: LogRequest, logged: BucketLog): number | undefined {
+  /**
+   * The entry after which the page starts; undefined if the log does not reach back far enough. A position is valid
+   * only in the data directory that issued it. Without one, the start is derived from the subscriber's timestamp,
+   * `fence`.
+   */
+  #startNumber({ fence, position }: LogRequest, logged: BucketLog): number | undefined {
     const { changeLog, directory } = this.#modules;
     if (position === "end") return changeLog.endOf(logged);
     const isKnown =
@@ -136,10 +129,10 @@ export class LogReader {
   }
 
   /** The first log entry of each key after `begin`. */
-  async #names(
+  async #changedKeys(
     { bucket, prefix, entriesMax, withoutMirrored }: LogRequest,
     begin: number,
-  ): Promise<Names> {
+  ): Promise<ChangedKeys> {
     const { changeLog, storage } = this.#modules;
     const { end } = changeLog;
     const before = changeKey(bucket, end + 1);
@@ -168,14 +161,14 @@ export class LogReader {
 
   async #withMetadata(
     { bucket, partitionSegments }: LogRequest,
-    names: Names,
+    changed: ChangedKeys,
   ): Promise<Pick<LogResponse, "through" | "ended" | "entries">> {
     const entries: LogEntry[] = [];
-    const keys = names.entries.map(({ key }) => recordKey(bucket, key, partitionSegments));
+    const keys = changed.entries.map(({ key }) => recordKey(bucket, key, partitionSegments));
     let bytes = 0;
     for await (const metadata of this.#metadata.read(keys, false)) {
       for (const decoded of metadata) {
-        const name = names.entries[entries.length];
+        const name = changed.entries[entries.length];
         if (name === undefined) break;
         const recordMetadata = metadataIn(decoded);
         bytes +=
@@ -186,7 +179,7 @@ export class LogReader {
         entries.push({ ...name, metadata: recordMetadata });
       }
     }
-    return { through: names.through, ended: names.ended, entries };
+    return { through: changed.through, ended: changed.ended, entries };
   }
 }
 
@@ -199,7 +192,7 @@ function withoutMetadata({
   through,
   ended,
   entries,
-}: Names): Pick<LogResponse, "through" | "ended" | "entries"> {
+}: ChangedKeys): Pick<LogResponse, "through" | "ended" | "entries"> {
   return { through, ended, entries: entries.map((name) => ({ ...name, metadata: "unknown" })) };
 }
 

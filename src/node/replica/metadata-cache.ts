@@ -1,8 +1,9 @@
 import { latin1Text } from "../../core/encoding/bytes.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
-import type { ReadTicket, RecordCache } from "../store/record-cache.ts";
+import type { Instant } from "../../ports/clock.ts";
+import type { ReadTicket } from "../store/record-cache.ts";
+import type { ReplicaModules } from "./replica-modules.ts";
 
 /** The size limit of the cache. */
 const CACHE_BYTES_MAX = 8 * 1024 * 1024;
@@ -18,6 +19,7 @@ export interface CachedMetadata {
   readonly key: RecordKey;
   /** The record without its values. */
   readonly record: KvRecord;
+  /** Whether `record` includes the list of recent write ids. */
   readonly withRecent: boolean;
   /** The size of the record that was read. */
   readonly recordBytes: number;
@@ -25,16 +27,11 @@ export interface CachedMetadata {
   readonly valueBytes: number;
 }
 
-interface Kept {
+interface CacheEntry {
   readonly metadata: CachedMetadata;
+  /** From the record cache, which issues a different ticket once the key may have been written. */
   readonly ticket: ReadTicket;
   readonly readAt: Instant;
-}
-
-interface MetadataCacheModules {
-  /** Its tickets show whether a record may have been written since it was read. */
-  readonly cache: Pick<RecordCache, "ticket">;
-  readonly clock: Clock;
 }
 
 /**
@@ -42,12 +39,12 @@ interface MetadataCacheModules {
  * listings of the same keys, then need not read those records again.
  */
 export class MetadataCache {
-  readonly #modules: MetadataCacheModules;
+  readonly #modules: ReplicaModules;
   /** The oldest first. */
-  readonly #entries = new Map<string, Kept>();
+  readonly #entries = new Map<string, CacheEntry>();
   #bytes = 0;
 
-  constructor(modules: MetadataCacheModules) {
+  constructor(modules: ReplicaModules) {
     this.#modules = modules;
   }
 
@@ -60,7 +57,7 @@ export class MetadataCache {
   }
 
   /** @param ticket taken before the record was read */
-  enter(metadata: CachedMetadata, ticket: ReadTicket): void {
+  add(metadata: CachedMetadata, ticket: ReadTicket): void {
     if (metadata.recordBytes < RECORD_BYTES_MIN) return;
     const id = idOf(metadata);
     this.#drop(id);

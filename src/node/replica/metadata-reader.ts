@@ -1,8 +1,8 @@
 import type { RecordKey } from "../../core/record-key.ts";
 import { metadataOf, MetadataRecord, valueBytesOf } from "../../core/version/metadata-record.ts";
-import type { CachedMetadata, MetadataCache } from "./metadata-cache.ts";
-import type { RecordCache } from "../store/record-cache.ts";
-import type { Stored, StoredRecords } from "../store/stored-records.ts";
+import { MetadataCache, type CachedMetadata } from "./metadata-cache.ts";
+import type { Stored } from "../store/stored-records.ts";
+import type { ReplicaModules } from "./replica-modules.ts";
 
 /** The byte limit of one read, estimated from the records read just before. */
 const READ_BYTES = 4 * 1024 * 1024;
@@ -17,21 +17,23 @@ export type MetadataResult =
   | "nothing"
   | Exclude<Stored, { readonly kind: "full" }>;
 
-interface MetadataReaderModules {
-  readonly cache: Pick<RecordCache, "ticket">;
-  readonly memory: MetadataCache;
-  readonly stored: Pick<StoredRecords, "getMetadata">;
-}
-
-/** Reads record metadata for listings. Values are discarded immediately, so few are in memory at a time. */
+/**
+ * Reads the metadata of records, which is all but their values, for listings and the change feed. It reads a few
+ * records at a time and discards their values at once, so that large values never fill the memory.
+ */
 export class MetadataReader {
-  readonly #modules: MetadataReaderModules;
+  readonly #modules: ReplicaModules;
+  readonly #metadataCache: MetadataCache;
 
-  constructor(modules: MetadataReaderModules) {
+  constructor(modules: ReplicaModules) {
     this.#modules = modules;
+    this.#metadataCache = new MetadataCache(modules);
   }
 
-  /** Yields one result per key, in the order of `keys`, in batches. Reading stops when the caller stops iterating. */
+  /**
+   * Yields one result per key, in the order of `keys`, in batches. Reading stops when the caller stops iterating.
+   * @param withRecent whether to keep each record's list of recent write ids, which only the scrub compares
+   */
   async *read(
     keys: readonly RecordKey[],
     withRecent: boolean,
@@ -41,8 +43,8 @@ export class MetadataReader {
     for (let at = 0; at < keys.length;) {
       const decoded = await this.#readTogether(keys.slice(at, at + count), withRecent);
       at += decoded.length;
-      const heaviest = Math.max(1, ...decoded.map(weightOf));
-      count = Math.max(1, Math.min(READ_RECORDS_MAX, Math.floor(READ_BYTES / heaviest)));
+      const largestBytes = Math.max(1, ...decoded.map(recordBytesOf));
+      count = Math.max(1, Math.min(READ_RECORDS_MAX, Math.floor(READ_BYTES / largestBytes)));
       yield decoded;
     }
   }
@@ -51,8 +53,8 @@ export class MetadataReader {
     keys: readonly RecordKey[],
     withRecent: boolean,
   ): Promise<readonly MetadataResult[]> {
-    const { cache, memory, stored } = this.#modules;
-    const known = keys.map((key) => memory.lookUp(key, withRecent));
+    const { cache, stored } = this.#modules;
+    const known = keys.map((key) => this.#metadataCache.lookUp(key, withRecent));
     const missing = keys.filter((_, i) => known[i] === undefined);
     const tickets = missing.map((key) => cache.ticket(key));
     const found = missing.length === 0 ? [] : await stored.getMetadata(missing);
@@ -67,7 +69,7 @@ export class MetadataReader {
         recordBytes: record.bytes.length,
         valueBytes: valueBytesOf(each.kind === "full" ? new MetadataRecord(record) : each.metadata),
       };
-      memory.enter(metadata, tickets[i] ?? 0);
+      this.#metadataCache.add(metadata, tickets[i] ?? 0);
       return metadata;
     });
     const rest = read.values();
@@ -75,6 +77,6 @@ export class MetadataReader {
   }
 }
 
-function weightOf(decoded: MetadataResult): number {
+function recordBytesOf(decoded: MetadataResult): number {
   return typeof decoded === "object" && "recordBytes" in decoded ? decoded.recordBytes : 0;
 }

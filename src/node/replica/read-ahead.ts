@@ -69,6 +69,7 @@ export class ReadAhead {
   }
 }
 
+/** The run's entries within the range; undefined if the run does not cover all of it. */
 function pageIn(run: Run, { after, before }: ScanRange): StoragePage | undefined {
   const reach = run.ended ? run.before : run.entries.at(-1)?.key;
   if (reach === undefined || compareBytes(reach, before) < 0) return undefined;

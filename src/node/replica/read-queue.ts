@@ -1,44 +1,33 @@
 import type { ReplicaResponse, OnResponse } from "../../core/response.ts";
 import type { RecordKey } from "../../core/record-key.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { Instant } from "../../ports/clock.ts";
 import type { Span } from "../../ports/tracing.ts";
-import type { KnownRecord, ReadTicket, RecordCache } from "../store/record-cache.ts";
-import {
-  KEYS_AT_A_TIME,
-  NEWER,
-  type StoredMetadata,
-  type StoredRecords,
-} from "../store/stored-records.ts";
+import type { KnownRecord, ReadTicket } from "../store/record-cache.ts";
+import { KEYS_AT_A_TIME, NEWER, type StoredMetadata } from "../store/stored-records.ts";
+import type { ReplicaModules } from "./replica-modules.ts";
 
-export interface Reading {
+export interface KeyRead {
   readonly key: RecordKey;
   /** If false, a large record may be returned as metadata only. */
   readonly withValues: boolean;
   readonly span?: Span | undefined;
 }
 
-interface Waiting extends Reading {
+interface QueuedRead extends KeyRead {
+  /** Taken before the read. The result is cached only if no write has made the ticket invalid. */
   readonly ticket: ReadTicket;
   readonly onResponse: OnResponse<KnownRecord>;
-}
-
-interface ReadQueueModules {
-  readonly cache: RecordCache;
-  readonly clock: Clock;
-  readonly stored: StoredRecords;
-  readonly telemetry: Telemetry;
 }
 
 /** Serves reads from the cache, and batches the cache misses that arrive together into one storage read. */
 export class ReadQueue {
   readonly #readQueueMax: number;
-  readonly #modules: ReadQueueModules;
-  #waiting: Waiting[] = [];
+  readonly #modules: ReplicaModules;
+  #waiting: QueuedRead[] = [];
   /** Reads that are queued or in progress. */
   #outstanding = 0;
 
-  constructor({ readQueueMax }: { readQueueMax: number }, modules: ReadQueueModules) {
+  constructor({ readQueueMax }: { readQueueMax: number }, modules: ReplicaModules) {
     this.#readQueueMax = readQueueMax;
     this.#modules = modules;
   }
@@ -49,7 +38,7 @@ export class ReadQueue {
   }
 
   read(
-    { key, withValues, span: parent }: Reading,
+    { key, withValues, span: parent }: KeyRead,
     deadline: Instant,
     onResponse: OnResponse<KnownRecord>,
   ): void {
@@ -82,7 +71,7 @@ export class ReadQueue {
     }
   }
 
-  async #readAll(batch: readonly Waiting[]): Promise<void> {
+  async #readAll(batch: readonly QueuedRead[]): Promise<void> {
     const { cache, stored } = this.#modules;
     const keysWithValues = new Set(
       batch.filter(({ withValues }) => withValues).map(({ key }) => key),

@@ -36,49 +36,32 @@ import { IncrementWindow } from "../../core/version/strong/increment-window.ts";
 import { kindOfLease } from "../../core/version/strong/lease.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { WriteIdHash } from "../../core/version/write-identity.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
+import type { Instant } from "../../ports/clock.ts";
 import { requestVote, type PeerHandler, type ReplicaWrite } from "../../ports/peer-handler.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Span } from "../../ports/tracing.ts";
 import { LogReader } from "./log-reader.ts";
-import type { Directory } from "../store/directory.ts";
-import type { LeaseTimers } from "../store/leases/lease-timers.ts";
-import type { StoreRecords } from "../store/store.ts";
 import { Lister } from "./lister.ts";
-import { ReadQueue, type Reading } from "./read-queue.ts";
+import { ReadQueue, type KeyRead } from "./read-queue.ts";
 import type { KnownRecord } from "../store/record-cache.ts";
 import type { HistoryReport } from "../../core/attempts/attempt.ts";
-import type { EvictedWrites } from "../../ports/write-history.ts";
-import type { BucketName } from "../../core/ids.ts";
 import { AttemptLog } from "./attempt-log.ts";
 import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";
-
-interface ReplicaModules extends StoreRecords {
-  readonly clock: Clock;
-  readonly telemetry: Telemetry;
-  /** The current reading of this node's clock, as an HLC timestamp. */
-  readonly clockReading: () => HlcTimestamp;
-  /** False if the partition may be missing acknowledged writes, so its content cannot be trusted. */
-  readonly isInSync: (partition: number) => boolean;
-  /** While the key is being copied here: the watermark up to which the other replicas have all its versions. */
-  readonly staleUpTo: (key: RecordKey) => HlcTimestamp | undefined;
-  /** The buckets that have lost writes which no other replica can supply. */
-  readonly soleCopies: { readonly refusesAny: boolean; refuses(bucket: BucketName): boolean };
-  /** Called for each key that is read, written or voted on. */
-  readonly onRequest: () => void;
-  readonly history: EvictedWrites;
-  readonly leases: LeaseTimers;
-  readonly directory: Pick<Directory, "state">;
-  /** The cluster GC watermark. All replicas store the same up to this timestamp. */
-  readonly clusterWatermark: () => HlcTimestamp;
-  /** The write fence. This replica rejects new writes and ballots with a timestamp at or below it. */
-  readonly fence: () => HlcTimestamp;
-}
+import type { ReplicaModules } from "./replica-modules.ts";
 
 /** Limit on the record bytes in one response to `readMany` or `voteMany`. */
 const GROUP_RESPONSE_BYTES_MAX = 1024 * 1024;
 
-/** The local replica. It serves reads and writes for any coordinator, local or remote. */
+/**
+ * The local replica. It serves the reads, writes, Paxos votes and listings of any coordinator, local or remote. Reads
+ * go to `ReadQueue`, writes and votes to the store's commit queue, listings to `Lister`, and the change feed to
+ * `LogReader`.
+ *
+ * Invariant: the replica reads and votes only for partitions that are in sync. A quorum works because each replica
+ * remembers what it acknowledged. If n1 acknowledged a write with n2, lost its disk, and then reported the key as
+ * absent, a read of n1 and n3 would miss the write. A partition can turn out to be out of sync at any moment, so this
+ * is checked both before and after the storage is used. Plain writes are accepted regardless, because they only add
+ * data.
+ */
 export class Replica implements PeerHandler {
   readonly #modules: ReplicaModules;
   readonly #reads: ReadQueue;
@@ -113,6 +96,9 @@ export class Replica implements PeerHandler {
     });
   }
 
+  /**
+   * Like `read`, but returns only a digest of the record, which the coordinator compares with another replica's record.
+   */
   digest(
     key: RecordKey,
     deadline: Instant,
@@ -125,13 +111,17 @@ export class Replica implements PeerHandler {
     });
   }
 
+  /**
+   * The first phase of an `lww` or `siblings` write. Reports a timestamp that the write must exceed, and whether this
+   * replica has already seen its write id, in which case it is a retry.
+   */
   queryTimestamp(
     query: TimestampQuery,
     deadline: Instant,
     onResponse: OnResponse<TimestampQueryResponse>,
     span?: Span,
   ): void {
-    // Before the read, which may end after a commit of the same write that it does not show.
+    // Noted before the read. Another attempt of this write may be committed during the read, and not show in its result.
     this.#attempts.note(query);
     this.#read({ key: query.key, withValues: false, span }, deadline, (response) => {
       if (response.kind !== "ok") return onResponse(response);
@@ -167,7 +157,9 @@ export class Replica implements PeerHandler {
     span?: Span,
   ): void {
     this.#modules.onRequest();
-    // The peer of a mirror and a coordinator-only node may send a record that lacks values up to the watermark.
+    // While the key is being copied here, the local `siblings` record may have values that the other replicas have
+    // collected. A record from an in-sync replica shows which, so the commit corrects the local one with it. A record
+    // from the peer of a mirror or from a coordinator-only node cannot: it may lack values up to the watermark.
     const isCurrent = write.isMirrored !== true && write.above === undefined;
     const correctsUpTo =
       write.record.mode === "siblings" && isCurrent
@@ -263,9 +255,10 @@ export class Replica implements PeerHandler {
     onResponse: OnGroupResponse<Vote>,
   ): void {
     let bytesLeft = GROUP_RESPONSE_BYTES_MAX;
-    const limited = (vote: Vote): Vote => {
+    const withinLimit = (vote: Vote): Vote => {
       if (vote.kind !== "granted" || vote.record === undefined) return vote;
       const { bytes, promised } = vote.record;
+      // The record does not fit into the response. The proposer retries after a preemption.
       if (bytes.length > bytesLeft) return { kind: "outbid", promised };
       bytesLeft -= bytes.length;
       return vote;
@@ -274,12 +267,13 @@ export class Replica implements PeerHandler {
       requests,
       (request, onKey) =>
         requestVote(this, request, deadline, (vote) =>
-          onKey(vote.kind === "ok" ? { kind: "ok", value: limited(vote.value) } : vote),
+          onKey(vote.kind === "ok" ? { kind: "ok", value: withinLimit(vote.value) } : vote),
         ),
       onResponse,
     );
   }
 
+  /** Paxos phase 1 for a key of a `strong` bucket. */
   promise(
     request: PromiseRequest,
     deadline: Instant,
@@ -290,13 +284,14 @@ export class Replica implements PeerHandler {
     const decide = (stored: StrongRecord | undefined): StrongRecord | undefined =>
       promise(key, stored, ballot);
     this.#vote(
-      { key, ballot, record: undefined, purpose, decide, asked: request },
+      { key, ballot, record: undefined, purpose, decide, promiseRequest: request },
       deadline,
       onResponse,
       span,
     );
   }
 
+  /** Paxos phase 2. */
   accept(
     { key, record, purpose }: AcceptRequest,
     deadline: Instant,
@@ -321,7 +316,8 @@ export class Replica implements PeerHandler {
     this.#lister.page(request, deadline, (response) => {
       if (!areInSync()) return onResponse(RESYNCHRONISING);
       if (response.kind !== "ok") return onResponse(response);
-      // A lease is listed until it is revoked, and one that 0.6.0 stored or a salvage kept is not in the lease index.
+      // A lease is listed until it is revoked, which needs a timer. One that 0.6.0 stored or a salvage kept is not in the
+      // lease index, and so has none yet.
       for (const { key, value } of response.value.entries) {
         const version = versionWithTtl(value);
         if (version === undefined || kindOfLease(version.lease) !== "requested") continue;
@@ -339,6 +335,7 @@ export class Replica implements PeerHandler {
     });
   }
 
+  /** Returns a page of this replica's change log. */
   log(request: LogRequest, deadline: Instant, onResponse: OnResponse<LogResponse>): void {
     if (this.#modules.soleCopies.refuses(request.bucket)) return onResponse(DATA_LOST);
     void this.#logReader.respond(request, deadline).then(onResponse);
@@ -349,7 +346,7 @@ export class Replica implements PeerHandler {
    * for every key, and so replaces the promises of the registers that were garbage-collected.
    */
   #vote(
-    { key, ballot, record, purpose, decide, asked }: VoteStep,
+    { key, ballot, record, purpose, decide, promiseRequest }: VoteStep,
     deadline: Instant,
     onResponse: OnResponse<Vote>,
     span?: Span,
@@ -366,7 +363,7 @@ export class Replica implements PeerHandler {
       vote =
         granted === undefined
           ? preemption(register, fence())
-          : this.#granted(key, record === undefined ? granted : undefined, asked);
+          : this.#granted(key, record === undefined ? granted : undefined, promiseRequest);
       return granted ?? stored;
     };
     commits.write(
@@ -382,17 +379,22 @@ export class Replica implements PeerHandler {
     );
   }
 
-  #granted(key: RecordKey, record: StrongRecord | undefined, asked: VoteStep["asked"]): Vote {
+  #granted(
+    key: RecordKey,
+    record: StrongRecord | undefined,
+    promiseRequest: VoteStep["promiseRequest"],
+  ): Vote {
     const leaseLeftMs = this.#modules.leases.leftMs(key, record?.version);
     const history =
       record &&
-      asked?.idHashes &&
-      (asked.areIncrements === true
-        ? this.#incrementsOf(key, record, asked.idHashes)
-        : this.#historyOf(key, record, asked.idHashes));
+      promiseRequest?.idHashes &&
+      (promiseRequest.areIncrements === true
+        ? this.#incrementsOf(key, record, promiseRequest.idHashes)
+        : this.#historyOf(key, record, promiseRequest.idHashes));
     return { kind: "granted", record, leaseLeftMs, history };
   }
 
+  /** Which of the write ids this replica has seen for the key, and how far back its memory of write ids reaches. */
   #historyOf(key: RecordKey, record: StrongRecord, ids: readonly WriteIdHash[]): HistoryReport {
     const { fence, history } = this.#modules;
     const writes = ids.map((idHash) => {
@@ -402,7 +404,7 @@ export class Replica implements PeerHandler {
     return { knownMs: history.knownMs(key, record, fence()), writes };
   }
 
-  /** This replica may lag behind, and still list an increment that the register has evicted. */
+  /** The same for increments. This replica may lag behind, and still list one that the others have evicted. */
   #incrementsOf(key: RecordKey, record: StrongRecord, ids: readonly WriteIdHash[]): HistoryReport {
     const { fence, history } = this.#modules;
     const limits = { entriesMax: Infinity, agedUpTo: NO_TIMESTAMP };
@@ -436,13 +438,13 @@ export class Replica implements PeerHandler {
     return soleCopies.refusesAny && soleCopies.refuses(bucketOfRecordKey(key));
   }
 
-  #read(reading: Reading, deadline: Instant, onResponse: OnResponse<KnownRecord>): void {
+  #read(read: KeyRead, deadline: Instant, onResponse: OnResponse<KnownRecord>): void {
     const { isInSync } = this.#modules;
     this.#modules.onRequest();
-    if (this.#hasLostData(reading.key)) return onResponse(DATA_LOST);
-    const partition = partitionOfRecordKey(reading.key);
+    if (this.#hasLostData(read.key)) return onResponse(DATA_LOST);
+    const partition = partitionOfRecordKey(read.key);
     if (!isInSync(partition)) return onResponse(RESYNCHRONISING);
-    this.#reads.read(reading, deadline, (response) =>
+    this.#reads.read(read, deadline, (response) =>
       // The partition may have been found out of sync during the read.
       onResponse(isInSync(partition) ? response : RESYNCHRONISING),
     );
@@ -460,7 +462,8 @@ interface VoteStep {
   /** The proposal of Paxos phase 2; undefined in phase 1. */
   readonly record: StrongRecord | undefined;
   readonly purpose: WritePurpose;
-  readonly asked?: Pick<PromiseRequest, "idHashes" | "areIncrements">;
+  /** In phase 1: the write ids that the proposer wants looked up. */
+  readonly promiseRequest?: Pick<PromiseRequest, "idHashes" | "areIncrements">;
   /** Returns the register's new state; undefined if it has promised a higher ballot. */
   readonly decide: (stored: StrongRecord | undefined) => StrongRecord | undefined;
 }

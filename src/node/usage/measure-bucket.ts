@@ -27,7 +27,10 @@ export interface MeasureModules {
   readonly quotaCounter: Pick<QuotaCounter, "sizesOf"> | undefined;
 }
 
-/** Queries the members for the size of a bucket with a quota. */
+/**
+ * Estimates the size of a bucket with a quota, from the members' sums per partition (`QuotaCounter`). It returns when
+ * all members that are up have responded, or earlier if every partition has been reported by some replica.
+ */
 export async function measureBucket(
   bucket: BucketName,
   part: QuotaPart,
@@ -52,7 +55,7 @@ export async function measureBucket(
   }
 }
 
-/** As `QuotaCounter.respond`. A member that fails reports no partition. */
+/** The size of each partition, followed by the size of the leases in each. Empty if the member fails. */
 async function requestSizes(
   peer: NodeId,
   bucket: BucketName,

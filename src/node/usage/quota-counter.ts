@@ -29,9 +29,13 @@ interface QuotaCounterModules {
 }
 
 /**
- * Reports what this member stores of the buckets that have a quota. It scans a bucket when the bucket gets a quota.
- * The sums and cursors are stored every minute of a scan and when the node stops, so a start scans only the rest, and
- * the partitions that have changed since.
+ * Reports how many bytes this member stores of each bucket that has a quota, per partition. Commits keep these sums up
+ * to date (`commits.sizes`), but they need a starting value. So this class scans a bucket once, when it gets a quota.
+ *
+ * A partition's entry in `covers` says how far the scan has come: `none`, the last key counted, or `all`. Each page is
+ * counted between two commits, so that no record is counted twice or missed. The sums and cursors are stored every
+ * minute of a scan and when the node stops. A start then scans only the rest, and the partitions that have changed
+ * since.
  */
 export class QuotaCounter extends Worker {
   readonly #modules: QuotaCounterModules;
@@ -65,7 +69,9 @@ export class QuotaCounter extends Worker {
     if (this.#modules.store.commits.sizes.names.length > 0) this.wake();
   }
 
-  /** Empty for a bucket without a quota. */
+  /**
+   * The bytes per partition; null unless this member is an in-sync replica and has counted it. Empty without a quota.
+   */
   sizesOf(name: BucketName, part: QuotaPart = "all"): PartitionSizes {
     const { clusterConfig, isInSync, self, store } = this.#modules;
     const { buckets, layout } = clusterConfig();
@@ -87,10 +93,10 @@ export class QuotaCounter extends Worker {
 
   #track(): void {
     const { clusterConfig, store } = this.#modules;
-    const limited = [...clusterConfig().buckets].filter(
+    const withQuota = [...clusterConfig().buckets].filter(
       ([, { quotaBytes }]) => quotaBytes !== undefined,
     );
-    store.commits.sizes.track(new Set(limited.map(([name]) => name)));
+    store.commits.sizes.track(new Set(withQuota.map(([name]) => name)));
   }
 
   /** A Merkle tree is stored in the same batches as its records, so it tells after any restart whether they changed. */

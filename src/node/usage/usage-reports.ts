@@ -55,7 +55,7 @@ export class UsageReports {
 
   /** This member's response to a peer, as JSON. */
   respond(): ReplicaResponse<Report> {
-    return { kind: "ok", value: utf8(JSON.stringify(this.#own())) };
+    return { kind: "ok", value: utf8(JSON.stringify(this.#localState())) };
   }
 
   #pollAll(withinMs: number): Promise<readonly UsageResponse[]> {
@@ -63,7 +63,7 @@ export class UsageReports {
     return Promise.all(members.map(({ id }) => this.#poll(id, withinMs)));
   }
 
-  #own(): CountState {
+  #localState(): CountState {
     const { counter } = this.#modules;
     return { usage: counter?.latest(), delayMs: counter?.delayMs ?? 0 };
   }
@@ -78,9 +78,10 @@ export class UsageReports {
     const deadline = begun + withinMs;
     for (;;) {
       const sentAfterMs = clock.now() - begun;
-      const state = node === self ? this.#own() : await this.#request(node, deadline);
+      const state = node === self ? this.#localState() : await this.#request(node, deadline);
       if ("reason" in state) return { node, reason: state.reason };
       const { delayMs, usage } = state;
+      // The count began after this call did, or nothing has changed since it.
       const isFresh = usage !== undefined && usage.ageMs <= sentAfterMs;
       if (isFresh || clock.now() + delayMs + POLL_MS > deadline - RESPONSE_MS_MIN) {
         return usage === undefined ? { node, reason: "it is still counting" } : { node, usage };

@@ -106,10 +106,10 @@ export class UsageScan {
       if (isReplica && isInSync) tally.owned += 1;
       else if (isReplica) this.#partial = true;
       // One large partition key would make any sample of the partitions misleading.
-      const isSampled =
+      const hasEnoughSamples =
         tally.bucket.partitionSegments === undefined &&
         tally.keys + tally.tombstones >= sampleRecords;
-      if (!isReplica || !isInSync || isSampled) {
+      if (!isReplica || !isInSync || hasEnoughSamples) {
         run = undefined;
         continue;
       }

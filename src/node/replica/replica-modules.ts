@@ -1,0 +1,32 @@
+import type { HlcTimestamp } from "../../core/hlc.ts";
+import type { RecordKey } from "../../core/record-key.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
+import type { Directory } from "../store/directory.ts";
+import type { LeaseTimers } from "../store/leases/lease-timers.ts";
+import type { StoreRecords } from "../store/store.ts";
+import type { EvictedWrites } from "../../ports/write-history.ts";
+import type { BucketName } from "../../core/ids.ts";
+
+/** What the local replica and its parts depend on. `StoreRecords` has the storage, its caches and the commit queue. */
+export interface ReplicaModules extends StoreRecords {
+  readonly clock: Clock;
+  readonly telemetry: Telemetry;
+  /** The current reading of this node's clock, as an HLC timestamp. */
+  readonly clockReading: () => HlcTimestamp;
+  /** False if the partition may be missing acknowledged writes, so its content cannot be trusted. */
+  readonly isInSync: (partition: number) => boolean;
+  /** While the key is being copied here: the watermark up to which the other replicas have all its versions. */
+  readonly staleUpTo: (key: RecordKey) => HlcTimestamp | undefined;
+  /** The buckets that have lost writes which no other replica can supply. */
+  readonly soleCopies: { readonly refusesAny: boolean; refuses(bucket: BucketName): boolean };
+  /** Called for each key that is read, written or voted on. */
+  readonly onRequest: () => void;
+  readonly history: EvictedWrites;
+  readonly leases: LeaseTimers;
+  readonly directory: Pick<Directory, "state">;
+  /** The cluster GC watermark. All replicas store the same up to this timestamp. */
+  readonly clusterWatermark: () => HlcTimestamp;
+  /** The write fence. This replica rejects new writes and ballots with a timestamp at or below it. */
+  readonly fence: () => HlcTimestamp;
+}
