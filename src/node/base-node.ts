@@ -16,6 +16,7 @@ import type { Clock } from "../ports/clock.ts";
 import { ClusterPause } from "./pause/cluster-pause.ts";
 import type { PauseMember } from "./pause/pause-member.ts";
 
+/** How long a starting node waits for its configuration lease before it checks the sources of its mirrors. */
 const CONFIRMATION_MS_MAX = 2_000;
 
 export interface BaseNodeParts {
@@ -29,7 +30,10 @@ export interface BaseNodeParts {
   readonly purger?: BucketPurger;
 }
 
-/** The part of `ServedNode` that is the same for members and coordinator-only nodes. It is documented there. */
+/**
+ * The part of `ServedNode` that is the same for members (`Node`) and coordinator-only nodes (`CoordinatorNode`). It mostly
+ * delegates to the node's parts. `served-node.ts` documents each method.
+ */
 export abstract class BaseNode {
   readonly writePause: ClusterPause;
   readonly #parts: BaseNodeParts;
@@ -85,6 +89,11 @@ export abstract class BaseNode {
     return this.#parts.cluster.membership.isolationGuard.problem;
   }
 
+  /**
+   * Changes the cluster configuration. The creation of a bucket first waits until a removed bucket of that name is purged. A
+   * removal first ends the transactions that have their commit record in the bucket. After a change that adds members,
+   * `JoinCheck` checks that they are the nodes that the operator described.
+   */
   async change(change: ConfigChange, timeoutMs?: number): Promise<ClusterConfig> {
     const { changes, cluster, environment, purger } = this.#parts;
     const send = (leftMs: number | undefined): Promise<ClusterConfig> => {
@@ -114,7 +123,8 @@ export abstract class BaseNode {
   async sourcesChecked(): Promise<void> {
     if (this.clusterConfig.mirrors === undefined) return;
     const { guards, sourceCheck } = this.#parts.cluster;
-    // The first lease starts the polls again, and clients should not have to wait for those.
+    // A mirror's source polls the other site before it accepts writes, and polls again when this node gets its first lease.
+    // So wait for the lease first, or the first clients would have to wait for that second poll.
     const until = this.clock.now() + CONFIRMATION_MS_MAX;
     await guards.awaitLease("not-applied", until)?.catch(() => {});
     await guards.caughtUp("not-applied", until)?.catch(() => {});

@@ -38,7 +38,11 @@ interface CoordinationModules extends Omit<
   readonly secret: ClusterSecret;
 }
 
-/** Builds the coordinator for client requests, with its tokens and watches. It needs no local data. */
+/**
+ * Builds the `Coordinator`, which runs client requests, together with what it needs besides the replicas: the signers of the
+ * tokens that clients carry, the GC watermark that applies to each key, and the lists of clients that wait for a change.
+ * It needs no local data, so members and coordinator-only nodes both have one.
+ */
 export class Coordination {
   readonly coordinator: Coordinator;
   readonly watches = new Watches();

@@ -38,7 +38,7 @@ import { MirrorService } from "./mirror/mirror-service.ts";
 import { mirrorModulesOf } from "./mirroring.ts";
 
 const NO_VOTE = { directory: undefined, claims: false } as const;
-const RUN_BYTES = 3;
+const ID_SUFFIX_BYTES = 3;
 const NAME_LENGTH_MAX = 24;
 
 type CoordinatorNodeOptions = CoordinationOptions & MembershipOptions & HedgingOptions;
@@ -68,7 +68,7 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
   /**
    * Creates the parts in dependency order, and starts connecting to the members.
    *
-   * @param options `id` must be unique among all runs of all nodes, see {@link passingId}
+   * @param options `id` must be unique among all runs of all nodes, see {@link ephemeralNodeId}
    */
   static async open(
     options: CoordinatorNodeOptions,
@@ -110,7 +110,7 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
     });
     const heartbeats = createHeartbeats(options, environment, cluster, watermarks);
     configManager.watch(() => {
-      membership.follow();
+      membership.onConfig();
       heartbeats.onConfig();
     });
     await transport.open({
@@ -195,8 +195,8 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
 }
 
 /** A unique id for one run of a coordinator-only node. Members track configuration leases by this id. */
-export function passingId(id: NodeId, rng: Rng): NodeId {
-  return parseNodeId(`${id.slice(0, NAME_LENGTH_MAX)}-${hex(rng.bytes(RUN_BYTES))}`);
+export function ephemeralNodeId(id: NodeId, rng: Rng): NodeId {
+  return parseNodeId(`${id.slice(0, NAME_LENGTH_MAX)}-${hex(rng.bytes(ID_SUFFIX_BYTES))}`);
 }
 
 /** The members' responses to its heartbeats give this node the GC watermarks and the newest configuration version. */

@@ -9,6 +9,7 @@ export interface DrainOptions {
 
 export interface DrainModules {
   readonly clock: Clock;
+  /** The server that clients connect to. */
   readonly edge: {
     /** Stops accepting connections, and resolves when all responses in flight have been sent. */
     drain(): Promise<void>;
@@ -22,7 +23,8 @@ export interface DrainModules {
 }
 
 /**
- * Drains a node that already reports the state `draining`. Finishes within noticeMs + timeoutMs, regardless of what
+ * The first step of a graceful shutdown: lets the client requests in flight finish. The node already reports the state
+ * `draining`, and keeps serving for `noticeMs`, so that load balancers notice before it stops listening. Finishes within noticeMs + timeoutMs, regardless of what
  * clients and peers do.
  * @returns whether all requests finished before the timeout.
  */

@@ -11,7 +11,10 @@ interface LiveViewModules {
   readonly failingWorkers?: () => number;
 }
 
-/** A view of the node whose properties always return current values. */
+/**
+ * Implements `NodeView`, from which the HTTP layer renders the node's status. Every property is a getter, so one view
+ * always shows current values. A coordinator-only node has no `memberStatus`, and gets the defaults.
+ */
 export function liveView(config: Config, modules: LiveViewModules): NodeView {
   const { access, isDamaged, isDraining, node } = modules;
   const status = node.memberStatus;

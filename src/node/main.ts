@@ -14,7 +14,7 @@ import type { Rng } from "../ports/rng.ts";
 import { storageErrorKind, type StorageReader } from "../ports/storage.ts";
 import type { Transport } from "../ports/transport.ts";
 import { assert } from "../core/assert.ts";
-import { CoordinatorNode, passingId } from "./coordinator-node.ts";
+import { CoordinatorNode, ephemeralNodeId } from "./coordinator-node.ts";
 import { drain } from "./drain.ts";
 import { suspendAwareClock } from "./io/suspend-aware-clock.ts";
 import { Certificates } from "./io/certificates.ts";
@@ -51,8 +51,12 @@ import { Directory } from "./store/directory.ts";
 import { salvageDatabase } from "./resync/salvage.ts";
 import { PEER_REPORTS_MS_MAX } from "./resync/resync.ts";
 
+// Runs a node as a real process. It opens the disk, the sockets, the certificates and the telemetry, passes them to `Node` or
+// `CoordinatorNode`, and serves the HTTP API. It also stops all of these in order. `kv serve` calls `startNode`, and a member's
+// worker processes call `runWorker`.
+
 const READY_POLL_MS = 20;
-const WORKER_LATE_MS = 60_000;
+const WORKER_WARNING_MS = 60_000;
 
 export interface RunningNode {
   readonly clientAddress: Address;
@@ -63,7 +67,7 @@ export interface RunningNode {
 }
 
 /** The process-level resources that a node uses. */
-interface Outside {
+interface ProcessResources {
   readonly secret: ClusterSecret;
   readonly telemetry: SystemTelemetry & { readonly tracer: OtelTracer | undefined };
   readonly appliedFiles: AppliedFiles;
@@ -99,21 +103,21 @@ export async function startNode(
   mainFile = "",
 ): Promise<RunningNode> {
   const isCoordinator = input.role === "coordinator";
-  const config = isCoordinator ? { ...input, id: passingId(input.id, systemRng()) } : input;
-  const own = await outsideOf(config);
+  const config = isCoordinator ? { ...input, id: ephemeralNodeId(input.id, systemRng()) } : input;
+  const own = await openResources(config);
   let opened: ServedNode | undefined;
   const workers = createWorkers(config, { ...own, mainFile, member: () => asMember(opened) });
-  const outside: Outside = { ...own, dev, workers };
-  const { certificates, mirrorLink, telemetry, traffic, users } = outside;
+  const resources: ProcessResources = { ...own, dev, workers };
+  const { certificates, mirrorLink, telemetry, traffic, users } = resources;
   const ended = deferred();
   // The storage may fail while the node opens, before anything awaits this.
   ended.promise.catch(() => {});
   const priority = await CompactionPriority.open(systemClock, telemetry);
   const open = isCoordinator ? openCoordinator : openMember;
-  const { storage, node } = await open(config, outside, (error) => {
+  const { storage, node } = await open(config, resources, (error) => {
     // The outcome of the failed write is unknown until the data directory is reopened.
     telemetry.log.error({ err: error }, "the storage failed; the node is stopping");
-    mark(config, error)
+    markIfCorrupt(config, error)
       .catch((reason: unknown) =>
         telemetry.log.error({ err: reason }, "the database could not be marked for salvage"),
       )
@@ -135,14 +139,14 @@ export async function startNode(
   });
   // The storage may fail while the node waits.
   await Promise.race([startupChecked(node), ended.promise]);
-  const api = await openApi(config, { node, view }, outside).catch(async (error: unknown) => {
+  const api = await openApi(config, { node, view }, resources).catch(async (error: unknown) => {
     mirrorLink.close();
     // Without a clean close, the next start would treat this run as a crash.
     await node.close();
     await storage?.close();
     throw error;
   });
-  node.reports.open(() => ownReport(view, traffic.recent, processOf(config, node, outside)));
+  node.reports.open(() => ownReport(view, traffic.recent, processOf(config, node, resources)));
   certificates?.watch();
   users?.watch();
   mirrorLink.watch();
@@ -153,8 +157,8 @@ export async function startNode(
     draining = true;
     workers?.announceStop();
     telemetry.log.info({}, "node is draining");
-    await drained(config, { api, node }, telemetry);
-    for (const followed of [certificates, users, mirrorLink]) followed?.close();
+    await drainRequests(config, { api, node }, telemetry);
+    for (const watched of [certificates, users, mirrorLink]) watched?.close();
     traffic.stop();
     priority.stop();
     await node.close();
@@ -184,9 +188,9 @@ function asMember(node: ServedNode | undefined): Node {
  */
 export async function runWorker(terminated: AbortSignal): Promise<void> {
   const channel = await MemberChannel.open();
-  const { config: ofMember, id, processes, relay } = channel.start;
-  const config = { ...ofMember, id, ownMember: ofMember.id, processes };
-  const own = { ...(await outsideOf(ofMember, channel)), dev: NO_DEV };
+  const { config: memberConfig, id, processes, relay } = channel.start;
+  const config = { ...memberConfig, id, ownMember: memberConfig.id, processes };
+  const own = { ...(await openResources(memberConfig, channel)), dev: NO_DEV };
   const { appliedFiles, diagnostics, telemetry, users } = own;
   const { node } = await openCoordinator(config, own);
   let draining = false;
@@ -206,7 +210,7 @@ export async function runWorker(terminated: AbortSignal): Promise<void> {
     telemetry,
     onStopAnnounced: () => (draining = true),
   });
-  const late = systemClock.after(WORKER_LATE_MS, () =>
+  const late = systemClock.after(WORKER_WARNING_MS, () =>
     telemetry.log.warn({}, "a worker is not ready: check that it reaches the members in --peers"),
   );
   while (!node.canCoordinate) await sleep(systemClock, READY_POLL_MS);
@@ -218,7 +222,7 @@ export async function runWorker(terminated: AbortSignal): Promise<void> {
   else terminated.addEventListener("abort", report);
   await stopRequested;
   draining = true;
-  await drained(config, { api, node }, telemetry);
+  await drainRequests(config, { api, node }, telemetry);
   await node.close();
   await telemetry.tracer?.close();
   await channel.send({ kind: "response", totals: telemetry.totals() });
@@ -234,7 +238,7 @@ function showState(node: ServedNode, telemetry: SystemTelemetry): void {
 function processOf(
   { listen }: Config,
   node: ServedNode,
-  { telemetry, workers }: Pick<Outside, "telemetry" | "workers">,
+  { telemetry, workers }: Pick<ProcessResources, "telemetry" | "workers">,
 ): ProcessView {
   const memoryBytes = telemetry.usage().residentBytes;
   const processes = { memoryBytes, ...(workers && { workers: workers.pids }) };
@@ -242,7 +246,10 @@ function processOf(
 }
 
 /** @param channel set in a worker */
-async function outsideOf(config: Config, channel?: MemberChannel): Promise<Omit<Outside, "dev">> {
+async function openResources(
+  config: Config,
+  channel?: MemberChannel,
+): Promise<Omit<ProcessResources, "dev">> {
   const secret = await openSecret(config);
   const diagnostics = new Diagnostics(config);
   const untraced = systemTelemetry({
@@ -259,16 +266,16 @@ async function outsideOf(config: Config, channel?: MemberChannel): Promise<Omit<
   });
   const telemetry = { ...untraced, tracer: await openTracer(config, untraced) };
   const appliedFiles = new AppliedFiles(channel?.start.files);
-  const following = { appliedFiles, clock: systemClock, telemetry, secret };
-  const certificates = await certificatesOf(config, following);
+  const watching = { appliedFiles, clock: systemClock, telemetry, secret };
+  const certificates = await certificatesOf(config, watching);
   if (channel === undefined) {
     warnOfTransition(config, { secret, telemetry });
     warnOfSharedAddresses(config, telemetry);
   }
   const users =
-    config.users === undefined ? undefined : await KnownUsers.open(config.users, following);
+    config.users === undefined ? undefined : await KnownUsers.open(config.users, watching);
   const mirrorLink = await HttpMirrorLink.open(config, {
-    ...following,
+    ...watching,
     certificates,
     env: process.env,
   });
@@ -282,7 +289,7 @@ async function outsideOf(config: Config, channel?: MemberChannel): Promise<Omit<
 /** Warns about settings that are meant only for a transition, because they weaken security if left on. */
 function warnOfTransition(
   { tlsOptional }: Config,
-  { secret, telemetry }: Pick<Outside, "secret" | "telemetry">,
+  { secret, telemetry }: Pick<ProcessResources, "secret" | "telemetry">,
 ): void {
   const { log } = telemetry;
   if (secret.accepted.length > 1) log.warn({}, "the previous secret is still accepted");
@@ -303,7 +310,7 @@ function warnOfSharedAddresses({ peers }: Config, { log }: SystemTelemetry): voi
 async function openApi(
   config: Config,
   { node, view }: { readonly node: ServedNode; readonly view: NodeView },
-  { certificates, dev, diagnostics, member, telemetry, traffic, users, workers }: Outside,
+  { certificates, dev, diagnostics, member, telemetry, traffic, users, workers }: ProcessResources,
 ): Promise<HttpApi> {
   const clientConnectionsMax = connectionsWithin(config.clientConnectionsMax);
   if (clientConnectionsMax < config.clientConnectionsMax && member === undefined) {
@@ -335,7 +342,7 @@ async function openApi(
 }
 
 /** Resolves when no request is in flight, or the drain has timed out. */
-async function drained(
+async function drainRequests(
   { drainNoticeMs: noticeMs, drainTimeoutMs: timeoutMs }: Config,
   { api, node }: { readonly api: HttpApi; readonly node: ServedNode },
   telemetry: SystemTelemetry,
@@ -354,15 +361,15 @@ async function drained(
 }
 
 /** Marks a corrupt database for salvage at the next start, which might not find the damage by itself. */
-async function mark({ data }: Config, error: unknown): Promise<void> {
+async function markIfCorrupt({ data }: Config, error: unknown): Promise<void> {
   if (storageErrorKind(error) === "corruption") await markForSalvage(data);
 }
 
 async function openCoordinator(
   config: Config,
-  outside: Outside,
+  resources: ProcessResources,
 ): Promise<OpenedNode & { readonly node: CoordinatorNode }> {
-  const { secret, telemetry } = outside;
+  const { secret, telemetry } = resources;
   const rng = systemRng();
   const clock = suspendAwareClock(systemClock);
   const node = await CoordinatorNode.open(config, {
@@ -370,8 +377,8 @@ async function openCoordinator(
     rng,
     telemetry,
     clusterConfig: firstClusterConfig(config.peers),
-    transport: transportOf(config, { clock, rng }, outside),
-    mirrorLink: outside.mirrorLink,
+    transport: transportOf(config, { clock, rng }, resources),
+    mirrorLink: resources.mirrorLink,
     secret,
   });
   return { node, storage: undefined };
@@ -380,11 +387,11 @@ async function openCoordinator(
 /** Opens a member. A database with corrupt metadata is salvaged, like one that fails to open. */
 async function openMember(
   config: Config,
-  outside: Outside,
+  resources: ProcessResources,
   onStorageError: (error: unknown) => void,
 ): Promise<OpenedNode> {
   const { clusterId, data, id: nodeId } = config;
-  const { telemetry, workers } = outside;
+  const { telemetry, workers } = resources;
   const ownOperationsMax = workers && (() => workers.operationsLeft(config.operationsMax));
   const options = { ...config, ownOperationsMax, processes: workers?.processes };
   const rng = systemRng();
@@ -396,9 +403,9 @@ async function openMember(
       storage,
       telemetry,
       clusterConfig: firstClusterConfig(config.peers),
-      transport: transportOf(config, { clock: systemClock, rng }, outside),
-      mirrorLink: outside.mirrorLink,
-      secret: outside.secret,
+      transport: transportOf(config, { clock: systemClock, rng }, resources),
+      mirrorLink: resources.mirrorLink,
+      secret: resources.secret,
       onStorageError,
     });
     await recordOwner(data, owner).catch((err: unknown) =>
@@ -437,9 +444,9 @@ function isDamage(error: unknown): boolean {
  */
 async function startupChecked(node: ServedNode): Promise<void> {
   await new Promise<void>((resolve) => {
-    const enough = systemClock.after(PEER_REPORTS_MS_MAX, resolve);
+    const timeout = systemClock.after(PEER_REPORTS_MS_MAX, resolve);
     void node.startupChecked().then(() => {
-      enough.cancel();
+      timeout.cancel();
       resolve();
     });
   });
@@ -449,7 +456,7 @@ async function startupChecked(node: ServedNode): Promise<void> {
 function transportOf(
   config: Config,
   { clock, rng }: { readonly clock: Clock; readonly rng: Rng },
-  { secret, telemetry, certificates }: Outside,
+  { secret, telemetry, certificates }: ProcessResources,
 ): Transport {
   const transport = new PeerTransport(
     {

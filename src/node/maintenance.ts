@@ -66,7 +66,11 @@ interface MaintenanceModules {
   readonly telemetry: Telemetry;
 }
 
-/** A member's background tasks: repair, tombstone GC, rebalancing and automatic configuration changes. */
+/**
+ * Creates, starts and stops a member's background tasks: repair (hints, tree exchange and scrub), the sweep of tombstones,
+ * rebalancing, and the configuration changes that need no operator. Each task is a `Worker` in a file of its own, and this
+ * file only wires them. "Background work" in docs/contribute/architecture.md lists them.
+ */
 export class Maintenance {
   readonly scrub: Scrub;
   readonly changeRecovery: ChangeRecovery;
@@ -84,9 +88,9 @@ export class Maintenance {
   readonly #hints: Hints;
   readonly #sweeper: Sweeper;
   /** Their runs wait for peers, so closing does not wait for them. */
-  readonly #remote: readonly Worker[];
+  readonly #networkTasks: readonly Worker[];
   /** Their runs use the storage, which must stay open until they have ended. */
-  readonly #local: readonly Worker[];
+  readonly #storageTasks: readonly Worker[];
 
   constructor(options: MaintenanceOptions, modules: MaintenanceModules) {
     const { changes, clock, coordinator, clusterConfig, configManager, ownership } = modules;
@@ -131,7 +135,7 @@ export class Maintenance {
       changes,
       clock,
       configManager,
-      isClockSafe: () => membership.clockGuard.isRight(),
+      isClockSafe: () => membership.clockGuard.isSafe(),
       releases,
       rng,
       telemetry,
@@ -146,7 +150,7 @@ export class Maintenance {
       sweeper: this.#sweeper,
       tombstoneGc,
     });
-    this.#remote = [
+    this.#networkTasks = [
       this.scrub,
       this.changeRecovery,
       this.enrolment,
@@ -158,7 +162,7 @@ export class Maintenance {
       ...createKeyRepairs(options, modules),
       this.intents,
     ];
-    this.#local = [
+    this.#storageTasks = [
       this.compaction,
       this.#sweeper,
       this.purger,
@@ -169,7 +173,7 @@ export class Maintenance {
     ];
   }
 
-  /** Handles a peer's request. */
+  /** Handles a peer's `gc` request: flushes the disk for the peer's scrub, or starts or reports a compaction. */
   async respondToGc(action: CompactionAction | "flush"): Promise<ReplicaResponse<Report>> {
     const result =
       action === "flush" ? await this.#barrier.flush() : this.compaction.handle(action);
@@ -188,13 +192,13 @@ export class Maintenance {
   }
 
   start(): void {
-    for (const worker of [...this.#remote, ...this.#local]) worker.start();
+    for (const worker of [...this.#networkTasks, ...this.#storageTasks]) worker.start();
   }
 
   /** Stops all tasks. Requests in flight are not cancelled. */
   async close(): Promise<void> {
-    for (const worker of this.#remote) worker.stop();
-    await Promise.all(this.#local.map((worker) => worker.close()));
+    for (const worker of this.#networkTasks) worker.stop();
+    await Promise.all(this.#storageTasks.map((worker) => worker.close()));
   }
 }
 

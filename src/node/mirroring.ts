@@ -31,7 +31,10 @@ interface MemberParts extends CommonParts {
   readonly sequencer: LocalSequencer;
 }
 
-/** What either kind of node needs to serve operators and other sites. */
+/**
+ * Builds what `MirrorService` needs to serve operators and other sites, on a member or on a coordinator-only node. Only a
+ * member passes `member` and `resync`, with which it answers its own share of a request locally.
+ */
 export function mirrorModulesOf(
   { clockOffsetMaxMs }: Pick<MaintenanceOptions, "clockOffsetMaxMs">,
   { environment, cluster, coordination: { coordinator }, changes }: CommonParts,
@@ -71,7 +74,11 @@ export function mirrorModulesOf(
   };
 }
 
-/** A member's part in the mirrors. It has a worker for each mirror in the cluster configuration. */
+/**
+ * Wires a member's part in the mirrors, which replicate buckets between this cluster and another site. It keeps one
+ * `MirrorWorker` for each mirror in the cluster configuration, and starts and stops them as that changes. `member` serves
+ * the other members' requests about mirrors, and `service` those of operators and the other site.
+ */
 export class Mirroring {
   readonly member: MirrorMember;
   readonly service: Mirrors;

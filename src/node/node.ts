@@ -62,7 +62,10 @@ export interface NodeOptions
     StoreOptions,
     MaintenanceOptions {
   readonly readQueueMax: number;
-  /** What the workers leave of `operationsMax` now. The sequencer keeps all of it, because it serves them too. */
+  /**
+   * The share of `operationsMax` that the worker processes currently leave to this one. It limits only the coordinator:
+   * the sequencer also runs the writes that the workers forward.
+   */
   readonly ownOperationsMax?: (() => number) | undefined;
 }
 
@@ -116,7 +119,13 @@ interface NodeParts {
   readonly control: ControlParts;
 }
 
-/** A member of the cluster: a replica for its own partitions, and a coordinator for all of them. */
+/**
+ * A member of the cluster: a replica for its own partitions, and a coordinator for all of them.
+ *
+ * This file is the composition root, and has no logic of its own. `open` creates the parts in groups (see `NodeParts`), and
+ * hands each part what it needs of the earlier ones. The clock, the disk and the network are passed in, so `main.ts` runs
+ * this on the real ones, and the simulator runs the same code on virtual ones.
+ */
 export class Node extends BaseNode implements ServedNode {
   readonly memberStatus: MemberStatus;
   readonly #parts: NodeParts;
@@ -336,7 +345,7 @@ function createRequestParts(
     windowLimits: () => windowLimitsOf(incrementWindowMax, tombstoneGc, clusterConfig()),
   });
   const quotaCounter = new QuotaCounter({ self, clock, clusterConfig, isInSync, store, telemetry });
-  const coordination = createCoordination(withOwnShare(options), environment, cluster, {
+  const coordination = createCoordination(withShareOfOperations(options), environment, cluster, {
     quotaCounter,
     tombstoneGc,
     sequencers: replicas.sequencers(sequencer),
@@ -352,7 +361,7 @@ function createRequestParts(
 }
 
 /** The coordinator reads `operationsMax` for each operation, so its limit follows the workers. */
-function withOwnShare(options: NodeOptions): CoordinationOptions {
+function withShareOfOperations(options: NodeOptions): CoordinationOptions {
   const { ownOperationsMax } = options;
   if (ownOperationsMax === undefined) return options;
   return {
@@ -504,7 +513,7 @@ function memberStatusOf(
       return ownership.inboundTransfers.left;
     },
     get arrivingProgress() {
-      return ownership.copying.inboundProgress;
+      return ownership.copiers.inboundProgress;
     },
     get awaited() {
       return control.maintenance.stage.awaited;
@@ -531,7 +540,7 @@ function memberStatusOf(
       return store.intents.keysUpTo(clock.now() - STUCK_INTENT_MS).length;
     },
     get arrivingBlockers() {
-      return ownership.copying.inboundBlockers;
+      return ownership.copiers.inboundBlockers;
     },
     get tombstoneGc() {
       const watermarkAgeMs = ageMsOf(store.watermark.local);
@@ -551,7 +560,7 @@ function memberStatusOf(
     },
     latestUsage: () => control.maintenance.usage.latest(),
     get resync() {
-      return ownership.copying.view;
+      return ownership.copiers.view;
     },
     get salvageLoss() {
       return ownership.resync.soleCopies.loss;

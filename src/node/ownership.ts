@@ -42,39 +42,46 @@ interface OwnershipParts {
   readonly clientLoad: ClientLoad;
   readonly clusterConfig: () => ClusterConfig;
   readonly epochDrain: EpochDrain;
-  readonly changes: LogKeeper;
+  readonly logKeeper: LogKeeper;
   readonly resync: Resync;
   readonly inboundTransfers: InboundTransfers;
   readonly handoffCleanup: HandoffCleanup;
   readonly tombstoneGc: TombstoneGc;
-  readonly copying: Copiers;
+  readonly copiers: Copiers;
 }
 
 /**
- * Keeps this node's data in line with the partitions that it owns: resync after data loss, inbound transfers, handoff
- * cleanup, tombstone GC and the change log.
+ * Creates and connects the parts that keep this node's data in line with the partitions that it owns:
+ *
+ * - `resync`: finds out whether the data directory has lost acknowledged writes, and in which partitions
+ * - `inboundTransfers`: the partitions that a rebalance moves to this node
+ * - `copiers`: copy both kinds of missing partition from the peers
+ * - `handoffCleanup`: deletes the partitions that a rebalance has moved away
+ * - `epochDrain`: makes the rebalance wait for operations that still use the previous layout
+ * - `tombstoneGc`: agrees with the peers on the watermark below which tombstones may be removed
+ * - `logKeeper`: maintains the change log
  */
 export class Ownership {
   readonly clientLoad: ClientLoad;
   readonly epochDrain: EpochDrain;
-  readonly changes: LogKeeper;
+  readonly logKeeper: LogKeeper;
   readonly resync: Resync;
   readonly inboundTransfers: InboundTransfers;
   readonly handoffCleanup: HandoffCleanup;
   readonly tombstoneGc: TombstoneGc;
-  readonly copying: Copiers;
+  readonly copiers: Copiers;
   readonly #clusterConfig: () => ClusterConfig;
 
   private constructor(parts: OwnershipParts) {
     this.#clusterConfig = parts.clusterConfig;
     this.clientLoad = parts.clientLoad;
     this.epochDrain = parts.epochDrain;
-    this.changes = parts.changes;
+    this.logKeeper = parts.logKeeper;
     this.resync = parts.resync;
     this.inboundTransfers = parts.inboundTransfers;
     this.handoffCleanup = parts.handoffCleanup;
     this.tombstoneGc = parts.tombstoneGc;
-    this.copying = parts.copying;
+    this.copiers = parts.copiers;
   }
 
   /** While the key is being copied here: the watermark up to which the other replicas have all its versions. */
@@ -120,8 +127,8 @@ export class Ownership {
       confirmedDirectory: () => confirmedDirectory(modules, resync),
     });
     changeLog.setWatermarkOfOthers(() => tombstoneGc.watermarkOfOthers);
-    const changes = new LogKeeper({ ...modules, changeLog, commits, storage, stored });
-    const copying = new Copiers(options, {
+    const logKeeper = new LogKeeper({ ...modules, changeLog, commits, storage, stored });
+    const copiers = new Copiers(options, {
       clientLoad,
       clock,
       commits,
@@ -133,7 +140,7 @@ export class Ownership {
         // The copied records do not say which write ids they have evicted.
         modules.store.history.noteGap(partition);
         await tombstoneGc.adoptFence();
-        return changes.onCopied(partition);
+        return logKeeper.onCopied(partition);
       },
       watermarkOf: (peer) => tombstoneGc.watermarkOf(peer),
       highestFence: () => tombstoneGc.highestFence,
@@ -149,27 +156,27 @@ export class Ownership {
       clientLoad,
       clusterConfig,
       epochDrain,
-      changes,
+      logKeeper,
       resync,
       inboundTransfers,
       handoffCleanup,
       tombstoneGc,
-      copying,
+      copiers,
     });
   }
 
   /** Starts the change log maintenance, tombstone GC, and the copying of missing partitions once peers respond. */
   start(): void {
-    this.changes.start();
+    this.logKeeper.start();
     this.tombstoneGc.start();
-    this.copying.wake();
+    this.copiers.wake();
   }
 
   async close(): Promise<void> {
     await this.tombstoneGc.close();
-    await this.changes.close();
+    await this.logKeeper.close();
     await this.handoffCleanup.close();
-    await this.copying.close();
+    await this.copiers.close();
   }
 
   /** A rebalance has left this node with partitions to copy or to delete. */
@@ -192,7 +199,7 @@ export class Ownership {
 
   /** Called when the cluster configuration has changed. */
   onConfig(): void {
-    this.changes.onConfig();
+    this.logKeeper.onConfig();
     this.inboundTransfers.onConfig();
     this.resync.onConfig();
     // Heartbeats normally trigger the cleanup, but a node that is now the only member receives none.
@@ -203,11 +210,12 @@ export class Ownership {
   wake(): void {
     // A node with nothing to copy or delete checks too, so that it reports the same progress as the others.
     this.epochDrain.checkDrained();
-    this.copying.wake();
+    this.copiers.wake();
     this.handoffCleanup.wake();
   }
 }
 
+/** This node's directory id, once every peer has reported and none knows a later state of it. Needs `sync-barriers`. */
 function confirmedDirectory(
   { clusterConfig, store }: OwnershipModules,
   resync: Resync,

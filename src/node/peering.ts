@@ -57,7 +57,10 @@ interface PeeringModules {
   readonly maintenance: Maintenance;
 }
 
-/** Connects this member to its peers: serves their requests and exchanges heartbeats with them. */
+/**
+ * Connects this member to its peers. It opens the transport, routes each peer request to the part that serves it, and
+ * assembles the state that this node reports in heartbeats. It is created last, because it needs nearly every other part.
+ */
 export class Peering {
   readonly #modules: PeeringModules;
   readonly #heartbeats: Heartbeats;
@@ -78,7 +81,7 @@ export class Peering {
       telemetry,
     });
     configManager.watch(() => {
-      for (const peer of membership.follow()) this.#heartbeats.beat(peer);
+      for (const peer of membership.onConfig()) this.#heartbeats.beat(peer);
       ownership.onConfig();
       // The only member of a cluster receives no heartbeats that would trigger this.
       maintenance.enrolment.wake();
@@ -155,8 +158,9 @@ export class Peering {
         resynchronising: !resync.isFullyInSync,
         readOnly: store.space.readOnly,
         transferring: ownership.isTransferring,
-        listening: !this.#mayReportVersion && configManager.announcedVersion > 0,
-        counts: clusterConfig().voters !== undefined && membership.propagation.checkInEffect(),
+        isVersionWithheld: !this.#mayReportVersion && configManager.announcedVersion > 0,
+        isConfigInEffect:
+          clusterConfig().voters !== undefined && membership.propagation.checkInEffect(),
         lagging: coordinators.areLagging,
         claims: clusterConfig().voters !== undefined && store.directory.claims,
         watermark: tombstoneGc.state,
@@ -165,7 +169,7 @@ export class Peering {
       remembered: (peer) => resync.remembered(peer),
       onHeartbeatResponse: (peer, response) => {
         ownership.onHeartbeatResponse(peer, response);
-        if (response.listening !== true)
+        if (response.isVersionWithheld !== true)
           configManager.onHeartbeatResponse(peer, response.configVersion);
       },
       onRecorded: () => {

@@ -3,7 +3,7 @@ import type { CommitQueue } from "./store/commit-queue.ts";
 import { decodeMeta, encodeMeta, metaKey } from "./store/meta.ts";
 import type { Worker } from "./background/worker.ts";
 
-/** The work that a crash can cost. A shorter scan writes nothing. */
+/** How often the cursor is saved, and so the most work that a crash repeats. A shorter scan writes nothing. */
 export const CHECKPOINT_EVERY_MS = 60_000;
 
 export interface ResumableScanModules {
@@ -12,7 +12,7 @@ export interface ResumableScanModules {
 }
 
 /**
- * A scan that continues after a restart where it was. Its cursor is JSON, and is stored in the data directory, so it is
+ * Lets a long background scan of the database, such as the scrub, continue after a restart where it was. Its cursor is JSON, and is stored in the data directory, so it is
  * lost or rolled back together with the records. A scan whose cursor changes its shape needs a new name.
  */
 export class ResumableScan<Cursor> {

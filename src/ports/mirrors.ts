@@ -3,6 +3,9 @@ import type { PeerBucket } from "../core/mirror/site-messages.ts";
 import type { MirrorAction, MirrorStatus, PromotionAction } from "../core/mirror/status.ts";
 import type { KvRecord } from "../core/version/record.ts";
 
+// A mirror replicates a bucket asynchronously between two clusters, called sites. The other site is the "peer" here.
+// `Mirrors` is what the HTTP API calls, and `MirrorLink` is how a node reaches the other site. See docs/design/015-mirrors.md.
+
 /** Limits on the messages between two sites. A response may hold one `siblings` record of the maximum size. */
 export const MIRROR_REQUEST_BYTES_MAX = 16 * 1024;
 export const MIRROR_RESPONSE_BYTES_MAX = 64 * 1024 * 1024;

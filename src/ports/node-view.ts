@@ -14,6 +14,9 @@ import type { CopyEstimate } from "../core/resync/copy-progress.ts";
 import type { CompactionAction, CompactionStatus } from "../core/compaction.ts";
 import type { ConvergenceAction, RepairStatus } from "../core/convergence.ts";
 
+// What a node reports about itself and its cluster. The HTTP layer renders `NodeView` as the status and health routes, which
+// `kv status` and the console read. `node/live-view.ts` implements it.
+
 export type MemberState =
   | PeerState
   | { readonly kind: "self" }
@@ -113,7 +116,7 @@ export interface NodeView {
   readonly clockProblem: string | undefined;
   /** Describes the unreachable members while this node is partitioned from others that may still be serving. */
   readonly cutOff: string | undefined;
-  /** Why the state is `read-only`. */
+  /** What the disk is short of, if the state is `read-only`. */
   readonly diskLacks: DiskLack | undefined;
   /** The disk is too full even for repairs and copies. */
   readonly diskRefusesCopies: boolean;

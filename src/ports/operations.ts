@@ -14,6 +14,9 @@ import type { ListedMetadata } from "../core/listing/listed-metadata.ts";
 import type { Instant } from "./clock.ts";
 import type { ListSegment } from "../core/partition.ts";
 
+// The interface between a front end, such as the HTTP API, and the coordinator: `Operations`, at the end of this file, and
+// before it the request and the result of each operation.
+
 /** A quorum size as a request specifies it. */
 export type QuorumChoice = number | "one" | "quorum" | "all";
 

@@ -1,3 +1,6 @@
+// The interface to a node's disk: `Storage`, an ordered key-value map. LevelDB implements it in production (`node/io/level`),
+// and memory with injected faults in the simulator.
+
 export interface StorageWrite {
   readonly key: Uint8Array;
   /** undefined removes the key. */

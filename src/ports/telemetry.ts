@@ -1,6 +1,8 @@
 import type { METRICS, MetricName } from "./metrics.ts";
 import type { Tracer } from "./tracing.ts";
 
+// How a node logs, counts and traces. `node/io/telemetry.ts` implements it in production, and the simulator records the calls.
+
 /** Levels: error = needs an operator's attention; info = a notable state change; debug = everything else. */
 export interface Logger {
   error(fields: LogFields, message: string): void;

@@ -4,6 +4,7 @@ import type { Dot } from "../core/version/dot.ts";
 
 /** Assigns HLC timestamps that this node never assigns again, even after a crash. */
 export interface Timestamps {
+  /** Identifies this node's data directory and run. It breaks ties between equal timestamps. */
   readonly actor: ActorId;
   /**
    * The current wall clock reading; no timestamp is assigned. Expiry uses this reading instead of the HLC. A single

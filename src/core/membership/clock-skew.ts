@@ -2,11 +2,6 @@ import { majority } from "../buckets/bucket.ts";
 import type { NodeId } from "../ids.ts";
 import type { ClockOffset } from "./peer-clock.ts";
 
-/** Whether the two clocks certainly differ by more than the limit. */
-function isOff({ offsetMs, errorMs }: ClockOffset, clockOffsetMaxMs: number): boolean {
-  return Math.abs(offsetMs) - errorMs > clockOffsetMaxMs;
-}
-
 /**
  * Checks this node's clock against the other members': it is unsafe if it differs from a majority of all members.
  * Neither its own clock nor one that could not be read counts against it, so a node that reaches no peers keeps
@@ -14,10 +9,15 @@ function isOff({ offsetMs, errorMs }: ClockOffset, clockOffsetMaxMs: number): bo
  *
  * @returns the members whose clocks contradict this node's; empty if it is safe
  */
-export function clocksAgainst(
+export function disagreeingClocks(
   offsets: ReadonlyMap<NodeId, ClockOffset>,
   { members, clockOffsetMaxMs }: { readonly members: number; readonly clockOffsetMaxMs: number },
 ): readonly NodeId[] {
-  const against = [...offsets].filter(([, offset]) => isOff(offset, clockOffsetMaxMs));
-  return against.length < majority(members) ? [] : against.map(([node]) => node);
+  const skewed = [...offsets].filter(([, offset]) => isSkewed(offset, clockOffsetMaxMs));
+  return skewed.length < majority(members) ? [] : skewed.map(([node]) => node);
+}
+
+/** Whether the two clocks certainly differ by more than the limit. */
+function isSkewed({ offsetMs, errorMs }: ClockOffset, clockOffsetMaxMs: number): boolean {
+  return Math.abs(offsetMs) - errorMs > clockOffsetMaxMs;
 }

@@ -21,7 +21,7 @@ export interface FailureDetectorOptions {
 
 const WINDOW = 64;
 /** With fewer samples, the maximum timeout applies. */
-const SAMPLES_LEAST = 8;
+const SAMPLES_MIN = 8;
 /**
  * Standard deviations above the mean at which a response is overdue: φ = 8 for a normal distribution (Hayashibara et
  * al., "The φ Accrual Failure Detector", 2004).
@@ -30,7 +30,7 @@ const OVERDUE_DEVIATIONS = 5.6;
 /**
  * The minimum assumed deviation, as a fraction of the mean, since response times that were constant so far may vary.
  */
-const DEVIATION_LEAST_SHARE = 0.25;
+const DEVIATION_SHARE_MIN = 0.25;
 /** How long a slow peer is queried last. It may respond to heartbeats but not to reads, so one response is no proof. */
 const LATE_MS = 5_000;
 
@@ -40,18 +40,24 @@ interface Request {
 }
 
 /**
- * The failure detector for one peer on one connection. It considers only pending requests, both heartbeats and
- * operations, so a peer with none is never suspected. Times are the caller's monotonic milliseconds. A wrong verdict
- * costs time, never correctness.
+ * The failure detector for one peer on one connection. It watches the pending requests, both heartbeats and
+ * operations, so a peer with none is never suspected. There are two verdicts against a peer:
+ *
+ * - `silent`: no response at all has arrived for `overdueAfterMs`, which adapts to the recent response times. The next
+ *   response ends it.
+ * - `late`: responses arrive, but one request took longer than `peerSuspectAfterMaxMs`, or timed out. This lasts for
+ *   {@link LATE_MS}.
+ *
+ * Times are the caller's monotonic milliseconds. A wrong verdict costs time, never correctness.
  */
 export class FailureDetector {
   readonly #options: FailureDetectorOptions;
   readonly #times = new RecentTimes(WINDOW);
   readonly #pending = new InFlight<Request>();
   /** When the peer's disk was last known to be fast. */
-  #quickAt = Number.NEGATIVE_INFINITY;
+  #fastCommitAt = Number.NEGATIVE_INFINITY;
   /** When it was last known to have stored something. */
-  #storedAt = Number.NEGATIVE_INFINITY;
+  #commitAt = Number.NEGATIVE_INFINITY;
   /** Since when the peer has had requests pending without sending any response. */
   #silentSince: number | undefined;
   #silent = false;
@@ -72,30 +78,34 @@ export class FailureDetector {
   }
 
   /** Whether the status is `prompt` regardless of the current time. */
-  get isSpotless(): boolean {
+  get isUnsuspected(): boolean {
     return !this.#silent && this.#lateUntil === Number.NEGATIVE_INFINITY;
   }
 
   /** @returns the id with which the caller reports the request's result */
-  sent(now: number, waitsFor?: QueueingCause): number {
+  recordSent(now: number, waitsFor?: QueueingCause): number {
     this.#silentSince ??= now;
     return this.#pending.add({ sentAt: now, waitsFor });
   }
 
   /**
-   * Records that the peer's disk was fast at this moment, so earlier queueing was due to a busy key, not a slow peer.
+   * Records that the peer committed batches quickly at this moment. Until then, a request that waits for its key was
+   * queued behind other writes of that key, which says nothing against the peer.
    */
-  storedQuickly(at: number): void {
-    this.#quickAt = at;
+  recordFastCommit(at: number): void {
+    this.#fastCommitAt = at;
   }
 
-  /** Records that the peer's disk completed a write at this moment, so large values pending there were only queued. */
-  stored(at: number): void {
-    this.#storedAt = at;
+  /**
+   * Records that the peer committed a batch at this moment. Until then, a large value was queued behind other writes on
+   * a disk that works.
+   */
+  recordCommit(at: number): void {
+    this.#commitAt = at;
   }
 
   /** The request was never sent, so no response is due. */
-  unsent(id: number): void {
+  recordNotSent(id: number): void {
     const sentAt = this.#pending.take(id)?.sentAt;
     if (this.#pending.size === 0 && this.#silentSince === sentAt) this.#silentSince = undefined;
   }
@@ -111,23 +121,23 @@ export class FailureDetector {
     }
     if (request.sentAt < this.#assessedSince) return;
     if (request.waitsFor === undefined) this.#times.add(now - request.sentAt);
-    if (this.#owedMs(request, now) > this.#options.peerSuspectAfterMaxMs) {
+    if (this.#attributableMs(request, now) > this.#options.peerSuspectAfterMaxMs) {
       this.#lateUntil = now + LATE_MS;
     }
   }
 
   /** The caller has stopped waiting for the response. The request still counts against the peer. */
-  ended(id: number, now: number): void {
+  recordAbandoned(id: number, now: number): void {
     const request = this.#pending.take(id);
     if (request === undefined) return;
     if (this.#silent || request.sentAt < this.#assessedSince) return;
     const overdueAfterMs =
       request.waitsFor === undefined ? this.overdueAfterMs() : this.#options.peerSuspectAfterMaxMs;
-    if (this.#owedMs(request, now) > overdueAfterMs) this.#lateUntil = now + LATE_MS;
+    if (this.#attributableMs(request, now) > overdueAfterMs) this.#lateUntil = now + LATE_MS;
   }
 
-  /** Discounts `heldUpMs` during which this node itself was stalled, so that the peer is not blamed for it. */
-  excuse(stalledMs: number, now: number): void {
+  /** Discounts `stalledMs` during which this node itself was stalled, so that the peer is not blamed for it. */
+  discountStall(stalledMs: number, now: number): void {
     if (this.#silentSince !== undefined) {
       this.#silentSince = Math.min(now, this.#silentSince + stalledMs);
     }
@@ -147,7 +157,7 @@ export class FailureDetector {
       .some(
         ([, request]) =>
           request.sentAt >= this.#assessedSince &&
-          this.#owedMs(request, now) > this.#options.peerSuspectAfterMaxMs,
+          this.#attributableMs(request, now) > this.#options.peerSuspectAfterMaxMs,
       );
     if (isLate) this.#lateUntil = now + LATE_MS;
   }
@@ -160,16 +170,16 @@ export class FailureDetector {
   /** How long a response may take before it is overdue. */
   overdueAfterMs(): number {
     const { peerSuspectAfterMinMs, peerSuspectAfterMaxMs } = this.#options;
-    if (this.#times.count < SAMPLES_LEAST) return peerSuspectAfterMaxMs;
+    if (this.#times.count < SAMPLES_MIN) return peerSuspectAfterMaxMs;
     const mean = this.#times.mean();
-    const deviation = Math.max(this.#times.deviation(), mean * DEVIATION_LEAST_SHARE);
+    const deviation = Math.max(this.#times.deviation(), mean * DEVIATION_SHARE_MIN);
     const overdue = mean + OVERDUE_DEVIATIONS * deviation;
     return Math.min(peerSuspectAfterMaxMs, Math.max(peerSuspectAfterMinMs, overdue));
   }
 
   /** The part of the request's wait that is attributable to the peer. */
-  #owedMs({ sentAt, waitsFor }: Request, now: number): number {
+  #attributableMs({ sentAt, waitsFor }: Request, now: number): number {
     if (waitsFor === undefined) return now - sentAt;
-    return now - Math.max(sentAt, waitsFor === "key" ? this.#quickAt : this.#storedAt);
+    return now - Math.max(sentAt, waitsFor === "key" ? this.#fastCommitAt : this.#commitAt);
   }
 }

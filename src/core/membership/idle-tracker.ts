@@ -1,13 +1,17 @@
 import type { NodeId } from "../ids.ts";
 import { isSameState, type HeartbeatResponse } from "../messages/heartbeat.ts";
 
-/** In idle mode, a node sends all of its peers together half as many heartbeats as it normally sends to one. */
-const PAUSES_PER_PEER = 2;
+/**
+ * The idle interval is this many normal intervals for each peer. With 3 peers and a normal interval of 200 ms it is
+ * 1,200 ms, so a node's total heartbeat rate does not grow with the cluster.
+ */
+const INTERVALS_PER_PEER = 2;
 /** Limit on the idle heartbeat interval, so that several responses fit into one configuration lease. */
-const PAUSE_MS_MAX = 2_000;
+const INTERVAL_MS_MAX = 2_000;
 
 export interface IdleTrackerOptions {
   readonly heartbeatEveryMs: number;
+  /** How long a node must have been idle before it sends heartbeats less often. */
   readonly restAfterMs: number;
 }
 
@@ -33,19 +37,19 @@ export class IdleTracker {
   }
 
   /** @param requests the total sent by the node so far, excluding heartbeats */
-  sent(requests: number, now: number): void {
+  recordRequestCount(requests: number, now: number): void {
     if (requests !== this.#requests) this.#since = now;
     this.#requests = requests;
   }
 
-  isLong(now: number): boolean {
+  hasBeenIdleLongEnough(now: number): boolean {
     return now - this.#since >= this.#options.restAfterMs;
   }
 
   /** The interval between heartbeats to one peer in idle mode. */
-  pauseMs(peers: number): number {
+  intervalMs(peers: number): number {
     const { heartbeatEveryMs } = this.#options;
-    const pauseMs = Math.min(PAUSES_PER_PEER * peers * heartbeatEveryMs, PAUSE_MS_MAX);
-    return Math.max(heartbeatEveryMs, pauseMs);
+    const intervalMs = Math.min(INTERVALS_PER_PEER * peers * heartbeatEveryMs, INTERVAL_MS_MAX);
+    return Math.max(heartbeatEveryMs, intervalMs);
   }
 }

@@ -5,18 +5,18 @@ import type { PeerStatus } from "./failure-detector.ts";
  * - `away`: not connected.
  * - `connected`: it can receive writes, but may be a new process whose data directory is missing acknowledged data.
  * - `answered`: it has responded to a heartbeat on this connection, so its reported state is current.
- * - `met`: it has also reported its history of this node's data directory, so the data of both nodes can count. A peer
- *   that stays at this level is currently unresponsive.
+ * - `met`: it has also sent a heartbeat. Heartbeats in both directions reveal whether either node has lost data, so its
+ *   responses can count towards a quorum. A peer at exactly this level has since become unresponsive.
  * - `late`: it responds, but not to every request, or not in time.
  * - `prompt`: it is likely to respond immediately.
  */
 export type Liveness = "away" | "connected" | "answered" | "met" | "late" | "prompt";
 
 /** Highest first, because most peers are at the highest level. */
-const STEPS: readonly Liveness[] = ["prompt", "late", "met", "answered", "connected", "away"];
+const LEVELS: readonly Liveness[] = ["prompt", "late", "met", "answered", "connected", "away"];
 
-export function isAtLeast(liveness: Liveness, step: Liveness): boolean {
-  return STEPS.indexOf(liveness) <= STEPS.indexOf(step);
+export function isAtLeast(liveness: Liveness, level: Liveness): boolean {
+  return LEVELS.indexOf(liveness) <= LEVELS.indexOf(level);
 }
 
 /** What a node has observed about another member. */

@@ -4,12 +4,15 @@ import type { ClusterConfig, Finalisation } from "../layout/cluster-config.ts";
 import { isEarlier, PEER_RELEASE_MIN, SILENT_RELEASE } from "../releases/release.ts";
 import { refusalKindOf } from "./refusal-kind.ts";
 
+// Whether a node accepts a connection with an authenticated peer. It rejects a peer that was removed from the cluster,
+// belongs to another cluster, or runs too old a release. Each reason is a sentence for operators, which both sides log.
+
 /** What a node knows when it receives a peer's node info. */
-interface Host extends Pick<NodeInfo, "directoryId" | "remembered"> {
+interface LocalNode extends Pick<NodeInfo, "directoryId" | "remembered"> {
   readonly id: NodeId;
   readonly finalisation: Finalisation | undefined;
   /** The id of the data directory with which the peer has presented another cluster's configuration. */
-  readonly strangeId?: string | undefined;
+  readonly otherClusterDirectoryId?: string | undefined;
 }
 
 /**
@@ -24,8 +27,8 @@ export function removalOf(
 ): string | undefined {
   const directory = nodeInfo?.directoryId;
   // The data directory of a member that is still leaving is already listed as removed.
-  const isGone = directory !== undefined && removedDirectories?.has(directory) === true;
-  if (!layout.isDead(peer) && (!isGone || layout.isFullMember(peer))) return undefined;
+  const isDirectoryRemoved = directory !== undefined && removedDirectories?.has(directory) === true;
+  if (!layout.isDead(peer) && (!isDirectoryRemoved || layout.isFullMember(peer))) return undefined;
   return `'${peer}' was removed from the cluster: to add it again, start it with an empty directory`;
 }
 
@@ -55,15 +58,15 @@ export function isSentToUnknownPeer(node: NodeId, reason: string): boolean {
  * it.
  */
 export function refusalOfPeer(
-  host: Host,
+  local: LocalNode,
   { peer, nodeInfo }: { readonly peer: NodeId; readonly nodeInfo: NodeInfo | undefined },
 ): string | undefined {
-  const { id, finalisation } = host;
-  if (nodeInfo !== undefined && isUnrecognised(host, nodeInfo)) {
-    const [its, own] = [nodeInfo.identity, finalisation?.identity].map(
+  const { id, finalisation } = local;
+  if (nodeInfo !== undefined && isOfOtherCluster(local, nodeInfo)) {
+    const [peerIdentity, ownIdentity] = [nodeInfo.identity, finalisation?.identity].map(
       (it) => it ?? "still to come",
     );
-    return `'${peer}' belongs to another cluster of the same name (its identity is ${its}, that of '${id}' is ${own}): correct --peers, and give each cluster a --cluster-id and a --secret of its own`;
+    return `'${peer}' belongs to another cluster of the same name (its identity is ${peerIdentity}, that of '${id}' is ${ownIdentity}): correct --peers, and give each cluster a --cluster-id and a --secret of its own`;
   }
   const running = nodeInfo?.release ?? SILENT_RELEASE;
   const isFinalisationStricter =
@@ -75,20 +78,26 @@ export function refusalOfPeer(
     : `'${peer}' runs release ${running}, and '${id}' needs peers on ${required} or later: upgrade the cluster one release at a time, or stop all nodes and start them on the new release`;
 }
 
-function isUnrecognised(host: Host, nodeInfo: NodeInfo): boolean {
-  const identity = host.finalisation?.identity;
+function isOfOtherCluster(local: LocalNode, nodeInfo: NodeInfo): boolean {
+  const identity = local.finalisation?.identity;
   if (nodeInfo.identity === identity) return false;
   if (nodeInfo.identity !== undefined && identity !== undefined) return true;
   // One of the two has no cluster identity. It may have missed the finalisation, or have an empty disk.
-  const isForeign = nodeInfo.directoryId !== undefined && nodeInfo.directoryId === host.strangeId;
-  return isForeign || (isNew(nodeInfo.directoryId, host) && isNew(host.directoryId, nodeInfo));
+  const isKnownToBeOfOtherCluster =
+    nodeInfo.directoryId !== undefined && nodeInfo.directoryId === local.otherClusterDirectoryId;
+  return (
+    isKnownToBeOfOtherCluster ||
+    (isUnknownDirectory(nodeInfo.directoryId, local) &&
+      isUnknownDirectory(local.directoryId, nodeInfo))
+  );
 }
 
 /**
- * Whether the other side knows this node id only with other data directories. If that holds in both directions, neither
- * has lost its disk: the two have never met.
+ * Whether the other side remembers data directories for this node id, but not this one. If n1 has lost its disk, n2
+ * does not know n1's new directory, but n1 then remembers nothing about n2. If each remembers other directories for the
+ * other, the two have never met, and so belong to different clusters.
  */
-function isNew(
+function isUnknownDirectory(
   directoryId: string | undefined,
   { remembered = [] }: Pick<NodeInfo, "remembered">,
 ): boolean {

@@ -7,6 +7,10 @@ import { recordKey, type PlacedBucket } from "../record-key.ts";
 import { recordOf, type KvRecord } from "../version/record.ts";
 import { readPartitionSegments } from "./list.ts";
 
+// The `log` request, with which the coordinator of a change feed reads one member's change log, and its response. Each
+// member numbers its log entries by itself, so a position is valid only for one data directory. See
+// docs/design/009-changes.md.
+
 /** A position in the change log of one data directory. */
 export interface LogPosition {
   readonly directory: string;

@@ -10,6 +10,10 @@ import type { Layout } from "../layout/layout.ts";
 import { parseVote, parseVoteRequest, type ConfigVote, type VoteRequest } from "./config-vote.ts";
 import { errorBytes, parseError, parseJson } from "./error.ts";
 
+// The `document` request, with which nodes fetch, change and vote on the cluster configuration, and its response. Both
+// are JSON with a checksum. The fields `ask` (the kind of request) and `document` (a configuration as JSON, not yet
+// validated) are names on the wire.
+
 /** Requests between members about the cluster configuration. All except votes return a configuration. */
 export type ConfigRequest =
   | VoteRequest
@@ -54,7 +58,7 @@ export function decodeConfigRequest(reader: ByteReader): ConfigRequest {
   if (voteRequest !== undefined) return voteRequest;
   if (ask === "tell") return { ask: "get", ...(toTake === true && { toTake }) };
   if (ask === "adopt") return { ask, document };
-  const parsed = ask === "change" ? readable(() => parseChange(change)) : undefined;
+  const parsed = ask === "change" ? withDecodeErrors(() => parseChange(change)) : undefined;
   if (parsed === undefined) throw new DecodeError("invalid configuration request");
   return { ask: "change", change: parsed };
 }
@@ -88,12 +92,13 @@ export function decodeConfigResponse(
 
 /** @throws DecodeError, for example if a newer release wrote the configuration */
 export function readClusterConfig(json: unknown, layout: Layout): ClusterConfig {
-  const clusterConfig = readable(() => parseClusterConfig(json, layout));
+  const clusterConfig = withDecodeErrors(() => parseClusterConfig(json, layout));
   if (clusterConfig === undefined) throw new DecodeError("invalid cluster configuration");
   return clusterConfig;
 }
 
-function readable<T>(parse: () => T): T {
+/** Turns a validation error of the parser into a DecodeError. */
+function withDecodeErrors<T>(parse: () => T): T {
   try {
     return parse();
   } catch (error) {
@@ -102,11 +107,13 @@ function readable<T>(parse: () => T): T {
   }
 }
 
+/** Writes a CRC-32 and then the bytes, which must be the last field of the message. */
 export function writeSealed(writer: ByteWriter, bytes: Uint8Array): void {
   writer.u32(crc32(bytes));
   writer.bytes(bytes);
 }
 
+/** Reads what {@link writeSealed} wrote. @throws DecodeError if the checksum is wrong */
 export function readSealed(reader: ByteReader): Uint8Array {
   const stated = reader.u32();
   const bytes = reader.rest();

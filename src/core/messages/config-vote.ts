@@ -1,6 +1,10 @@
 import { fieldsOf, textIn } from "../encoding/json-fields.ts";
 import { isNodeId, type NodeId } from "../ids.ts";
 
+// The messages of single-decree Paxos, by which the voters of one cluster configuration decide the next one
+// (`node/cluster-config/majority-changes.ts`). They travel as JSON, so the field names are part of the wire format.
+// `document` is a configuration as JSON.
+
 /**
  * The Paxos ballot of one attempt to decide the next cluster configuration. It is unique because `run` distinguishes
  * the starts of a node.
@@ -33,7 +37,7 @@ export interface AcceptedConfig {
 export interface ConfigVote {
   /** The id of the data directory to which the vote is bound. */
   readonly directory: string;
-  /** As in `Voter`. */
+  /** After `--accept-data-loss`: its directory votes in place of the lost one that the configuration lists. */
   readonly claims: boolean;
   /** The version of the member's current configuration. */
   readonly version: number;

@@ -3,6 +3,8 @@ import { DecodeError } from "../encoding/codec.ts";
 import { fieldsOf } from "../encoding/json-fields.ts";
 import { isErrorCode, KvError, type ErrorData } from "../errors.ts";
 
+// JSON within messages between nodes, above all the error with which a sequencer or a member fails a forwarded request.
+
 /** Encodes an error for the peer that relays it to a client. `reason` is not part of the peer wire format. */
 export function errorBytes({ code, message, data }: KvError): Uint8Array {
   return utf8(JSON.stringify({ code, detail: message, data: { ...data, reason: undefined } }));

@@ -2,6 +2,9 @@ import { ByteReader, DecodeError, type ByteWriter } from "../encoding/codec.ts";
 import type { HlcTimestamp } from "../hlc.ts";
 import { isNodeId, type NodeId } from "../ids.ts";
 
+// The heartbeat that each member sends to every other member, and its response. Besides showing liveness, they reveal lost
+// disks, extend configuration leases, measure clock offsets and spread the GC watermarks.
+
 /**
  * Identifies a node's data directory and its progress. A node that reports less progress than its peers have recorded
  * has lost data that it acknowledged.
@@ -74,18 +77,18 @@ export interface HeartbeatResponse {
   /** Its data directory votes in place of the one listed in the cluster configuration. */
   readonly claims?: boolean | undefined;
   /** This configuration is in effect: no node uses an earlier one any more. */
-  readonly counts?: boolean | undefined;
+  readonly isConfigInEffect?: boolean | undefined;
   /**
    * A coordinator-only node may still use an earlier configuration, because this node has not notified it of a later
    * one.
    */
   readonly lagging?: boolean | undefined;
-  /** It has just started, and will report its configuration version shortly. */
-  readonly listening?: boolean | undefined;
+  /** It has just started, and reports version 0 until its peers have had time to reveal that it has lost data. */
+  readonly isVersionWithheld?: boolean | undefined;
   /** Requests a status report from the sender of the heartbeat. */
   readonly wantsReport?: boolean | undefined;
   readonly watermark: WatermarkState;
-  /** Every supported release sends it. */
+  /** The oldest layout that its operations still use. Every supported release sends it. */
   readonly drain?: DrainReport | undefined;
   /** Its monotonic clock at the time of the response. Only with `drain`, and with the feature `heartbeat-clock`. */
   readonly now?: number | undefined;
@@ -99,11 +102,9 @@ const DRAIN_CAUSES = ["requests", "restarted", "coordinator"] as const;
 const FLAG_RESYNCHRONISING = 1;
 const FLAG_READ_ONLY = 2;
 const FLAG_TRANSFERRING = 4;
-/** The next three are sent only with majority voting, because release 0.2.0 does not know them. */
 const FLAG_CLAIMS = 8;
-const FLAG_LISTENING = 16;
-const FLAG_COUNTS = 32;
-/** Sent only once coordinator-only nodes are admitted, because release 0.4.0 does not know it. */
+const FLAG_VERSION_WITHHELD = 16;
+const FLAG_CONFIG_IN_EFFECT = 32;
 const FLAG_LAGGING = 64;
 /** Sent only to coordinator-only nodes. */
 const FLAG_WANTS_REPORT = 128;
@@ -112,8 +113,8 @@ const FLAGS_KNOWN =
   FLAG_READ_ONLY |
   FLAG_TRANSFERRING |
   FLAG_CLAIMS |
-  FLAG_LISTENING |
-  FLAG_COUNTS |
+  FLAG_VERSION_WITHHELD |
+  FLAG_CONFIG_IN_EFFECT |
   FLAG_LAGGING |
   FLAG_WANTS_REPORT;
 
@@ -186,8 +187,8 @@ function flagsOf(response: HeartbeatResponse): number {
     (response.readOnly ? FLAG_READ_ONLY : 0) |
     (response.transferring ? FLAG_TRANSFERRING : 0) |
     (response.claims === true ? FLAG_CLAIMS : 0) |
-    (response.listening === true ? FLAG_LISTENING : 0) |
-    (response.counts === true ? FLAG_COUNTS : 0) |
+    (response.isVersionWithheld === true ? FLAG_VERSION_WITHHELD : 0) |
+    (response.isConfigInEffect === true ? FLAG_CONFIG_IN_EFFECT : 0) |
     (response.lagging === true ? FLAG_LAGGING : 0) |
     (response.wantsReport === true ? FLAG_WANTS_REPORT : 0)
   );
@@ -236,8 +237,8 @@ export function decodeHeartbeatResponse(payload: Uint8Array): HeartbeatResponse 
     readOnly: (flags & FLAG_READ_ONLY) !== 0,
     transferring: (flags & FLAG_TRANSFERRING) !== 0,
     ...((flags & FLAG_CLAIMS) !== 0 && { claims: true }),
-    ...((flags & FLAG_LISTENING) !== 0 && { listening: true }),
-    ...((flags & FLAG_COUNTS) !== 0 && { counts: true }),
+    ...((flags & FLAG_VERSION_WITHHELD) !== 0 && { isVersionWithheld: true }),
+    ...((flags & FLAG_CONFIG_IN_EFFECT) !== 0 && { isConfigInEffect: true }),
     ...((flags & FLAG_LAGGING) !== 0 && { lagging: true }),
     ...((flags & FLAG_WANTS_REPORT) !== 0 && { wantsReport: true }),
     watermark: siblingsAbove === undefined ? watermark : { ...watermark, siblingsAbove },

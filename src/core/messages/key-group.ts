@@ -1,5 +1,5 @@
 import type { Durability } from "../buckets/bucket.ts";
-import { ByteReader, DecodeError, type ByteWriter } from "../encoding/codec.ts";
+import { DecodeError, type ByteReader, type ByteWriter } from "../encoding/codec.ts";
 import { BATCH_ITEMS_MAX } from "../limits/batch-limits.ts";
 import { parseRecordKey, type RecordKey } from "../record-key.ts";
 import { recordOf, type KvRecord } from "../version/record.ts";

@@ -9,6 +9,9 @@ import { LIST_ENTRIES_MAX, type OrderedPage, type PageEntry } from "../listing/m
 import { partitionOfRecordKey, recordKey, type RecordKey } from "../record-key.ts";
 import { recordOf, type KvRecord } from "../version/record.ts";
 
+// The `list` request, with which the coordinator of a listing reads a range of keys from one replica, and the page that the
+// replica returns. Keys are placed by hash, so a range spans many partitions, and the request names those to search.
+
 /** Requests a replica's records for a key range in some of its partitions. */
 export interface ListRequest {
   readonly range: KeyRange;
@@ -18,9 +21,9 @@ export interface ListRequest {
   readonly entriesMax: number;
   /** Includes the recent writes of each record, for a caller that looks for differences. */
   readonly withRecent: boolean;
-  /** Includes the size of each record's values. Requires the feature `list-sizes`. */
+  /** Includes the size of each record's values. */
   readonly withSizes?: boolean | undefined;
-  /** With `aliveAt`: includes small records in full; see `listing/listed-values.ts`. Requires the feature `list-values`. */
+  /** With `aliveAt`: includes small records in full; see `listing/listed-values.ts`. */
   readonly withValues?: boolean | undefined;
   /** Reports the number of records that were read. Requires the feature `list-work`. */
   readonly withWork?: boolean | undefined;
@@ -46,7 +49,7 @@ export interface ListResponse extends ListPage {
 const PAGE_CONTINUES = 0x33;
 const PAGE_ENDS = 0x55;
 /** The listing continues after the key that follows this byte. */
-const PAGE_REACHES = 0x66;
+const PAGE_CONTINUES_AFTER = 0x66;
 const WITH_RECENT = 1;
 const WITH_SIZES = 2;
 const WITH_VALUES = 4;
@@ -180,7 +183,7 @@ export function encodeListPage(
   writer.u64(clock);
   if (scanned !== undefined) writer.u32(scanned);
   if (ended) writer.u8(PAGE_ENDS);
-  else writer.u8(through === undefined ? PAGE_CONTINUES : PAGE_REACHES);
+  else writer.u8(through === undefined ? PAGE_CONTINUES : PAGE_CONTINUES_AFTER);
   if (!ended && through !== undefined) writeKey(writer, through);
   for (const { key, value, valueBytes } of entries) {
     writeKey(writer, key);
@@ -200,11 +203,11 @@ export function decodeListPage(reader: ByteReader, request: ListRequest): ListRe
   const clock = reader.u64() as HlcTimestamp;
   const work = request.withWork === true && { scanned: reader.u32() };
   const kind = reader.u8();
-  const reaches = kind === PAGE_REACHES && request.aliveAt !== undefined;
-  if (kind !== PAGE_ENDS && kind !== PAGE_CONTINUES && !reaches)
+  const hasThrough = kind === PAGE_CONTINUES_AFTER && request.aliveAt !== undefined;
+  if (kind !== PAGE_ENDS && kind !== PAGE_CONTINUES && !hasThrough)
     throw new DecodeError("invalid page");
   const requested = { range: request.range, partitions: new Set(request.partitions) };
-  const through = reaches ? readKey(reader) : undefined;
+  const through = hasThrough ? readKey(reader) : undefined;
   if (through !== undefined && !isWithin(requested.range, through))
     throw new DecodeError("page end outside the range");
   const order = orderOf(request.range);

@@ -17,7 +17,8 @@ import type { RecordKey } from "../record-key.ts";
 import { NO_RETRIES } from "../version/siblings/retried-writes.ts";
 import { encodeSiblings } from "../version/siblings/siblings-record.ts";
 
-// The messages between two sites. A request is JSON, and so is a list of buckets. Any other response is:
+// The messages with which one site (a cluster) pulls a mirrored bucket from another, over HTTP. See
+// docs/design/015-mirrors.md. A request is JSON, and so is a list of buckets. Any other response is:
 //
 //     format | header length, 4 | its CRC-32, 4 | header: JSON | number of records, 4 | each: key, length, record
 
@@ -83,8 +84,12 @@ export function encodeSiteResponse(
 }
 
 /**
- * The watermark of a pruned record is local: a replica of the other site may still lack the entries below it. Marks of
- * retried writes go to every site that can store them, so that both sites discard the same duplicates.
+ * The record as the other site can store it. Only `siblings` records differ, in two ways:
+ *
+ * - `prunedUpTo` says that every replica of this site has the entries up to that timestamp. A replica of the other site
+ *   may still lack them, so it is reset.
+ * - The marks of retried writes are kept, so that both sites discard the same duplicates, unless the other site cannot
+ *   store them yet (`prunes` is not set).
  */
 function portableBytes(
   { key, record }: KeyedRecord,

@@ -6,7 +6,10 @@ import { decodeKey, encodeKey } from "./key-group.ts";
 /** Maximum keys per message: about 300 KB at the maximum key length. */
 export const MISSED_KEYS_MAX = 256;
 
-/** Hints: a replica missed writes of these keys, and the receiver is responsible for repairing them. */
+/**
+ * A replica has missed writes of these keys. A coordinator-only node keeps no hints itself, so it sends them to a member,
+ * which repairs the keys later.
+ */
 export interface MissedWrites {
   readonly replica: NodeId;
   /** Up to {@link MISSED_KEYS_MAX}. */

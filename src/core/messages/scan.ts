@@ -5,13 +5,16 @@ import { isBucketName, type BucketName } from "../ids.ts";
 import { parseRecordKey, type RecordKey } from "../record-key.ts";
 import { recordOf, type KvRecord } from "../version/record.ts";
 
+// The `scan` request, with which a node copies a partition from a peer page by page, in a resync or a rebalance, and its
+// response. The node reads from several replicas, which mostly have the same records. So it sends the digest of the page
+// that it got from the first as a hint, and the others respond `same` instead of repeating the page.
+
 /** Requests the records of one partition in key order, starting after the key `after`. */
 export interface ScanRequest {
   readonly partition: number;
   readonly after: RecordKey | undefined;
-  /** Restricts the scan to one bucket (not supported by release 0.2.0); undefined: all buckets. */
+  /** Restricts the scan to one bucket; undefined: all buckets. */
   readonly bucket?: BucketName | undefined;
-  /** Only for peers with the feature `scan-digests`. */
   readonly hint?: ScanHint | undefined;
   /**
    * Asks for whatever the source can read, even if the partition is out of sync or corrupt. A key that is not in such a

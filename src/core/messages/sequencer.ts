@@ -23,6 +23,9 @@ import { lastRegister } from "./vote.ts";
 import type { Intent } from "../version/strong/intent.ts";
 import type { Step, StepResult } from "./transaction-step.ts";
 
+// The `forward` request and its response. A write to a `siblings` or `strong` key must run on one replica of the key, its
+// sequencer, which orders that key's writes. A coordinator forwards the whole write to it, and gets the result back.
+
 /**
  * The operation requested from a sequencer. `read` and `repair` (`strong` buckets only) change nothing and return the
  * key's record. A `read` re-proposes it only if no majority agrees; a `repair` always does, to all replicas.
@@ -51,7 +54,10 @@ export interface SequencerRequest {
    * decoded: it has the TTL in whole seconds, no update and no step.
    */
   readonly withEffects?: boolean;
-  /** Of client writes only, with the feature `attempts`: the client sent this attempt later, by the sequencer's clock. */
+  /**
+   * An instant of the sequencer's monotonic clock at which the client had not yet sent this attempt. It limits how long
+   * the attempt can have been delayed. Of client writes only, with the feature `attempts`.
+   */
   readonly sentAfter?: number | undefined;
   /** Only with `sentAfter`: an earlier attempt may have been applied. */
   readonly isRetry?: boolean | undefined;

@@ -3,6 +3,10 @@ import type { KnownWrite } from "../version/recent-writes.ts";
 import type { Condition } from "../version/strong/condition.ts";
 import type { Intent, KeyText } from "../version/strong/intent.ts";
 
+// The steps that a transaction's coordinator sends to the proposers of its keys. A transaction locks each key by placing an
+// intent, which holds the staged write, in the key's register. One key is the primary: the transaction commits at the moment
+// when the intent on that key is marked as committed. Then the other intents are released. See docs/design/019-transactions.md.
+
 /**
  * One atomic change of a register on behalf of a transaction. It travels as JSON in a `SequencerRequest`, which also has
  * the write id and the value. Every step may be repeated, and may arrive at any later time.

@@ -8,6 +8,10 @@ import type { ReplicaResponse } from "../response.ts";
 import { decodeKey, encodeKey } from "./key-group.ts";
 import { decodeFailure, encodeFailure, RESPONSE_OK } from "./response.ts";
 
+// The messages of a tree exchange, in which a member compares its Merkle trees with a peer's to find the writes that it has
+// missed (`node/repair/tree-exchange.ts`). Each bucket has one tree in each partition. The member descends only where
+// hashes differ: from the partitions, to the buckets of one partition, to the leaves of one tree, to the keys under them.
+
 export interface TreeId {
   readonly partition: number;
   readonly bucket: BucketName;
@@ -20,7 +24,7 @@ export interface TreeKeysRequest extends TreeId {
   readonly after: Uint8Array | undefined;
 }
 
-/** The steps of a tree exchange, from the top down. Only for peers with the feature `merkle-trees`. */
+/** The steps of a tree exchange, from the top down. */
 export type TreeRequest =
   | { readonly kind: "partitions"; readonly from: NodeId }
   | { readonly kind: "buckets"; readonly partition: number }
@@ -34,7 +38,7 @@ export interface TreeEntry {
   readonly hash: number;
   readonly changedAt: HlcTimestamp;
   readonly recordBytes: number;
-  /** A replica that lacks the record has garbage-collected it. */
+  /** The record is a tombstone or expired, and so old that a replica without it has garbage-collected it. */
   readonly isCollectable: boolean;
 }
 

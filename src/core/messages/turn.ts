@@ -3,7 +3,10 @@ import type { WriteId } from "../ids.ts";
 import type { RecordKey } from "../record-key.ts";
 import { decodeKey, encodeKey } from "./key-group.ts";
 
-/** A request to the wait queue of a `strong` key. It writes nothing, so losing or repeating it is harmless. */
+/**
+ * A request to the wait queue of a `strong` key, which the key's proposer keeps. Clients that want a lock wait there in
+ * order, and each sends its write when it is its turn. The request writes nothing, so losing or repeating it is harmless.
+ */
 export interface TurnRequest {
   readonly key: RecordKey;
   /** Identifies the waiter, whose later requests keep its place. */

@@ -1,17 +1,20 @@
 import { VERSION } from "./build.ts";
 import { withoutPatch } from "./release.ts";
 
+// What lets nodes of two releases run in one cluster. Each new message or format is a feature. A node lists the features
+// that it supports in the peer handshake (`NodeInfo`). See docs/design/007-releases.md.
+
 /**
  * When a feature may be used. `known`: with every peer that advertises it. `final`: only once the upgrade to its
  * release is finalised, because it persists data that a rolled-back node could not read. `always`: every
  * supported peer has it, but it must stay advertised, because release 0.7.0 checks for some of these.
  */
-type Moment = "always" | "known" | "final";
+type Gate = "always" | "known" | "final";
 
-interface FeatureFacts {
+interface FeatureSpec {
   /** The release that introduced it. */
   readonly since: string;
-  readonly sent: Moment;
+  readonly sent: Gate;
 }
 
 /**
@@ -116,11 +119,11 @@ export const FEATURES = {
   "values-apart": { since: "0.2.0", sent: "final" },
   /** The cluster configuration is decided by a majority of its voters. */
   "majority-decides": { since: "0.3.0", sent: "final" },
-} as const satisfies Record<string, FeatureFacts>;
+} as const satisfies Record<string, FeatureSpec>;
 
 export type Feature = keyof typeof FEATURES;
 
-type FeatureSent<M extends Moment> = {
+type FeatureSent<M extends Gate> = {
   [F in Feature]: (typeof FEATURES)[F]["sent"] extends M ? F : never;
 }[Feature];
 

@@ -24,7 +24,7 @@ interface ConfigManagerModules {
   readonly telemetry: Telemetry;
   readonly client: Pick<ConfigClient, "send">;
   readonly current: CurrentConfig;
-  readonly membership: Pick<Membership, "follow" | "nodeInfoOf" | "isRemoved">;
+  readonly membership: Pick<Membership, "onConfig" | "nodeInfoOf" | "isRemoved">;
   readonly store: Pick<Store, "hadConfig" | "putClusterConfig">;
 }
 
@@ -264,7 +264,7 @@ export class ConfigManager {
     const { membership } = this.#modules;
     const directoryId = membership.nodeInfoOf(peer)?.directoryId;
     if (directoryId !== undefined) this.#otherClusterDirectories.set(peer, directoryId);
-    membership.follow();
+    membership.onConfig();
     this.#notifyWaiters();
   }
 

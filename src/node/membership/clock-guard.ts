@@ -1,43 +1,33 @@
 import { KvError } from "../../core/errors.ts";
 import type { Config } from "../../core/config/config.ts";
 import type { NodeId } from "../../core/ids.ts";
-import { clocksAgainst } from "../../core/membership/clock-skew.ts";
+import { disagreeingClocks } from "../../core/membership/clock-skew.ts";
 import type { ClockOffset } from "../../core/membership/peer-clock.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
-import type { KnownMember } from "./known-member.ts";
+import type { MonitoredModules } from "./liveness-monitor.ts";
 
 /** Short, because a corrected clock is trusted immediately. */
 const RETRY_AFTER_MS = 1_000;
 /** Wall clocks have a resolution of 1 ms, so a smaller difference does not indicate a jump. */
-const MOVED_MS = 2;
+const JUMP_MS_MIN = 2;
 
 interface ClockGuardOptions {
   readonly clockOffsetMaxMs: number;
   readonly role: Config["role"];
 }
 
-interface ClockGuardModules {
-  readonly clock: Clock;
-  readonly telemetry: Telemetry;
-  /** All members except this node. */
-  readonly members: ReadonlyMap<NodeId, KnownMember>;
-  readonly isResponding: (peer: NodeId) => boolean;
-}
-
 /**
  * Stops a node with a skewed wall clock from coordinating, because its timestamps and expiry decisions would be wrong.
- * The node keeps working as a replica: replicas that rejected writes based on clocks would not converge. {@link
- * clocksAgainst} defines when a clock is skewed.
+ * The node keeps working as a replica: replicas that rejected writes based on clocks would not converge.
+ * {@link disagreeingClocks} defines when a clock is skewed.
  */
 export class ClockGuard {
   readonly #options: ClockGuardOptions;
-  readonly #modules: ClockGuardModules;
+  readonly #modules: MonitoredModules;
   #problem: string | undefined;
   /** This node's wall clock minus its monotonic clock, at the last check. */
   #checkedOffsetMs = Number.NaN;
 
-  constructor(options: ClockGuardOptions, modules: ClockGuardModules) {
+  constructor(options: ClockGuardOptions, modules: MonitoredModules) {
     this.#options = options;
     this.#modules = modules;
   }
@@ -48,38 +38,42 @@ export class ClockGuard {
   }
 
   /** Whether the clock is safe. Checks again if the clock has jumped since the last check. */
-  isRight(): boolean {
+  isSafe(): boolean {
     // A jump since the last heartbeat may have introduced skew, or corrected it.
-    if (this.#hasMoved()) this.evaluate();
+    if (this.#hasJumped()) this.evaluate();
     return this.#problem === undefined;
   }
 
   /** @throws KvError `clock-unsafe`, before anything is sent. */
   check(): void {
-    if (this.isRight() || this.#problem === undefined) return;
+    if (this.isSafe() || this.#problem === undefined) return;
     throw new KvError("clock-unsafe", this.#problem, { retryAfterMs: RETRY_AFTER_MS });
   }
 
+  /** Compares this node's clock with those of its peers, and logs when the verdict changes. */
   evaluate(): void {
-    const { isResponding, members, telemetry } = this.#modules;
-    const hasMoved = this.#hasMoved();
-    this.#checkedOffsetMs = this.#aheadMs();
+    const { members, monitor, telemetry } = this.#modules;
+    const hasJumped = this.#hasJumped();
+    this.#checkedOffsetMs = this.#wallOffsetMs();
     const offsets = this.#offsets();
     const { clockOffsetMaxMs, role } = this.#options;
-    const against = clocksAgainst(offsets, {
+    const disagreeing = disagreeingClocks(offsets, {
       // The clock of a coordinator-only node does not count towards the majority.
       members: members.size + (role === "member" ? 1 : 0),
       clockOffsetMaxMs,
     });
     const before = this.#problem;
-    // Without responding peers it is unknown whose clock is right, so the last result stands until this clock is set.
-    const isKnown = against.some(isResponding) || (before !== undefined && !hasMoved);
+    // If none of the disagreeing peers responds, their offsets may be stale. An earlier verdict of skew then stands until
+    // this node's clock is set, and no new one is made.
+    const hasEvidence =
+      disagreeing.some((peer) => monitor.isResponding(peer)) ||
+      (before !== undefined && !hasJumped);
     this.#problem =
-      isKnown && against.length > 0 ? this.#describeSkew(against, offsets) : undefined;
-    const isWrong = this.#problem !== undefined;
-    if (isWrong === (before !== undefined)) return;
-    telemetry.metrics.clockUnsafe.with().set(isWrong ? 1 : 0);
-    if (isWrong)
+      hasEvidence && disagreeing.length > 0 ? this.#describeSkew(disagreeing, offsets) : undefined;
+    const isSkewed = this.#problem !== undefined;
+    if (isSkewed === (before !== undefined)) return;
+    telemetry.metrics.clockUnsafe.with().set(isSkewed ? 1 : 0);
+    if (isSkewed)
       telemetry.log.error(
         { detail: this.#problem },
         "this node's clock is skewed; it refuses to coordinate requests",
@@ -88,11 +82,11 @@ export class ClockGuard {
   }
 
   /** Whether this node's wall clock has jumped since the last check. */
-  #hasMoved(): boolean {
-    return !(Math.abs(this.#aheadMs() - this.#checkedOffsetMs) < MOVED_MS);
+  #hasJumped(): boolean {
+    return !(Math.abs(this.#wallOffsetMs() - this.#checkedOffsetMs) < JUMP_MS_MIN);
   }
 
-  #aheadMs(): number {
+  #wallOffsetMs(): number {
     const { clock } = this.#modules;
     return clock.wallMs() - clock.now();
   }
@@ -111,8 +105,8 @@ export class ClockGuard {
     return offsets;
   }
 
-  #describeSkew(against: readonly NodeId[], offsets: ReadonlyMap<NodeId, ClockOffset>): string {
-    const each = against.map((peer) => {
+  #describeSkew(disagreeing: readonly NodeId[], offsets: ReadonlyMap<NodeId, ClockOffset>): string {
+    const each = disagreeing.map((peer) => {
       const ms = Math.round(offsets.get(peer)?.offsetMs ?? 0);
       return `${peer} is ${Math.abs(ms)} ms ${ms < 0 ? "behind" : "ahead"}`;
     });

@@ -1,9 +1,29 @@
 import { KvError, type Outcome } from "../../core/errors.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { isVoter, votesNeeded, type Voter } from "../../core/layout/voters.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
-import type { KnownMember, Moment } from "./known-member.ts";
+import type { Instant } from "../../ports/clock.ts";
+import type { KnownMember, DualClockTime } from "./known-member.ts";
+import type { MonitoredModules } from "./liveness-monitor.ts";
+
+// The configuration lease decides whether this node may coordinate requests with the cluster configuration that it has.
+//
+// Invariant: once a change of the configuration is reported as in effect, no node holds a lease on an earlier one.
+//
+// A majority of the voters (the members that vote on changes) can decide a change while other nodes are partitioned from
+// it, and quorums of different configurations need not overlap. Take five members, and a key on n3, n4 and n5 with R=2
+// and W=2. A partition separates n4 and n5 from the rest. The majority changes W to 3, and then R to 1. Without a lease,
+// n5 still uses W=2, and acknowledges a write that only n4 and n5 store. n1 reads from n3 alone, and misses that write.
+//
+// So a node's lease ends 8 s (`LEASE_MS`) after it sent the heartbeats by which a majority of the voters last confirmed
+// that it knows no newer configuration. A voter that has the new configuration no longer confirms the old one, and any
+// two majorities share a voter. So once a majority has had the new one for 10 s (`LEASE_EXPIRY_MS`), every lease on the
+// old one has expired. A change waits that long unless all nodes report it sooner (`ConfigurationPropagation`). In the
+// example, n5 has stopped coordinating before the change of W is in effect, and R cannot change earlier.
+//
+// This assumes that clocks differ in rate by at most 20%, but not that they are synchronised. A voter that has lost its
+// disk confirms nothing, because it may have forgotten a newer configuration. The lease never expires where no change can
+// be made without this node: before the cluster has voters, and on a voter of a cluster with one or two of them.
+// See docs/design/002-buckets.md.
 
 /**
  * How long a majority's confirmation that there is no newer cluster configuration remains valid. This spans dozens of
@@ -21,47 +41,35 @@ const RETRY_AFTER_MS = 1_000;
 /** With this many voters or fewer, every change needs all of them. */
 const ALL_VOTERS_MAX = 2;
 
-interface ConfigLeaseModules {
-  readonly self: NodeId;
-  readonly clock: Clock;
-  /** The identity with which this node votes. */
-  readonly voter: () => Voter;
-  readonly clusterConfig: () => ClusterConfig;
-  readonly isConnected: (member: NodeId) => boolean;
-  /** All members except this node. */
-  readonly members: ReadonlyMap<NodeId, KnownMember>;
-}
-
-/**
- * The configuration lease decides whether this node may coordinate requests with its cluster configuration. A majority
- * of the voters (the members that vote on configuration changes) can decide a new configuration while this node is
- * partitioned from them. So the lease expires unless a majority has recently confirmed, in heartbeat responses, that it
- * knows no newer one. In turn, a configuration change waits until the leases of all nodes that missed it have expired.
- */
+/** This node's lease, computed from the heartbeat responses that `Membership` has recorded. */
 export class ConfigLease {
-  readonly #modules: ConfigLeaseModules;
+  readonly #modules: MonitoredModules;
+  /** The identity with which this node votes. */
+  readonly #voter: () => Voter;
   /**
    * When the lease expires. Both clocks are checked: the monotonic one stops during suspend, and the wall clock can
    * jump.
    */
-  #until: Moment = { at: 0, wallMs: 0 };
+  #until: DualClockTime = { at: 0, wallMs: 0 };
   /** When this node started using its current configuration. */
-  #since: Instant;
+  #configAdoptedAt: Instant;
   /**
-   * The version of a proposed configuration that this node has voted for, and whose voters can make further changes
-   * without this node; 0 if there is none. While it is newer than the current version, even a voter that every change
-   * has needed so far must have its lease confirmed.
+   * The version of a proposal that this node has voted for, if its voters could make further changes without this node;
+   * otherwise 0. With the voters n1 and n2, n1 needs no confirmations. But once n1 has accepted a proposal that adds n3,
+   * n2 and n3 may decide the next change alone. So n1 needs confirmations even before it learns the outcome.
    */
   #acceptedVersion = 0;
   #hasHeld = false;
   readonly #waiting = new Set<() => void>();
 
-  constructor(modules: ConfigLeaseModules) {
+  constructor(modules: MonitoredModules, voter: () => Voter) {
+    this.#voter = voter;
     this.#modules = modules;
-    this.#since = modules.clock.now();
+    this.#configAdoptedAt = modules.clock.now();
     this.renew();
   }
 
+  /** Whether the lease is valid now. */
   get holds(): boolean {
     const { clock } = this.#modules;
     return clock.now() < this.#until.at && clock.wallMs() < this.#until.wallMs;
@@ -83,30 +91,32 @@ export class ConfigLease {
     // Without a connection to a majority, waiting is pointless. Fail fast so that the client tries another node.
     if (!this.#reachesMajority) return Promise.reject(refusal(outcome));
     return new Promise((resolve, reject) => {
-      const end = (): void => {
-        late.cancel();
+      const onRenewed = (): void => {
+        timeout.cancel();
         resolve();
       };
-      this.#waiting.add(end);
-      const late = clock.after(Math.min(WAIT_MS_MAX, until - clock.now()), () => {
-        this.#waiting.delete(end);
+      this.#waiting.add(onRenewed);
+      const timeout = clock.after(Math.min(WAIT_MS_MAX, until - clock.now()), () => {
+        this.#waiting.delete(onRenewed);
         reject(refusal(outcome));
       });
     });
   }
 
   get #reachesMajority(): boolean {
-    const { clusterConfig, isConnected, self, voter } = this.#modules;
+    const { clusterConfig, monitor, self } = this.#modules;
     const { voters = new Map<NodeId, string>() } = clusterConfig();
-    const others = [...voters.keys()].filter((id) => id !== self && isConnected(id));
-    const own = isVoter(clusterConfig(), self, voter()) ? 1 : 0;
-    return others.length + own >= votesNeeded(voters, this.#lost(voters));
+    const others = [...voters.keys()].filter(
+      (id) => id !== self && monitor.isAtLeast(id, "connected"),
+    );
+    const own = isVoter(clusterConfig(), self, this.#voter()) ? 1 : 0;
+    return others.length + own >= votesNeeded(voters, this.#votersWithLostDisk(voters));
   }
 
   /** Called when this node has switched to a new cluster configuration. */
   onConfig(): void {
     const { clock, members } = this.#modules;
-    this.#since = clock.now();
+    this.#configAdoptedAt = clock.now();
     for (const member of members.values())
       member.previousLeaseGrantedAt = member.leaseGrantedAt ?? member.previousLeaseGrantedAt;
     this.renew();
@@ -121,22 +131,23 @@ export class ConfigLease {
 
   /** Recomputes the lease. Called whenever a member may have responded to a heartbeat. */
   renew(): void {
-    this.#until = this.#granted();
+    this.#until = this.#expiry();
     if (!this.holds) return;
     this.#hasHeld = true;
-    for (const end of this.#waiting) end();
+    for (const onRenewed of this.#waiting) onRenewed();
     this.#waiting.clear();
   }
 
-  #granted(): Moment {
-    const { clock, clusterConfig, self, voter } = this.#modules;
+  /** When the lease ends: `LEASE_MS` after the oldest of the newest confirmations that make up a majority. */
+  #expiry(): DualClockTime {
+    const { clock, clusterConfig, self } = this.#modules;
     const { version, voters } = clusterConfig();
     if (voters === undefined) return FOREVER;
-    const isVoting = isVoter(clusterConfig(), self, voter());
+    const isVoting = isVoter(clusterConfig(), self, this.#voter());
     if (isVoting && voters.size <= ALL_VOTERS_MAX && this.#acceptedVersion <= version)
       return FOREVER;
-    const needed = votesNeeded(voters, this.#lost(voters)) - (isVoting ? 1 : 0);
-    const confirmed = this.#others(voters)
+    const needed = votesNeeded(voters, this.#votersWithLostDisk(voters)) - (isVoting ? 1 : 0);
+    const confirmed = this.#otherVoters(voters)
       .flatMap((member) => member.confirmed ?? [])
       .toSorted((a, b) => b.at - a.at)
       .slice(0, needed);
@@ -151,20 +162,24 @@ export class ConfigLease {
    * true once a majority of the voters has had the current one for `LEASE_EXPIRY_MS`.
    */
   get haveOlderLeasesExpired(): boolean {
-    const { clock, clusterConfig, self, voter } = this.#modules;
+    const { clock, clusterConfig, self } = this.#modules;
     const { version, votedSince, voters } = clusterConfig();
     if (voters === undefined || version === votedSince) return false;
     const before = clock.now() - LEASE_EXPIRY_MS;
-    const isOwn = isVoter(clusterConfig(), self, voter()) && this.#since <= before;
-    const others = this.#others(voters).filter(
+    const hasItLongEnough =
+      isVoter(clusterConfig(), self, this.#voter()) && this.#configAdoptedAt <= before;
+    const others = this.#otherVoters(voters).filter(
       ({ response, versionSeenAt }) =>
         (response?.configVersion ?? 0) >= version && versionSeenAt <= before,
     );
-    return others.length + (isOwn ? 1 : 0) >= votesNeeded(voters, this.#lost(voters));
+    return (
+      others.length + (hasItLongEnough ? 1 : 0) >=
+      votesNeeded(voters, this.#votersWithLostDisk(voters))
+    );
   }
 
   /** The other voters that still have the data directory registered for their vote. */
-  #others(voters: ReadonlyMap<NodeId, string>): readonly KnownMember[] {
+  #otherVoters(voters: ReadonlyMap<NodeId, string>): readonly KnownMember[] {
     const { clusterConfig, members } = this.#modules;
     return [...voters.keys()].flatMap((id) => {
       const member = members.get(id);
@@ -176,11 +191,11 @@ export class ConfigLease {
   }
 
   /** The number of voters that report a different data directory than the one registered for their vote. */
-  #lost(voters: ReadonlyMap<NodeId, string>): number {
-    const { members, self, voter } = this.#modules;
+  #votersWithLostDisk(voters: ReadonlyMap<NodeId, string>): number {
+    const { members, self } = this.#modules;
     return [...voters].filter(([id, directory]) => {
       const member = members.get(id);
-      const reported = id === self ? voter() : member && voterOf(member);
+      const reported = id === self ? this.#voter() : member && voterOf(member);
       return (
         reported?.directory !== undefined && reported.directory !== directory && !reported.claims
       );
@@ -204,4 +219,4 @@ function voterOf({ response }: KnownMember): Voter | undefined {
   );
 }
 
-const FOREVER: Moment = { at: Infinity, wallMs: Infinity };
+const FOREVER: DualClockTime = { at: Infinity, wallMs: Infinity };

@@ -1,20 +1,13 @@
 import type { NodeId } from "../../core/ids.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
+import type { Instant } from "../../ports/clock.ts";
 import type { ConfigLease } from "./config-lease.ts";
 import type { Coordinators } from "./coordinators.ts";
-import type { LivenessMonitor } from "./liveness-monitor.ts";
-import type { KnownMember } from "./known-member.ts";
+import type { MonitoredModules } from "./liveness-monitor.ts";
 
-interface ConfigurationPropagationModules {
-  readonly self: NodeId;
-  readonly clock: Clock;
+interface ConfigurationPropagationModules extends MonitoredModules {
   /** undefined on a coordinator-only node. */
   readonly coordinators: Pick<Coordinators, "areLagging"> | undefined;
-  readonly monitor: Pick<LivenessMonitor, "lastResponse">;
-  readonly clusterConfig: () => ClusterConfig;
   readonly lease: Pick<ConfigLease, "haveOlderLeasesExpired">;
-  readonly members: ReadonlyMap<NodeId, KnownMember>;
 }
 
 /**

@@ -25,7 +25,7 @@ export class CoordinatorHeartbeat {
     this.#modules = modules;
     this.#sender = new HeartbeatSender(options, {
       ...modules,
-      question: () => {
+      buildRequest: () => {
         const { oldestEpoch } = modules.running;
         const configVersion = modules.clusterConfig().version;
         const heartbeat = { from: options.id, configVersion, isLeaving: false, oldestEpoch };

@@ -17,9 +17,9 @@ import { LEASE_EXPIRY_MS } from "./config-lease.ts";
  */
 const HAD_COORDINATORS_KEY = metaKey("attended");
 /** A coordinator-only node that has sent no heartbeat for this long has stopped or is partitioned. */
-const GONE_MS = 2_000;
+const ABSENT_AFTER_MS = 2_000;
 
-interface KnownCoordinator {
+interface LeaseHolder {
   /** The version of the cluster configuration that it uses. */
   version: number;
   /** When it last sent a heartbeat and received this node's configuration version. */
@@ -30,7 +30,7 @@ interface KnownCoordinator {
 
 /** The operations that a coordinator-only node may be running. */
 interface KnownOperations {
-  /** 0 if its release does not report it. */
+  /** The oldest layout epoch that they use; 0 if it is unknown. */
   readonly oldestEpoch: number;
   /** By `awakeNow`: when they have ended, even if the node is never heard again. */
   readonly endBy: number;
@@ -56,15 +56,24 @@ interface CoordinatorsModules {
 }
 
 /**
- * Tracks the coordinator-only nodes that send heartbeats to this member. The cluster configuration does not list them,
- * so each member tracks which of them may still hold a lease on an earlier configuration that it confirmed. Like any
- * node, they need a majority's confirmation for a lease (see `ConfigLease`).
+ * Tracks the coordinator-only nodes that send heartbeats to this member. Like any node, they coordinate only under a lease
+ * that a majority confirms (see `ConfigLease`). But the cluster configuration does not list them, so only the members that
+ * confirmed a lease know that it exists.
+ *
+ * Invariant: while a lease that this member confirmed on an earlier configuration may be valid, this member reports so
+ * (`areLagging`), even across a restart. Otherwise: n1 and n2 confirm the lease of c1, and a partition cuts c1 off. All
+ * members restart and forget c1. A change reaches every member and counts as in effect at once, while c1 coordinates with
+ * the old quorums for up to 8 s more. So a member writes a marker to disk before it confirms any such lease. If it finds the
+ * marker at its start, it assumes for `LEASE_EXPIRY_MS` that such a lease exists.
+ *
+ * It also tracks which layouts their operations may still use, because a rebalance waits for those (`drainReports`).
+ * See docs/design/010-coordinators.md.
  */
 export class Coordinators {
-  /** Peers have had time to report a loss, and nothing is missing. Set by the peering, which is created later. */
+  /** Whether the data directory is known not to be an old copy. `Peering` sets this, because it is created later. */
   isDirectoryCurrent: () => boolean = () => true;
   readonly #modules: CoordinatorsModules;
-  readonly #known = new Map<NodeId, KnownCoordinator>();
+  readonly #leaseHolders = new Map<NodeId, LeaseHolder>();
   /** Leases that this node confirmed before its restart are no younger than this. */
   readonly #openedAt: Instant;
   readonly #operations = new Map<NodeId, KnownOperations>();
@@ -72,12 +81,13 @@ export class Coordinators {
   readonly #operationsMs: number;
   /** By `awakeNow`: when the operations under leases from before this node's restart have ended. */
   readonly #earlierOperationsEndBy: number;
-  /** The disk does not say who holds those leases. */
-  #hasLostTrack: boolean;
+  /** This node may have confirmed leases before its restart, and the disk does not say whose. */
+  #areHoldersUnknown: boolean;
+  /** `HAD_COORDINATORS_KEY` existed when this node started. */
   readonly #hadEntry: boolean;
-  /** The entry on disk is `true`. */
-  #isNoted: boolean;
-  #isNoting = false;
+  /** The value of `HAD_COORDINATORS_KEY` on disk is `true`, which is called the marker here. */
+  #isMarkerStored: boolean;
+  #isStoringMarker = false;
   #isClosed = false;
   #sweepTimer: Timer | undefined;
 
@@ -87,11 +97,11 @@ export class Coordinators {
     entry: Uint8Array | undefined,
   ) {
     const saved = entry && decodeMeta(HAD_COORDINATORS_KEY, entry);
-    const isNoted = entry !== undefined && !Array.isArray(saved);
+    const isMarkerStored = entry !== undefined && !Array.isArray(saved);
     this.#modules = modules;
     this.#hadEntry = entry !== undefined;
-    this.#isNoted = isNoted;
-    this.#hasLostTrack = isNoted;
+    this.#isMarkerStored = isMarkerStored;
+    this.#areHoldersUnknown = isMarkerStored;
     this.#openedAt = modules.clock.now();
     this.#operationsMs = LEASE_EXPIRY_MS + options.requestTimeoutMaxMs;
     this.#earlierOperationsEndBy = awakeNow(modules.clock) + this.#operationsMs;
@@ -111,24 +121,25 @@ export class Coordinators {
     const { clock } = this.#modules;
     const lease = { lastHeartbeatAt: clock.now(), previousLeaseGrantedAt: undefined };
     for (const { id, oldestEpoch, version } of saved) {
-      if (version !== undefined) this.#known.set(id, { ...lease, version });
+      if (version !== undefined) this.#leaseHolders.set(id, { ...lease, version });
       this.#recordOperations(id, oldestEpoch);
     }
     this.onConfig();
   }
 
   /**
-   * Called when the data directory is found to be an old copy, or to replace a lost one. The runs that it lacks may have
-   * confirmed leases. A saved list is replaced, because the next start may no longer see that it is outdated.
+   * Called when the data directory is found to be an old copy, or to replace a lost one. The lost runs of this node may have
+   * confirmed leases that the disk does not list. The marker replaces a saved list, because after another restart nothing
+   * would show that the list is outdated.
    */
   onDataLoss(): void {
-    this.#hasLostTrack = true;
-    if (this.#hadEntry && !this.#isNoted && !this.#isClosed && this.#mayMissOperations)
-      void this.#note();
+    this.#areHoldersUnknown = true;
+    if (this.#hadEntry && !this.#isMarkerStored && !this.#isClosed && this.#mayMissOperations)
+      void this.#storeMarker();
   }
 
   get #areEarlierLeasesUnknown(): boolean {
-    return this.#hasLostTrack || !this.isDirectoryCurrent();
+    return this.#areHoldersUnknown || !this.isDirectoryCurrent();
   }
 
   get #mayMissOperations(): boolean {
@@ -139,8 +150,8 @@ export class Coordinators {
 
   /** The coordinator-only nodes that have sent a heartbeat recently. Workers are part of their member. */
   get present(): readonly NodeId[] {
-    const since = this.#modules.clock.now() - GONE_MS;
-    return [...this.#known]
+    const since = this.#modules.clock.now() - ABSENT_AFTER_MS;
+    return [...this.#leaseHolders]
       .filter(([id, { lastHeartbeatAt }]) => lastHeartbeatAt >= since && !isWorkerId(id))
       .map(([id]) => id);
   }
@@ -153,22 +164,22 @@ export class Coordinators {
   recordRequest(heartbeat: CoordinatorHeartbeatMessage): boolean {
     const { configVersion, from, isLeaving, oldestEpoch = 0 } = heartbeat;
     if (isLeaving) {
-      this.#known.delete(from);
+      this.#leaseHolders.delete(from);
       this.#operations.delete(from);
       return false;
     }
     if (this.#isClosed) return false;
-    if (!this.#isNoted) {
-      void this.#note();
+    if (!this.#isMarkerStored) {
+      void this.#storeMarker();
       return false;
     }
     const now = this.#modules.clock.now();
-    const known = this.#known.get(from);
+    const known = this.#leaseHolders.get(from);
     const version = Math.max(configVersion, known?.version ?? 0);
     // From now on, responses report the current configuration and extend no lease on an earlier one.
     const previousLeaseGrantedAt =
       version >= this.#modules.clusterConfig().version ? undefined : known?.previousLeaseGrantedAt;
-    this.#known.set(from, { version, lastHeartbeatAt: now, previousLeaseGrantedAt });
+    this.#leaseHolders.set(from, { version, lastHeartbeatAt: now, previousLeaseGrantedAt });
     this.#recordOperations(from, oldestEpoch);
     return true;
   }
@@ -182,7 +193,7 @@ export class Coordinators {
   /** Called when this node has switched to a new cluster configuration. */
   onConfig(): void {
     const { version } = this.#modules.clusterConfig();
-    for (const one of this.#known.values()) {
+    for (const one of this.#leaseHolders.values()) {
       if (one.version < version) one.previousLeaseGrantedAt = one.lastHeartbeatAt;
     }
   }
@@ -192,7 +203,7 @@ export class Coordinators {
     const now = this.#modules.clock.now();
     const openMs = now - this.#openedAt;
     const unknownMs = openMs < LEASE_EXPIRY_MS && this.#areEarlierLeasesUnknown ? openMs : Infinity;
-    const quiet = [...this.#known.values()].map(
+    const quiet = [...this.#leaseHolders.values()].map(
       ({ previousLeaseGrantedAt }) => now - (previousLeaseGrantedAt ?? -Infinity),
     );
     return Math.min(unknownMs, ...quiet);
@@ -228,13 +239,13 @@ export class Coordinators {
     const { clusterConfig, put, telemetry } = this.#modules;
     this.#isClosed = true;
     this.#sweepTimer?.cancel();
-    if (!this.#hadEntry && !this.#isNoted) return;
+    if (!this.#hadEntry && !this.#isMarkerStored) return;
     if (this.#mayMissOperations) return;
     if (!isFinal(clusterConfig(), FEATURES.workers.since)) return;
     const saved = [...this.#operations].map(([id, { oldestEpoch }]): SavedCoordinator => ({
       id,
       oldestEpoch,
-      version: this.#known.get(id)?.version,
+      version: this.#leaseHolders.get(id)?.version,
     }));
     await put({ key: HAD_COORDINATORS_KEY, value: encodeMeta(HAD_COORDINATORS_KEY, saved) }).catch(
       (err: unknown) =>
@@ -246,8 +257,8 @@ export class Coordinators {
   #sweep(): void {
     const { clock } = this.#modules;
     const before = clock.now() - LEASE_EXPIRY_MS;
-    for (const [id, { lastHeartbeatAt }] of this.#known) {
-      if (lastHeartbeatAt < before) this.#known.delete(id);
+    for (const [id, { lastHeartbeatAt }] of this.#leaseHolders) {
+      if (lastHeartbeatAt < before) this.#leaseHolders.delete(id);
     }
     for (const [id, { endBy }] of this.#operations) {
       if (endBy <= awakeNow(clock)) this.#operations.delete(id);
@@ -256,22 +267,22 @@ export class Coordinators {
       this.#operations.size === 0 ? undefined : clock.after(LEASE_EXPIRY_MS, () => this.#sweep());
   }
 
-  async #note(): Promise<void> {
-    if (this.#isNoting) return;
-    this.#isNoting = true;
+  async #storeMarker(): Promise<void> {
+    if (this.#isStoringMarker) return;
+    this.#isStoringMarker = true;
     try {
       await this.#modules.put({
         key: HAD_COORDINATORS_KEY,
         value: encodeMeta(HAD_COORDINATORS_KEY, true),
       });
-      this.#isNoted = true;
+      this.#isMarkerStored = true;
     } catch (error) {
       this.#modules.telemetry.log.warn(
         { err: error },
         "cannot serve coordinator-only nodes yet: a metadata write failed",
       );
     } finally {
-      this.#isNoting = false;
+      this.#isStoringMarker = false;
     }
   }
 }

@@ -1,15 +1,10 @@
 import { msOfTimestamp } from "../../core/hlc.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { Instant } from "../../ports/clock.ts";
+import type { PeerTableModules } from "./known-member.ts";
 
 /** At most one line is logged in this interval. The metric counts every such write. */
 const LOG_EVERY_MS = 10_000;
-
-interface FutureTimestampsModules {
-  readonly clock: Clock;
-  readonly telemetry: Telemetry;
-}
 
 /**
  * Reports client writes whose timestamp is far ahead of this node's clock. They mean that some node's clock is skewed,
@@ -17,12 +12,12 @@ interface FutureTimestampsModules {
  */
 export class FutureTimestamps {
   readonly #limitMs: number;
-  readonly #modules: FutureTimestampsModules;
+  readonly #modules: Pick<PeerTableModules, "clock" | "telemetry">;
   #loggedAt: Instant = Number.NEGATIVE_INFINITY;
 
   constructor(
     { clockOffsetMaxMs }: { clockOffsetMaxMs: number },
-    modules: FutureTimestampsModules,
+    modules: Pick<PeerTableModules, "clock" | "telemetry">,
   ) {
     this.#limitMs = clockOffsetMaxMs;
     this.#modules = modules;

@@ -15,10 +15,10 @@ const RESPONSE_MS_MAX = 2_000;
 /** Spreads the heartbeats of nodes that were started together. */
 const JITTER = 0.25;
 /**
- * With more peers, heartbeats are handled in rounds: all are sent together, and the routine responses of a round are
+ * With more peers than this, heartbeats are handled in rounds: all are sent together, and the routine responses of a round are
  * evaluated together. An evaluation visits every member, so its cost would otherwise be quadratic.
  */
-const SEPARATE_PEERS_MAX = 4;
+const PEERS_WITHOUT_ROUNDS_MAX = 4;
 
 export interface HeartbeatSenderModules {
   readonly clock: Clock;
@@ -33,7 +33,7 @@ export interface HeartbeatSenderModules {
 
 interface HeartbeatSource {
   /** Builds the heartbeat request at the time of sending. */
-  readonly question: (peer: NodeId) => PeerRequest;
+  readonly buildRequest: (peer: NodeId) => PeerRequest;
   /** The interval that replaces `heartbeatEveryMs` in idle mode. */
   readonly idleIntervalMs?: () => number | undefined;
 }
@@ -46,7 +46,10 @@ interface SentHeartbeat {
   readonly isPostponed: boolean;
 }
 
-/** Sends heartbeats to every peer: immediately on a new connection, then every `heartbeatEveryMs`. */
+/**
+ * Sends heartbeats to every peer: immediately on a new connection, then every `heartbeatEveryMs`. It passes the responses to
+ * `Membership`. Members (`Heartbeats`) and coordinator-only nodes (`CoordinatorHeartbeat`) differ only in the request.
+ */
 export class HeartbeatSender {
   readonly #everyMs: number;
   readonly #modules: HeartbeatSenderModules & HeartbeatSource;
@@ -79,6 +82,7 @@ export class HeartbeatSender {
     const everyMs = idleMs ?? this.#everyMs;
     let delayMs = Math.round(everyMs * (1 - JITTER + 2 * JITTER * rng.fraction()));
     if (idleMs === undefined && this.#usesRounds) {
+      // Join the next round, or schedule a new one if that is about to begin.
       const now = clock.now();
       if (this.#nextRoundAt - now < everyMs * JITTER) this.#nextRoundAt = now + delayMs;
       delayMs = Math.floor(this.#nextRoundAt - now);
@@ -89,8 +93,9 @@ export class HeartbeatSender {
   }
 
   /**
-   * In idle mode, replies to a peer's heartbeat with one of its own, unless the peer's was itself such a reply. So an
-   * active peer gets heartbeats at the normal rate, and two idle nodes exchange theirs at the same time.
+   * Called when a peer's heartbeat has arrived. In idle mode this node sends one back at once, so that it learns of a change
+   * in the peer's state without waiting for the long idle interval. It does not if it has just sent one: the peer's
+   * heartbeat is then itself such an echo, and the two nodes would never stop.
    */
   echo(peer: NodeId): void {
     const beat = this.#heartbeats.get(peer);
@@ -111,17 +116,17 @@ export class HeartbeatSender {
   }
 
   get #usesRounds(): boolean {
-    return this.#heartbeats.size > SEPARATE_PEERS_MAX;
+    return this.#heartbeats.size > PEERS_WITHOUT_ROUNDS_MAX;
   }
 
   #send(peer: NodeId): void {
-    const { clock, clusterConfig, membership, question } = this.#modules;
+    const { clock, clusterConfig, membership, buildRequest } = this.#modules;
     const sentAt = clock.now();
     const sentWallMs = clock.wallMs();
     membership.transport.probe(peer, {
       deadline: sentAt + RESPONSE_MS_MAX,
       encode: (writer) =>
-        encodeRequest(writer, envelopeOf(clusterConfig(), RESPONSE_MS_MAX), question(peer)),
+        encodeRequest(writer, envelopeOf(clusterConfig(), RESPONSE_MS_MAX), buildRequest(peer)),
       onReply: (reply) => {
         const response = responseOf(reply);
         if (response !== undefined) this.#onResponse(peer, { response, sentAt, sentWallMs });

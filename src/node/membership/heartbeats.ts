@@ -1,8 +1,5 @@
 import type { NodeId } from "../../core/ids.ts";
 import type {
-  DirectoryState,
-  DrainReport,
-  WatermarkState,
   Heartbeat,
   HeartbeatResponse,
   RememberedDirectory,
@@ -15,23 +12,10 @@ import { IdleMode, type IdleModeOptions } from "./idle-mode.ts";
 /** How long a stopping node waits for its peers to learn of the shutdown. */
 const STOP_MS_MAX = 1_000;
 /** A peer that sends a second heartbeat has read the response to the first. */
-const HEARTBEATS_TO_KNOW = 2;
+const HEARTBEATS_TO_CONFIRM = 2;
 
 /** The state that this node reports in heartbeat responses. */
-interface SelfReport {
-  readonly directory: DirectoryState;
-  /** 0 while this node does not know whether it has the newest cluster configuration. */
-  readonly configVersion: number;
-  readonly resynchronising: boolean;
-  readonly readOnly: boolean;
-  readonly transferring: boolean;
-  readonly claims?: boolean;
-  readonly counts?: boolean;
-  readonly lagging?: boolean;
-  readonly listening?: boolean;
-  readonly watermark: WatermarkState;
-  readonly drain?: DrainReport;
-}
+type SelfReport = Omit<HeartbeatResponse, "now" | "wallMs" | "wantsReport">;
 
 interface HeartbeatsModules extends HeartbeatSenderModules {
   readonly report: () => SelfReport;
@@ -48,7 +32,11 @@ interface Stopping {
   readonly resolve: () => void;
 }
 
-/** Sends heartbeats to all other members, and responds to theirs. */
+/**
+ * Sends heartbeats to all other members, and responds to theirs. Heartbeats do more than show liveness. A request says what
+ * its sender remembers of the receiver's data directory, which reveals a lost or rolled-back disk. A response carries the
+ * configuration version, which extends the requester's lease, and the clock and the GC watermarks.
+ */
 export class Heartbeats {
   readonly #self: NodeId;
   readonly #modules: HeartbeatsModules;
@@ -72,8 +60,8 @@ export class Heartbeats {
         onHeartbeatResponse(peer, response);
         this.#idleMode.recordState(peer, response);
       },
-      idleIntervalMs: () => this.#idleMode.pauseMs,
-      question: (peer) => {
+      idleIntervalMs: () => this.#idleMode.intervalMs,
+      buildRequest: (peer) => {
         const { directory } = report();
         const heartbeat = { from: options.id, directory, remembered: remembered(peer) };
         return { kind: "heartbeat", heartbeat };
@@ -99,14 +87,14 @@ export class Heartbeats {
     const { clock, membership } = this.#modules;
     const peers = membership.peers.filter((peer) => membership.isAtLeast(peer, "met"));
     if (peers.length === 0) return;
-    const known = new Promise<void>((resolve) => {
+    const allConfirmed = new Promise<void>((resolve) => {
       this.#stopping = {
-        awaited: new Map(peers.map((peer) => [peer, HEARTBEATS_TO_KNOW])),
+        awaited: new Map(peers.map((peer) => [peer, HEARTBEATS_TO_CONFIRM])),
         resolve,
       };
     });
     this.#idleMode.close();
-    await Promise.race([known, sleep(clock, STOP_MS_MAX)]);
+    await Promise.race([allConfirmed, sleep(clock, STOP_MS_MAX)]);
   }
 
   close(): void {
@@ -118,7 +106,7 @@ export class Heartbeats {
     const { membership, onHeartbeatRequest } = this.#modules;
     onHeartbeatRequest(heartbeat);
     membership.recordRequest(heartbeat.from);
-    if (this.#stopping !== undefined) awaitLess(heartbeat.from, this.#stopping);
+    if (this.#stopping !== undefined) countHeartbeat(heartbeat.from, this.#stopping);
     const ownState = this.ownState();
     if (ownState.configVersion > 0) membership.propagation.recordLeaseGrant(heartbeat.from);
     this.#idleMode.recordState(this.#self, ownState);
@@ -135,7 +123,7 @@ export class Heartbeats {
   }
 }
 
-function awaitLess(peer: NodeId, { awaited, resolve }: Stopping): void {
+function countHeartbeat(peer: NodeId, { awaited, resolve }: Stopping): void {
   const left = awaited.get(peer) ?? 0;
   if (left > 1) awaited.set(peer, left - 1);
   else awaited.delete(peer);

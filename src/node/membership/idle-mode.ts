@@ -39,8 +39,8 @@ export class IdleMode {
   }
 
   /** The interval between heartbeats to one peer; undefined outside idle mode. */
-  get pauseMs(): number | undefined {
-    return this.#checkTimer && this.#tracker.pauseMs(this.#modules.membership.peers.length);
+  get intervalMs(): number | undefined {
+    return this.#checkTimer && this.#tracker.intervalMs(this.#modules.membership.peers.length);
   }
 
   /** Called with each heartbeat response, from a peer or from this node. */
@@ -48,8 +48,9 @@ export class IdleMode {
     const { clock, membership } = this.#modules;
     const now = clock.now();
     this.#tracker.recordState(node, response, now);
-    this.#tracker.sent(membership.transport.requests, now);
-    const shouldIdle = !this.#isClosed && this.#tracker.isLong(now) && this.#couldServe();
+    this.#tracker.recordRequestCount(membership.transport.requests, now);
+    const shouldIdle =
+      !this.#isClosed && this.#tracker.hasBeenIdleLongEnough(now) && this.#canServe();
     if (shouldIdle && this.#checkTimer === undefined) this.#begin();
     if (!shouldIdle && this.#checkTimer !== undefined) this.#end();
   }
@@ -61,9 +62,9 @@ export class IdleMode {
   }
 
   /** After a clock jump or a suspend, the node needs heartbeats before it can serve again, so it must not idle. */
-  #couldServe(): boolean {
+  #canServe(): boolean {
     const { configLease, clockGuard } = this.#modules.membership;
-    return configLease.holds && clockGuard.isRight();
+    return configLease.holds && clockGuard.isSafe();
   }
 
   #begin(): void {

@@ -1,35 +1,29 @@
 import type { NodeId } from "../../core/ids.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { isInMinority, type Reachability } from "../../core/membership/minority.ts";
 import { isRemovalOf } from "../../core/membership/peer-rejection.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
+import type { Instant } from "../../ports/clock.ts";
 import type { MemberState } from "../../ports/node-view.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { MonitoredModules } from "./liveness-monitor.ts";
+import type { Config } from "../../core/config/config.ts";
 
 /** How long the node must be in a minority before it reports that. Longer than a reconnect or a brief stall. */
 const MINORITY_MS_MIN = 2_000;
-
-interface IsolationGuardModules {
-  readonly self: NodeId;
-  /** False on a coordinator-only node. */
-  readonly isMember: boolean;
-  readonly clock: Clock;
-  readonly telemetry: Telemetry;
-  readonly clusterConfig: () => ClusterConfig;
-  readonly stateOf: (peer: NodeId) => MemberState;
-}
 
 /**
  * Detects that this node is partitioned from members that may still be serving ({@link isInMinority}). The node then
  * reports not ready, so that clients are routed elsewhere. It does not reject requests for this reason.
  */
 export class IsolationGuard {
-  readonly #modules: IsolationGuardModules;
+  readonly #modules: MonitoredModules;
+  /** False on a coordinator-only node. */
+  readonly #isMember: boolean;
+  /** Since when this node has been in a minority. */
   #since: Instant | undefined;
   #problem: string | undefined;
   #isRemoved = false;
 
-  constructor(modules: IsolationGuardModules) {
+  constructor({ role }: Pick<Config, "role">, modules: MonitoredModules) {
+    this.#isMember = role === "member";
     this.#modules = modules;
   }
 
@@ -45,13 +39,14 @@ export class IsolationGuard {
 
   /** @param wasPaused this process was stalled, so responses may still be unread */
   evaluate({ wasPaused }: { readonly wasPaused: boolean }): void {
-    const { clock, clusterConfig, isMember, self, stateOf, telemetry } = this.#modules;
+    const { clock, clusterConfig, monitor, self, telemetry } = this.#modules;
+    const isMember = this.#isMember;
     const { buckets, layout } = clusterConfig();
-    const states = layout.others(self).map((peer) => [peer, stateOf(peer)] as const);
-    const removing = states.filter(
+    const states = layout.others(self).map((peer) => [peer, monitor.stateOf(peer)] as const);
+    const reportingRemoval = states.filter(
       ([, state]) => state.kind === "unreachable" && isRemovalOf(self, state.reason),
     );
-    this.#isRemoved = removing.length > 0 && 2 * removing.length >= states.length;
+    this.#isRemoved = reportingRemoval.length > 0 && 2 * reportingRemoval.length >= states.length;
     const reachabilities = states.map(([, state]) => reachabilityOf(state));
     const now = clock.now();
     if (!isInMinority(reachabilities, buckets.values(), { isMember })) this.#since = undefined;

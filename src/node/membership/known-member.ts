@@ -7,6 +7,9 @@ import {
 } from "../../core/membership/failure-detector.ts";
 import type { DirectoryState, HeartbeatResponse } from "../../core/messages/heartbeat.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
+import type { NodeId } from "../../core/ids.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
 
 /** The weight of the newest round trip in the smoothed one. */
 const ROUND_TRIP_WEIGHT = 0.25;
@@ -23,14 +26,27 @@ export interface ReceivedHeartbeat {
 }
 
 /** A point in time on both the monotonic and the wall clock of this node. */
-export interface Moment {
+export interface DualClockTime {
   readonly at: Instant;
   readonly wallMs: number;
 }
 
-/** What this node knows about one peer from its connection to it. */
+/** What `Membership` shares with all of its parts. */
+export interface PeerTableModules {
+  readonly self: NodeId;
+  readonly clock: Clock;
+  readonly clusterConfig: () => ClusterConfig;
+  /** One entry for each peer, and none for this node. Only `PeerConnections` adds and deletes entries. */
+  readonly members: Map<NodeId, KnownMember>;
+  readonly telemetry: Telemetry;
+}
+
+/**
+ * What this node knows about one peer: its latest heartbeat response, its clock, its failure detector, and when each of
+ * the two last extended the other's configuration lease. `Membership` updates it, and its parts decide from it.
+ */
 export class KnownMember {
-  suspicion: FailureDetector;
+  detector: FailureDetector;
   #hasResponded = false;
   /** The peer has announced its shutdown on the current connection. */
   isStopping = false;
@@ -42,7 +58,7 @@ export class KnownMember {
   /** Since when the failure detector has found the peer slow or unresponsive; undefined if it responds promptly. */
   suspectSince: number | undefined;
   /** When this node sent the latest heartbeat whose response confirmed that the peer has no newer configuration. */
-  confirmed: Moment | undefined;
+  confirmed: DualClockTime | undefined;
   /** When this node first saw the peer report its current configuration version. */
   versionSeenAt: Instant = 0;
   /** When this node last reported its configuration version to the peer, which extends the peer's lease. */
@@ -55,7 +71,7 @@ export class KnownMember {
 
   constructor(options: FailureDetectorOptions) {
     this.#options = options;
-    this.suspicion = new FailureDetector(options);
+    this.detector = new FailureDetector(options);
   }
 
   /** Resets the connection state, because behaviour on an earlier connection says nothing about the new one. */
@@ -63,7 +79,7 @@ export class KnownMember {
     this.#hasResponded = false;
     this.isStopping = false;
     this.roundTripMs = undefined;
-    this.suspicion = new FailureDetector(this.#options);
+    this.detector = new FailureDetector(this.#options);
   }
 
   /** The peer has sent a heartbeat. */
@@ -71,27 +87,31 @@ export class KnownMember {
     this.#hasSentHeartbeat = true;
   }
 
-  signs(isConnected: boolean, clock: Pick<Clock, "now">): LivenessSignals {
-    const { suspicion } = this;
+  signals(isConnected: boolean, clock: Pick<Clock, "now">): LivenessSignals {
+    const { detector } = this;
     return {
       isConnected,
       hasResponded: this.#hasResponded,
       hasSentHeartbeat: this.#hasSentHeartbeat,
       // Every quorum round calls this for each replica, and reading the clock would be most of its cost.
-      status: suspicion.isSpotless ? "prompt" : suspicion.status(clock.now()),
+      status: detector.isUnsuspected ? "prompt" : detector.status(clock.now()),
     };
   }
 
   /** Must be called often, like {@link FailureDetector.evaluate}. */
   evaluate(now: number): PeerStatus {
-    this.suspicion.evaluate(now);
-    const status = this.suspicion.status(now);
+    this.detector.evaluate(now);
+    const status = this.detector.status(now);
     if (status === "prompt") this.suspectSince = undefined;
     else this.suspectSince ??= now;
     return status;
   }
 
-  /** A reading of the peer's monotonic clock that is no later than this instant; undefined if the peer sends none. */
+  /**
+   * Translates an instant of this node's monotonic clock to the peer's, erring on the early side. If the peer's last
+   * response said 5,000 and arrived 300 ms after the instant, its clock showed at least 4,700 at the instant.
+   * @returns undefined if the peer sends no readings
+   */
   readingBefore(instant: Instant): number | undefined {
     const reading = this.response?.now;
     return reading === undefined ? undefined : reading - Math.max(0, this.#respondedAt - instant);
@@ -111,9 +131,10 @@ export class KnownMember {
     const { directory } = response;
     if (before === undefined || !isSameRun(before, directory)) this.clock = new PeerClock();
     else {
+      // The position counts the batches that the peer has synced, so its progress shows how fast the disk is.
       const quickMs = (directory.position - before.position) * QUICK_BATCH_MS;
-      if (quickMs > 0) this.suspicion.stored(sentAt);
-      if (quickMs >= respondedAt - this.#respondedAt) this.suspicion.storedQuickly(sentAt);
+      if (quickMs > 0) this.detector.recordCommit(sentAt);
+      if (quickMs >= respondedAt - this.#respondedAt) this.detector.recordFastCommit(sentAt);
     }
     this.#hasResponded = true;
     this.response = response;

@@ -1,6 +1,5 @@
 import { addressText } from "../../core/address.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import {
   isAtLeast,
   livenessOf,
@@ -9,10 +8,9 @@ import {
 } from "../../core/membership/liveness.ts";
 import { LATE_PEER, SILENT_PEER } from "../../core/membership/failure-detector.ts";
 import type { HeartbeatResponse } from "../../core/messages/heartbeat.ts";
-import type { Clock, Timer } from "../../ports/clock.ts";
+import type { Timer } from "../../ports/clock.ts";
 import type { MemberState } from "../../ports/node-view.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
-import type { KnownMember } from "./known-member.ts";
+import type { PeerTableModules } from "./known-member.ts";
 import type { WatchedTransport } from "./watched-transport.ts";
 
 export interface LivenessMonitorOptions {
@@ -20,15 +18,16 @@ export interface LivenessMonitorOptions {
   readonly heartbeatEveryMs: number;
 }
 
-interface LivenessMonitorModules {
-  readonly clock: Clock;
-  readonly clusterConfig: () => ClusterConfig;
+/** What the parts of `Membership` take that decide from the liveness of peers. */
+export interface MonitoredModules extends PeerTableModules {
+  readonly monitor: LivenessMonitor;
+}
+
+interface LivenessMonitorModules extends PeerTableModules {
   /** While the cluster is idle, peers are checked less often. */
   readonly isIdle: () => boolean;
-  readonly members: ReadonlyMap<NodeId, KnownMember>;
   /** Called after each periodic check. `wasPaused`: this node's own process was stalled before it. */
   readonly onChecked: (check: { readonly wasPaused: boolean }) => void;
-  readonly telemetry: Telemetry;
   readonly transport: Pick<WatchedTransport, "peerState">;
 }
 
@@ -65,7 +64,7 @@ export class LivenessMonitor {
   }
 
   liveness(peer: NodeId): Liveness {
-    return livenessOf(this.#signs(peer));
+    return livenessOf(this.#signals(peer));
   }
 
   isAtLeast(peer: NodeId, level: Liveness): boolean {
@@ -74,7 +73,7 @@ export class LivenessMonitor {
 
   /** Whether the peer responds to this node's heartbeats, even if it has not sent one of its own yet. */
   isResponding(peer: NodeId): boolean {
-    return isAtLeast(livenessOf({ ...this.#signs(peer), hasSentHeartbeat: true }), "late");
+    return isAtLeast(livenessOf({ ...this.#signals(peer), hasSentHeartbeat: true }), "late");
   }
 
   /** The peer's latest heartbeat response; undefined while the peer is unresponsive. */
@@ -105,10 +104,10 @@ export class LivenessMonitor {
     }
   }
 
-  #signs(peer: NodeId): LivenessSignals {
+  #signals(peer: NodeId): LivenessSignals {
     const { clock, members, transport } = this.#modules;
     const isConnected = transport.peerState(peer).kind === "connected";
-    return members.get(peer)?.signs(isConnected, clock) ?? NON_MEMBER;
+    return members.get(peer)?.signals(isConnected, clock) ?? NON_MEMBER;
   }
 
   #suspectForMs(node: NodeId): number {
@@ -142,13 +141,13 @@ export class LivenessMonitor {
     const { clock, members, onChecked, telemetry } = this.#modules;
     const now = clock.now();
     for (const [peer, member] of members) {
-      const { roundTripMs, suspicion } = member;
-      if (pausedMs > 0) suspicion.excuse(pausedMs, now);
-      const before = suspicion.status(now);
+      const { roundTripMs, detector } = member;
+      if (pausedMs > 0) detector.discountStall(pausedMs, now);
+      const before = detector.status(now);
       const status = member.evaluate(now);
       if (status === "silent" && before !== status) {
         telemetry.metrics.suspicions.with(peer).add();
-        telemetry.log.info({ peer, patienceMs: suspicion.overdueAfterMs() }, "peer is suspect");
+        telemetry.log.info({ peer, patienceMs: detector.overdueAfterMs() }, "peer is suspect");
       }
       telemetry.metrics.peerSuspect.with(peer).set(status === "prompt" ? 0 : 1);
       if (roundTripMs !== undefined) {

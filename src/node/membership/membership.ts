@@ -25,11 +25,11 @@ import { WatchedTransport } from "./watched-transport.ts";
 export interface MembershipOptions extends LivenessMonitorOptions, PeerConnectionsOptions {
   readonly peerSuspectInFlightMax: number;
   readonly clockOffsetMaxMs: number;
-  /** Set for a worker. */
+  /** In a worker process: the member that started it. */
   readonly ownMember?: NodeId | undefined;
 }
 
-export interface MembershipModules {
+interface MembershipModules {
   readonly clock: Clock;
   readonly telemetry: Telemetry;
   readonly clusterConfig: () => ClusterConfig;
@@ -71,55 +71,30 @@ export class Membership {
     const self = options.id;
     const peers = clusterConfig().layout.others(self);
     const members = new Map(peers.map((peer) => [peer, new KnownMember(options)]));
-    const transport = new WatchedTransport(options, {
-      clock,
-      members,
-      telemetry,
-      transport: modules.transport,
-    });
+    const shared = { self, clock, clusterConfig, members, telemetry };
+    const transport = new WatchedTransport(options, shared, modules.transport);
     const monitor = new LivenessMonitor(options, {
-      clock,
-      clusterConfig,
+      ...shared,
       isIdle: () => this.isIdle,
-      members,
       onChecked: (check) => this.#checkSelf(check),
-      telemetry,
       transport,
     });
+    const monitored = { ...shared, monitor };
     this.#self = self;
     this.#modules = modules;
     this.#members = members;
     this.#monitor = monitor;
     this.transport = transport;
-    this.#connections = new PeerConnections(options, {
-      clock,
-      clusterConfig,
-      members,
-      telemetry,
-      transport,
-    });
-    this.#ranking = new PeerRanking({ monitor, members, ownMember: options.ownMember });
-    const isConnected = (peer: NodeId): boolean => monitor.isAtLeast(peer, "connected");
-    this.configLease = new ConfigLease({ self, clock, clusterConfig, isConnected, members, voter });
+    this.#connections = new PeerConnections(options, shared, transport);
+    this.#ranking = new PeerRanking(options, monitored);
+    this.configLease = new ConfigLease(monitored, voter);
     this.propagation = new ConfigurationPropagation({
-      self,
-      clock,
+      ...monitored,
       coordinators,
-      monitor,
-      clusterConfig,
       lease: this.configLease,
-      members,
     });
-    const isResponding = (peer: NodeId): boolean => monitor.isResponding(peer);
-    this.clockGuard = new ClockGuard(options, { clock, isResponding, members, telemetry });
-    this.isolationGuard = new IsolationGuard({
-      self,
-      clock,
-      clusterConfig,
-      isMember: options.role === "member",
-      stateOf: (peer) => monitor.stateOf(peer),
-      telemetry,
-    });
+    this.clockGuard = new ClockGuard(options, monitored);
+    this.isolationGuard = new IsolationGuard(options, monitored);
   }
 
   start(): void {
@@ -135,7 +110,7 @@ export class Membership {
    * Called when the cluster configuration has changed.
    * @returns the peers that have joined
    */
-  follow(): readonly NodeId[] {
+  onConfig(): readonly NodeId[] {
     this.configLease.onConfig();
     this.#modules.coordinators?.onConfig();
     return this.#connections.update();
@@ -152,13 +127,16 @@ export class Membership {
   }
 
   /** Called when the peer has responded to a heartbeat. */
-  recordResponse(peer: NodeId, heard: ReceivedHeartbeat): void {
-    this.#members.get(peer)?.recordResponse(heard, this.#modules.clusterConfig().version);
-    if (heard.response.counts === true)
-      this.propagation.recordInEffect(heard.response.configVersion);
+  recordResponse(peer: NodeId, received: ReceivedHeartbeat): void {
+    this.#members.get(peer)?.recordResponse(received, this.#modules.clusterConfig().version);
+    if (received.response.isConfigInEffect === true)
+      this.propagation.recordInEffect(received.response.configVersion);
   }
 
-  /** Whether this response, which is not recorded yet, reports nothing new, and no request is waiting for it. */
+  /**
+   * Whether evaluating this response can wait: it repeats the peer's previous one, and this node has its lease and a safe
+   * clock, so no request is waiting for a heartbeat. Call this before `recordResponse`.
+   */
   isRoutine(peer: NodeId, response: HeartbeatResponse): boolean {
     const before = this.#monitor.lastResponse(peer);
     const canServe = this.configLease.holds && this.clockGuard.problem === undefined;
@@ -262,6 +240,6 @@ export class Membership {
       if (offsetMs !== undefined) clockOffset.with(peer).set(offsetMs / 1_000);
     }
     this.clockGuard.evaluate();
-    this.isolationGuard.evaluate({ wasPaused: wasPaused });
+    this.isolationGuard.evaluate({ wasPaused });
   }
 }

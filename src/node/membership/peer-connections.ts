@@ -1,12 +1,10 @@
 import type { Config } from "../../core/config/config.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { Layout } from "../../core/layout/layout.ts";
 import type { Member } from "../../core/layout/member.ts";
 import type { FailureDetectorOptions } from "../../core/membership/failure-detector.ts";
-import type { Clock, Timer } from "../../ports/clock.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
-import { KnownMember } from "./known-member.ts";
+import type { Timer } from "../../ports/clock.ts";
+import { KnownMember, type PeerTableModules } from "./known-member.ts";
 import type { WatchedTransport } from "./watched-transport.ts";
 
 export interface PeerConnectionsOptions extends FailureDetectorOptions {
@@ -15,36 +13,36 @@ export interface PeerConnectionsOptions extends FailureDetectorOptions {
   readonly requestTimeoutMaxMs: number;
 }
 
-interface PeerConnectionsModules {
-  readonly clock: Clock;
-  readonly clusterConfig: () => ClusterConfig;
-  /** One entry for each peer. Only this class adds and deletes entries. */
-  readonly members: Map<NodeId, KnownMember>;
-  readonly telemetry: Telemetry;
-  readonly transport: Pick<WatchedTransport, "reach">;
-}
-
 /** Decides which peers this node keeps connections to: all members, and those that have only just left. */
 export class PeerConnections {
   readonly #options: PeerConnectionsOptions;
-  readonly #modules: PeerConnectionsModules;
+  readonly #modules: PeerTableModules;
+  readonly #transport: Pick<WatchedTransport, "reach">;
   #targets: readonly Member[];
   /** The layout of the last update. */
   #layout: Layout;
   readonly #disconnectTimers = new Set<Timer>();
 
-  constructor(options: PeerConnectionsOptions, modules: PeerConnectionsModules) {
+  constructor(
+    options: PeerConnectionsOptions,
+    modules: PeerTableModules,
+    transport: Pick<WatchedTransport, "reach">,
+  ) {
     this.#options = options;
     this.#modules = modules;
+    this.#transport = transport;
     this.#layout = modules.clusterConfig().layout;
     this.#targets = this.#layout.members;
   }
 
   /**
-   * Applies a change of the members. A joining node is connected at once. A leaving node stays connected for
+   * Applies a change of the members. A joining node is connected at once. A node that has left stays connected for
    * `requestTimeoutMaxMs`, because requests in flight may still need it, and because it must learn that it has left.
-   * That ends when partitions move again, and a dead member gets no such time. No transfer waits for their operations
-   * (see `EpochDrain`), so this node must not acknowledge them.
+   *
+   * It is disconnected at once if it was declared dead, or when the next rebalance starts to move partitions. A rebalance
+   * waits only for the operations of current members (see `EpochDrain`). If n4 has left and this node still acknowledged
+   * a write that n4 began under the old layout, that write could land on a replica that has already been copied, and be
+   * lost in the handoff.
    *
    * @returns the peers that have joined
    */
@@ -83,12 +81,12 @@ export class PeerConnections {
 
   /** @returns the peers that are new */
   #connectTo(targets: readonly Member[]): readonly NodeId[] {
-    const { members, transport } = this.#modules;
+    const { members } = this.#modules;
     this.#targets = targets;
     const peers = new Set(targets.map(({ id }) => id).filter((id) => id !== this.#options.id));
     const joining = [...peers].filter((peer) => !members.has(peer));
     for (const peer of joining) members.set(peer, new KnownMember(this.#options));
-    transport.reach(targets);
+    this.#transport.reach(targets);
     for (const peer of members.keys()) if (!peers.has(peer)) this.#remove(peer);
     return joining;
   }

@@ -1,8 +1,7 @@
 import type { NodeId } from "../../core/ids.ts";
 import { isAtLeast } from "../../core/membership/liveness.ts";
 import type { Purpose } from "../../ports/replicas.ts";
-import type { LivenessMonitor } from "./liveness-monitor.ts";
-import type { KnownMember } from "./known-member.ts";
+import type { MonitoredModules } from "./liveness-monitor.ts";
 
 /** The peer with the lowest cost is queried first. */
 const COST = {
@@ -21,18 +20,20 @@ const DISTANT_FACTOR = 4;
 /** A smaller difference in round-trip time is not noticed by clients, and should not change the order. */
 const DISTANT_MS_MIN = 20;
 
-interface PeerRankingModules {
-  /** For a worker, its member, which is on the same machine. */
-  readonly ownMember?: NodeId | undefined;
-  readonly monitor: Pick<LivenessMonitor, "liveness">;
-  readonly members: ReadonlyMap<NodeId, KnownMember>;
-}
-
-/** Decides in which order a coordinator queries the replicas of a key. */
+/**
+ * Decides in which order a coordinator queries the replicas of a key, from each peer's liveness and its latest heartbeat
+ * response. A read needs only R of the N replicas, so it starts with those that are likely to respond first.
+ */
 export class PeerRanking {
-  readonly #modules: PeerRankingModules;
+  readonly #modules: MonitoredModules;
+  /** For a worker, its member, which is on the same machine. */
+  readonly #ownMember: NodeId | undefined;
 
-  constructor(modules: PeerRankingModules) {
+  constructor(
+    { ownMember }: { readonly ownMember?: NodeId | undefined },
+    modules: MonitoredModules,
+  ) {
+    this.#ownMember = ownMember;
     this.#modules = modules;
   }
 
@@ -46,7 +47,7 @@ export class PeerRanking {
     // A peer that is still copying partitions may need a read repair first.
     const isSecondChoice = this.#isDistant(peer) || response?.transferring === true;
     if (isSecondChoice) return COST.distantOrRebalancing;
-    return peer === this.#modules.ownMember ? COST.ownMember : COST.healthy;
+    return peer === this.#ownMember ? COST.ownMember : COST.healthy;
   }
 
   /** By its own report, the peer has the disk space to store a new version, and is not shutting down. */

@@ -1,17 +1,8 @@
 import type { NodeInfo } from "../../core/releases/features.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { Member } from "../../core/layout/member.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import type { OutgoingRequest, PeerState, Transport } from "../../ports/transport.ts";
-import type { KnownMember } from "./known-member.ts";
-
-interface WatchedTransportModules {
-  readonly clock: Clock;
-  readonly telemetry: Telemetry;
-  readonly transport: Transport;
-  readonly members: ReadonlyMap<NodeId, KnownMember>;
-}
+import type { PeerTableModules } from "./known-member.ts";
 
 /**
  * Wraps a transport and feeds each request and response to the peer's failure detector. It limits an unresponsive peer
@@ -20,15 +11,18 @@ interface WatchedTransportModules {
  */
 export class WatchedTransport implements Omit<Transport, "close" | "open"> {
   readonly #inFlightMax: number;
-  readonly #modules: WatchedTransportModules;
+  readonly #modules: PeerTableModules;
+  readonly #transport: Transport;
   #requests = 0;
 
   constructor(
     { peerSuspectInFlightMax }: { peerSuspectInFlightMax: number },
-    modules: WatchedTransportModules,
+    modules: PeerTableModules,
+    transport: Transport,
   ) {
     this.#inFlightMax = peerSuspectInFlightMax;
     this.#modules = modules;
+    this.#transport = transport;
   }
 
   /** The number of calls to `send` so far. Heartbeats are not included. */
@@ -39,8 +33,8 @@ export class WatchedTransport implements Omit<Transport, "close" | "open"> {
   send(to: NodeId, request: OutgoingRequest): void {
     this.#requests += 1;
     const { members, telemetry } = this.#modules;
-    const suspicion = members.get(to)?.suspicion;
-    if (suspicion?.isSilent === true && suspicion.inFlight >= this.#inFlightMax) {
+    const detector = members.get(to)?.detector;
+    if (detector?.isSilent === true && detector.inFlight >= this.#inFlightMax) {
       telemetry.metrics.refused.with("peerSuspectInFlightMax").add();
       return request.onReply({ kind: "not-sent" });
     }
@@ -49,31 +43,32 @@ export class WatchedTransport implements Omit<Transport, "close" | "open"> {
 
   /** Sends without the in-flight limit. Heartbeats need this, because only a response clears a suspicion. */
   probe(to: NodeId, request: OutgoingRequest): void {
-    const { clock, members, transport } = this.#modules;
-    const suspicion = members.get(to)?.suspicion;
-    if (suspicion === undefined || request.isLongPoll === true) return transport.send(to, request);
-    const id = suspicion.sent(clock.now(), request.waitsFor);
+    const { clock, members } = this.#modules;
+    const transport = this.#transport;
+    const detector = members.get(to)?.detector;
+    if (detector === undefined || request.isLongPoll === true) return transport.send(to, request);
+    const id = detector.recordSent(clock.now(), request.waitsFor);
     transport.send(to, {
       deadline: request.deadline,
       encode: request.encode,
       onReply(reply) {
-        if (reply.kind === "payload") suspicion.recordResponse(id, clock.now());
-        else if (reply.kind === "not-sent") suspicion.unsent(id);
-        else suspicion.ended(id, clock.now());
+        if (reply.kind === "payload") detector.recordResponse(id, clock.now());
+        else if (reply.kind === "not-sent") detector.recordNotSent(id);
+        else detector.recordAbandoned(id, clock.now());
         request.onReply(reply);
       },
     });
   }
 
   reach(members: readonly Member[]): void {
-    this.#modules.transport.reach(members);
+    this.#transport.reach(members);
   }
 
   peerState(peer: NodeId): PeerState {
-    return this.#modules.transport.peerState(peer);
+    return this.#transport.peerState(peer);
   }
 
   nodeInfoOf(peer: NodeId): NodeInfo | undefined {
-    return this.#modules.transport.nodeInfoOf(peer);
+    return this.#transport.nodeInfoOf(peer);
   }
 }

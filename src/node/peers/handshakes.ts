@@ -25,7 +25,10 @@ interface HandshakesModules {
   readonly zone: string | undefined;
 }
 
-/** Builds the node info for handshakes, and decides from a peer's node info whether to reject it. */
+/**
+ * A member's side of the peer handshake, above the transport: what it says about itself (`NodeInfo`), and whether it accepts
+ * a peer, given what that says. `core/membership/peer-rejection.ts` has the rules.
+ */
 export class Handshakes {
   readonly #modules: HandshakesModules;
 
@@ -48,6 +51,7 @@ export class Handshakes {
     };
   }
 
+  /** Why this node rejects the peer; undefined if it accepts it. */
   refusalOf(peer: NodeId, nodeInfo: NodeInfo | undefined): string | undefined {
     const { configManager, self, store } = this.#modules;
     const { since } = FEATURES.coordinators;
@@ -59,7 +63,7 @@ export class Handshakes {
       finalisation: configManager.current.finalisation,
       directoryId: store.directory.state.directoryId,
       remembered: this.#remembered(peer),
-      strangeId: configManager.otherClusterDirectoryOf(peer),
+      otherClusterDirectoryId: configManager.otherClusterDirectoryOf(peer),
     };
     return this.#removalOf(peer, nodeInfo) ?? refusalOfPeer(host, { peer, nodeInfo });
   }
@@ -82,6 +86,7 @@ export class Handshakes {
     });
   }
 
+  /** The ids of the data directories with which this node has seen the peer. */
   #remembered(peer: NodeId): readonly string[] | undefined {
     const { configManager, resync } = this.#modules;
     // A node that has lost its configuration adopts that of any member, and must not be rejected for it.

@@ -23,8 +23,9 @@ interface MemberQuery<T> {
   readonly timeoutMs: number | undefined;
   /** Set if the previous release lacks the request. `ability` completes the sentence "its release does not …". */
   readonly requires?: { readonly feature: KnownFeature; readonly ability: string };
-  /** undefined on a coordinator-only node. */
+  /** Produces this member's own entry; undefined on a coordinator-only node. */
   readonly own: (() => T) | undefined;
+  /** Produces the entry of a member that gave no usable response. */
   readonly missing: (node: NodeId, reason: string) => T;
 }
 

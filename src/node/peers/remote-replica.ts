@@ -35,13 +35,11 @@ import type { Membership } from "../membership/membership.ts";
 import { isKnownTo } from "../../core/releases/features.ts";
 import { envelopeOf } from "../../core/messages/envelope.ts";
 
-interface RemoteReplicaModules {
+export interface RemoteReplicaModules {
   readonly clock: Clock;
   readonly clusterConfig: () => ClusterConfig;
   readonly membership: Membership;
   readonly running: Pick<RunningOperations, "drainedRemovals">;
-  /** Called with the key of a client write that did not reach the peer, or got no response. */
-  readonly onMissed: (key: RecordKey) => void;
 }
 
 /** Rejections of a write that are transient, so that a repair shortly afterwards can succeed. */
@@ -55,8 +53,11 @@ const MISSED: ReadonlySet<Refusal> = new Set<Refusal>(["not-sent", "overloaded"]
 export class RemoteReplica implements PeerHandler, Sequencer {
   readonly #node: NodeId;
   readonly #modules: RemoteReplicaModules;
+  /** Called with the key of a client write that did not reach the peer, or got no response. */
+  readonly #onMissed: (key: RecordKey) => void;
 
-  constructor(node: NodeId, modules: RemoteReplicaModules) {
+  constructor(node: NodeId, modules: RemoteReplicaModules, onMissed: (key: RecordKey) => void) {
+    this.#onMissed = onMissed;
     this.#node = node;
     this.#modules = modules;
   }
@@ -132,7 +133,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
   ): void {
     const reportingMisses: OnGroupResponse<"applied"> = (response) => {
       writes.forEach(({ key }, at) => {
-        if (isMissed(responseAt(response, at))) this.#modules.onMissed(key);
+        if (isMissed(responseAt(response, at))) this.#onMissed(key);
       });
       onResponse(response);
     };
@@ -191,7 +192,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
   ): void {
     const reportingMisses: OnGroupResponse<Vote> = (response) => {
       requests.forEach(({ kind, key }, at) => {
-        if (kind === "accept" && isMissed(responseAt(response, at))) this.#modules.onMissed(key);
+        if (kind === "accept" && isMissed(responseAt(response, at))) this.#onMissed(key);
       });
       onResponse(response);
     };
@@ -252,7 +253,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
    */
   #reportingMisses<T>(key: RecordKey, onResponse: OnResponse<T>): OnResponse<T> {
     return (response) => {
-      if (isMissed(response)) this.#modules.onMissed(key);
+      if (isMissed(response)) this.#onMissed(key);
       onResponse(response);
     };
   }

@@ -23,7 +23,7 @@ interface ReportsModules {
 /** Collects the status reports of all nodes, so that an operator can get them from any one node. */
 export class Reports {
   readonly #modules: ReportsModules;
-  #own: (() => Report) | undefined;
+  #buildOwnReport: (() => Report) | undefined;
   #inFlight: Promise<readonly PeerReport[]> | undefined;
   /** The coordinator-only nodes whose reports are awaited. They accept no requests, so they push their reports. */
   readonly #awaited = new Map<NodeId, (report: Report) => void>();
@@ -34,13 +34,13 @@ export class Reports {
 
   /** @param own builds this node's report whenever a peer requests it */
   open(own: () => Report): void {
-    this.#own = own;
+    this.#buildOwnReport = own;
   }
 
   /** This node's report. It is unavailable until `open`, which is called after the peers have been heard from. */
   own(): ReplicaResponse<Report> {
-    if (this.#own === undefined) return { kind: "refused", reason: "resynchronising" };
-    return { kind: "ok", value: this.#own() };
+    if (this.#buildOwnReport === undefined) return { kind: "refused", reason: "resynchronising" };
+    return { kind: "ok", value: this.#buildOwnReport() };
   }
 
   /**
@@ -53,7 +53,7 @@ export class Reports {
       ...clusterConfig()
         .layout.others(self)
         .map((peer) => this.#requestReport(peer)),
-      ...(coordinators?.present ?? []).map((peer) => this.#await(peer)),
+      ...(coordinators?.present ?? []).map((peer) => this.#awaitPushedReport(peer)),
     ]).finally(() => {
       this.#inFlight = undefined;
     });
@@ -115,17 +115,17 @@ export class Reports {
   }
 
   /** Waits for a coordinator-only node's report. The response to its next heartbeat requests it. */
-  #await(node: NodeId): Promise<PeerReport> {
+  #awaitPushedReport(node: NodeId): Promise<PeerReport> {
     return new Promise((resolve) => {
-      const response = (report: PeerReport): void => {
+      const finish = (report: PeerReport): void => {
         timer.cancel();
         this.#awaited.delete(node);
         resolve(report);
       };
       const timer = this.#modules.clock.after(RESPONSE_MS_MAX, () =>
-        response({ node, state: "unreachable", reason: `it ${reasonText("deadline")}` }),
+        finish({ node, state: "unreachable", reason: `it ${reasonText("deadline")}` }),
       );
-      this.#awaited.set(node, (report) => response({ node, report }));
+      this.#awaited.set(node, (report) => finish({ node, report }));
     });
   }
 }

@@ -1,11 +1,11 @@
-import { CoordinatorNode, passingId } from "../../../src/node/coordinator-node.ts";
+import { CoordinatorNode, ephemeralNodeId } from "../../../src/node/coordinator-node.ts";
 import type { Program } from "../../../src/simulation/machine.ts";
 
 /** The program of a coordinator-only machine. */
 export const COORDINATOR: Program = {
   open: (options, modules) =>
     CoordinatorNode.open(
-      { ...options, role: "coordinator", id: passingId(options.id, modules.rng) },
+      { ...options, role: "coordinator", id: ephemeralNodeId(options.id, modules.rng) },
       modules,
     ),
 };

@@ -54,7 +54,8 @@ export class AddressBook {
 
   /** Records that the peer is up, and the address that it advertises. */
   advertise(advertised: Address | undefined): void {
-    if (advertised !== undefined && !isSame(advertised, this.#advertised)) this.#last = advertised;
+    if (advertised !== undefined && !isSameAddress(advertised, this.#advertised))
+      this.#last = advertised;
     this.#advertised = advertised;
     this.#unreachable.clear();
     this.#next = this.#last ?? this.#next;
@@ -65,12 +66,13 @@ export class AddressBook {
    * @returns whether it was unknown
    */
   gossip(gossiped: Address): boolean {
-    if (this.#all.some((address) => isSame(address, gossiped))) return false;
+    if (this.#all.some((address) => isSameAddress(address, gossiped))) return false;
     this.#gossiped = gossiped;
     this.#next = gossiped;
     return true;
   }
 
+  /** Records a successful dial. */
   found(at: Address): void {
     this.#found = at;
     this.#last = at;
@@ -89,8 +91,8 @@ export class AddressBook {
       if (!all.some((address) => addressText(address) === text)) this.#unreachable.delete(text);
     }
     // A newer address may have been learned during the dial.
-    if (!isSame(at, this.#next)) return;
-    const index = all.findIndex((address) => isSame(address, at));
+    if (!isSameAddress(at, this.#next)) return;
+    const index = all.findIndex((address) => isSameAddress(address, at));
     this.#next = all[index + 1] ?? firstOf(all);
   }
 
@@ -103,7 +105,7 @@ export class AddressBook {
   }
 }
 
-export function isSame(a: Address, b: Address | undefined): boolean {
+export function isSameAddress(a: Address, b: Address | undefined): boolean {
   return a.host === b?.host && a.port === b.port;
 }
 

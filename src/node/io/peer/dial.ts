@@ -39,7 +39,7 @@ export interface DialOptions {
   readonly tlsOptional: Config["tlsOptional"];
 }
 
-interface Attempt {
+interface Abortable {
   readonly signal: AbortSignal;
 }
 
@@ -51,7 +51,7 @@ export interface DialModules {
 }
 
 /** An authenticated peer and the open connection to it. */
-export interface Responder {
+export interface DialledPeer {
   readonly socket: Socket;
   /** The random id of the peer's process. */
   readonly run: string;
@@ -64,45 +64,46 @@ export interface Responder {
 }
 
 /**
- * Connects to a peer and goes through the handshake, as handshake.ts describes it.
+ * Connects to a peer and goes through the handshake, as handshake.ts describes it. `PeerLink` calls this for each
+ * attempt to connect, and `PeerListener` is the other side.
  * @throws Error with a reason for this node's log
  */
 export async function dial(
   peer: NodeId,
   at: Address,
-  options: DialOptions & DialModules & Attempt,
-): Promise<Responder> {
+  options: DialOptions & DialModules & Abortable,
+): Promise<DialledPeer> {
   const { certificates, tlsOptional } = options;
   const plain = (): Client => new Client(`http://${addressText(at)}`, { pipelining: 1 });
-  if (certificates === undefined) return reach(plain(), peer, options);
+  if (certificates === undefined) return handshakeOrClose(plain(), peer, options);
   const connect = certificates.credentials;
   const secure = new Client(`https://${addressText(at)}`, { pipelining: 1, connect });
-  return reach(secure, peer, options).catch((error: unknown) => {
+  return handshakeOrClose(secure, peer, options).catch((error: unknown) => {
     // Never fall back to plaintext for a bad certificate, or it would go unnoticed until TLS becomes mandatory.
     const speaksNoTls = NOT_TLS.some((code) => hasErrno(error, code));
     if (tlsOptional !== "all" || !speaksNoTls) throw error;
-    return reach(plain(), peer, options);
+    return handshakeOrClose(plain(), peer, options);
   });
 }
 
-async function reach(
+async function handshakeOrClose(
   client: Client,
   peer: NodeId,
-  options: DialOptions & DialModules & Attempt,
-): Promise<Responder> {
+  options: DialOptions & DialModules & Abortable,
+): Promise<DialledPeer> {
   try {
-    return await shakeHands(client, peer, options);
+    return await handshake(client, peer, options);
   } catch (error) {
     await client.destroy();
     throw error;
   }
 }
 
-async function shakeHands(
+async function handshake(
   client: Client,
   peer: NodeId,
-  options: DialOptions & DialModules & Attempt,
-): Promise<Responder> {
+  options: DialOptions & DialModules & Abortable,
+): Promise<DialledPeer> {
   const { identity, nodeInfo, ownAddress, refusalOfPeer, run, signal } = options;
   const nonce = randomBytes(NONCE_BYTES).toString("hex");
   const { id: from, clusterId, epoch } = identity;

@@ -28,7 +28,8 @@ interface FrameHandler {
 }
 
 /**
- * Sends and receives frames on one upgraded socket. Small frames are coalesced into one write and overtake large ones.
+ * Sends and receives frames on one peer socket. A frame is one request or response, with the correlation id that pairs
+ * them. Small frames are coalesced into one write and overtake large ones.
  * Only one large frame is handed to the operating system at a time, so a heartbeat waits behind at most one value.
  */
 export class FrameConnection {
@@ -87,7 +88,7 @@ export class FrameConnection {
     if (this.#closed) return;
     const start = this.#writer.length;
     appendFrame(this.#writer, correlation, encode);
-    if (this.#writer.length - start > SMALL_FRAME_BYTES_MAX) this.#setAside(correlation, start);
+    if (this.#writer.length - start > SMALL_FRAME_BYTES_MAX) this.#queueLarge(correlation, start);
     if (this.#writer.length >= GATHER_BYTES_MAX) this.#write();
     if (!this.#paused && this.queuedBytes >= this.#pauseAboveBytes) {
       this.#paused = true;
@@ -95,7 +96,7 @@ export class FrameConnection {
     }
     if (!this.#flushScheduled) {
       this.#flushScheduled = true;
-      setImmediate(() => this.#gather(this.#writer.length, GATHER_TURNS_MAX));
+      setImmediate(() => this.#flushWhenSettled(this.#writer.length, GATHER_TURNS_MAX));
     }
   }
 
@@ -111,7 +112,7 @@ export class FrameConnection {
   }
 
   /** Moves the frame at `start` from the writer to the large queue, and sends it now if no large frame is in flight. */
-  #setAside(correlation: number, start: number): void {
+  #queueLarge(correlation: number, start: number): void {
     const bytes = this.#writer.cut(start);
     this.#large.push({ correlation, bytes });
     this.#largeBytes += bytes.length;
@@ -139,12 +140,12 @@ export class FrameConnection {
    * Delays the write while each event loop turn adds more frames, so that they are coalesced. The final, empty turn
    * costs a lone frame a few microseconds.
    */
-  #gather(lengthBefore: number, turnsLeft: number): void {
+  #flushWhenSettled(lengthBefore: number, turnsLeft: number): void {
     if (turnsLeft === 0 || this.#closed) return this.#flush();
     setImmediate(() => {
       const { length } = this.#writer;
       if (length === lengthBefore) this.#flush();
-      else this.#gather(length, turnsLeft - 1);
+      else this.#flushWhenSettled(length, turnsLeft - 1);
     });
   }
 
@@ -178,7 +179,7 @@ export class FrameConnection {
   #resume(): void {
     if (!this.#paused || this.#closed || this.queuedBytes >= this.#pauseAboveBytes) return;
     this.#paused = false;
-    this.#handOver();
+    this.#deliverFrames();
     // Responses to the buffered requests may have filled the queue again.
     if (!this.#paused) this.#socket.resume();
   }
@@ -187,11 +188,11 @@ export class FrameConnection {
     if (this.#closed) return;
     this.#handler.onBytes?.();
     this.#splitter.push(chunk);
-    this.#handOver();
+    this.#deliverFrames();
   }
 
-  /** Hands over the frames that are complete, until the connection is paused. */
-  #handOver(): void {
+  /** Delivers the frames that are complete, until the connection is paused. */
+  #deliverFrames(): void {
     try {
       while (!this.#paused && !this.#closed) {
         const frame = this.#splitter.next();

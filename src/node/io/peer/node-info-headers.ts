@@ -1,7 +1,9 @@
 import type { NodeInfo } from "../../../core/releases/features.ts";
 import { isRelease } from "../../../core/releases/release.ts";
 
-/** Handshake headers, sent in both directions. The proof does not cover them, because released nodes omit them from it. */
+// A node's `NodeInfo` as HTTP headers of the peer handshake, in which both sides send it. The handshake's proof of the secret
+// does not cover them, because released nodes omit them from it.
+
 const RELEASE = "kv-peer-release";
 const FEATURES = "kv-peer-features";
 const SINCE = "kv-peer-since";

@@ -11,11 +11,11 @@ import type { OutgoingRequest, PeerState } from "../../../ports/transport.ts";
 import { hasErrno } from "../files/has-errno.ts";
 import { dial, type DialModules, type DialOptions } from "./dial.ts";
 import { FrameConnection } from "./frame-connection.ts";
-import { isSame, AddressBook } from "./address-book.ts";
+import { isSameAddress, AddressBook } from "./address-book.ts";
 
 const RECONNECT_DELAY_FACTOR_MAX = 10;
 /** Nothing listens on the port, or the host name does not resolve, as after a pod is deleted. */
-const GONE = ["ECONNREFUSED", "ENOTFOUND"];
+const NOT_LISTENING = ["ECONNREFUSED", "ENOTFOUND"];
 /** How many distinct failure reasons are remembered to deduplicate the log. Each address may fail differently. */
 const LOGGED_REASONS_MAX = 16;
 /** The sweep for silence and deadlines runs this often within `peerSilenceMs`. */
@@ -46,7 +46,13 @@ interface PeerLinkModules extends DialModules {
   readonly onAddresses: (others: ReadonlyMap<NodeId, Address>) => void;
 }
 
-/** The outbound connection to one peer: dials, reconnects, sends requests and matches responses to them. */
+/**
+ * The outbound connection to one peer: dials, reconnects with backoff, sends requests and matches responses to them. Each
+ * pair of members has two connections, and each carries the requests of the node that dialled it.
+ *
+ * A request fails as `not-sent` only if no byte of it can have left this process. Any other failure is `unknown`, because
+ * the peer may have executed it, and a client must not be told that its write was not applied.
+ */
 export class PeerLink {
   readonly #options: PeerLinkOptions;
   readonly #modules: PeerLinkModules;
@@ -65,7 +71,6 @@ export class PeerLink {
   #redialTimer: Timer | undefined;
   #redialDelayMs: number;
   #dialling: AbortController | undefined;
-  /** Dials that failed. */
   readonly #addressBook: AddressBook;
   /** Where the peer was reached last. */
   #reachedAt: Address | undefined;
@@ -84,7 +89,7 @@ export class PeerLink {
   get state(): PeerState {
     const { advertised } = this.#addressBook;
     if (this.#state.kind !== "connected" || advertised === undefined) return this.#state;
-    return isSame(advertised, this.#reachedAt)
+    return isSameAddress(advertised, this.#reachedAt)
       ? { kind: "connected", address: advertised }
       : this.#state;
   }
@@ -115,9 +120,10 @@ export class PeerLink {
     const connection = this.#connection;
     if (connection === undefined) return request.onReply({ kind: "not-sent" });
     const { peerInFlightMax, peerQueueBytesMax } = this.#options;
-    if (this.#pending.size >= peerInFlightMax) return this.#overflow("peerInFlightMax", request);
+    if (this.#pending.size >= peerInFlightMax)
+      return this.#refuseAsBusy("peerInFlightMax", request);
     if (connection.leavingBytes >= peerQueueBytesMax) {
-      return this.#overflow("peerQueueBytesMax", request);
+      return this.#refuseAsBusy("peerQueueBytesMax", request);
     }
     const correlation = this.#pending.add(request);
     if (request.isLongPoll === true) this.#longPolls += 1;
@@ -126,7 +132,7 @@ export class PeerLink {
     // Only a large frame can be withdrawn. Small ones overtake the queued large frames, so they are not rejected here.
     if (connection.queuedBytes > peerQueueBytesMax && connection.withdraw(correlation)) {
       this.#take(correlation);
-      this.#overflow("peerQueueBytesMax", request);
+      this.#refuseAsBusy("peerQueueBytesMax", request);
     }
     if (this.#sweepTimer === undefined) this.#armSweep();
   }
@@ -159,13 +165,13 @@ export class PeerLink {
     if (!this.#addressBook.list(addresses)) return;
     const { next, advertised } = this.#addressBook;
     if (this.#connection === undefined) this.dial();
-    else if (!isSame(next, this.#reachedAt) && !isSame(next, advertised)) {
+    else if (!isSameAddress(next, this.#reachedAt) && !isSameAddress(next, advertised)) {
       this.#connection.destroy("the peer has a new address");
     }
   }
 
   /** Closes the connection if this node would now reject the peer. */
-  review(): void {
+  closeIfRejected(): void {
     const refusal = this.#connection && this.#refusalOf(this.#nodeInfo);
     if (refusal !== undefined) this.#connection?.destroy(refusal);
   }
@@ -182,7 +188,7 @@ export class PeerLink {
     return this.#modules.refusalOfPeer?.(this.#options.peer.id, nodeInfo);
   }
 
-  #overflow(limit: "peerInFlightMax" | "peerQueueBytesMax", request: OutgoingRequest): void {
+  #refuseAsBusy(limit: "peerInFlightMax" | "peerQueueBytesMax", request: OutgoingRequest): void {
     this.#modules.telemetry.metrics.refused.with(limit).add();
     request.onReply({ kind: "not-sent", isBusy: true });
   }
@@ -207,13 +213,13 @@ export class PeerLink {
       this.#options.identity.secret.found(peer.id, responder.secret);
       this.#peerRun = responder.run;
       this.#nodeInfo = responder.nodeInfo;
-      this.#use(responder.socket);
+      this.#onConnected(responder.socket);
       this.#modules.onAddresses(responder.others);
     } catch (error) {
       telemetry.metrics.peerConnections.with(peer.id, "failed").add();
-      const isUnreachable = GONE.some((code) => hasErrno(error, code));
+      const isUnreachable = NOT_LISTENING.some((code) => hasErrno(error, code));
       this.#addressBook.missed(at, { isUnreachable });
-      this.#unreachable(reasonOf(error), { hasEnded: this.#addressBook.hasEnded });
+      this.#markUnreachable(reasonOf(error), { hasEnded: this.#addressBook.hasEnded });
     } finally {
       timer.cancel();
       this.#dialling = undefined;
@@ -221,7 +227,7 @@ export class PeerLink {
     }
   }
 
-  #use(socket: Socket): void {
+  #onConnected(socket: Socket): void {
     const { telemetry } = this.#modules;
     const { peer } = this.#options;
     this.#state = { kind: "connected" };
@@ -232,7 +238,7 @@ export class PeerLink {
         if (this.#silentSince !== undefined) this.#silentSince = this.#modules.clock.now();
       },
       onFrame: (correlation, payload) => this.#receive(correlation, payload),
-      onClose: (reason) => this.#lost(reason),
+      onClose: (reason) => this.#onConnectionLost(reason),
     });
     this.#connectedGauge().set(1);
     telemetry.metrics.peerConnections.with(peer.id, "connected").add();
@@ -254,17 +260,17 @@ export class PeerLink {
     return request;
   }
 
-  #lost(reason: string): void {
+  #onConnectionLost(reason: string): void {
     const connection = this.#connection;
     this.#connection = undefined;
     this.#silentSince = undefined;
     // A closed link no longer shows in the metric: the peer may have left the cluster.
     if (!this.#closed) this.#connectedGauge().set(0);
     this.#modules.telemetry.metrics.peerConnections.with(this.#options.peer.id, "lost").add();
-    this.#unreachable(reason);
-    const orphans = this.#pending.entries();
-    for (const [correlation] of orphans) this.#take(correlation);
-    for (const [correlation, request] of orphans) {
+    this.#markUnreachable(reason);
+    const unanswered = this.#pending.entries();
+    for (const [correlation] of unanswered) this.#take(correlation);
+    for (const [correlation, request] of unanswered) {
       const isUnsent = connection?.withdraw(correlation) === true;
       request.onReply(
         isUnsent ? { kind: "not-sent" } : { kind: "unknown", reason: "connection-lost" },
@@ -273,7 +279,7 @@ export class PeerLink {
     if (this.#dialling === undefined) this.#redialLater();
   }
 
-  #unreachable(reason: string, { hasEnded = false } = {}): void {
+  #markUnreachable(reason: string, { hasEnded = false } = {}): void {
     this.#state = { kind: "unreachable", reason, hasEnded };
     if (this.#closed || this.#loggedReasons.has(reason)) return;
     if (this.#loggedReasons.size >= LOGGED_REASONS_MAX) this.#loggedReasons.clear();
@@ -304,6 +310,7 @@ export class PeerLink {
     });
   }
 
+  /** Ends the requests whose deadline has passed, and the whole connection if the peer has been silent for too long. */
   #sweep(everyMs: number): void {
     const { peerSilenceMs } = this.#options;
     const now = this.#modules.clock.now();

@@ -39,7 +39,7 @@ const CONNECTIONS_MAX = 1_024;
 const HEADER_BYTES_MAX = 8 * 1024;
 const HEADERS_TIMEOUT_MS = 5_000;
 /** How often node:http checks for handshake timeouts. */
-const LATE_CHECK_MS = 500;
+const TIMEOUT_CHECK_MS = 500;
 /**
  * Rate limit for logging rejections, because anyone can connect under any id. It allows one line per interval for all
  * unrecognised nodes together, and one per member id.
@@ -90,7 +90,11 @@ interface Inbound {
   readonly nodeInfo: NodeInfo | undefined;
 }
 
-/** The peer port: accepts handshakes, and serves each peer's requests on one connection. */
+/**
+ * The peer port. It is an HTTP server only for the two requests of the handshake (handshake.ts): the first gets a challenge,
+ * and the second proves the secret and upgrades the socket. From then on the socket carries that peer's requests as frames,
+ * which go to `handler`. A "run" is a random id of one process, which reveals two processes with the same node id.
+ */
 export class PeerListener {
   readonly #options: PeerListenerOptions;
   readonly #modules: PeerListenerModules;
@@ -100,13 +104,19 @@ export class PeerListener {
   readonly #connections = new Map<NodeId, Inbound>();
   readonly #sockets = new Set<Socket>();
   /** For each member id, the last rejection that was caused by the dialler's node info. */
-  readonly #refusals = new Map<NodeId, { readonly refusal: string; readonly at: Instant }>();
+  readonly #recentRejections = new Map<
+    NodeId,
+    { readonly refusal: string; readonly at: Instant }
+  >();
   /** The peers that may connect; none once this node has left the cluster. */
   #members: readonly ReachablePeer[] = [];
   /** The highest epoch reported by an authenticated node that is not a member here. */
   #nonMemberEpoch = 0;
   /** The last logged rejection per member. A member keeps retrying, and each reason is logged once. */
-  readonly #refused = new Map<NodeId, { readonly refusal: string; readonly loggedAt: Instant }>();
+  readonly #loggedRefusals = new Map<
+    NodeId,
+    { readonly refusal: string; readonly loggedAt: Instant }
+  >();
   #nonMemberLoggedAt: Instant = -REFUSED_LOG_MS;
 
   private constructor(options: PeerListenerOptions, modules: PeerListenerModules) {
@@ -116,7 +126,7 @@ export class PeerListener {
       maxHeaderSize: HEADER_BYTES_MAX,
       headersTimeout: HEADERS_TIMEOUT_MS,
       requestTimeout: HEADERS_TIMEOUT_MS,
-      connectionsCheckingInterval: LATE_CHECK_MS,
+      connectionsCheckingInterval: TIMEOUT_CHECK_MS,
     };
     this.#server =
       modules.certificates?.createServer({
@@ -175,7 +185,7 @@ export class PeerListener {
 
   /** Why a process with this peer's id was recently rejected because of its node info. */
   refusalOf(peer: NodeId): string | undefined {
-    const last = this.#refusals.get(peer);
+    const last = this.#recentRejections.get(peer);
     const isPresent =
       last !== undefined && this.#modules.clock.now() < last.at + REFUSAL_REPORTED_MS;
     return isPresent ? last.refusal : undefined;
@@ -190,6 +200,7 @@ export class PeerListener {
     await closed;
   }
 
+  /** Why the sender of this handshake request may not connect, apart from a wrong proof; undefined if it may. */
   #refusal(request: IncomingMessage): string | undefined {
     if (request.url !== PEER_PATH) return "this is a peer port";
     const misdirected = refusalOf(request.headers, this.#options.identity);
@@ -203,8 +214,8 @@ export class PeerListener {
     if (!isPlain) {
       // A member that has moved has a certificate for its new address, which only that member knows so far.
       const advertised = addressIn(request.headers[ADDRESS_HEADER]);
-      const places = advertised === undefined ? addresses : [...addresses, advertised];
-      const rejections = places.map((address) => certificateRejection(request.socket, address));
+      const candidates = advertised === undefined ? addresses : [...addresses, advertised];
+      const rejections = candidates.map((address) => certificateRejection(request.socket, address));
       if (!rejections.includes(undefined)) return rejections[0];
     }
     const run = this.#modules.runAt(id);
@@ -212,7 +223,7 @@ export class PeerListener {
     const nodeInfo = nodeInfoIn(request.headers);
     const rejection = this.#modules.refusalOfPeer?.(id, nodeInfo);
     if (rejection !== undefined) {
-      this.#refusals.set(id, { refusal: rejection, at: this.#modules.clock.now() });
+      this.#recentRejections.set(id, { refusal: rejection, at: this.#modules.clock.now() });
     }
     const refusal = rejection ?? (isDuplicate ? duplicateIdReason(id) : undefined);
     // For the process at the peer's own address, the outbound link already logs the same reason.
@@ -225,7 +236,7 @@ export class PeerListener {
    * address, because members never dial it.
    */
   #refusalOfUnknownPeer({ headers, socket }: IncomingMessage): string | undefined {
-    if (this.#members.length === 0) return LEFT;
+    if (this.#members.length === 0) return LEFT_CLUSTER_REASON;
     const from = String(headers["kv-peer-from"]);
     const nodeInfo = nodeInfoIn(headers);
     if (isNodeId(from) && isCoordinator(nodeInfo)) {
@@ -263,6 +274,7 @@ export class PeerListener {
     inbound.connection.destroy(duplicateIdReason(peer));
   }
 
+  /** The second request of the handshake: checks the dialler's proof, and responds with this node's. */
   #upgrade(request: IncomingMessage, head: Buffer): void {
     const { identity, run } = this.#options;
     const { socket, headers } = request;
@@ -270,10 +282,10 @@ export class PeerListener {
     this.#challenges.delete(socket);
     const { accepted } = identity.secret;
     const isUpgrade = challenge !== "" && head.length === 0 && headers.upgrade === UPGRADE_PROTOCOL;
-    const proven = [headers[PREFERRED_PROOF_HEADER], headers[PROOF_HEADER]]
+    const provenSecret = [headers[PREFERRED_PROOF_HEADER], headers[PROOF_HEADER]]
       .map((proof) => secretBehind(proof, "dialler", { accepted, challenge, headers }))
       .find((secret) => secret !== undefined);
-    const isProven = isUpgrade && proven !== undefined;
+    const isProven = isUpgrade && provenSecret !== undefined;
     if (isProven && this.#hasLaterEpoch(request)) {
       this.#nonMemberEpoch = parseEpoch(headers["kv-peer-epoch"])?.number ?? 0;
       this.#modules.onLaterEpoch?.();
@@ -289,7 +301,7 @@ export class PeerListener {
       return;
     }
     const from = parseNodeId(String(headers["kv-peer-from"]));
-    const secret = accepted[proven ?? 0];
+    const secret = accepted[provenSecret ?? 0];
     const response = {
       Connection: "Upgrade",
       Upgrade: UPGRADE_PROTOCOL,
@@ -307,13 +319,13 @@ export class PeerListener {
   #logRefused(from: unknown, refusal: string): void {
     const { clock, telemetry } = this.#modules;
     const member = this.#members.find(({ id }) => id === from);
-    const before = member && this.#refused.get(member.id);
+    const before = member && this.#loggedRefusals.get(member.id);
     if (before?.refusal === refusal) return;
     const now = clock.now();
     const loggedAt = member === undefined ? this.#nonMemberLoggedAt : before?.loggedAt;
     if (loggedAt !== undefined && now < loggedAt + REFUSED_LOG_MS) return;
     if (member === undefined) this.#nonMemberLoggedAt = now;
-    else this.#refused.set(member.id, { refusal, loggedAt: now });
+    else this.#loggedRefusals.set(member.id, { refusal, loggedAt: now });
     const [name, reason] = [String(from), refusal].map((text) => text.slice(0, LOGGED_LENGTH_MAX));
     telemetry.log.warn({ from: name, refusal: reason }, "peer refused");
   }
@@ -325,7 +337,7 @@ export class PeerListener {
     socket: Socket,
   ): void {
     const { clock, handler, telemetry } = this.#modules;
-    this.#refused.delete(peer);
+    this.#loggedRefusals.delete(peer);
     this.#connections.get(peer)?.connection.destroy("the peer connected again");
     const { payloadBytesMax, peerQueueBytesMax } = this.#options;
     const limits = { payloadBytesMax, pauseAboveBytes: peerQueueBytesMax };
@@ -361,7 +373,7 @@ export class PeerListener {
 }
 
 /** Other members log this if the node is added again while still running; it must be restarted to rejoin. */
-const LEFT =
+const LEFT_CLUSTER_REASON =
   "this node has left the cluster; to add it again, restart it with an empty data directory";
 
 function isCoordinator(nodeInfo: NodeInfo | undefined): boolean {

@@ -116,7 +116,7 @@ export class PeerTransport implements Transport {
       const link = this.#links.get(peer.id);
       if (link !== undefined) {
         link.relocate(peer.addresses);
-        link.review();
+        link.closeIfRejected();
         continue;
       }
       const added = linkTo(peer);

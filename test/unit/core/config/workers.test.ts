@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { autoWorkers, isWorkerId, workerId } from "../../../../src/core/config/workers.ts";
 import { parseNodeId } from "../../../../src/core/ids.ts";
-import { passingId } from "../../../../src/node/coordinator-node.ts";
+import { ephemeralNodeId } from "../../../../src/node/coordinator-node.ts";
 import {
   receivedArrival,
   SendTimes,
@@ -76,7 +76,7 @@ test.for([
 test("no coordinator-only node is taken for a worker, whatever its --id", () => {
   const worker = workerId(parseNodeId("n".repeat(31)), "0123abcd");
   expect(isWorkerId(worker)).toBe(true);
-  expect(isWorkerId(passingId(parseNodeId("n1-w0123abcd"), new SeededRng("1")))).toBe(false);
+  expect(isWorkerId(ephemeralNodeId(parseNodeId("n1-w0123abcd"), new SeededRng("1")))).toBe(false);
 });
 
 test("a connection that has waited for a minute in a paused member is that old in the worker", () => {

@@ -1,10 +1,10 @@
-// `PeerClock` estimates a peer's clock offset from heartbeat round trips, as NTP does. `clocksAgainst`
+// `PeerClock` estimates a peer's clock offset from heartbeat round trips, as NTP does. `disagreeingClocks`
 // decides whether a majority disagrees with the local clock.
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { NodeId } from "../../../../src/core/ids.ts";
-import { clocksAgainst } from "../../../../src/core/membership/clock-skew.ts";
+import { disagreeingClocks } from "../../../../src/core/membership/clock-skew.ts";
 import { PeerClock, type ClockOffset } from "../../../../src/core/membership/peer-clock.ts";
 import { nodeIds } from "../support/arbitraries.ts";
 import { forAll } from "../support/for-all.ts";
@@ -77,7 +77,7 @@ describe("PeerClock", () => {
   });
 });
 
-describe("clock skew detection (clocksAgainst)", () => {
+describe("clock skew detection (disagreeingClocks)", () => {
   const offsets = (
     ...all: readonly (ClockOffset | undefined)[]
   ): ReadonlyMap<NodeId, ClockOffset> => {
@@ -94,7 +94,7 @@ describe("clock skew detection (clocksAgainst)", () => {
   const disagreeingCount = (
     members: number,
     ...all: readonly (ClockOffset | undefined)[]
-  ): number => clocksAgainst(offsets(...all), { members, clockOffsetMaxMs: LIMIT_MS }).length;
+  ): number => disagreeingClocks(offsets(...all), { members, clockOffsetMaxMs: LIMIT_MS }).length;
 
   test("reports the peers beyond the offset limit only if they are a majority of the members", () => {
     const offset = fc.option(

@@ -137,7 +137,7 @@ describe("FailureDetector", () => {
           now += pauseMs;
           if (what === "send") {
             const request = reference.do("send", now);
-            if (request !== undefined) open.push({ request, id: detector.sent(now) });
+            if (request !== undefined) open.push({ request, id: detector.recordSent(now) });
           } else if (what === "evaluate") {
             reference.do("evaluate", now);
             detector.evaluate(now);
@@ -146,7 +146,7 @@ describe("FailureDetector", () => {
             if (ending === undefined) throw new Error("expected a pending request");
             reference.end(ending.request, what === "answer" ? "answered" : "ended", now);
             if (what === "answer") detector.recordResponse(ending.id, now);
-            else detector.ended(ending.id, now);
+            else detector.recordAbandoned(ending.id, now);
           }
           expect(detector.status(now)).toBe(reference.status(now));
           expect(detector.isSilent).toBe(reference.status(now) === "silent");
@@ -163,7 +163,7 @@ describe("FailureDetector", () => {
     let now = 0;
     for (let i = 0; i < count; i++) {
       now += 200;
-      detector.recordResponse(detector.sent(now), now + tookMs);
+      detector.recordResponse(detector.recordSent(now), now + tookMs);
       now += tookMs;
     }
     return { detector, now };
@@ -171,7 +171,7 @@ describe("FailureDetector", () => {
 
   /** The milliseconds until an unanswered request makes the peer suspect. */
   function suspectAfter(detector: FailureDetector, now: number): number {
-    detector.sent(now);
+    detector.recordSent(now);
     for (let ms = 1; ms < 10_000; ms++) {
       detector.evaluate(now + ms);
       if (detector.isSilent) return ms;
@@ -203,7 +203,7 @@ describe("FailureDetector", () => {
 
   test("a suspected peer is healthy after one response, and stays so as its delayed responses arrive", () => {
     const { detector, now } = warmedUp(1);
-    const held = [now, now + 10, now + 20].map((at) => detector.sent(at));
+    const held = [now, now + 10, now + 20].map((at) => detector.recordSent(at));
     detector.evaluate(now + 2_000);
     expect(detector.status(now + 2_000)).toBe("silent");
     for (const [i, id] of held.entries()) {
@@ -217,7 +217,7 @@ describe("FailureDetector", () => {
   test("a peer is suspected for an unanswered request even after the caller has stopped waiting", () => {
     const { detector, now } = warmedUp(1);
     // `ended`: the caller gives up without a response.
-    detector.ended(detector.sent(now), now + 100);
+    detector.recordAbandoned(detector.recordSent(now), now + 100);
     expect(detector.inFlight).toBe(0);
     detector.evaluate(now + MIN_MS + 1);
     expect(detector.status(now + MIN_MS + 1)).toBe("silent");
@@ -225,9 +225,9 @@ describe("FailureDetector", () => {
 
   test("a peer that responds to heartbeats but not to a request is rated slow ('late')", () => {
     const { detector, now } = warmedUp(1);
-    detector.sent(now);
+    detector.recordSent(now);
     const heartbeat = (at: number): void => {
-      detector.recordResponse(detector.sent(at), at + 1);
+      detector.recordResponse(detector.recordSent(at), at + 1);
       detector.evaluate(at + 2);
     };
     for (let at = now; at <= now + 1_000; at += 200) heartbeat(at);
@@ -236,9 +236,9 @@ describe("FailureDetector", () => {
 
   test("a slow peer is rated healthy again 5 s after its last slow response", () => {
     const { detector, now } = warmedUp(1);
-    detector.recordResponse(detector.sent(now), now + 100);
-    const slow = detector.sent(now);
-    detector.recordResponse(detector.sent(now + 500), now + 501);
+    detector.recordResponse(detector.recordSent(now), now + 100);
+    const slow = detector.recordSent(now);
+    detector.recordResponse(detector.recordSent(now + 500), now + 501);
     detector.recordResponse(slow, now + 700);
     expect(detector.status(now + 700 + LATE_MS - 1)).toBe("late");
     expect(detector.status(now + 700 + LATE_MS)).toBe("prompt");
@@ -247,14 +247,14 @@ describe("FailureDetector", () => {
   test("a peer with a large write pending is rated slow only once its disk stops completing other writes", () => {
     const { detector, now } = warmedUp(1);
     // "disk" marks a request that may queue behind other large writes.
-    detector.sent(now, "disk");
+    detector.recordSent(now, "disk");
     const statusAt = (at: number): string => {
-      detector.recordResponse(detector.sent(at - 1), at);
+      detector.recordResponse(detector.recordSent(at - 1), at);
       detector.evaluate(at);
       return detector.status(at);
     };
     // The peer completes another write, which restarts the timeout of the pending one.
-    detector.stored(now + 500);
+    detector.recordCommit(now + 500);
     expect(statusAt(now + 500 + MAX_MS)).toBe("prompt");
     expect(statusAt(now + 501 + MAX_MS)).toBe("late");
   });
@@ -262,15 +262,16 @@ describe("FailureDetector", () => {
   test("a peer is not rated slow for requests queued on one key, as long as its disk is fast", () => {
     const { detector, now } = warmedUp(1);
     // "key" marks a request that may queue for a key's lock. Its timeout restarts whenever
-    // `storedQuickly` reports a fast disk, which last happens at 1,000 ms.
-    const [first, second] = [detector.sent(now, "key"), detector.sent(now, "key")];
-    const heartbeat = (at: number): void => detector.recordResponse(detector.sent(at), at + 1);
+    // `recordFastCommit` reports a fast disk, which last happens at 1,000 ms.
+    const [first, second] = [detector.recordSent(now, "key"), detector.recordSent(now, "key")];
+    const heartbeat = (at: number): void =>
+      detector.recordResponse(detector.recordSent(at), at + 1);
     for (let at = now; at <= now + 1_000; at += 200) {
       heartbeat(at);
-      detector.storedQuickly(at);
+      detector.recordFastCommit(at);
       detector.evaluate(at + 2);
     }
-    detector.ended(first, now + 1_100);
+    detector.recordAbandoned(first, now + 1_100);
     expect(detector.status(now + 1_100)).toBe("prompt");
     for (let at = now + 1_200; at <= now + 1_600; at += 200) heartbeat(at);
     detector.evaluate(now + 1_000 + MAX_MS);
@@ -281,25 +282,25 @@ describe("FailureDetector", () => {
 
   test("an unsent request does not count against the peer", () => {
     const { detector, now } = warmedUp(1);
-    detector.unsent(detector.sent(now));
+    detector.recordNotSent(detector.recordSent(now));
     detector.evaluate(now + 10_000);
     expect(detector.status(now + 10_000)).toBe("prompt");
   });
 
   test("an unsent request does not delay suspecting a peer that ignored an earlier request", () => {
     const { detector, now } = warmedUp(1);
-    detector.ended(detector.sent(now), now + 10);
-    detector.unsent(detector.sent(now + 20));
+    detector.recordAbandoned(detector.recordSent(now), now + 10);
+    detector.recordNotSent(detector.recordSent(now + 20));
     detector.evaluate(now + MIN_MS + 1);
     expect(detector.status(now + MIN_MS + 1)).toBe("silent");
   });
 
   test("a pause of the local node does not count against the peer", () => {
     const { detector, now } = warmedUp(1);
-    const id = detector.sent(now);
+    const id = detector.recordSent(now);
     detector.evaluate(now + 50);
     // Reports that the local node was stalled for 5,000 ms.
-    detector.excuse(5_000, now + 5_050);
+    detector.discountStall(5_000, now + 5_050);
     detector.evaluate(now + 5_050);
     expect(detector.status(now + 5_050)).toBe("prompt");
     detector.recordResponse(id, now + 5_060);
@@ -309,8 +310,8 @@ describe("FailureDetector", () => {
 
   test("a peer that stays unresponsive after a pause of the local node is still suspected", () => {
     const { detector, now } = warmedUp(1);
-    detector.sent(now);
-    detector.excuse(5_000, now + 5_000);
+    detector.recordSent(now);
+    detector.discountStall(5_000, now + 5_000);
     detector.evaluate(now + 5_000 + MIN_MS + 1);
     expect(detector.status(now + 5_000 + MIN_MS + 1)).toBe("silent");
   });

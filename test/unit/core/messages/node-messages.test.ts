@@ -50,7 +50,7 @@ describe("a heartbeat response", () => {
     readOnly: fc.boolean(),
     transferring: fc.boolean(),
     claims: fc.constantFrom(true, undefined),
-    listening: fc.constantFrom(true, undefined),
+    isVersionWithheld: fc.constantFrom(true, undefined),
     wantsReport: fc.constantFrom(true, undefined),
     watermark: fc.record({
       fence: timestamp,

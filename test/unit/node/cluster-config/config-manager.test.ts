@@ -33,7 +33,7 @@ function configManagerOf(
     telemetry: new RecordingTelemetry(),
     client: { send: () => Promise.reject(new Error("unexpected request")) },
     current: new CurrentConfig(clusterConfig),
-    membership: { follow: () => [], nodeInfoOf: () => undefined, isRemoved: false },
+    membership: { onConfig: () => [], nodeInfoOf: () => undefined, isRemoved: false },
     store: { hadConfig: isStored, putClusterConfig: put },
   });
 }
