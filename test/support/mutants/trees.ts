@@ -27,8 +27,8 @@ export const TREES: Readonly<Record<string, Mutant>> = {
     also: [
       {
         file: "src/node/maintenance",
-        find: "this.#remote = [",
-        replace: "this.scrub.trees = this.treeExchange; this.#remote = [",
+        find: "this.#networkTasks = [",
+        replace: "this.scrub.trees = this.treeExchange; this.#networkTasks = [",
       },
     ],
   },
