@@ -20,7 +20,7 @@ import type { Mirror } from "../mirror/mirror.ts";
 // JSON during an upgrade, so field names never change, and a newer field is omitted until it is used.
 
 /** The JSON form of a cluster configuration, as stored and sent. */
-export interface ClusterConfigJson {
+interface ClusterConfigJson {
   readonly version: number;
   /** Absent: the first layout, which every node derives from its peer list. */
   readonly layout?: unknown;

@@ -3,7 +3,7 @@ import type { NodeId } from "../ids.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
 
 /** `degraded`: some replicas are unavailable, but a majority remains. `no-quorum`: less than a majority remains. */
-export type PartitionHealth = "ok" | "degraded" | "no-quorum";
+type PartitionHealth = "ok" | "degraded" | "no-quorum";
 
 /**
  * Counts the partitions in each health state. A partition's state is that of its least healthy bucket.

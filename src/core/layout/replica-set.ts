@@ -24,7 +24,7 @@ export interface ReplicaSet extends ReplicaSizes {
 }
 
 /** One of the two sets of replicas that a moving partition has. */
-export interface ReplicaSide extends ReplicaSizes {
+interface ReplicaSide extends ReplicaSizes {
   readonly list: readonly NodeId[];
 }
 

@@ -16,7 +16,7 @@ const REMOVED_DIRECTORIES_MAX = 4_096;
 const DIRECTORY = /^[0-9a-f]{16}$/;
 
 /** A member's announcement of its current address and the data directory with which it votes. */
-export interface IntroduceChange {
+interface IntroduceChange {
   readonly kind: "introduce";
   readonly id: NodeId;
   readonly directory: string;
@@ -33,7 +33,7 @@ export interface RetireChange {
 }
 
 /** Records that every member knows the first voters, so that from now on a majority can proceed without the rest. */
-export interface SettleChange {
+interface SettleChange {
   readonly kind: "settle";
 }
 

@@ -9,7 +9,7 @@ import type { ClusterConfig } from "../layout/cluster-config.ts";
  * - `dropping`: it still stores partitions that it handed off earlier.
  * - `copying`: it is gaining partitions and has not copied all of them yet.
  */
-export type Blocker = "unreachable" | "outdated" | "resynchronising" | "dropping" | "copying";
+type Blocker = "unreachable" | "outdated" | "resynchronising" | "dropping" | "copying";
 
 export interface AwaitedMember {
   readonly node: NodeId;

@@ -5,7 +5,7 @@ import type { Bucket } from "../layout/replica-set.ts";
 // How many partitions each member owns before and after a rebalance, as shown to operators.
 
 /** How many partitions of some buckets a member owns, before and after the current rebalance. */
-export interface MemberOwnership {
+interface MemberOwnership {
   readonly id: NodeId;
   readonly now: number;
   readonly next: number;
@@ -14,7 +14,7 @@ export interface MemberOwnership {
 }
 
 /** Ownership for the buckets with one N, which all have the same placement. */
-export interface OwnershipBySize {
+interface OwnershipBySize {
   readonly n: number;
   /** N after the rebalance. */
   readonly nextN: number;

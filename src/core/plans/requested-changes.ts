@@ -4,7 +4,7 @@ import type { Member } from "../layout/member.ts";
 import type { ReplicaSizes } from "../layout/replica-set.ts";
 
 /** The changes that the current rebalance makes, in the form of a plan. */
-export interface RequestedChanges {
+interface RequestedChanges {
   readonly join: readonly Member[];
   /** Excludes members declared dead. */
   readonly leave: readonly NodeId[];

@@ -29,7 +29,7 @@ export interface BucketUsage extends UsageFigures {
 }
 
 /** What a member stores as a replica of the listed buckets. */
-export interface NodeUsage extends UsageFigures {
+interface NodeUsage extends UsageFigures {
   readonly node: string;
   /** How long ago the figures were counted; 0 if nothing has changed since. */
   readonly ageMs: number | null;

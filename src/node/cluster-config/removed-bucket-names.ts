@@ -18,7 +18,7 @@ const RESPONSE_MS_MAX = 1_000;
 /** How long the creation of a bucket waits for its name, but at most half of its timeout. */
 const WAIT_MS_MAX = 5_000;
 
-export interface PurgeQueryModules extends PeerRequestModules {
+interface PurgeQueryModules extends PeerRequestModules {
   readonly self: NodeId;
   /** undefined on a coordinator-only node. */
   readonly purger: Pick<BucketPurger, "state"> | undefined;

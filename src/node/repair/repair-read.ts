@@ -9,7 +9,7 @@ import type { Instant } from "../../ports/clock.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 
 /** The merged record of enough other replicas; `record` is undefined if they store nothing for the key. */
-export interface RepairRead {
+interface RepairRead {
   readonly record: KvRecord | undefined;
 }
 

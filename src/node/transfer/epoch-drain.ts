@@ -13,7 +13,7 @@ import { awakeNow, type Clock } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Coordinators } from "../membership/coordinators.ts";
 
-export interface EpochDrainOptions {
+interface EpochDrainOptions {
   readonly id: NodeId;
   readonly requestTimeoutMaxMs: number;
 }

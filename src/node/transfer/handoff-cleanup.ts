@@ -32,7 +32,7 @@ const BUSY_ENTRIES_MAX = 64;
 /** The pause after a failed write. */
 const RETRY_MS = 5_000;
 
-export interface HandoffCleanupOptions extends TransferPaceOptions {
+interface HandoffCleanupOptions extends TransferPaceOptions {
   readonly id: NodeId;
   readonly commitQueueMax: number;
 }
