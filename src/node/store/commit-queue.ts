@@ -338,7 +338,8 @@ export class CommitQueue {
     this.#scheduled = true;
     this.#modules.clock.soon(() => {
       this.#scheduled = false;
-      this.#running ??= this.#run();
+      // `close` may have done the work. A run without any would end before it is assigned, and so seem to run for ever.
+      if (this.#hasWork()) this.#running ??= this.#run();
     });
   }
 

@@ -609,6 +609,17 @@ describe("closing the commit queue", () => {
     expect(responses).toEqual(APPLIED);
   });
 
+  test("still runs reads after it has committed a write of the same tick", async () => {
+    const harness = await ReplicaHarness.open();
+    harness.write(writeOf("a", "1"));
+    await harness.close();
+    await harness.settle();
+    let hasRun = false;
+    void harness.store.commits.betweenCommits(async () => (hasRun = true));
+    await harness.settle();
+    expect(hasRun).toBe(true);
+  });
+
   test("needs no disk access if the queue is idle, and may be repeated", async () => {
     const harness = await ReplicaHarness.open();
     await harness.close();
