@@ -17,18 +17,18 @@ function filesOf(folder: string): readonly string[] {
     .map(({ parentPath, name }) => join(parentPath, name));
 }
 
-/** A module is a file such as `src/core/errors.ts`, a folder such as `src/core/version`, or an adapter in `io`. */
-function moduleOf(file: string): string {
-  const depth = file.startsWith("src/node/io/") ? 4 : 3;
-  return file.split("/").slice(0, depth).join("/");
+/** The two entries, files or folders, through which a file imports another in the folder that contains both. */
+function entriesOf(file: string, imported: string): Pick<Dependency, "from" | "to"> {
+  const [from, to] = [file.split("/"), imported.split("/")];
+  const depth = from.findIndex((name, i) => name !== to[i]) + 1;
+  return { from: from.slice(0, depth).join("/"), to: to.slice(0, depth).join("/") };
 }
 
 function dependenciesOf(file: string): readonly Dependency[] {
   return [...readFileSync(file, "utf8").matchAll(/(?:from |import |import\()"(\.[^"]+)"/g)]
     .map(([, path = ""]) => join(dirname(file), path))
     .map((imported) => ({
-      from: moduleOf(file),
-      to: moduleOf(imported),
+      ...entriesOf(file, imported),
       description: `${file} imports ${imported}`,
     }))
     .filter(({ from, to }) => from !== to);
@@ -50,9 +50,9 @@ function shortestPath(
   return paths.get(to);
 }
 
-test("the modules of src have no import cycle", () => {
+test("the entries of a folder in src or bench have no import cycle", () => {
   const byModulePair = new Map<string, Dependency[]>();
-  for (const edge of filesOf("src").flatMap(dependenciesOf)) {
+  for (const edge of ["src", "bench"].flatMap(filesOf).flatMap(dependenciesOf)) {
     const pair = `${edge.from} ${edge.to}`;
     byModulePair.set(pair, [...(byModulePair.get(pair) ?? []), edge]);
   }
