@@ -19,7 +19,7 @@ export async function copy(options: BackgroundOptions): Promise<string> {
   await using cluster = await startCluster({
     nodes: 3,
     ...programOf(options),
-    // Newly started nodes would otherwise run an anti-entropy pass during the measurement.
+    // Newly started nodes would otherwise run a scrub pass during the measurement.
     nodeOptions: { requestTimeoutMaxMs: String(COPY_AFTER_MS), antiEntropyKeysPerSecond: "0" },
   });
   const nodes = Object.values(cluster.nodes);

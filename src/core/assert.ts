@@ -3,7 +3,10 @@ export class AssertionError extends Error {
   override readonly name = "AssertionError";
 }
 
-/** Stays on in production: a node with a broken invariant must not keep serving requests. */
+/**
+ * Stays on in production, so that the operation ends before it can do damage. A background job logs the error and tries
+ * again later. An error that nothing catches stops the node.
+ */
 export function assert(condition: unknown, message: string): asserts condition {
   if (!condition) throw new AssertionError(message);
 }

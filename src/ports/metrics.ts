@@ -194,7 +194,7 @@ export const METRICS = {
   antiEntropyWalks: {
     kind: "counter",
     name: "kv_anti_entropy_walks_total",
-    help: "Completed anti-entropy passes over the keys that this node is responsible for comparing",
+    help: "Completed scrub passes over the keys that this node is responsible for comparing",
     labels: [],
   },
   treeExchanges: {

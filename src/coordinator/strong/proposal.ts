@@ -63,9 +63,9 @@ export interface Decided {
  * A proposal also ends leases, because expiry is a write. Invariant: once a read or a write has found a value expired,
  * no later one finds it live. Clocks differ, so if each node judged by its own, n1 could report a lock as free while n2
  * still lets its holder renew it. Instead, the proposal that finds the value expired replaces it with a tombstone, and
- * responds only when a majority has accepted that. Nor may it do so early, or two clients would hold the lock. So the
- * time left comes from the acceptors' monotonic timers, and is counted from when their promises arrived
- * (`leaseEndsAt`): a delay can only make the lease end later.
+ * responds only when a majority has accepted that. Nor may it end an exclusive lease early, or two clients would hold
+ * the lock. So the time left comes from the acceptors' monotonic timers, and is counted from when their promises
+ * arrived (`leaseEndsAt`): a delay can only make the lease end later.
  */
 export class Proposal {
   /** The plan of one member of the batch, for the key, the replicas and the deadline. */

@@ -100,7 +100,7 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   antiEntropyKeysPerSecond:
     "keys per second that the anti-entropy scrub compares; hints repair up to 10 times and Merkle-tree exchanges up to 100 times as many; 0 disables all three, but not `kv repair`",
   antiEntropyEveryMs:
-    "pause between anti-entropy passes, and between Merkle-tree exchanges; it ends early when a peer reconnects",
+    "pause between scrub passes, and between Merkle-tree exchanges; it ends early when a peer reconnects",
   forgetAfterMs:
     "minimum time before tombstones and expired values are garbage-collected, so that older versions cannot reappear; 0: keep them forever",
   finaliseAfterMs:

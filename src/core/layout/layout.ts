@@ -58,8 +58,9 @@ interface LayoutParts {
  * During a rebalance (`transfer`), a layout has two placements: the current one, of the "full" members, and the next
  * one, of `transfer.to`. Each stage of the rebalance is a new layout with the next epoch number.
  *
- * Invariant: every quorum of one epoch intersects the quorums of the adjacent epochs, because nodes do not all switch
- * at the same moment. Say that a partition moves from [n1, n2, n3] to [n2, n3, n4], with R=W=2. After a direct switch,
+ * Invariant: with R + W > N, the read quorums of one epoch intersect the write quorums of the adjacent epochs, unless the
+ * operator has declared too many replicas dead (`plan.ts`). That is needed because nodes do not all switch at the same
+ * moment. Say that a partition moves from [n1, n2, n3] to [n2, n3, n4], with R=W=2. After a direct switch,
  * n1 and n2 could acknowledge a write in the old epoch, and a read of n3 and n4 in the new one would miss it. So the
  * stage `moving` lies between them, in which all four are replicas and a quorum is three. Any three include two of the
  * old replicas and two of the new ones (`movingReplicaSet`).
@@ -229,8 +230,8 @@ export function isFarFrom(a: Epoch, b: Epoch): boolean {
 }
 
 /**
- * Whether nodes in these epochs may count each other's responses. Adjacent epochs are compatible, because every quorum
- * of one intersects every quorum of the other; {@link isFarFrom} covers larger gaps. Equal numbers with different
+ * Whether nodes in these epochs may count each other's responses. Adjacent epochs are compatible, because their
+ * quorums intersect as those of one epoch do; {@link isFarFrom} covers larger gaps. Equal numbers with different
  * hashes come from different peer lists.
  */
 export function areCompatible(a: Epoch, b: Epoch): boolean {

@@ -64,7 +64,7 @@ export function canReplicate(sender: Mirror, receiver: Mirror): boolean {
 
 /**
  * Enters a phase, and raises the revision. It also restarts the wait for the inbound fence to settle, so that only an
- * anti-entropy pass that begins in the new phase counts.
+ * scrub pass that begins in the new phase counts.
  */
 export function enterPhase(
   mirror: Mirror,

@@ -15,7 +15,8 @@ import type { KvRecord } from "../version/record.ts";
 // What must hold: the sources that were copied together have every acknowledged write. An acknowledged write is on W of
 // the N replicas, so at most N − W lack it, and any N − W + 1 include one that has it. With one source fewer, a write
 // can be lost. Take N = 3 and W = 2: n1 and n2 acknowledge a write that n3 misses, and n1 loses its disk. If n1 copied
-// only from n3, a read of n1 and n3 would find nothing. So n1 must copy from both n2 and n3.
+// only from n3, a read of n1 and n3 would find nothing. So n1 must copy from both n2 and n3. With W = 1, the
+// writes that only the lost disk had are gone, and the N − 1 others must do.
 //
 // N and W are properties of a bucket, and a partition has keys of all buckets. So the rule must hold for each bucket.
 

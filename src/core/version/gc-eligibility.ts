@@ -22,7 +22,7 @@ import type { Version } from "./version.ts";
 //
 // So no replica has A or can be sent it, and a tombstone up to the watermark means the same as no record. Each replica
 // may remove it at its own pace. While n3 is down, the watermark stands still. A disk that is restored from before the
-// delete is detected, and its resync drops A.
+// delete is detected, and its resync drops A. Another site may still send A, so the limit is lower in a mirrored bucket.
 //
 // The watermark is also a past reading of the slowest member's clock. A value that had expired by then is absent for
 // every reader, and counts as a tombstone.

@@ -71,7 +71,7 @@ export class Controller {
    *
    * 1. Raise `fence` to the checkpoint's watermark. Older records from the peer are no longer stored.
    * 2. Once every member knows that, set `settlesAt` above all of their write fences.
-   * 3. When the cluster GC watermark reaches `settlesAt`, a complete anti-entropy pass has run since step 1. All
+   * 3. When the cluster GC watermark reaches `settlesAt`, a complete scrub pass has run since step 1. All
    *    replicas are then equal up to `fence`, so it becomes `settled`, and tombstones up to it can be collected.
    *
    * @returns `local` if no step is due, and undefined to delete a removed mirror

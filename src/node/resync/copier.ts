@@ -96,8 +96,9 @@ interface Range {
  * an inbound transfer during a rebalance. Copied records are merged like any others, so writes continue during the
  * copy. `PageCopier` fetches and stores each page.
  *
- * What must hold: a partition counts as in sync only when it has every acknowledged write, and no deleted key. The node
- * then joins read quorums and is a source for others, so whatever it lacks would be reported as absent.
+ * What must hold: a partition counts as in sync only when it has every acknowledged write that survives on any replica,
+ * and no deleted key. The node then joins read quorums and is a source for others, so whatever it lacks would be
+ * reported as absent.
  * `#copyPartition` therefore takes these steps in order:
  *
  * 1. It reads enough in-sync sources from their first key to their last (`areEnough`).

@@ -134,7 +134,7 @@ type ProposedWrite = Pick<QueuedWrite, "record"> & Partial<Pick<QueuedWrite, "ke
  *   although it was acknowledged.
  * - A writer is acknowledged only after its batch is stored, with fsync unless it asked for none
  *   (`batch-durability.ts`). The batch includes all that describes its records: index entries, change log, Merkle
- *   trees, write history and commit position. So after a crash these agree with the records.
+ *   trees and write history. So after a crash these agree with the records.
  * - After a failed batch, nothing is acknowledged until the database has been reopened. LevelDB would append the next
  *   batch after a torn log entry, where a restart does not find it. The failed batch may or may not be on disk, so its
  *   writers get the outcome `unknown`: a refusal would tell the client that the write can never appear.

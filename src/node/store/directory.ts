@@ -95,11 +95,11 @@ interface DirectoryModules {
  * (`Resync`).
  *
  * It provides the actor id, (directory id, actor epoch), with which this node marks the versions that it creates. What
- * must hold: an actor is used only while every version that it created is on this disk. In a `siblings` bucket, having
+ * must hold: an actor is used only while every `siblings` version that it created is on this disk, because having
  * seen an actor's version means having seen all its earlier ones. Say n1 sends version A to n2, and crashes before its
  * own disk has A. If n1 kept its actor, its next version B of that key would imply A, and the merge on n2 would discard
  * A although nobody had superseded it. So the actor changes at every start that does not follow a clean shutdown, after
- * a write with an unknown outcome (`renewActor`), and after a data loss (`replaceId`).
+ * a data loss (`replaceId`), and whenever such versions are deleted or may be missing (`renewActor`).
  */
 export class Directory {
   /** An earlier run may have assigned timestamps up to this one. */

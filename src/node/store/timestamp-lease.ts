@@ -41,10 +41,10 @@ interface TimestampLeaseModules {
 /**
  * Assigns the HLC timestamps of the writes that this node coordinates.
  *
- * What must hold: an actor (the writer identity of a data directory) never assigns a timestamp twice, even across a
- * restart. The pair of timestamp and actor identifies a version. Say n1 writes A at timestamp 500, which reaches only
- * n2, and restarts with its clock set back. If it then wrote B at 500 too, two different values would have one
- * identity, and replicas could not order them.
+ * What must hold: this clock never returns a timestamp twice for one actor (the writer identity of a data directory),
+ * even across a restart. Say n1 writes the sibling A at timestamp 500, which reaches only n2, and restarts with its
+ * clock set back. If it then wrote B at 500 too, two values would have one identity, and a merge would drop one. (An
+ * `lww` write may instead take the successor of its key's newest timestamp. Such ties are broken by write id.)
  *
  * Storing every timestamp would cost an fsync per write. So the node stores a lease: an upper limit, `LEASE_MS` ahead
  * of its clock. It assigns only timestamps below the stored lease, and renews the lease in the background while writes

@@ -86,7 +86,8 @@ const NO_PROGRESS = { fence: NO_TIMESTAMP, compared: NO_TIMESTAMP, local: NO_TIM
  *
  * The cluster GC watermark is the lowest `local` of all members. Up to it, every replica has on disk the newest version
  * of every key, and no older one is on its way. A tombstone up to it therefore hides nothing, and each replica can
- * delete it at its own pace.
+ * delete it at its own pace. Records from a mirror bypass the fence, so a mirrored bucket has a lower limit
+ * (`bucketWatermark`).
  *
  * Nothing advances while a member is down or out of sync, or during a rebalance, because the pass would miss a replica.
  * Data that predates the watermark can still come back on a disk, and that is handled elsewhere: a resync drops it from a

@@ -14,7 +14,7 @@ import { any, generateMembershipChange, joinCandidates, withoutDead } from "./mo
  */
 const CHANGE_EVERY_MS = 2_000;
 /**
- * The same for runs with tombstone GC, where an anti-entropy pass must complete between two
+ * The same for runs with tombstone GC, where a scrub pass must complete between two
  * changes.
  */
 const CHANGE_WITH_GC_EVERY_MS = 12_000;

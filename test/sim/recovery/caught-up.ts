@@ -7,7 +7,7 @@ import { fullRecordBytes } from "../../support/virtual/full-bytes.ts";
 
 /**
  * How long a healthy cluster may take for one more key to converge. With the smallest legal queues,
- * each anti-entropy pass repairs only a few keys.
+ * each scrub pass repairs only a few keys.
  */
 const CONVERGE_KEY_MS_MAX = 60_000;
 const POLL_MS = 500;
@@ -38,7 +38,7 @@ export async function checkCaughtUp(world: World, keys: readonly string[]): Prom
 /**
  * Waits until all replicas are identical at the same time, with a time limit per converged key.
  * Long-expired values can be removed at any moment, and a replica that was busy then catches up
- * only in the next anti-entropy pass.
+ * only in the next scrub pass.
  */
 export async function untilConverged(world: World, keys: readonly string[]): Promise<void> {
   const count = (): number => keys.filter((key) => differs(world, key)).length;

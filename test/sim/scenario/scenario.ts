@@ -499,7 +499,7 @@ function withSingleNodeFaults(scenario: Scenario): Scenario {
   };
 }
 
-/** Leaves time between faults for several anti-entropy passes. */
+/** Leaves time between faults for several scrub passes. */
 function withTombstoneGc(scenario: Scenario): Scenario {
   return {
     ...scenario,

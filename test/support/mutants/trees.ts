@@ -19,7 +19,7 @@ export const TREES: Readonly<Record<string, Mutant>> = {
     replace: "false",
   },
   "tombstone-collected-on-equal-trees": {
-    breaks: "equal trees count as an anti-entropy pass, so a wrong tree resurrects a deleted value",
+    breaks: "equal trees count as a scrub pass, so a wrong tree resurrects a deleted value",
     file: "src/node/repair/scrub",
     find: "await this.#compareSegment(pass.next);",
     replace:

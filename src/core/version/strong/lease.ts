@@ -34,7 +34,10 @@ const REQUESTED_ID_PREFIX = "ffffff";
 export type LeaseKind =
   /** An ordinary TTL. It ends by a timer or by the wall clock, whichever is first. */
   | "plain"
-  /** The client asked for an exclusive lease. Only a timer ends it, and its tombstone is then written. */
+  /**
+   * The client asked for an exclusive lease. A timer ends it, and its tombstone is then written. The wall clock counts
+   * only if every replica that responds has evicted its timer.
+   */
   | "requested"
   /**
    * Any other conditional write: a lock, or just as well a one-time token. Only timers that started with the write

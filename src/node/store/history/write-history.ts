@@ -71,7 +71,7 @@ interface WriteHistoryModules {
  * This is what stops a late attempt of a write. Say a client's PUT of A stalls in n1's socket. The client retries on n2
  * with the same write id, succeeds, and then writes B. When n1 wakes up, it must not store A over B. So before a
  * coordinator applies a write, it asks a quorum whether they have seen its id, and applies it only if none has. (An
- * `lww` attempt that stalls after that query already has its timestamp, and so loses against B.)
+ * attempt that stalls after that query is made to lose, by `fenceAttempts` or by a higher ballot.)
  *
  * "Not found" proves that only if the replica's memory reaches back to when the attempt was sent. So each response
  * includes `knownMs`, and the coordinator does not count a replica whose `knownMs` is less than the attempt's age. An

@@ -43,8 +43,9 @@ interface LeaseTimersModules {
  * before this process started, or lost its timer to the memory limit; see `leftMs`.
  *
  * There are three kinds of lease (docs/design/012-leases.md). A `requested` one was asked for as a lock, and ignores
- * wall clocks. An `inferred` one is a short conditional write, which may be a lock or a one-time token, and so must
- * neither end early nor be prolonged. A `plain` one is any other TTL, and ends by its timer or the wall clock.
+ * wall clocks unless it has lost its timer to the memory limit. An `inferred` one is a short conditional write, which
+ * may be a lock or a one-time token, and so must neither end early nor be prolonged. A `plain` one is any other TTL, and
+ * ends by its timer or the wall clock.
  *
  * All times here are readings of {@link awakeNow}, except `expiresAt`.
  */

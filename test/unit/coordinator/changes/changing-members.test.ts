@@ -12,7 +12,7 @@ import {
 import type { VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 const KEYS = Array.from({ length: 30 }, (_, at) => `key-${at + 10}`);
-/** Frequent anti-entropy passes, so that replicas quickly confirm that they are in sync. */
+/** Frequent scrub passes, so that replicas quickly confirm that they are in sync. */
 const FAST_ANTI_ENTROPY = {
   antiEntropyKeysPerSecond: 100_000,
   antiEntropyEveryMs: 300,

@@ -16,9 +16,9 @@ import {
   type VirtualClusterOptions,
 } from "../../../support/virtual/virtual-cluster.ts";
 
-/** Slow enough that an anti-entropy pass does not reach the MISSED keys during a test. */
+/** Slow enough that a scrub pass does not reach the MISSED keys during a test. */
 const options = { antiEntropyKeysPerSecond: 20, antiEntropyEveryMs: 3_600_000 };
-/** These sort before the MISSED keys, and keep the anti-entropy pass busy. */
+/** These sort before the MISSED keys, and keep the scrub pass busy. */
 const FILLER_KEYS = Array.from({ length: 2_000 }, (_, i) => `a-${i}`);
 const MISSED = Array.from({ length: 40 }, (_, i) => `z-${i}`);
 /** Covers 1 s until hints are checked, and 2 s to repair the MISSED keys at that rate. */

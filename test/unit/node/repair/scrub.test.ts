@@ -11,7 +11,7 @@ import {
 import { storageKeyOf, type VirtualNode } from "../../../support/virtual/virtual-node.ts";
 
 const PASS_INTERVAL_MS = 60_000;
-/** Longer than an anti-entropy pass over a few keys, and much shorter than the interval between passes. */
+/** Longer than a scrub pass over a few keys, and much shorter than the interval between passes. */
 const PASS_MS = 5_000;
 
 function open(opts: VirtualClusterOptions = {}): Promise<VirtualCluster> {

@@ -62,7 +62,7 @@ test("a periodic Merkle tree exchange lists keys at no more than 10 times antiEn
   const [extraKey = "", ...sharedKeys] = KEYS.slice(0, 21);
   await cluster.run(Promise.all(sharedKeys.map((key) => n1.put(key, "v", { w: 2 }))));
   n2.kill();
-  // Disables the key-by-key anti-entropy pass, so that only tree exchanges run.
+  // Disables the key-by-key scrub pass, so that only tree exchanges run.
   const scrub = vi.spyOn(Scrub.prototype, "start").mockReturnValue();
   await cluster
     .run(n2.start({ antiEntropyKeysPerSecond: 1, antiEntropyEveryMs: 10_000 }))

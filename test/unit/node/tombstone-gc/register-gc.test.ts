@@ -149,7 +149,7 @@ test("a wiped node stores its peers' minimum write timestamp before its resync c
   const watermarkMs = 1_000 * (node.telemetry.gauge("gcWatermark") ?? Infinity);
   node.kill();
   node.disk = new MemoryDisk();
-  // An anti-entropy pass would also store it, but only after the resync.
+  // A scrub pass would also store it, but only after the resync.
   await cluster.run(node.start({ antiEntropyKeysPerSecond: 0 }));
   await cluster.time.runUntil(() => !node.isInSync);
   await cluster.time.runUntil(() => node.isInSync);

@@ -282,7 +282,7 @@ describe("availability under tombstone GC", () => {
       bucket: { r: 3, w: 3 },
       options: { antiEntropyEveryMs: 10_000 },
     });
-    // Stagger the nodes' anti-entropy passes.
+    // Stagger the nodes' scrub passes.
     for (const node of cluster.nodes) {
       await cluster.time.advance(3_000);
       await cluster.run(node.stop());

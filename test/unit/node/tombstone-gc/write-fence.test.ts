@@ -1,5 +1,5 @@
 // Tombstone GC advances in three steps. The write fence, which rejects older writes, trails the clock
-// by `forgetAfterMs`. An anti-entropy pass (`begin` to `compared`) syncs the replicas up to the fence.
+// by `forgetAfterMs`. A scrub pass (`begin` to `compared`) syncs the replicas up to the fence.
 // The GC watermark then rises to that fence.
 
 import { expect, test } from "vitest";
@@ -65,7 +65,7 @@ test("a clock that is briefly set back holds the minimum write timestamp at that
   expect(await fenceMsAfter(12_000)).toBe(correctedMs);
 });
 
-test("after an anti-entropy pass, the GC watermark rises only once in-flight requests have timed out", async () => {
+test("after a scrub pass, the GC watermark rises only once in-flight requests have timed out", async () => {
   const { fence, gc, time } = await memberDuringPass();
   await time.advance(60_000);
   expect(gc.state.fence).toBeGreaterThan(fence);
@@ -88,7 +88,7 @@ test("the time that a process is paused does not count towards tombstone GC's wa
   expect(gc.clusterWatermark).toBe(NO_TIMESTAMP);
 });
 
-test("tombstone GC ignores an anti-entropy pass during which the cluster layout changed", async () => {
+test("tombstone GC ignores a scrub pass during which the cluster layout changed", async () => {
   const { cluster, fence, gc, time } = await memberDuringPass();
   cluster.generation = "2";
   await time.advance(5_000);
@@ -105,7 +105,7 @@ test("the minimum write timestamp and the GC watermark do not advance during a r
   expect(await gc.beginPass()).toBe(NO_TIMESTAMP);
 });
 
-test("a tombstone is collected after exactly one anti-entropy pass on each member", async () => {
+test("a tombstone is collected after exactly one scrub pass on each member", async () => {
   const cluster = await VirtualCluster.open({
     options: { antiEntropyKeysPerSecond: 1e5, antiEntropyEveryMs: 20_000, forgetAfterMs: 1_000 },
   });
