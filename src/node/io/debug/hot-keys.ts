@@ -18,7 +18,10 @@ export interface KeyCount {
   writes: number;
 }
 
-/** Looks up a bucket's `partitionSegments`. */
+/**
+ * Looks up a bucket's `partitionSegments`: how many leading segments of a key form its partition key, the part that
+ * decides where the key is stored. Undefined if the whole key decides.
+ */
 export type SegmentsOf = (bucket: BucketName) => number | undefined;
 
 /** The most requested first. */
@@ -71,6 +74,7 @@ export class HotKeys {
   /** Counts until `wait` resolves. */
   async measure(wait: () => Promise<void>, segmentsOf?: SegmentsOf): Promise<HotKeyCounts> {
     const end = this.begin(segmentsOf);
+    // `finally` ends the count even if `wait` rejects. The second call only fetches the result.
     await wait().finally(end);
     return end();
   }
@@ -87,7 +91,12 @@ export function sumOfCounts(counts: readonly KeyCount[]): readonly KeyCount[] {
   return [...sums.values()].sort((a, b) => b.reads + b.writes - a.reads - a.writes);
 }
 
-/** The frequent items summary of Misra and Gries, "Finding repeated elements" (1982): amortised constant time. */
+/**
+ * The frequent items summary of Misra and Gries, "Finding repeated elements" (1982): amortised constant time.
+ *
+ * Each request adds 1 to its key's `weight`. If the key has no counter and none is free, every weight drops by 1
+ * instead, which frees the counters of rare keys. `reads` and `writes` are never decremented.
+ */
 class Sketch {
   readonly #counters = new Map<string, KeyCount & { weight: number }>();
 

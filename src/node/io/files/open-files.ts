@@ -10,6 +10,7 @@ const OTHERS = 1_500;
  */
 export function connectionsWithin(wanted: number, limits = limitsOfProcess()): number {
   const files = Number(/^Max open files +(\d+) /m.exec(limits)?.[1] ?? Number.POSITIVE_INFINITY);
+  // Under a limit too low for the whole reserve, clients still get a quarter of the descriptors.
   return Math.min(wanted, Math.max(files - OTHERS, Math.floor(files / 4)));
 }
 

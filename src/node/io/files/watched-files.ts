@@ -74,6 +74,7 @@ export class WatchedFiles<T> extends Worker {
     this.#modules = modules;
     this.#reportUnusable(0);
     modules.appliedFiles?.set(source.what, applied);
+    // This is how a worker process gets new content. The main process hears its own `set` too, and skips it.
     modules.appliedFiles?.watch((what, content) => {
       if (what === source.what && content !== this.#applied) this.#apply(content as T);
     });

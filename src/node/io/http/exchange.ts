@@ -34,8 +34,9 @@ export const VALUE_SECURITY_HEADERS: readonly string[] = Object.entries({
  * One HTTP request and its response, as the routes see them. It hides which of the two parsers read the request: the
  * fast path, whose `BufferedRequest` has its whole body, or node:http, whose body is a stream.
  *
- * It also does what every response needs: it adds the common headers, counts large bodies against the byte budget,
- * checks again that the user may see the result of a read, and turns errors into problem documents.
+ * It also does what every response needs: it adds the common headers, counts large bodies against the byte budget
+ * (`ClientBytes`, the limit on memory that clients can tie up), checks again that the user may see the result of a
+ * read, and turns errors into problem documents (RFC 9457).
  */
 export class Exchange {
   readonly request: RequestHead;
@@ -55,8 +56,9 @@ export class Exchange {
   /** The security headers for a response with a body. */
   securityHeaders = VALUE_SECURITY_HEADERS;
   /**
-   * Set if the request has `Quorate-Mirror`, with which a client of several sites demands the one that accepts the
-   * writes of a mirror. It returns an error if this site does not accept them now.
+   * A mirror replicates a bucket between clusters, called sites. With the header `Quorate-Mirror`, a client demands the
+   * site that accepts the mirror's writes. This is set for such a request, and returns an error if this site does not
+   * accept them now.
    */
   siteRefusal: (() => KvError | undefined) | undefined;
   /** The request is no longer waiting for earlier requests on its connection. */
@@ -133,7 +135,14 @@ export class Exchange {
     });
   }
 
-  /** `sent-early`: the response was sent before the whole request had arrived. */
+  /**
+   * How far the request and its response have got. A response counts from when its headers are written, even if they
+   * are still queued; {@link isSent} says whether all of it has left.
+   *
+   *                         no response yet   response written
+   *     request incomplete  awaits-body       sent-early
+   *     request complete    in-progress       sent
+   */
   get response(): "awaits-body" | "in-progress" | "sent-early" | "sent" {
     if (this.#response.headersSent) return this.#isRequestComplete ? "sent" : "sent-early";
     return this.#isRequestComplete ? "in-progress" : "awaits-body";
@@ -302,6 +311,7 @@ export class Exchange {
       this.checkSite();
     }
     const counts = body !== undefined && (body.length > UNCOUNTED_BYTES_MAX || this.#isQueued);
+    // The response to a write is never refused, for the same reason. Reads by POST check the budget in their routes.
     if (counts && this.#needsBudget && this.request.method === "GET") this.checkCapacity();
     if (!this.#isRequestComplete) this.#discardBody();
     this.#writeHead(status, headers, body);
@@ -309,12 +319,16 @@ export class Exchange {
     else this.#end(body);
   }
 
-  /** Sends the member's response to a relayed request. Only a request that node:http has parsed can get a stream. */
+  /**
+   * In a worker process: sends the main process's response to a request that was relayed to it. That response already
+   * has the common headers. Only a request that node:http has parsed can get a stream.
+   */
   respondRelayed(status: number, headers: string[], body: Uint8Array | IncomingMessage): void {
     const isStream = body instanceof IncomingMessage;
     if (this.#isRefused) return isStream ? void body.destroy() : undefined;
     if (!isStream && body.length > UNCOUNTED_BYTES_MAX && this.#isRead) this.checkCapacity();
     if (!this.#isRequestComplete) this.#closesConnection = true;
+    // Stop forwarding the request's body, which is no longer wanted.
     this.#incoming?.unpipe().resume();
     if (!this.#isRequestComplete) this.#discardBody();
     this.#sendTimes.responding(this.request.socket);
@@ -442,6 +456,7 @@ export class Exchange {
     // A 404 is the result of a read too, so it needs the same check of the site as a value.
     const cause =
       (raised.code === "key-not-found" && this.#isRead && this.siteRefusal?.()) || raised;
+    // `inDoubt` changes the error's outcome to `unknown`.
     const error = this.#isRetriedWrite ? inDoubt(cause) : cause;
     this.#errorCode = error.code;
     const headers = [...problemHeaders(error), "Content-Type", PROBLEM_TYPE];

@@ -85,6 +85,10 @@ interface HttpApiModules extends Omit<RouteModules, "dates" | "requestTimeoutMax
  * Two parsers deliver requests: the fast path in `direct/` for simple requests, and node:http for all others. Both call
  * `#serve`, and `#handle` shows the steps from there to the route. The rest of the class manages connections: their
  * limits, malformed input, worker processes and the drain at shutdown.
+ *
+ * With --workers, each process of the node has an instance. The main process, here called the member, accepts the
+ * connections and hands them to the workers. A worker coordinates requests for keys itself, and relays the others to
+ * the member over loopback. So `modules.workers` is set only in the member, and `modules.member` only in a worker.
  */
 export class HttpApi {
   readonly #options: HttpApiOptions;
@@ -189,6 +193,7 @@ export class HttpApi {
       response,
       requestId: relayed?.requestId ?? requestIdOf(request) ?? this.#nextRequestId(),
       arrival: relayed?.arrival,
+      // Closing a relayed request's connection also closes the client's, which is wanted only in a drain.
       lastOnConnection: relayed === undefined ? this.#endsConnection : this.#isStopping,
       clientBytes: this.#clientBytes,
       sendTimes: this.#sendTimes,
@@ -196,6 +201,7 @@ export class HttpApi {
     });
     const before = this.#connections.get(request.socket);
     this.#connections.set(request.socket, exchange);
+    // For a relayed request, the worker closes the client's connection, so only a stream must be ended here.
     if (this.#draining && relayed !== undefined) exchange.endStream();
     else if (this.#draining) this.#endAfter(exchange);
     if (before === undefined || exchange.mayOverlap(before)) this.#begin(exchange);
@@ -277,6 +283,8 @@ export class HttpApi {
     const condition = request.headers[MIRROR_HEADER];
     if (condition !== undefined && route.isOpen !== true) {
       const { view } = this.#modules;
+      // The client demands the site (cluster) that accepts a mirror's writes. A failover can change that while the
+      // request waits, so the exchange keeps the check and repeats it.
       exchange.siteRefusal = () => mirrorRefusal(view.clusterConfig, String(condition));
       exchange.checkSite();
     }
@@ -285,6 +293,7 @@ export class HttpApi {
     return route.handle(exchange, this.#modules);
   }
 
+  /** Whether this worker serves the request itself. Otherwise it relays it to the member. */
   #isForWorker({ method, url = "" }: Exchange["request"]): boolean {
     if (routeOf(url)?.isForWorkers !== true) return false;
     if ((method === "GET" || method === "HEAD") && MEMBER_QUERY.test(url)) return false;
@@ -505,7 +514,10 @@ export class HttpApi {
     if (request instanceof IncomingMessage) request.resume();
   }
 
-  /** Limits pipelining, because queued responses use memory for as long as the client does not read them. */
+  /**
+   * Limits pipelining, because queued responses use memory for as long as the client does not read them.
+   * @returns false if the limit is exceeded; the connection has then been destroyed
+   */
   #admitPipelined(socket: Duplex, response: HttpResponder): boolean {
     // No earlier response on this connection is pending.
     if (response.socket !== null) return true;
@@ -538,6 +550,7 @@ export class HttpApi {
 function checkCluster({ request }: Exchange, view: NodeView): void {
   const expected = request.headers[CLUSTER_HEADER];
   if (expected === undefined) return;
+  // A cluster has a name, `clusterId`, and from its first finalised upgrade also a random identity. Either may be sent.
   if (expected === view.clusterConfig.finalisation?.identity || expected === view.clusterId) return;
   const detail = "this node does not belong to the cluster that Quorate-Cluster names";
   throw new KvError("starting-or-draining", detail, { reason: "other-cluster" });

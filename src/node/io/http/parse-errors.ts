@@ -23,7 +23,20 @@ export class ParseErrors {
     this.#headerBytesMax = headerBytesMax;
   }
 
-  /** @returns the error that was sent to the client, if any */
+  /**
+   * What the client gets depends on the state of the connection's latest valid request:
+   *
+   *     no such request                the error, as a response of its own
+   *     awaits-body                    the error, as that request's response: its body is what failed
+   *     in-progress                    no error; that request's response will have `Connection: close`
+   *     sent or sent-early, queued     no error; the connection closes once the response has left
+   *     sent-early, and it has left    no error: the bad input belongs to a request that has its response
+   *     sent, and it has left          the error, as a response of its own: the bad input is a new request
+   *
+   * `sent-early` means that the response was written before the request's body had arrived.
+   *
+   * @returns the error that was sent to the client, if any
+   */
   refuse(error: Error, { socket, newest, requestId }: Connection): KvError | undefined {
     // The connection was already rejected, so further input is ignored.
     if (this.#refused.has(socket)) return undefined;

@@ -19,9 +19,10 @@ import { type RequestHead, hasBody } from "./request/request-head.ts";
 import { sharedArrival, type SendTimes } from "./request/send-times.ts";
 import type { HttpResponder } from "./response/http-responder.ts";
 
-// A worker relays the requests that only its member can answer, over HTTP on loopback. Bodies and streamed responses
-// keep their backpressure that way. The client's request line and headers travel in the target, so that the member
-// sees them exactly as they were sent:  METHOD /TOKEN/BASE64URL(JSON)
+// With --workers, a node's main process (the member) hands its client connections to worker processes. A worker relays
+// the requests that only its member can answer, over HTTP on loopback. Bodies and streamed responses keep their
+// backpressure that way. The client's request line and headers travel in the target, so that the member sees them
+// exactly as they were sent:  METHOD /TOKEN/BASE64URL(JSON)
 
 const HOST = "127.0.0.1";
 const TOKEN_BYTES = 32;
@@ -99,6 +100,7 @@ export class RelayClient {
   /** Closes the client's connection if the member fails to respond, because the outcome is then unknown. */
   async relay(exchange: Exchange, certificateRejection: string | undefined): Promise<void> {
     const { socket, url = "" } = exchange.request;
+    // These may have large responses. If this worker's byte budget is full, refuse them before any work is done.
     if (url.startsWith("/v1/batch") || url.startsWith("/v1/transaction/read"))
       exchange.checkCapacity();
     // The connection is silent during a measurement. node:http resets this after the response.
@@ -121,6 +123,7 @@ export class RelayClient {
     let body: Uint8Array | undefined;
     try {
       [response] = (await once(outgoing, "response")) as [IncomingMessage];
+      // A request from the fast path (`direct/`) cannot have a streamed response.
       if (!(exchange.request instanceof IncomingMessage)) body = await buffer(response);
     } catch {
       return void socket.destroy();
@@ -129,6 +132,7 @@ export class RelayClient {
     if (response.complete) unlink();
     else response.once("end", unlink);
     const { rawHeaders, statusCode = 500 } = response;
+    // Names and values alternate, so a value is kept or dropped by the name before it.
     const headers = rawHeaders.filter(
       (_, at) => !HOP_BY_HOP.has(rawHeaders[at - (at % 2)]?.toLowerCase() ?? ""),
     );
@@ -151,6 +155,7 @@ export class RelayClient {
     // After the response, an error only means that the member did not want the rest of the body.
     outgoing.on("error", () => {});
     if (!hasBody(request)) return outgoing.end();
+    // A request from the fast path has its whole body, and `takeBody` ignores the length for it.
     if (!(request instanceof IncomingMessage)) return outgoing.end(exchange.takeBody(0));
     const length = headers["content-length"];
     if (length === undefined) outgoing.setHeader("Transfer-Encoding", "chunked");

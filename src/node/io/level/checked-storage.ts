@@ -40,7 +40,10 @@ export interface CheckedStorageModules {
   readonly clock?: Clock;
   readonly rng?: Pick<Rng, "fraction">;
   readonly telemetry: Telemetry;
-  /** Called once if the open database turns out to be damaged, or cannot be reopened for larger tables. It then rejects all reads and writes. */
+  /**
+   * Called once if the open database turns out to be damaged, or cannot be reopened for larger tables. It then rejects
+   * all reads and writes.
+   */
   readonly onDamage?: (error: StorageError) => void;
 }
 
@@ -67,12 +70,16 @@ export class CheckedStorage implements Storage {
   readonly #level: LevelStorage;
   readonly #verifier: TableVerifier;
   readonly #witness: SyncWitness;
+  /** The background job that reopens the database if it has outgrown its table size. Writes wake it. */
   readonly #growth: Worker;
   /** Random, but chosen only once. If each write chose again, the shortest delay would win on every replica. */
   readonly #growthCheckMs: number;
   /** The witness and the check of the logs rely on one batch at a time. */
   readonly #writes = new SerialQueue();
-  /** After a failed batch, an fsync no longer makes the log readable up to its end. */
+  /**
+   * After a failed batch, an fsync no longer makes the log readable up to its end. So the witness must not record any
+   * more of it, until a reopen begins a new log.
+   */
   #isLogTorn = false;
   #damage: StorageError | undefined;
 

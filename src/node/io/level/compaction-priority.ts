@@ -40,11 +40,12 @@ export class CompactionPriority extends Worker {
     return new CompactionPriority(await readdir(THREADS).catch(() => []), clock, telemetry);
   }
 
-  /** @returns the delay before the next search */
+  /** @returns the delay before the next search; Infinity once the thread is found */
   async #lower(): Promise<number> {
     for (const thread of await readdir(THREADS)) {
       if (this.#earlierThreads.has(thread)) continue;
       const io = await readFile(`${THREADS}/${thread}/io`, "latin1").catch(() => "");
+      // `wchar` counts the bytes that the thread has written. Skip a thread with fewer than 100.
       if (!/^wchar: [1-9]\d{2}/m.test(io)) continue;
       const niceness = Math.min(getPriority() + NICENESS, constants.priority.PRIORITY_LOW);
       setPriority(Number(thread), niceness);

@@ -67,8 +67,11 @@ export interface DatabaseModules extends CheckedStorageModules {
   readonly copyRecords: (parts: {
     from: StorageReader;
     to: Storage;
+    /** `from` has lost files or log records. */
     isIncomplete?: boolean;
+    /** `from` is known to have every fsynced write, despite the damage. */
     hasAllWrites?: boolean;
+    /** Set if the old tables are freed as they are copied. */
     progress?: CopyProgress | undefined;
   }) => Promise<object>;
 }
@@ -178,9 +181,11 @@ async function recoverMoved(data: string, { telemetry }: DatabaseModules): Promi
     // An earlier release has failed to salvage the source, and has given it its old name back.
     await rename(path, join(data, DAMAGED));
   } else if (await exists(path)) {
+    // Another database has taken the source's place, so the salvage cannot resume.
     const setAside = await keepDamaged(data, MOVED);
     telemetry.log.warn({ setAside }, "the records of an abandoned salvage were set aside");
   } else {
+    // Only the partial copy is left, so it becomes the database.
     // A salvage records the loss before it copies a record, so the node will not take this part for the whole.
     telemetry.log.error({}, `${DAMAGED} is gone; only the records that were salvaged remain`);
     await rename(join(data, MOVED), path);
@@ -272,13 +277,14 @@ async function salvage(
   for (const name of [UNFINISHED, MOVED]) await refuseIfInUse(join(data, name));
   await rm(join(data, UNFINISHED), { recursive: true, force: true });
   await rm(join(data, PARTS), { recursive: true, force: true });
-  // This empties the marker. Release 0.7.0 may have left one that asks for a salvage in parts, and after a rollback it
-  // would then ignore the seal of `TableRelease`.
+  // This empties the marker. Release 0.7.0 may have left one that asks for a salvage in parts. After a rollback it
+  // would then ignore the seal with which `TableRelease` keeps LevelDB from opening a database that lacks freed tables.
   if (!(await isFoundAtStartup(data))) await markForSalvage(data);
   const isResumed = await exists(join(data, MOVED));
   const name = isResumed || (await isShortOfSpace(options, modules)) ? MOVED : UNFINISHED;
   let progress: TableRelease | undefined;
   try {
+    // A new salvage discards the progress that an earlier one recorded, because that describes another copy.
     await (isResumed ? checkMoved(data, modules) : TableRelease.reset(damaged));
     // Without room, the write buffers must fit the space that is free, not the space that should be.
     const limits = name === MOVED ? { ...options, diskFreeBytesMin: 0 } : options;

@@ -27,6 +27,7 @@ export class FileReaper extends Worker {
     this.#path = path;
   }
 
+  /** Call this after each write to the database. Compactions follow writes, so these start the polling. */
   written(bytes: number): void {
     this.#bytes += bytes;
     if (this.#bytes < ACTIVE_BYTES) return;

@@ -1,8 +1,8 @@
 import { readFile, rename, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
-// Keeps the counts of `RangeCompactor` across restarts, so that the space of records that were deleted before a restart
-// is still freed.
+// `RangeCompactor` counts the deleted bytes in each key range, to decide which range to compact. This file keeps the
+// counts across restarts, so that the space of records that were deleted before a restart is still freed.
 
 /** LevelDB ignores files with names that it does not know, and so do earlier releases. */
 const NAME = "garbage.json";

@@ -1,4 +1,5 @@
-// Keeps the key filter across restarts, because rebuilding it reads the whole database.
+// Keeps the key filter across restarts, because rebuilding it reads the whole database. It is a Bloom filter of all
+// stored keys, which saves the lookup of an absent one. It begins with a flag per partition: whether it is complete.
 //
 //     KEYS:  the filter │ a header, as JSON │ the CRC-32 of both
 //
@@ -62,6 +63,7 @@ export async function loadKeyFilter(database: string, bytes: number): Promise<Ke
   return bits;
 }
 
+/** Fills `bits` from the file and the logs. @returns false if the file is unusable; `bits` must then be discarded */
 async function readInto(bits: KeyBits, database: string): Promise<boolean> {
   const header = await readFilter(bits, database);
   // Deleted keys stay in the filter, so only a rebuild makes an overfull one useful again.
@@ -85,7 +87,10 @@ async function readInto(bits: KeyBits, database: string): Promise<boolean> {
   return true;
 }
 
-/** @returns undefined if the file is damaged. A filter of another size has no valid header at this offset. */
+/**
+ * Reads the filter into the given one's `bytes`.
+ * @returns undefined if the file is damaged. A filter of another size has no valid header at this offset.
+ */
 async function readFilter({ bytes }: KeyBits, database: string): Promise<Header | undefined> {
   const file = await open(join(database, NAME), "r");
   try {
@@ -154,6 +159,7 @@ export class KeyFilterSaver extends Worker {
     await this.#save({ exceptFor: undefined }).catch(this.#modules.onError);
   }
 
+  /** @param exceptFor skips the save if this is still the newest log */
   async #save({ exceptFor }: { readonly exceptFor: string | undefined }): Promise<void> {
     const { bits, database } = this.#options;
     const { hasSpace, tableBytes } = this.#modules;

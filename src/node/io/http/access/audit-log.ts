@@ -62,6 +62,7 @@ export class AuditLog {
   flush(): void {
     clearTimeout(this.#flushTimer);
     this.#flushTimer = undefined;
+    // The line that is written now no longer counts as suppressed.
     for (const { write, count } of this.#omitted.values()) write(count - 1);
     this.#omitted.clear();
   }
@@ -74,6 +75,7 @@ export class AuditLog {
       this.#limiters.set(kind, limiter);
     }
     const count = this.#omitted.get(kind)?.count ?? 0;
+    // Once a line is omitted, later ones of its kind wait for the flush too, which keeps their order.
     if (count === 0 && limiter.take(performance.now()) !== undefined) return write(0);
     this.#omitted.set(kind, { write, count: count + 1 });
     this.#flushTimer ??= setTimeout(() => this.flush(), FLUSH_MS).unref();

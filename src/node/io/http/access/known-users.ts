@@ -32,7 +32,7 @@ export class KnownUsers {
   readonly #secret: ClusterSecret;
   readonly #log: Logger;
   #byName: Users = new Map();
-  /** One fingerprint of the users per accepted secret. */
+  /** One fingerprint of the users per accepted cluster secret. There are several while the secret is rotated. */
   #fingerprints: readonly string[] = [];
   #byToken: ReadonlyMap<string, User> = new Map();
 
@@ -72,6 +72,7 @@ export class KnownUsers {
 
   /**
    * A fingerprint that is equal on nodes with the same users, so that operators can find a node with an outdated file.
+   * It is keyed with the secret that currently signs, whose index is `signer`.
    */
   get mark(): string | undefined {
     return this.#fingerprints[this.#secret.signer];
@@ -92,6 +93,7 @@ export class KnownUsers {
   userOf({ headers, socket }: RequestHead): User {
     const { authorization } = headers;
     if (authorization !== undefined) return this.#ofToken(authorization);
+    // If a worker process has relayed the request, the socket is the worker's, and it has passed on the name.
     const name = RELAYED_CLIENTS.get(socket)?.certificateName ?? this.#nameOf(socket);
     const user = this.#byName.get(name);
     if (user !== undefined) return user;

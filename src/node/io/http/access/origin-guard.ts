@@ -62,12 +62,14 @@ export class OriginGuard {
 /** @throws KvError `forbidden` when a browser sends a write for a page of another origin */
 function checkOrigin({ method, headers }: RequestHead): void {
   const { origin, host = "", "sec-fetch-site": site } = headers;
-  // Sec-Fetch-Site is reliable even behind a proxy that rewrites Host.
+  // Sec-Fetch-Site is reliable even behind a proxy that rewrites Host. `none`: the user, not a page, made the request.
   if (site === "same-origin" || site === "none") return;
   if (site === undefined) {
     if (origin === undefined) return;
     const relation = relationOf(origin, host);
     if (relation === "same") return;
+    // `unknown`: the names match but Host has no port, which a proxy may have stripped. That is accepted only for a
+    // request that a page of another origin could not send without a preflight.
     // A cross-origin JSON request needs a preflight, like a PUT.
     if (relation === "unknown" && (method !== "POST" || isJson(headers["content-type"]))) return;
   }

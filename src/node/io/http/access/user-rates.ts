@@ -5,8 +5,9 @@ import { LogRateLimiter } from "../../../../core/limits/log-rate-limiter.ts";
 import type { Telemetry } from "../../../../ports/telemetry.ts";
 
 /**
- * Leases have a token bucket of their own, so that a burst of other requests does not cost a user its locks. Other
- * conditional writes look like the renewals and releases of some clients, and share it at a lower priority.
+ * Leases (locks with a TTL) have a token bucket of their own, so that a burst of other requests does not cost a user
+ * its locks. Other conditional writes look like the renewals and releases of some clients, and share it at a lower
+ * priority. The highest priority comes first.
  */
 const LEASE_PRIORITIES = ["renewal", "release-or-ttl", "conditional-delete"] as const;
 
@@ -54,6 +55,7 @@ export class UserRates {
     throw new KvError("rate-limited", detail, { retryAfterMs });
   }
 
+  /** Adds a cost that is known only after the request has run. It never rejects, but delays later requests. */
   surcharge(user: User, operations: number): void {
     this.#states.get(user)?.general.surcharge(operations, performance.now());
   }

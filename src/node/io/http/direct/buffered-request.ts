@@ -93,6 +93,7 @@ export class RequestReader {
     const parsed = this.#headersOf(text.slice(lineEnd + 2, headersEnd));
     if (parsed === undefined) return undefined;
     // Left to node:http: a large body, one of unknown length, and one that is missing or unexpected.
+    // A POST to a key is an increment, which has no body.
     const hasBody = method === "PUT" || (method === "POST" && !url.startsWith("/v1/kv"));
     if (parsed.bodyBytes > 0 !== hasBody || parsed.bodyBytes > UNCOUNTED_BYTES_MAX) {
       return undefined;

@@ -47,6 +47,7 @@ export class BufferedResponse implements HttpResponder {
     this.headersSent = true;
   }
 
+  /** Nothing to do: all output is collected in `#text` until `end`. */
   cork(): void {}
 
   uncork(): void {}
@@ -66,6 +67,7 @@ export class BufferedResponse implements HttpResponder {
       socket.write(text, "latin1");
       // Usually the write completes synchronously.
       if (socket.writableLength === 0) this.#sent();
+      // Otherwise, the callback of an empty write reports when the text before it has gone.
       else socket.write("", () => this.#sent());
       return;
     }

@@ -104,6 +104,7 @@ class DirectConnection {
 
   #onData(bytes: Uint8Array): void {
     const { socket, serve } = this.#modules;
+    // Pipelined input: put it back, and read it again after the current response.
     if (this.#isBusy) {
       this.#isPaused = true;
       socket.pause();
@@ -115,6 +116,7 @@ class DirectConnection {
       partial === undefined ? this.#fromRequestLine(bytes) : concatBytes([partial, bytes]);
     if (all.length === 0) return;
     const request = this.#reader.read(all);
+    // Wait for one more chunk only. A body that comes in more pieces is left to node:http.
     if (request === "incomplete" && partial === undefined) {
       this.#partial = all;
       this.#setTimeout(BODY_MS_MAX);
@@ -184,6 +186,7 @@ class DirectConnection {
   #resetInactivity(): void {
     this.#inactiveMs = 0;
     const { clientIdleTimeoutMs, stuckMs } = this.#opts;
+    // One timeout serves both the idle and the busy state. `#onTimeout` extends it if the longer limit applies.
     const least = Math.min(clientIdleTimeoutMs + IDLE_GRACE_MS, stuckMs);
     if (this.#timeoutMs !== least) this.#setTimeout(least);
   }

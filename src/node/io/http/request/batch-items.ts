@@ -71,7 +71,10 @@ type FieldName =
 /** The longest write id of a batch that leaves room for a position. */
 const ID_PREFIX_LENGTH_MAX = WRITE_ID_LENGTH_MAX - `:${BATCH_ITEMS_MAX - 1}`.length;
 
-/** A put with every field has 33 JSON parts, so 64 per operation is ample. */
+/**
+ * Bounds the work of `JSON.parse`, which blocks the event loop, before the operations can be counted. A put with every
+ * field has 33 JSON parts, so 64 per operation is ample.
+ */
 const JSON_PARTS_MAX = 64 * BATCH_ITEMS_MAX;
 
 /**
@@ -261,6 +264,7 @@ function queryOf(fields: Fields, op: KeyOperation): string {
       );
     }
     const value = fields[name];
+    // A touch changes only a value's TTL. Its `"ttl": null` is the query's `ttl=none`, which removes the TTL.
     const word = op === "touch" && value === null ? "none" : queryValueOf(name, value);
     query += `${query === "" ? "" : "&"}${name}=${word}`;
   }

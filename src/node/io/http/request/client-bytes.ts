@@ -67,6 +67,7 @@ export class ClientBytes {
    * @param outcome the outcome to report in the error
    */
   refusal(outcome: Outcome, user: Tenant, ownBytes = 0): KvError | undefined {
+    // Asks only whether one byte fits beside those of other requests, so a request never blocks itself.
     if (this.#held.admits(user, 1 - ownBytes, this.#max)) return undefined;
     return this.#overloaded(outcome);
   }

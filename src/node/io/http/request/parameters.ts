@@ -26,13 +26,13 @@ export interface Parameters {
   readonly timeoutMs: number | undefined;
   readonly durability: Durability | undefined;
   readonly ttlSeconds: number | undefined;
-  /** For a touch: `ttl=none`. */
+  /** For a touch, the write that changes only a value's TTL: `ttl=none`. */
   readonly removesTtl: boolean;
   /** For a counter: the number to add, and the bounds of the result. */
   readonly increment: number | undefined;
   readonly min: number | undefined;
   readonly max: number | undefined;
-  /** The dot of one sibling. */
+  /** Selects one of a key's concurrent values (siblings) by its dot: the writer's id and its timestamp. */
   readonly version: string | undefined;
   readonly explain: ExplainChoice | undefined;
   /** Long poll: respond only when there is a change or the timeout expires. */
@@ -43,6 +43,7 @@ export interface Parameters {
   readonly since: string | undefined;
   /** The key prefix, as bytes. */
   readonly prefix: Uint8Array | undefined;
+  /** For a listing: one of several disjoint parts of the bucket, so that clients can list them in parallel. */
   readonly segment?: ListSegment | undefined;
   /** For a listing: the first key. */
   readonly from: Key | undefined;
@@ -101,6 +102,7 @@ const ALLOWED = {
   explain: ["explain", "timeout"],
   changes: ["prefix", "since", "limit", "values", "wait", "timeout"],
   stream: ["prefix", "since", "values"],
+  // Requests that read or change the cluster configuration.
   document: ["timeout"],
   removal: ["timeout", "dead", "acceptDataLoss"],
   batch: ["timeout"],
@@ -295,6 +297,7 @@ function parseExplain(text: string | undefined): ExplainChoice | undefined {
   );
 }
 
+/** Whether `lease` is switched on. `wait` makes a PUT a lease by itself, so `lease=false` contradicts it. */
 function parseLease(values: ReadonlyMap<string, string>): boolean {
   if (!values.has("lease")) return false;
   if (!parseSwitch("lease", values.get("lease"))) {
@@ -363,6 +366,7 @@ export function checkKvHeaders(request: RequestHead, kind: keyof typeof KV_HEADE
   const raw = request.rawHeaders;
   for (let i = 0; i < raw.length; i += 2) {
     const name = raw[i] ?? "";
+    // Skips names that do not match "k?-" or "K?-", without the cost of making a lower-case copy of each.
     if (name.length < 3 || (name.charCodeAt(0) | 0x20) !== 0x6b || name.charCodeAt(2) !== 0x2d) {
       continue;
     }

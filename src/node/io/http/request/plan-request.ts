@@ -36,6 +36,7 @@ const FIELDS = [...Object.keys(LISTS), "sizes", "acceptDataLoss", "dryRun"];
  */
 export function parsePlanRequest(body: unknown): PlanRequest {
   const json = knownFields(body, FIELDS, "the plan");
+  // `parsePlan` returns undefined without saying what is malformed, so each item is first tried as a plan of its own.
   for (const [name, { fields, format }] of Object.entries(LISTS)) {
     for (const item of listIn(json, name)) {
       if (fields !== undefined) knownFields(item, fields, `each item of ${name}`);

@@ -58,12 +58,19 @@ function machineMonotonicMs(): number {
  * The time at which a request is read says nothing about this. But a request was sent after the previous response on
  * its connection, and a new connection was opened after this process last read all of its sockets. A tick every second
  * tracks the latter, and detects pauses.
+ *
+ * The bound covers only the last hop: behind a proxy, the "client" is the proxy. A request that stalled in the proxy,
+ * and then arrives on a new or recently used connection, looks as if it had just been sent. Nothing here can detect
+ * that, because requests carry no send time. Such an attempt is still harmless while the replicas remember its write
+ * id: for 10 minutes, or less under a very high write rate or after a resync or rebalance. After that it may count as
+ * a new write, and overwrite a later value. So a proxy's timeouts must keep it from holding a request for that long.
  */
 export class SendTimes extends Worker {
   readonly #connections = new WeakMap<Duplex, Instant>();
   /** Everything that had reached this machine by then has been read. */
   #readAt: Instant;
   #tickedAt: Instant;
+  /** After a pause: the ticks until the backlog counts as read. `#readAt` does not advance before then. */
   #ticksToWait = 0;
 
   constructor(clock: Clock) {
@@ -116,6 +123,8 @@ export class SendTimes extends Worker {
   }
 
   #tick(): void {
+    // Without a pause, the event loop has polled the sockets since the previous tick. So `#readAt` advances to that
+    // tick, not to this one.
     const now = this.clock.now();
     if (now - this.#tickedAt >= PAUSE_MS_MIN) this.#ticksToWait = TICKS_AFTER_PAUSE;
     else if (this.#ticksToWait > 0) this.#ticksToWait -= 1;

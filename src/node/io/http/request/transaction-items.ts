@@ -38,6 +38,7 @@ export function parseOperations(items: readonly unknown[]): TransactionOperation
       throw new KvError("request-invalid", `the field 'op' must be ${names}${advice}`);
     }
     checkFields(fields, known, `op '${String(op)}'`);
+    // A batch has no `check`. A delete has the same fields, so it is parsed as one, and only its condition is kept.
     const item = parser.parse(op === "check" ? { ...fields, op: "delete" } : fields, 0);
     assert(item.kind === "write", "only a get is a read");
     const { bucket, key, condition } = item;

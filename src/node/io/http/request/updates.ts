@@ -4,7 +4,7 @@ import type { Increment, Touch } from "../../../../core/version/update.ts";
 import type { Parameters } from "./parameters.ts";
 
 // Builds the two writes that change a stored value in place, a touch and an increment, from the parameters of a single
-// request or a batch item.
+// request or a batch item. A touch changes only the value's TTL; an increment adds to a counter.
 
 /** What the client says about earlier attempts of an increment. */
 export interface Attempts {

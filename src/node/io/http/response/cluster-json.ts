@@ -21,7 +21,19 @@ export interface ClusterJson {
   readonly mirrors?: readonly MirrorStatus[] | undefined;
 }
 
-/** The body of `GET /v1/cluster`, without the buckets. Clients get it through `statusVisibleTo`. */
+/**
+ * The body of `GET /v1/cluster`, without the buckets. Clients get it through `statusVisibleTo`. Some field names are
+ * older than today's terms:
+ *
+ *     documentVersion  the version of the cluster configuration
+ *     cutOff           describes the network partition that isolates this node
+ *     kept             partitions that a rebalance left in place, because their new replica was down
+ *     transfer         the rebalance in progress
+ *     drain            the nodes whose earlier operations the rebalance waits for
+ *     arriving…        partitions that the rebalance has yet to copy to this node
+ *     stuckIntents     keys that a transaction has held for too long
+ *     salvageLoss      what the salvage of a damaged database may have lost, and no replica can supply
+ */
 export function clusterJson(view: NodeView): ClusterJson {
   const { layout, version } = view.clusterConfig;
   const { arrivingBlockers = [], arrivingProgress, failingWorkers = 0, stuckIntents = 0 } = view;
@@ -100,7 +112,10 @@ export function bucketsJson({ buckets }: ClusterConfig, user: User): object {
   };
 }
 
-/** The progress of the upgrade to the release that this node runs. */
+/**
+ * The progress of the upgrade to the release that this node runs. An upgrade can be rolled back until it is finalised.
+ * `awaited` says what prevents the finalisation; if nothing does, `finalAt` says when it is due.
+ */
 export function upgradeJson({
   clusterConfig,
   upgrade,

@@ -26,6 +26,7 @@ export async function listBody<T>(
     text += separator + JSON.stringify(jsonOf(item));
     separator = ",";
   }
+  // Without its opening brace, the JSON of `others` continues and closes the outer object.
   const after = JSON.stringify(others).slice(1);
   const last = Buffer.from(text + (after === "}" ? "]}" : `],${after}`));
   return pieces.length === 0 ? last : concatBytes([...pieces, last]);

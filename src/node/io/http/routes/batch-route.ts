@@ -46,6 +46,7 @@ export async function handleBatch(
     { requestId, traceparent, span, user },
   );
   const yields = body.length > ONE_TURN_BYTES_MAX;
+  // `parsed` has an entry for every operation. `items` has only the valid and permitted ones, which are run.
   const parsed: (BatchItem | KvError)[] = [];
   const items: BatchItem[] = [];
   for (const operation of requested) {
@@ -57,10 +58,12 @@ export async function handleBatch(
     diagnostics.hotKeys.count(item.bucket, item.key, item.kind === "read" ? "reads" : "writes");
   }
   const ended = await operations.batch({ items, timeoutMs: exchange.remainingOf(timeoutMs) });
+  // A proxy may resend only a batch that has a write id. `inDoubt` changes an error's outcome to `unknown`.
   const refusal = writeId === undefined ? undefined : failoverErrorOf(items, ended);
   if (refusal !== undefined) {
     throw requested.some((one) => isRetriedWrite(one, attempt)) ? inDoubt(refusal) : refusal;
   }
+  // Merge the results of `items` with the rejected operations, in the order of the request.
   const results = ended.values();
   const responses = parsed.map((item, at): BatchResult => {
     const result =

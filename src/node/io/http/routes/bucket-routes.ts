@@ -22,6 +22,7 @@ export async function handleBuckets(
   { operations, view }: RouteModules,
 ): Promise<void> {
   const { timeoutMs } = parseConfigRequest(exchange);
+  // Wait for the newest configuration, if this node is behind. "not-applied" is the outcome if that fails.
   await operations.caughtUp("not-applied", timeoutMs);
   respondJson(exchange, allJson(view.clusterConfig, exchange.access.user));
 }
@@ -69,6 +70,7 @@ function allJson(clusterConfig: ClusterConfig, user: User): unknown {
   return {
     documentVersion: version,
     buckets: shown(buckets.keys()).map((name) => bucketJson(clusterConfig, name)),
+    // The names of removed buckets, which stay reserved while a member may still store their data.
     removed: shown(removed),
   };
 }

@@ -52,10 +52,12 @@ export async function streamChanges(
   });
   const stream = exchange.openStream(headers);
   const events = new ChangeEvents(requested.withValues);
-  // The first event takes this id, so that a client that reconnects during the first page misses no delete.
+  // A client that reconnects during the first page must resume from before it: starting again without a cursor would
+  // miss the keys deleted meanwhile. No empty line follows this id, so it becomes part of the first event.
   const firstId = since === "now" ? firstPage?.cursor : (since ?? firstPage?.startCursor);
   await stream.send(`retry: ${RECONNECT_MS}\n${firstId === undefined ? "" : `id: ${firstId}\n`}`);
   try {
+    // If the first page failed temporarily, this throws again, and the client gets the error as an event.
     for (let page = await first; ;) {
       for (const piece of events.of(page)) {
         await stream.send(piece);
@@ -113,6 +115,7 @@ class ChangeEvents {
 
   /** Yields a page as text chunks. Only events end with an empty line, because some clients treat each as an event. */
   *of({ changes, cursor, isCurrent }: ChangesResult): Generator<string, void, undefined> {
+    // Each replica logs a change separately, so the feed repeats it. `add` is false for a state that was just sent.
     const undelivered = changes
       .map((change) => ({ change, key: latin1Text(change.key) }))
       .filter(({ change, key }) =>
@@ -128,6 +131,7 @@ class ChangeEvents {
       text = "";
     }
     if (undelivered.length === 0 && this.#quietPages !== undefined) this.#quietPages += 1;
+    // A `current` event tells the client that it has caught up. It is sent once, and then only to refresh the cursor.
     if (isCurrent && (this.#quietPages ?? QUIET_PAGES_MAX) >= QUIET_PAGES_MAX) {
       this.#quietPages = 0;
       text += eventText({ id: cursor, type: "current", data: { cursor } });

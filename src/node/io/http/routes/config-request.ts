@@ -26,6 +26,7 @@ export async function changeConfig(
 ): Promise<ClusterConfig> {
   if (requested.kind === "plan") checkDead(requested, view);
   const { requestId, sentAfter, traceparent, span, access } = exchange;
+  // A request that waited in a paused node may have been meant for an earlier bucket of the same name.
   if (requested.kind === "put" || requested.kind === "remove")
     await operations.checkNotDelayed({ bucket: requested.name, sentAfter, arrival: exchange });
   const clusterConfig = await change(requested, timeoutMs);
@@ -62,6 +63,7 @@ export function checkDead({ dead }: Pick<PlanChange, "dead">, view: RouteModules
 /**
  * Parses the query and checks the role: any user may read members and permitted buckets, but only operators may change
  * them.
+ * @param kind `removal` also accepts `dead` and `acceptDataLoss`; `document` accepts only `timeout`
  * @throws KvError `forbidden`, `parameter-invalid`, `header-invalid`
  */
 export function parseConfigRequest(

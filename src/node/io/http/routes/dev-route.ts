@@ -32,6 +32,7 @@ export async function handleDev(
     const detail = `kv dev runs ${known.join(", ")}, but not '${id.slice(0, 80)}'`;
     throw new KvError("route-not-found", detail);
   }
+  // If the action would kill or pause this node, `act` defers it until the function that it returns is called.
   if (action !== KILL_WORKER) exchange.onceSent(await dev.act(id, action));
   else if (view.role === "member" && id !== view.id) {
     throw new KvError(

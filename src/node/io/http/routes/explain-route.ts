@@ -116,6 +116,7 @@ function versionJson(version: VersionFacts) {
   return {
     dot: dotText(version),
     actor,
+    // The HLC timestamp, followed by its two parts: the wall-clock time and the logical counter.
     stamp: timestamp,
     time: timeOf(timestamp),
     counter: timestamp % TIMESTAMPS_PER_MS,
@@ -129,6 +130,7 @@ function versionJson(version: VersionFacts) {
   };
 }
 
+/** Every result that a read from `r` replicas could return, depending on which of them respond first. */
 function readJson({ r, results }: ReadForecast) {
   return {
     r,

@@ -100,6 +100,7 @@ export function handleKey(exchange: Exchange, modules: RouteModules): Promise<vo
  */
 function allowanceOf({ method, headers }: RequestHead, { query }: KeyTarget): Allowance {
   if (headers["if-match"] === undefined) return "general";
+  // The client library marks the value of a lock with `; lease=SECONDS` in its Content-Type.
   const hasLabel = isLabelled(headers["content-type"]);
   if (method === "DELETE") return hasLabel ? "release-or-ttl" : "conditional-delete";
   const parameters = new URLSearchParams(query);
@@ -115,6 +116,7 @@ async function getKey(exchange: Exchange, target: KeyTarget, modules: RouteModul
   const { operations, view, dates } = modules;
   checkKvHeaders(request);
   checkConditionals(request, "read");
+  // A dot identifies one of a key's concurrent values (siblings).
   const { r, timeoutMs, version: dot, wait } = parseQuery(query, "get");
   if (wait && dot !== undefined) {
     throw new KvError(
@@ -207,6 +209,7 @@ async function putKey(
   rejectPartialWrite(request);
   const requested = writeRequestOf(exchange, target, parseQuery(target.query, "put"));
   checkLeaseCondition(requested.lease, requested.condition);
+  // Returns the limits for the body. It is a promise only if the node must first wait for the newest configuration.
   const checked = operations.checkPut(requested);
   const limits = checked instanceof Promise ? await checked : checked;
   const contentType = contentHeaderOf(request, "content-type");
@@ -279,7 +282,7 @@ async function incrementKey(
  *
  * A node that was paused during a write may return 503 although the write was applied. A proxy resends the request
  * unchanged after a 503, still as a first attempt, so the next node could report `not-applied` or count an increment
- * twice.
+ * twice. A request that is already marked as a retry keeps its 503, because it is resent with that mark.
  */
 function safeForProxies<T>({ attempt }: WriteRequest, writing: Promise<T>): Promise<T> {
   return writing.catch((error: unknown) => {

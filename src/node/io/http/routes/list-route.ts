@@ -83,6 +83,7 @@ function selectionOf(parameters: ReturnType<typeof parseQuery>): KeySelection {
   if (from !== undefined && cursor !== undefined) {
     throw invalid("from cannot be combined with cursor: use from for the first page only");
   }
+  // `start` defaults to `from`, so they differ only if both were given.
   if (from !== undefined && (start !== from || reverse)) {
     throw invalid("from cannot be combined with start or reverse: use start and end");
   }

@@ -41,7 +41,7 @@ export async function handlePause(exchange: Exchange, { view }: RouteModules): P
     return exchange.respond(204, []);
   }
   const { atMs, buckets } = await view.writePause.pause();
-  // Each of two members may be that far from the majority.
+  // Each member's clock may be `clockOffsetMaxMs` from the majority's, so two members may differ by twice that.
   const clockErrorMs = 2 * view.clockOffsetMaxMs;
   respondJson(exchange, { at: new Date(atMs).toISOString(), clockErrorMs, buckets });
 }
@@ -66,7 +66,7 @@ async function parseRequest(
 
 const UPGRADE_PATH = "/v1/upgrade/";
 
-/** `PUT /v1/upgrade/{release}` finalises the upgrade to this release. */
+/** `PUT /v1/upgrade/{release}` finalises the upgrade to this release, after which it cannot be rolled back. */
 export async function handleUpgrade(exchange: Exchange, modules: RouteModules): Promise<void> {
   const { path, timeoutMs } = parseConfigRequest(exchange);
   checkConditionals(exchange.request, "write");
@@ -82,6 +82,7 @@ export async function handleUpgrade(exchange: Exchange, modules: RouteModules): 
     throw new KvError("request-invalid", detail);
   }
   const { clusterConfig, upgrade } = modules.view;
+  // The random bytes become the cluster's identity, if this is its first finalisation.
   const requested = finaliseChange(randomBytes(IDENTITY_BYTES), release);
   const final = isFinal(clusterConfig, release)
     ? clusterConfig

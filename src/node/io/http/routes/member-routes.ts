@@ -26,6 +26,7 @@ export async function handleMembers(
   { operations, view }: RouteModules,
 ): Promise<void> {
   const { timeoutMs } = parseConfigRequest(exchange);
+  // Wait for the newest configuration, if this node is behind. "not-applied" is the outcome if that fails.
   await operations.caughtUp("not-applied", timeoutMs);
   respondJson(exchange, membersJson(view.clusterConfig));
 }
@@ -80,6 +81,7 @@ function membersJson({ layout, version }: ClusterConfig): unknown {
   };
 }
 
+/** During a rebalance (`transfer`), the full members are those from before it, and `to` lists those after it. */
 function stateOf({ id }: Member, layout: Layout): "member" | "joining" | "leaving" {
   if (!layout.isFullMember(id)) return "joining";
   const stays = layout.transfer?.to.some((member) => member.id === id) ?? true;

@@ -56,9 +56,11 @@ async function changeMirrors(exchange: Exchange, modules: RouteModules): Promise
   if (action.action === "list-peer")
     return respondJson(exchange, { buckets: await mirrors.peerBuckets(action.peerUrls) });
   const buckets = [...new Set(action.buckets)].map(parseBucketName);
+  // Refuse a request that waited in a paused node, and may have been meant for an earlier bucket of the same name.
   await Promise.all(
     buckets.map((bucket) => operations.checkNotDelayed({ bucket, sentAfter, arrival: exchange })),
   );
+  // Both remaining actions go here: `promote`, which makes this site accept the writes, and `cancel-promotion`.
   const statuses = await mirrors.promote(buckets, action);
   logChange(exchange, modules, { change: action });
   respondJson(exchange, { mirrors: statuses });
@@ -98,12 +100,16 @@ export async function showDifferences(
   const after = parseAfter(parseQuery(query, "differences").after);
   exchange.checkCapacity();
   const { compared, differences, hidden, next } = await mirrors.compare(bucket, after);
+  // `hidden` counts the keys that were not compared, because their value has expired by only one site's clock.
   const rest = { compared, hidden, next: next === undefined ? null : base64url(next) };
   const body = await listBody("differences", differences, differenceJson, rest);
   exchange.respond(200, ["Content-Type", "application/json", "Cache-Control", "no-store"], body);
 }
 
-/** `/v1/mirrors/{bucket}/replication`: a POST is a request of the other site, and a GET one of a client with `sites`. */
+/**
+ * `/v1/mirrors/{bucket}/replication`. With a POST, the other site fetches changes. With a GET, a client that knows
+ * several sites (its option `sites`) asks whether this one accepts the bucket's writes.
+ */
 export async function handleReplication(
   exchange: Exchange,
   { mirrors, operations, view }: RouteModules,
@@ -157,7 +163,10 @@ function differenceJson({ key, local, peer }: MirrorDifference): object {
   return { keyBase64: base64(key), local: versionsJson(local), peer: versionsJson(peer, local) };
 }
 
-/** @param local marks those of the peer's versions that this record lists among its recent writes */
+/**
+ * @param local this site's record, given when `record` is the peer's. A version that is among its recent writes gets
+ * `seenHere`: this site once had it too.
+ */
 function versionsJson(record: KvRecord | undefined, local?: KvRecord): readonly object[] {
   return (record?.versions ?? []).map(({ timestamp, writeId, content, expiresAt }) => ({
     timestamp,

@@ -88,6 +88,7 @@ export function showRouting(exchange: Exchange, { view }: RouteModules): void {
   const { buckets, finalisation, layout } = view.clusterConfig;
   const bucket = buckets.get(name);
   if (bucket === undefined) throw bucketNotFound(name);
+  // This node's position in each partition's preference list; -1 if it is not a replica.
   const ranks = Array.from({ length: layout.partitionCount }, (_, partition) =>
     layout.replicaSet(partition, bucket).list.findIndex((id) => id === view.id),
   );
@@ -99,7 +100,8 @@ export function showRouting(exchange: Exchange, { view }: RouteModules): void {
     members: layout.members.map(({ id }) => id),
     partitionSegments: bucket.partitionSegments ?? 0,
     reads,
-    // The first replica is the proposer. Any replica can sequence a `siblings` write, but each adds to the key's context.
+    // Any replica is as good as another for an `lww` write. In a `strong` bucket, the first replica is the Paxos
+    // proposer. Any replica can sequence a `siblings` write, but each one that does enlarges the key's causal context.
     writes: bucket.mode === "lww" ? reads : reads.filter((partition) => ranks[partition] === 0),
   } satisfies NodeRoutes);
 }

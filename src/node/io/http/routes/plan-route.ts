@@ -13,7 +13,10 @@ import { memberFacts } from "../response/cluster-json.ts";
 import { respondJson } from "./node-routes.ts";
 import type { RouteModules } from "./route.ts";
 
-/** `GET | POST | DELETE /v1/plan`: responds once the rebalance has started; it continues in the background. */
+/**
+ * `GET | POST | DELETE /v1/plan`: shows, starts or cancels a plan, which is one rebalance with any number of changes. A
+ * POST responds once the rebalance has started; it continues in the background.
+ */
 export async function handlePlan(exchange: Exchange, modules: RouteModules): Promise<void> {
   const { method } = exchange.request;
   // `parseConfigRequest` authorizes a DELETE.
@@ -37,6 +40,8 @@ export async function handlePlan(exchange: Exchange, modules: RouteModules): Pro
         planJson(await changeConfig(exchange, modules, { requested, timeoutMs })),
       );
     }
+    // A dry run applies the plan to a copy of the configuration. `caughtUp` first waits for the newest one, if this
+    // node is behind; "not-applied" is the outcome if that fails.
     await modules.operations.caughtUp("not-applied", timeoutMs);
     checkDead(requested, modules.view);
     return respondJson(exchange, planJson(changedConfig(modules.view.clusterConfig, requested)));

@@ -81,6 +81,10 @@ export const ROUTES: readonly Route[] = [
 ];
 
 const BY_PATH = new Map(ROUTES.map((route) => [route.path, route]));
+/**
+ * The routes with a parameter. The first match wins, so in `ROUTES` a path with a suffix must precede the same path
+ * without one. `LIST` has the same prefix as the route for a key, so `routeOf` tells those two apart itself.
+ */
 const PREFIXES = ROUTES.filter((route) => route !== LIST && route.path.includes("{")).map(
   (route) => ({
     prefix: route.path.slice(0, route.path.indexOf("{")),

@@ -10,6 +10,7 @@ const BLOCK_BYTES = 32_768;
 const HEADER_BYTES = 7;
 /** Whole blocks. The manifest of a long run can be too large to read at once. */
 const READ_BYTES = 32 * BLOCK_BYTES;
+/** Fragment types. A record that crosses blocks is split into FIRST, any number of MIDDLE (3), and LAST. */
 const [FULL, FIRST, LAST] = [1, 2, 4];
 /** Sequence number (8 bytes) and count (4). */
 const BATCH_HEADER_BYTES = 12;
@@ -50,16 +51,20 @@ interface ReadState {
   isAfterGap: boolean;
 }
 
+/** Updates `state`, which carries an unfinished record and the gap flag to the next block. */
 function* recordsEndingIn(block: Buffer, offset: number, state: ReadState): Generator<LogRecord> {
   // If a length is damaged, the following checksums fail until the next block begins.
   for (let start = 0, end = 0; start + HEADER_BYTES <= block.length; start = end) {
     end = start + HEADER_BYTES + block.readUInt16LE(start + 4);
+    // The checksum covers the type, which is the header's last byte, and the payload.
     const isIntact =
       end <= block.length &&
       block.readUInt32LE(start) === maskedCrc32c(block, start + HEADER_BYTES - 1, end);
     const type = block[start + HEADER_BYTES - 1];
     const isFirst = type === FULL || type === FIRST;
     const expectsFirst = state.fragments.length === 0;
+    // Damage, or a fragment out of sequence: drop the unfinished record. An intact first fragment still begins a new
+    // one.
     if (!isIntact || isFirst !== expectsFirst) {
       state.isAfterGap = true;
       state.fragments = [];
@@ -74,7 +79,8 @@ function* recordsEndingIn(block: Buffer, offset: number, state: ReadState): Gene
 }
 
 /**
- * The entries of a record of the write-ahead log.
+ * The entries of a record of the write-ahead log. After the header, each is a type (1: put, 0: delete), a key and, for
+ * a put, a value. Both have a varint length before them.
  * @throws DecodeError
  */
 export function batchEntries(batch: Buffer): readonly Entry[] {

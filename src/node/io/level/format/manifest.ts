@@ -91,6 +91,7 @@ function parseEdit(payload: Uint8Array): Edit {
       case TAGS.nextFileNumber:
       case TAGS.lastSequence:
       case TAGS.previousLogNumber:
+        // Skips a varint: every byte but its last has the top bit set.
         while (reader.u8() >= 0x80);
         break;
       case TAGS.compactPointer:
@@ -103,6 +104,7 @@ function parseEdit(payload: Uint8Array): Edit {
         break;
       case TAGS.newFile: {
         const level = reader.varint();
+        // The file's number, its size, and its smallest and largest key.
         edit.added.push([reader.varint(), reader.varint(), { level, first: key(), last: key() }]);
         break;
       }

@@ -7,6 +7,17 @@ const SHORT_LITERAL_MAX = 60;
 
 /**
  * Decompresses Snappy's raw format (`format_description.txt` in google/snappy).
+ *
+ * The uncompressed size, a varint, is followed by elements. The low 2 bits of an element's tag byte give its kind:
+ *
+ *     kind        upper 6 bits of the tag                   after the tag
+ *     0 literal   length - 1                                the bytes
+ *     1 copy      distance's high 3 bits │ length - 4       distance's low byte
+ *     2 copy      length - 1                                distance, 2 bytes
+ *     3 copy      length - 1                                distance, 4 bytes
+ *
+ * A copy repeats `length` bytes of the output, starting `distance` bytes back.
+ *
  * @throws DecodeError
  */
 export function uncompress(compressed: Uint8Array): Buffer {

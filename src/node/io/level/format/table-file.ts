@@ -2,7 +2,9 @@
 //
 //     data block … │ filter block │ metaindex block │ index block │ footer
 //
-// Each block is followed by its compression type and a checksum.
+// Each block is followed by a trailer: its compression type (1 byte; 0: none, 1: Snappy) and a checksum (4) of the
+// block and that type. The footer has the handles of the metaindex and the index, padding, and a magic number (8).
+// The index lists the data blocks, and the metaindex lists the filter block.
 import { readSync } from "node:fs";
 import { open, type FileHandle } from "node:fs/promises";
 import { latin1Text } from "../../../../core/encoding/bytes.ts";
@@ -88,6 +90,7 @@ export class TableFile {
       if (endOf(block) > chunkOffset + chunk.length) {
         if (!(await onRead(chunk.length))) return;
         chunkOffset = block.offset;
+        // Read many blocks at once, up to the metaindex, where they end. A larger block is still read whole.
         const rest = Math.min(READ_BYTES, this.#metaindex.offset - chunkOffset);
         const bytes = Math.max(rest, endOf(block) - chunkOffset);
         chunk = await readAt(this.#file, chunkOffset, bytes, buffer);
@@ -130,6 +133,7 @@ export class TableFile {
       for (const [key, value] of pairsOf(stored)) entries.push(entryOf(key, value));
       return hasValidChecksum(stored, 0, block);
     };
+    // `orDamage` takes a promise, so this turns a throw into a rejection. The entries decoded before it are kept.
     return { isIntact: (await orDamage(Promise.resolve().then(decode))) === true, entries };
   }
 
@@ -180,6 +184,7 @@ function* pairsOf(stored: Buffer): Generator<readonly [key: string, value: Uint8
 function entryOf(stored: string, value: Uint8Array): Entry {
   const length = stored.length - KEY_SUFFIX_BYTES;
   if (length < 0) throw new DecodeError("a key is too short");
+  // The suffix is the type (0: deletion), and then the sequence number in little-endian order.
   let sequence = 0;
   for (let at = stored.length - 1; at > length; at--)
     sequence = sequence * 256 + stored.charCodeAt(at);

@@ -5,7 +5,7 @@ import { batchEntries, readLog } from "../format/log-file.ts";
 import type { Manifest } from "../format/manifest.ts";
 import { readSynced } from "./sync-witness.ts";
 
-/** The node's commit position. Only batches with fsync write it. */
+/** The key of the node's commit position. Only batches with fsync write it, so it shows which batches had one. */
 const POSITION_KEY = "mposition";
 
 /**
@@ -43,6 +43,10 @@ export async function findLogDamage(
   return undefined;
 }
 
+/**
+ * `intactBytes` is the length of the log before its first gap. `isGapSynced` is the second proof above: after the gap
+ * there is a batch with fsync, and then another batch.
+ */
 async function inspect(path: string): Promise<{ intactBytes: number; isGapSynced: boolean }> {
   const found = { intactBytes: 0, isGapSynced: false };
   let wasSynced = false;

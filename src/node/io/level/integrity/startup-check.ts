@@ -66,6 +66,7 @@ export async function checkAtStartup(
   }
   // The files of the intact records all exist, so LevelDB never acted on the torn one. But it may refuse to skip it.
   if (manifest.tornAt !== undefined) await truncate(manifest.path, manifest.tornAt);
+  // Count this run as a crash in advance, with one byte. `resetUnverifiedRuns` takes that back.
   if (unverified.length === 0) await resetUnverifiedRuns(database);
   // On a full disk, LevelDB reports the problem next.
   else await appendFile(join(database, UNVERIFIED_RUNS), ".").catch(() => {});
@@ -104,6 +105,7 @@ export async function hasAllWrites(database: string): Promise<boolean> {
 async function findManifest(database: string): Promise<Manifest | undefined> {
   const names = (await readdir(database)).filter((name) => /^MANIFEST-\d+$/.test(name));
   const newestFirst = names.toSorted((a, b) => b.localeCompare(a, "en", { numeric: true }));
+  // With undefined, `readManifest` follows `CURRENT`.
   for (const name of [undefined, ...newestFirst]) {
     const manifest = await orDamage(readManifest(database, name));
     if (!(manifest instanceof DecodeError)) return manifest;

@@ -7,7 +7,11 @@ import { filesIn, orDamage } from "../format/files.ts";
 
 /** LevelDB ignores files with names that it does not know, and so do earlier releases. */
 const NAME = "SYNCED";
-/** A log's number and its synced length, 6 bytes each. There are two slots, because at most two logs are live. */
+/**
+ * The file has two slots, because at most two logs are live. All numbers are big-endian:
+ *
+ *     newest log: number (6) │ synced length (6) │ previous log: number (6) │ synced length (6) │ checksum (4)
+ */
 const FIELD_BYTES = 6;
 const SLOT_BYTES = 2 * FIELD_BYTES;
 const CHECKSUM_AT = 2 * SLOT_BYTES;
@@ -68,7 +72,10 @@ export class SyncWitness {
     await this.#file?.close();
   }
 
-  /** @returns false if the batch was empty, or is in a table already */
+  /**
+   * The known log has not grown, so looks for a newer one that LevelDB has switched to, and makes it `#log`.
+   * @returns false if the batch was empty, or is in a table already
+   */
   async #followSwitch(): Promise<boolean> {
     for (const [number, name] of [...(await filesIn(this.#database, "log"))].toReversed()) {
       const path = join(this.#database, name);
@@ -83,6 +90,7 @@ export class SyncWitness {
   #claim(): void {
     const content = this.#content;
     const { number, bytes } = this.#log;
+    // For a new log, the previous claim moves to the second slot.
     if (content.readUIntBE(0, FIELD_BYTES) !== number)
       content.copyWithin(SLOT_BYTES, 0, SLOT_BYTES);
     content.writeUIntBE(number, 0, FIELD_BYTES);

@@ -53,6 +53,7 @@ export class TableVerifier {
   /** The tables that the next pass is limited to. */
   #unverified: readonly number[] | undefined;
   #lastUrgentAt = -Infinity;
+  /** Of the pass that is running. `#nextUrgency` is that of the next one. */
   #urgency: Urgency = "routine";
   #nextUrgency: Urgency = "routine";
   #isDamaged = false;
@@ -98,7 +99,10 @@ export class TableVerifier {
     this.#passes.wake();
   }
 
-  /** Verifies all tables soon and quickly. Corruption with valid checksums would repeat the call forever, so it is limited. */
+  /**
+   * Verifies all tables soon and quickly, but at most once an hour. Corruption with valid checksums is never found by a
+   * pass, and would otherwise trigger one after another.
+   */
   verifyUrgently(): void {
     const now = this.#modules.clock.now();
     if (now - this.#lastUrgentAt < PASS_EVERY_MS) return;
@@ -138,9 +142,11 @@ export class TableVerifier {
     const young = tables.filter(([number]) => !this.#held.has(number));
     const seenAt = (number: number): Instant => this.#seenAt.get(number) ?? now;
     this.#seenAt = new Map(young.map(([number]) => [number, seenAt(number)]));
+    // Fewer held tables are present than there are links, so LevelDB has deleted some.
     if (tables.length - young.length < this.#held.size) await this.#releaseDeleted();
     for (const [number, name] of young) {
       if (now - seenAt(number) < HOLD_AFTER_MS) continue;
+      // If the table cannot be held now, the next attempt waits for another `HOLD_AFTER_MS`.
       this.#seenAt.set(number, now);
       if (await isComplete(join(this.#database, name))) await this.#hold([[number, name]]);
     }
@@ -205,6 +211,7 @@ async function isComplete(path: string): Promise<boolean> {
   return true;
 }
 
+/** Whether LevelDB still uses the table. If the manifest is unreadable, it counts as live, so no damage is missed. */
 async function isLive(database: string, number: number): Promise<boolean> {
   if (!(await filesIn(database, "table")).has(number)) return false;
   const manifest = await orDamage(readManifest(database));
