@@ -216,7 +216,8 @@ export class Coordinator implements Operations {
     const closeWait = op === "read" ? undefined : reusedNames.settled(request);
     if (closeWait !== undefined) await closeWait;
 
-    // 2. Pick the replicas and the quorum size. The configuration may change during a wait for its lease.
+    // 2. Pick the replicas and the quorum size. Quorums that must overlap need the configuration lease, a majority's
+    // confirmation that this node's configuration is current. The configuration may change during a wait for it.
     let route = routeOf(operation, clusterConfig());
     const leaseWait = route.needsLease
       ? admission.awaitLease(refused, until, operation)
@@ -241,6 +242,7 @@ export class Coordinator implements Operations {
       // 5. Run the rounds against the replicas.
       const result = await this.#runProtocol(operation, route, admitted.deadline);
       admission.succeed(admitted);
+      // Only the result of a read has this field, in every mode.
       if ("siblings" in result) measureRead(mode, result, telemetry.metrics);
       return result;
     } catch (error) {
@@ -273,6 +275,7 @@ export class Coordinator implements Operations {
     return result;
   }
 
+  /** Checks a put before its value is uploaded. It reserves nothing, and `write` repeats the checks. */
   checkPut(request: Omit<WriteRequest, "content">): ValueLimits | Promise<ValueLimits> {
     const { clock, clusterConfig } = this.#modules;
     const { bucket, timeoutMs } = request;
@@ -317,6 +320,7 @@ export class Coordinator implements Operations {
     }
     const run = (): Promise<readonly BatchResult[]> =>
       this.#quotas.batch(request, (admitted) => this.#batches.run(admitted));
+    // As in step 1 of `#coordinate`. The items came in one request, so one wait serves them all.
     for (const item of request.items) {
       const closeWait = item.kind === "write" ? this.#modules.reusedNames.settled(item) : undefined;
       if (closeWait !== undefined) return closeWait.then(run);
@@ -338,6 +342,7 @@ export class Coordinator implements Operations {
     return resolveIntent(key, intent, { until }, this.#modules);
   }
 
+  /** For an operator's change of a bucket. @throws KvError if it may have been meant for an earlier one of that name */
   async checkNotDelayed(request: SentRequest): Promise<void> {
     const { reusedNames } = this.#modules;
     await reusedNames.settled(request);
@@ -375,6 +380,10 @@ export class Coordinator implements Operations {
     return record?.bytes.length ?? 0;
   }
 
+  /**
+   * @param replicas how many to read, including the `extra` ones beyond N that a moving partition has
+   * @param wMax caps the W that the repair uses
+   */
   async #readAndRepair(
     key: RecordKey,
     replicas: number,
@@ -389,6 +398,7 @@ export class Coordinator implements Operations {
     const r = Math.min(set.n, Math.max(1, replicas - extra));
     const timeoutMs = this.#admission.timeoutMs(undefined);
     const deadline = new Deadline(clock, Math.min(timeoutMs, until - clock.now()), timeoutMs);
+    // Makes a rebalance wait for this repair, as for a client's operation.
     const cohort = running.begin();
     try {
       const plan = { key, preferenceList, extra, r, w: Math.min(w, wMax), deadline };

@@ -21,6 +21,7 @@ export async function explainKey(
 ): Promise<ExplainResult> {
   const { key, preferenceList, extra } = target;
   const { n, r, w } = target.replicas;
+  // While a partition moves, it has `extra` replicas beyond N, and every quorum grows by as many.
   const properties = { ...target.properties, n: n + extra, r: r + extra, w: w + extra };
   const responses = new AllResponses<ReadResponse>(preferenceList);
   const round = new Round<ReadResponse>(

@@ -124,6 +124,8 @@ export function writePlanOf(
   checkNotDelayed(request, modules);
   const { properties, key, preferenceList, extra, replicas } = target;
   const writeId = request.writeId ?? modules.generateWriteId();
+  // With `sentAfter`, replicas can tell whether they remember write ids for long enough to rule out another attempt.
+  // Older releases do not understand it, so it is left out until the upgrade is finalised.
   const checksAttemptAge = isFinal(modules.clusterConfig(), FEATURES.attempts.since);
   return {
     key,

@@ -84,6 +84,7 @@ interface AdmittedOperation {
   readonly deadline: Deadline;
   /** How many operations it counted as when it began. */
   readonly weight: number;
+  /** Its entry in {@link RunningOperations}, which makes a rebalance wait for it. */
   readonly cohort: Cohort;
 }
 
@@ -246,6 +247,7 @@ export class Admission {
   /** @throws KvError as {@link RunningOperations.checkNotOvertaken}; the caller must then call {@link fail} */
   succeed(admitted: AdmittedOperation): void {
     const { op, refused } = admitted.facts;
+    // A write that fails here has already reached its replicas, so its outcome is unknown.
     this.#modules.running.checkNotOvertaken(admitted.cohort, WRITING.has(op) ? "unknown" : refused);
     this.#end(admitted, undefined);
   }
@@ -267,6 +269,7 @@ export class Admission {
     deadline.cancel();
     const error = failure ?? keys?.errors[0];
     deadline.span?.end(error === undefined ? undefined : resultOf(error));
+    // Not `weight`: `release` has already subtracted the keys that left the group.
     this.#inflight -= keys?.count ?? 1;
     if (user !== undefined) this.#shares.add(user, -weight);
     const durationMs = clock.now() - begun;
@@ -280,6 +283,7 @@ export class Admission {
     if (this.#inflight === 0) for (const resolve of this.#onIdle.splice(0)) resolve();
   }
 
+  /** A user within its fair share may exceed a limit that other users have filled, so that they cannot lock it out. */
   #hasHeadroom(user: string | undefined, weight: number): boolean {
     return user !== undefined && this.#shares.admits(user, weight, this.#options.operationsMax);
   }

@@ -46,6 +46,7 @@ export class BatchPacer {
     }
   }
 
+  /** Whether this user is heavy, and a light one is active. */
   mustPace(user: string | undefined): boolean {
     if (this.#items.heldBy(user) <= LIGHT_ITEMS_MAX) return false;
     const since = this.#clock.now() - ACTIVE_MS;
@@ -81,6 +82,7 @@ export class BatchPacer {
     await run().finally(leave);
   }
 
+  /** @returns false if the wait timed out: the slice then runs anyway, and has nothing to release */
   #waitForTurn(items: number, { user, waitMsMax }: Turn): Promise<boolean> {
     if (this.#slices.enter(items, user)) return Promise.resolve(true);
     return new Promise((resolve) => {

@@ -30,6 +30,7 @@ interface BucketQuotaModules {
 export class BucketQuota {
   readonly #processes: number;
   readonly #modules: BucketQuotaModules;
+  /** Before this instant, a measurement that had to estimate some partitions is discarded. */
   readonly #estimatesFrom: Instant;
   #usedBytes = 0;
   /** The bytes of writes in flight, and of those that ended after the last successful measurement began. */
@@ -37,6 +38,7 @@ export class BucketQuota {
   #endedBytes = 0;
   /** When the last finished measurement began. */
   #measuredAt: Instant = -Infinity;
+  /** The earliest start of the next measurement. */
   #nextAt: Instant = -Infinity;
   #isMeasuring = false;
   readonly #waiting = new Set<() => void>();
@@ -58,7 +60,7 @@ export class BucketQuota {
     return ageMs <= AGE_MS_MAX && this.#usedBytes >= quotaBytes;
   }
 
-  /** Reserves bytes if that needs no new measurement. */
+  /** Reserves bytes if that needs no new measurement. @returns false if the caller must {@link wait} */
   enter(bytes: number, quotaBytes: number): boolean {
     const ageMs = this.#modules.clock.now() - this.#measuredAt;
     if (ageMs > AGE_MS_MAX || this.#waiting.size > 0 || !this.#reserve(bytes, quotaBytes))
@@ -100,6 +102,7 @@ export class BucketQuota {
     this.#endedBytes += bytes;
   }
 
+  /** Succeeds while any allowance is left, so that a write larger than the whole allowance can pass too. */
   #reserve(bytes: number, quotaBytes: number): boolean {
     if (this.#runningBytes + this.#endedBytes >= this.#allowance(quotaBytes)) return false;
     this.#runningBytes += bytes;
@@ -113,6 +116,7 @@ export class BucketQuota {
     return ofNode / this.#processes;
   }
 
+  /** Measures once, and then again for as long as writes are waiting. */
   async #measure(quotaBytes: number): Promise<void> {
     const { clock, measure } = this.#modules;
     this.#isMeasuring = true;
@@ -123,6 +127,7 @@ export class BucketQuota {
       const { bytes: usedBytes, isComplete } = await measure();
       this.#nextAt = begunAt + BLOCKED_INTERVAL_MS;
       if (!isComplete && clock.now() < this.#estimatesFrom) continue;
+      // undefined: too few members reported. The old size stays, and no allowance is freed.
       if (usedBytes !== undefined) {
         this.#usedBytes = usedBytes;
         this.#endedBytes -= includedBytes;

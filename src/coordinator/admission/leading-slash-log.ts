@@ -23,7 +23,7 @@ export class LeadingSlashLog {
     const keys = this.#buckets.get(properties) ?? new LeadingSlashes();
     if (keys === "reported") return;
     keys.add(key);
-    // The log must not contain parts of keys.
+    // The warning's text quotes parts of keys, which the log must not contain, so only its presence is used.
     const isShared = keys.warning(bucket, properties.partitionSegments) !== undefined;
     this.#buckets.set(properties, isShared ? "reported" : keys);
     if (!isShared) return;

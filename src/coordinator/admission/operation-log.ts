@@ -22,6 +22,7 @@ export interface OperationLogOptions {
 }
 
 interface EndedOperation {
+  /** `mint`: a forwarded operation, as the replica that sequences it has run it. */
   readonly op: OperationLabel | "transaction" | "explain" | "list" | "changes" | "mint";
   readonly mode: Mode | undefined;
   /** undefined: the operation concerned many keys. */
@@ -57,6 +58,7 @@ export class OperationLog {
     const failed = error !== undefined && isServerError(error);
     if (!failed && durationMs < this.#slowOperationMs) return;
     const { clock, telemetry } = this.#modules;
+    // The number of lines dropped since the last one; undefined if this line must be dropped too.
     const suppressed = this.#limiter.take(clock.now());
     if (suppressed === undefined) {
       telemetry.metrics.refused.with("operationLinesMax").add();
@@ -103,6 +105,7 @@ function fieldsOf(operation: EndedOperation): LogFields {
 function slowReplicasOf(phases: readonly Phase[], durationMs: number): readonly string[] {
   const slow = phases.flatMap(({ ms, replicas = {} }) =>
     Object.entries(replicas).flatMap(([replica, response]) => {
+      // A number is a response time. `silent`: no response by the end of the round. Any other text is a failure.
       const waitedMs = response === "silent" ? ms : response;
       return typeof waitedMs === "number" && waitedMs >= SLOW_REPLICA_SHARE * durationMs
         ? [replica]

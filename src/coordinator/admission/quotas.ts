@@ -76,8 +76,8 @@ interface QuotaReservation extends Pick<Check, "reserved"> {
  * Enforces the buckets' size quotas for single writes, batches and transactions.
  *
  * A write reserves its bytes in the bucket's `BucketQuota`, and may have to wait there for a new measurement of the
- * bucket's size. If the bucket is full, the write can still pass as a lease, which has a small quota of its own, or
- * because it does not enlarge its key.
+ * bucket's size. If the bucket is full, the write can still pass because it does not enlarge its key, or as a lease: a
+ * small conditional write with a TTL, such as a lock. Leases have a small quota of their own.
  *
  * This check comes before the node's shared queues, so that its waits hold up no other bucket.
  */
@@ -147,6 +147,7 @@ export class Quotas {
         admitted.length === 0
           ? []
           : await run({ items: admitted, timeoutMs: this.#leftOf(timeoutMs, check.until) });
+      // `results` has entries only for the admitted items. Put the rejections back in between.
       let next = 0;
       return items.flatMap((item): BatchResult | [] => {
         const verdict = verdicts.get(item);
@@ -233,6 +234,8 @@ export class Quotas {
     const config = clusterConfig();
     const mode = config.buckets.get(bucket)?.mode;
     const isSiblings = mode === "siblings";
+    // Whether the key's sequencer, the replica that orders its writes, can enforce `mustNotGrow`. `lww` keys have none,
+    // and older releases lack the check.
     const hasGrowthChecks = mode !== "lww" && isFinal(config, FEATURES["growth-checks"].since);
     // A read cannot decide this. Ten concurrent writes would each seem to replace the same sibling, and all ten would
     // be kept as siblings.
@@ -250,10 +253,12 @@ export class Quotas {
       if (leases.has(write) && leaseVerdict === "admitted") return "admitted";
       // A read would not show the lease that the same batch takes.
       if (!leases.has(write) && leaseKeys.has(latin1Text(write.key))) return "full";
+      // Any new sibling may add bytes. Only a retry can pass, by finding that it is stored already.
       if (isSiblings && write.attempt === 1) return "full";
       if (clock.now() > readUntil) return this.#timedOut(bucket);
       const verdict = await this.#compareWithStored(write, isSiblings, check.until);
       if (verdict === "admitted" && hasGrowthChecks) return "unless-growing";
+      // A lease that would grow gets the result of its own quota, which may be an error instead of `full`.
       return verdict === "full" && leases.has(write) ? leaseVerdict : verdict;
     };
     const verdicts: Verdict[] = [];
@@ -262,6 +267,7 @@ export class Quotas {
     return verdicts;
   }
 
+  /** Reads the key. @returns `admitted` if the write would add no bytes to it, `full`, or the read's error */
   async #compareWithStored(
     write: SizedWrite,
     isSiblings: boolean,
@@ -297,8 +303,8 @@ export class Quotas {
   #bytesOf({ bucket, content, key, ttlSeconds, update }: SizedWrite): number {
     if (this.#quotaOf(bucket) === undefined) return 0;
     if (content !== undefined) return key.length + content.value.length;
-    // A touch adds no bytes. But one with a long TTL turns a lease, which a full bucket accepts, into an ordinary
-    // value, so it must be checked too: see `addsNothing`.
+    // A touch only renews a TTL. But one with a long TTL turns a lease, which a full bucket accepts, into an ordinary
+    // value. It counts as one byte, so that it is checked too: see `addsNothing`.
     const touch = fitsExclusiveLease(ttlSeconds) ? 0 : 1;
     return { delete: 0, touch, increment: key.length + COUNTER_BYTES }[update?.kind ?? "delete"];
   }
@@ -310,6 +316,7 @@ export class Quotas {
     return quotaBytes !== undefined && isWritable(mirrors?.get(bucket)) ? quotaBytes : undefined;
   }
 
+  /** Reserves the writes' bytes in the bucket's quota or in that of its leases, and adds them to `check.reserved`. */
   async #reserve(
     {
       bucket,
@@ -399,6 +406,7 @@ function fitsStored(write: SizedWrite, { version, expired }: ReadResult): boolea
   return addsNothing(requestedBy(write), expired ? undefined : version);
 }
 
+/** A write that waits for its key is acquiring a lease, even if it does not say so. */
 function requestedBy(write: SizedWrite): RequestedWrite {
   const lease = write.lease === true || write.wait !== undefined;
   return { ...write, condition: write.condition && { ...write.condition, lease } };

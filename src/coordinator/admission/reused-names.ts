@@ -20,7 +20,10 @@ const CLOSE_WAIT_MS = 20;
 export class ReusedNames {
   readonly #clock: Clock;
   #config: BucketNames;
-  /** When this process learned of each bucket whose generation is above 0. No connection outlives a restart. */
+  /**
+   * When this process learned of each bucket that was created after some removal, and so may reuse a name. Only those
+   * have a generation, which tells two buckets of one name apart. Memory suffices: no connection outlives a restart.
+   */
   readonly #adoptedAt = new Map<BucketName, Instant>();
 
   constructor(config: BucketNames, clock: Clock) {
@@ -49,12 +52,13 @@ export class ReusedNames {
   }
 
   /**
-   * Needs a sign of delay, because `sentAfter` is only a lower bound. By itself it would refuse the first request on
-   * every connection that is older than the bucket.
+   * Whether to refuse the request. That needs a sign of delay, because `sentAfter` is only a lower bound on when the
+   * client sent it. By itself it would refuse the first request on every connection that is older than the bucket.
    */
   isDelayed(request: SentRequest): boolean {
     if (!this.#mayPredate(request)) return false;
     const { arrival, bucket } = request;
+    // Without a record of how the request arrived, a delay cannot be ruled out.
     if (arrival === undefined || arrival.showsDelay) return true;
     return this.#isBefore(arrival.receivedAt, bucket);
   }

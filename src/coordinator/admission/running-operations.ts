@@ -3,7 +3,10 @@ import { KvError, type Outcome } from "../../core/errors.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { Layout } from "../../core/layout/layout.ts";
 
-/** The running operations that began under one layout, and after the same removals of buckets. */
+/**
+ * The running operations that began under one layout, and after the same removals of buckets. A layout assigns the
+ * partitions to members, and its epoch numbers it.
+ */
 export interface Cohort {
   readonly layout: Layout;
   readonly lastRemoval: number;
@@ -65,9 +68,10 @@ export class RunningOperations {
   }
 
   /**
-   * Call this before an operation succeeds. It concerns only coordinator-only nodes: a rebalance waits for their
-   * operations through the members that know them. If one rebalance has removed all of those members, the next one has
-   * not waited, so an operation that began two epochs ago must fail.
+   * Call this before an operation succeeds. It concerns only coordinator-only nodes, which store no data: a rebalance
+   * waits for their operations through the members that know them. If one rebalance has removed all of those members,
+   * the next one has not waited. So an operation that began while partitions were moving must fail two epochs later:
+   * the first has ended that rebalance, and the second has begun another.
    *
    * @throws KvError `starting-or-draining` with this outcome
    */

@@ -62,6 +62,7 @@ export class WriteBudget {
     return { claim, timeoutMs, begunAt: this.#clock.now() };
   }
 
+  /** @param isDone whether the write succeeded */
   release({ claim, begunAt }: BudgetReservation, { isDone }: { readonly isDone: boolean }): void {
     this.#adapt(claim.size, { begunAt, isDone });
     this.#queue.release(claim);

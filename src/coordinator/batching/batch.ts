@@ -88,6 +88,7 @@ export class Batch {
     const { version } = clusterConfig();
     const { mode } = first.target.properties;
     const keys: AdmittedKeys = { count: group.keys.length, errors: [] };
+    // The indexes of the keys that have left the group to run as single operations.
     const dropped = new Set<number>();
     const settle: GroupRun["settle"] = ({ at }, result) => {
       this.results[at] = result;
@@ -107,6 +108,7 @@ export class Batch {
       const facts = { op, mode, key: undefined, keys, request, timeoutMs, begun, refused } as const;
       await admission.run(facts, async (deadline) => {
         await rounds(group, { deadline, settle, runAsSingle }, this.#modules);
+        // The configuration lease must still be valid, unless no key has a success to report.
         if (!needsLease || keys.errors.length === keys.count) return;
         const outcome = op === "read" ? refused : "unknown";
         const leaseCheck = checkLease({ version, outcome, until: deadline.endsAt }, this.#modules);
@@ -136,6 +138,9 @@ export class Batch {
   /**
    * Whether this node is waiting for a newer cluster configuration or for its lease. Only single operations can wait
    * for these, so the group is then split up.
+   *
+   * The lease is a majority's confirmation that the configuration is current. The wait is started only to see whether
+   * there is one.
    */
   #mustWait({ first, needsLease, op }: Group): boolean {
     const { awaitLease, caughtUp } = this.#modules;
@@ -153,6 +158,7 @@ export class Batch {
     for (const item of items) this.#startSingle(item);
   }
 
+  /** @param size `small` lets a read bypass {@link LARGE_READS_MAX} */
   #startSingle(indexed: Indexed, size: "small" | "unknown" = "unknown"): void {
     this.#singles.push(this.#runSingle(indexed, size));
   }

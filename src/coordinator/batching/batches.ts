@@ -67,6 +67,7 @@ export class Batches {
     }
     const run = async (leftMs: number | undefined): Promise<readonly BatchResult[]> => {
       const batch = new Batch(clock.now() + admission.timeoutMs(leftMs), this.#modules);
+      // A user with many items runs them in slices while other users are active, so as not to slow those down.
       const pacing = { user, waitMsMax: admission.timeoutMs(leftMs) / 2 };
       const indexed = items.map((item, at) => ({ at, item }));
       // There is more than one part only if `operationsMax` is very low.

@@ -55,10 +55,12 @@ class RetryCheck implements SubgroupQuorum<TimestampQuery, TimestampQueryRespons
   readonly replicas: readonly NodeId[];
   readonly first: number;
   readonly retry: StoredRetry;
+  /** Counts only the replicas that have stored the write: no further attempt can pass its query on those. */
   readonly witnesses: WitnessQuorum;
 
   constructor(retry: StoredRetry) {
     const { key, identity, preferenceList: replicas } = retry.plan;
+    // The tag tells this attempt from the others. Without a timestamp, the query only asks, and announces no write.
     const attempt = { tag: retry.tag, timestamp: NO_TIMESTAMP };
     this.items = [{ key, idHash: identity.idHash, attempt }];
     this.replicas = replicas;

@@ -79,7 +79,10 @@ function planOf(
   }
 }
 
-/** The proposer may respond to these with the key's value, which can be too large for a group's response. */
+/**
+ * The sequencer may respond to these with the key's value, which can be too large for a group's response. A repair is a
+ * write whose condition can never hold.
+ */
 function mayReturnValue({ condition, update }: WriteItem): boolean {
   return condition !== undefined && (isRepair(condition) || update?.kind === "increment");
 }
@@ -93,6 +96,8 @@ function settle(
   for (const { key, operation, plan, quorum } of items) {
     try {
       const attempt = attemptOf(plan, quorum, end, selector);
+      // `refusedBy` makes the single write try this sequencer last. `locked`: a transaction or a backup holds the key,
+      // and only a single write can wait for that.
       if (attempt.kind === "refused")
         run.runAsSingle({ at: key.at, item: { ...key.item, refusedBy: replicas[0] } });
       else if (attempt.kind === "locked") run.runAsSingle(key);

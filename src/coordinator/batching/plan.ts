@@ -34,7 +34,7 @@ export interface Group<I extends BatchItem = BatchItem> {
   readonly keys: GroupedKey<I>[];
   /** The same keys by replica set. */
   readonly subgroups: Map<string, Subgroup<I>>;
-  /** Whether its quorums depend on the configuration lease. */
+  /** Whether its quorums must overlap others, and so need proof that the configuration is current (its lease). */
   readonly needsLease: boolean;
   /** R or W. */
   readonly quorumSize: number;
@@ -100,6 +100,7 @@ export class Planner {
     const durability = isRead ? undefined : (item.durability ?? target.properties.durability);
     const valueBytes = isRead ? 0 : (item.content?.value.length ?? 0);
     const needsLease = dependsOnConfig(quorumSize, target.replicas);
+    // The last match, because earlier groups with these settings are full.
     let group = groups.findLast(
       (other) =>
         other.first.item.bucket === item.bucket &&

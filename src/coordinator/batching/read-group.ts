@@ -47,6 +47,7 @@ export function readGroup(
       const operation = { request: key.item, target: key.target, r, deadline };
       const result = protocol.readFrom(operation, responses, modules);
       if (result !== undefined) return run.settle(key, { kind: "read", result });
+      // In a group's response, a replica sends a digest in place of a large record.
       const isSmall = responses.some(
         ({ response }) => response.kind === "ok" && "record" in response.value,
       );
@@ -85,6 +86,7 @@ class SubgroupRead implements SubgroupQuorum<RecordKey, Found> {
     this.keys = keys;
     this.items = keys.map(({ target }) => target.key);
     this.replicas = replicas;
+    // While a partition moves, it has `extra` replicas beyond N, and every quorum grows by as many.
     this.first = r + keys[0].target.extra;
     this.tally = new Tally({ replicas, needed: this.first });
   }

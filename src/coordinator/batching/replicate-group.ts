@@ -47,6 +47,7 @@ export class SubgroupWrite<W extends PlannedRecord> implements SubgroupQuorum<W,
     for (const { quorum } of this.keys) quorum.send();
   }
 
+  /** False once no key's write may be sent to a further replica. */
   wantsMore(): boolean {
     return this.keys.some(({ quorum }) => quorum.wantsMore());
   }
@@ -87,6 +88,8 @@ export async function replicateGroup<W extends PlannedRecord>(
   function settle({ quorum: { keys, messages } }: EndedSubgroup<SubgroupWrite<W>>): void {
     keys.forEach(({ write, quorum, end = "deadline" }, at) => {
       const { plan, record } = write;
+      // `extra` counts the replicas beyond N of a moving partition. The quorum includes them, but the client's count
+      // does not.
       if (end === "met") return onEnd(write, quorum.acked - plan.extra);
       const failed = messages.flatMap(({ node, response }) => {
         const keyResponse = responseAt(response, at);

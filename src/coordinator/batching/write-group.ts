@@ -79,6 +79,7 @@ export async function writeGroup(
         );
         const assigning = assignPromptly(plan, modules.timestamps);
         const assigned = assigning instanceof Promise ? await assigning : assigning;
+        // Replicas note this, so that other attempts with the same write id learn of this one.
         const attempt = announcedAttempt(plan, assigned.timestamp, modules);
         const {
           key,
@@ -150,8 +151,13 @@ async function writeQueried(
 }
 
 /**
- * The writes that go on to the write phase. The others fail if the query has failed. They run as single operations if a
- * replica has refused the key, knows the write id or has seen another attempt, or if they need a second query.
+ * Returns the writes that go on to the write phase, and disposes of the others. Those fail if the query has failed.
+ * They run as single operations, which have the further steps, in these cases:
+ *
+ * - A replica knows the write id (`witnesses`): the earlier attempt must be confirmed instead.
+ * - A replica has seen the query of another attempt (`hasRival`), although the client calls this one the first.
+ * - A replica has refused the key, so that the key's own quorum is not met.
+ * - The replicas disagree on a timestamp above the assigned one, which needs a second query.
  */
 function newWrites(
   { quorum: { items, first: needed }, end, selector: round }: EndedSubgroup<SubgroupQuery>,

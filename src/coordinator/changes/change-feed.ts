@@ -128,8 +128,9 @@ export class ChangeFeed {
         if (result.isCurrent && leftMs <= 0) return result;
         since = result.cursor;
         if (!result.isCurrent) continue;
+        // Up to date, so wait. The tailers poll the other members' logs, and notify this subscriber of changes there.
         this.#tailers.wake(bucket);
-        // On a timeout, changes from the last second are delivered with the client's next request.
+        // On a timeout, changes that the tailers have not polled yet are delivered with the client's next request.
         if (!(await notifications.wait(clock, leftMs))) return result;
         gatherMs = GATHER_MS;
       }
@@ -179,6 +180,7 @@ export class ChangeFeed {
     const handedOver = handedOverCursor(plan, since);
     if (handedOver !== undefined) return this.#restartSnapshot(handedOver, plan);
     const cursor = parseCursor(plan, since);
+    // These are the versions of the configuration that enabled the feed. They differ if it was enabled again since.
     if (cursor.since !== plan.since)
       throw cursorTooOld("the bucket's change feed was interrupted after the cursor was issued");
     return this.resume(cursor, plan);
@@ -208,9 +210,12 @@ export class ChangeFeed {
    * ends, so that every page checks again that the tombstones above that fence still exist.
    */
   async #restartSnapshot(cursor: ChangeCursor, plan: ChangesPlan): Promise<ChangesPage> {
+    // During an initial snapshot the cursor has no fence yet. The subscriber's keys are at least as new as the
+    // snapshot's.
     const { fence } = cursor.snapshot?.hasCopy === false ? cursor.snapshot : cursor;
     this.#checkAge({ fence }, plan);
     const restarted = await snapshotStart({ plan, hasCopy: true, isNow: false }, this.#modules);
+    // Check again, because the GC watermark may have risen during the wait.
     this.#checkAge({ fence }, plan);
     return this.#firstPage({ ...restarted, fence }, plan);
   }

@@ -58,6 +58,7 @@ export async function collectVersions(
     const isReplica = plan.replicasOf(partitionOfRecordKey(versions.key)).list.includes(node);
     if (isReplica && metadata !== "unknown") versions.records.set(node, metadata);
   }
+  // Query the replicas that have not reported the key, if their log `counts` for its partition: they are in sync there.
   const wanted = new Map<NodeId, RecordKey[]>();
   for (const { key, records } of byKey.values()) {
     const partition = partitionOfRecordKey(key);

@@ -64,6 +64,8 @@ export class LogTailers {
         this.#modules,
       );
       deadline.cancel();
+      // `ended`: the response has all of the log's new entries. `through`: the position after them, or undefined if the
+      // log no longer reaches back. A member without a position is polled from the end of its log next time.
       for (const [node, { directory, entries, ended, through }] of responses) {
         for (const { key } of entries) subscribers.notify(bucket, key);
         if (!ended) subscribers.notify(bucket, undefined);

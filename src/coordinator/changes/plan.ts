@@ -27,6 +27,7 @@ export interface ChangesPlan extends CursorScope {
   readonly replicasOf: (partition: number) => ReplicaSet;
   /** The most keys in the page. */
   readonly limit: number;
+  /** Set if the bucket is replicated to or from another cluster. */
   readonly mirror: Mirror | undefined;
   /** Set by mirrors, which need full records, to replace `readLogs` and `snapshotPage`. */
   readonly readPage?: (cursor: ChangeCursor) => Promise<PageAttempt>;
@@ -110,4 +111,5 @@ function placementOf(clusterConfig: ClusterConfig, bucket: BucketName): Placemen
   return { replicasOf: (partition) => sets[partition] ?? NO_SET, members };
 }
 
+/** Only for the type checker: every partition has a set. */
 const NO_SET: ReplicaSet = { list: [], n: 1, r: 1, w: 1, extra: 0 };

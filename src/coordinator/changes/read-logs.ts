@@ -31,8 +31,9 @@ export async function readLogs(
   plan: ChangesPlan,
   modules: ChangesModules,
 ): Promise<PageAttempt> {
-  // This becomes the fence if the page reaches the end of the logs. It is read before them: all replicas have
-  // everything up to the watermark by now, so the logs that are read next include it.
+  // If the page reaches the end of the logs, this becomes the cursor's fence: the timestamp up to which everything has
+  // been delivered. It is read before the logs: all replicas have everything up to the GC watermark by now, so the logs
+  // that are read next include it.
   const clusterWatermark = bucketWatermark(plan.mirror, modules.clusterWatermark());
   const responses = await requestLogs(cursor, plan, modules, {
     entriesMax: Math.min(plan.limit, LOG_ENTRIES_MAX),
@@ -80,7 +81,10 @@ export async function readLogs(
   return { page, queried, unresponsive };
 }
 
-/** The partitions that each log covers. A log that does not reach back to the cursor covers none. */
+/**
+ * The partitions that each log covers (`counts`): those for which its member is in sync and has omitted no change. A
+ * log that does not reach back to the cursor has no `through`, and covers none.
+ */
 export function coverageOf(responses: ReadonlyMap<NodeId, LogResponse>): Coverage {
   return new Map(
     [...responses].flatMap(([node, { counts, through }]) =>

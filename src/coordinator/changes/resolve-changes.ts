@@ -75,13 +75,16 @@ export async function resolveChanges(
     return {
       key: keyOfRecordKey(key),
       version: version && withoutValue(version),
+      // A read-only mirror cannot write the tombstone that ends a lease, so it goes by the clock.
       expired: expired || hidesExpiredLease(mirror, record, now),
       siblings: siblings.map(withoutValue),
     };
   };
   for (const versions of replicaVersions) {
+    // How many replicas must store a version for every later read to see it.
     const holders = holdersNeeded(replicasOf(partitionOfRecordKey(versions.key)));
     const merged = mergedOf(versions);
+    // Metadata lacks the values, which alone distinguish siblings with the same write id.
     const isKnown = isStable(versions, holders, now) && !needsValues(merged, now);
     if (isKnown) changes.set(versions.key, changeOf(versions, merged));
     else toRead.push({ ...versions, holders });
@@ -104,6 +107,7 @@ export async function resolveChanges(
       unresolved.set(key, error);
     }
   };
+  // The workers share one iterator, so each key is read once.
   const rest = toRead.values();
   const work = async (): Promise<void> => {
     for (const versions of rest) await read(versions);

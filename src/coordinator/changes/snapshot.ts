@@ -36,7 +36,11 @@ const REQUERIES_MAX = 4;
 const STRAGGLER_MS = 1_000;
 
 /**
- * Creates the cursor for the start of an initial snapshot or, with `isNow`, for future changes only.
+ * Creates the cursor for the start of a snapshot or, with `isNow`, for future changes only. `hasCopy`: the subscriber
+ * already has keys of the bucket, so the snapshot must include tombstones.
+ *
+ * A cursor's fence is the timestamp up to which everything has been delivered. That holds for the GC watermark only
+ * when the snapshot is complete, so until then the watermark is kept in `snapshot.fence`.
  *
  * @throws KvError `read-unavailable`
  */
@@ -127,6 +131,8 @@ export async function snapshotPage(
   const changes = await plan.addValues(all);
   // After an empty page, `after` would be undefined, which ends the snapshot and skips the remaining keys.
   assert(changes.length > 0 || all.length === 0, "a page has room for its first change");
+  // The next page starts after the earliest cut: by the size of the values, by `limit`, or by the end of the shortest
+  // response (`through`, which is undefined if all of them have reached the last key).
   const lastListed = listed.length < entries.length ? listed.at(-1)?.key : through;
   const after = changes.length < all.length ? changes.at(-1)?.key : lastListed;
   const isLastPage = after === undefined;
@@ -163,6 +169,7 @@ async function queryGroups(
   const { feed, limit } = query.plan;
   const pages = await Promise.all(
     groups.map((group) => {
+      // Half more than the group's average share, because the merged page ends where the shortest response ends.
       const wanted = Math.ceil((1.5 * limit * group.partitions.length) / PARTITION_COUNT);
       return queryGroup(group, { ...query, wanted }, modules);
     }),
@@ -208,6 +215,7 @@ async function queryGroup(
   return {
     entries: entries.map(({ key, values }) => ({
       key,
+      // One element per response: a replica that did not list the key has no record of it.
       value: [
         ...values,
         ...Array.from({ length: responses.size - values.length }, () => undefined),

@@ -59,9 +59,11 @@ export class IntentQueues {
   ): Promise<SequencerResponse> {
     const { key, step } = request;
     const queue = step?.kind === "lock" ? this.#queues.get(keyTextOf(key)) : undefined;
-    // A repeated lock must not queue behind those that wait for its own intent.
+    // A repeated lock must not queue behind those that wait for its own intent. On the transaction's primary key, the
+    // step has only the start of the intent's id.
     const isHolder = step?.kind === "lock" && queue?.holder?.startsWith(step.id) === true;
     const waits = waitsForIntents(step);
+    // A lock that does not wait fails if others are queued, so that it cannot overtake them.
     if (queue !== undefined && !waits && !isHolder)
       return { kind: "step", result: { isApplied: false } };
     const response = await (waits && !isHolder ? this.wait(request, deadline, run) : run());
@@ -91,13 +93,15 @@ export class IntentQueues {
     waiters.splice(at, 0, waiter);
     this.#queues.set(id, queue);
     try {
-      // The first in the queue also notices a release that another proposer has made.
+      // The first in the queue tries without being woken, so it also notices a release that another proposer has made.
+      // Plain writes never wait for their turn.
       const isTurn = at === 0 || sinceMs === -Infinity;
       let response = blocked ?? (isTurn ? await run() : LOCKED);
       while (response.kind === "locked") {
         queue.holder = response.intent?.id ?? queue.holder;
         if (response.intent !== undefined) this.#resolveIfOverdue(key, response.intent);
         if (!(await this.#sleep(waiter, until))) return LOCKED;
+        // As for a new request: if this try gets stuck, half of the remaining time is left for another replica.
         deadline.halve();
         response = await run();
       }
@@ -122,7 +126,13 @@ export class IntentQueues {
     });
   }
 
-  /** @param intent the key's intent after a step */
+  /**
+   * Wakes the waiters that can proceed, given the key's intent after a step:
+   *
+   * - A pending intent: none.
+   * - A commit record, which delays only other transactions: the plain writes.
+   * - No intent: the plain writes, which sort first, and the oldest transaction.
+   */
   #wake(key: RecordKey, intent: Intent | undefined): void {
     const queue = this.#queues.get(keyTextOf(key));
     if (queue === undefined) return;
@@ -138,10 +148,11 @@ export class IntentQueues {
     const { clock } = this.#modules;
     const id = intent.id + keyTextOf(key);
     const leftMs = intent.overdueAtMs - clock.wallMs();
-    // If too much time is left, the clocks were set back.
+    // No intent is given more than `PATIENCE_MS_MAX`. If more is left, the clocks were set back: treat it as overdue.
     if ((leftMs > 0 && leftMs <= PATIENCE_MS_MAX) || this.#resolving.has(id)) return;
     const limits = { until: clock.now() + RESOLVE_MS_MAX };
     this.#resolving.add(id);
+    // A failure is ignored: the next waiter, or the background recovery, tries again.
     void resolveIntent(key, intent, limits, this.#modules)
       .catch(leaveToRecovery)
       .finally(() => this.#resolving.delete(id));

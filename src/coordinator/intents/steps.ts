@@ -104,9 +104,11 @@ async function tryStep(
   const { buckets, layout, version } = modules.clusterConfig();
   const name = bucketOfRecordKey(key);
   const bucket = buckets.get(name);
+  // The bucket is missing, or is another one of the same name: it has another mode, or partitions its keys differently.
   if (bucket?.mode !== "strong" || !isPlacedBy(key, bucket)) {
     if (version < configVersion)
       throw new KvError("write-unavailable", `this node does not know the bucket '${name}' yet`);
+    // `reject` is the lookup: it searches the key's history for earlier attempts of a transaction whose check failed.
     if (step.kind === "lock" || step.kind === "reject") throw bucketNotFound(name);
     // The bucket was removed, and its intents with it.
     return { isApplied: false };
@@ -138,6 +140,7 @@ async function tryStep(
   };
   const ended = await forward(plan, proposingOrder(modules.replicas, list), modules);
   assert(ended.kind === "step", "a proposer responds to a step with its result");
+  // The result counts only if this node's configuration is still confirmed as current: the node may have been paused.
   await checkLease({ version, outcome: "unknown", until: deadline.endsAt }, modules);
   return ended.result;
 }

@@ -41,6 +41,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
   readonly partitions: readonly number[];
   /** Keys that the page has not consumed yet, each with the replicas' records. */
   entries: readonly PageEntry<readonly KvRecord[]>[] = [];
+  /** The replicas have no keys after `entries`. */
   ended = false;
   /** The fewest replicas that responded to any request, not counting the extra ones of a rebalance. */
   acked = Infinity;
@@ -72,6 +73,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
     const { entries, through, acked, clock } = listing;
     this.entries = [...this.entries, ...entries.map(({ key, values }) => ({ key, value: values }))];
     this.ended = through === undefined;
+    // Once the group has ended, nothing is requested from this position any more.
     this.through = through ?? range.after;
     this.acked = Math.min(this.acked, acked - this.#extra);
     if (clock > this.clock) this.clock = clock;
@@ -124,6 +126,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
     const order = orderOf(this.#plan.range);
     const merged = mergeLive(live.quorum.pages, order);
     const first = listingOf(live.quorum, merged);
+    // The keys that only some of the replicas listed.
     const { disputed: keys } = merged;
     if (keys.length === 0) return first;
     const lookedUp = await this.#query(connected, { entriesMax: keys.length, keys }, modules);

@@ -58,6 +58,7 @@ export async function listValues(
     if (listedValues[0] === undefined || !(error instanceof KvError)) throw error;
     return [];
   });
+  // `read` has the results for a prefix of `keysToRead`. Fill them into the gaps of `listedValues`, in order.
   const rest = read.values();
   const all = listed.keys.map((_, at) => listedValues[at] ?? rest.next().value);
   // The page ends before the first key that has no result. Keys that were deleted since the listing are left out.

@@ -35,6 +35,7 @@ interface ListPlan extends Omit<GroupPlan, "aliveAt" | "n" | "r" | "warmsCache">
   readonly limit: number;
   /** Set for a range read: the only partition that has keys of the range. */
   readonly partition?: number | undefined;
+  /** Restricts the listing to a subset of the partitions, so that a client can list several subsets concurrently. */
   readonly segment?: ListSegment | undefined;
   readonly replicasOf: (partition: number) => ReplicaSet;
   readonly rOf: (replicas: ReplicaSet) => number;
@@ -101,6 +102,7 @@ export async function list(plan: ListPlan, modules: ListModules): Promise<Listed
   // This is a range read, and its only partition is outside the requested segment.
   if (groups.length === 0) return Object.assign(page, { acked: 0 });
   for (let rounds = 1; ; rounds++) {
+    // With partition keys, a first round that did not fill the page suggests a long run of keys in one group.
     const isSkewed = rounds > 1 && plan.range.partitionSegments !== undefined;
     await queryFurther(groups, { wanted: page.entriesWanted, isSkewed }, modules);
     page.add(groups);
@@ -190,9 +192,12 @@ class Page implements ListedPage {
       this.#examined += 1;
       // A key belongs to one partition, and so to one group.
       const [records = []] = values;
+      // Set if all replicas listed the same record with its value. Only then can the page supply the value without a
+      // read.
       const agreed = agreedRecord(records);
       const merged = agreed ?? this.#merged(key, records);
       if (merged === undefined || !isLive(merged, now)) continue;
+      // A read-only mirror cannot write the tombstone that ends a lease, so it goes by the clock.
       if (hidesExpiredLease(this.#plan.mirror, merged, now)) continue;
       this.keys.push(key);
       if (sizes !== undefined) this.metadata.push(sizes.metadataOf(key, merged, now));
@@ -200,6 +205,7 @@ class Page implements ListedPage {
       this.#bytes += key.length;
       if (this.keys.length < limit && this.#bytes < PAGE_BYTES_MAX) continue;
       this.isOver = true;
+      // The page is full with the very last key of the range, so it needs no cursor.
       if (through === undefined && at === entries.length - 1) this.last = undefined;
       return;
     }

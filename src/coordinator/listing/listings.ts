@@ -105,6 +105,7 @@ export class Listings {
     };
     const replicasOf = (one: number): ReplicaSet => layout.replicaSet(one, properties);
     const r = rOf(replicasOf(partition ?? 0));
+    // A quorum that must overlap others needs the configuration lease: proof that this node's layout is current.
     const needsLease = dependsOnConfig(r, replicasOf(partition ?? 0));
     const leaseWait = needsLease ? admission.awaitLease("not-applied", until, wanted) : undefined;
     if (leaseWait !== undefined) {
@@ -122,6 +123,7 @@ export class Listings {
       refused: "not-applied",
     } as const;
     const page = async (deadline: Deadline): Promise<Listed> => {
+      // A value that the session has seen expire must not reappear because a replica's clock is behind.
       const aliveAt = session?.state.clock ?? NO_TIMESTAMP;
       const sizes = request.withMetadata === true ? new ListedSizes() : undefined;
       // A session must check each value against what it has seen, which only a read does.
@@ -140,6 +142,7 @@ export class Listings {
         mirror,
       };
       const { keys, metadata, views, last, acked, work } = await list(plan, modules);
+      // Listed values stand in for reads, so they get a read's final check that the lease is still valid.
       if (withValues && needsLease) {
         const { version } = config;
         await checkLease(

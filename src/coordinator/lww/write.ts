@@ -53,6 +53,7 @@ async function writeInSession(
     return await writeAbove(session.newest, plan, modules);
   } catch (error) {
     if (!(error instanceof KvError) || error.outcome === "not-applied") throw error;
+    // `stamp` is the write's timestamp, if it got as far as having one.
     const token = session.tokenAfterUnknownWrite(
       (error.data.stamp ?? NO_TIMESTAMP) as HlcTimestamp,
     );
@@ -84,11 +85,15 @@ async function writeAbove(
 ): Promise<Written> {
   const { timestamp: own, actor, latest } = await assignPromptly(plan, modules.timestamps);
   const assigned = { timestamp: timestampAfter({ own, newest: newestSeen }), actor, latest };
+  // Replicas note this in the query, so that attempts with the same write id learn of each other. undefined if R + W ≤
+  // N, or until the upgrade that introduced it is finalised.
   const attempt = announcedAttempt(plan, own, modules, assigned.timestamp);
   const order = queryOrder(modules.replicas, plan.preferenceList);
   let query = await queryTimestamp(plan, order, attempt, modules);
   const record = recordAbove(plan, query, assigned);
   const { timestamp } = record;
+  // Witnesses are the replicas that know the write id. If there are none, and replicas that disagree have raised the
+  // timestamp above the announced one, announce the final one.
   if (query.witnesses.length === 0 && needsSecondQuery(plan, query, assigned))
     query = await queryTimestamp(plan, order, attempt && { ...attempt, timestamp }, modules);
   const { witnesses } = query;
@@ -96,6 +101,7 @@ async function writeAbove(
   checkConnected(plan, modules);
   if (modules.buggify("pause-before-write")) await sleep(modules.clock, BUGGIFY_PAUSE_MS);
   const acked = await replicate(plan, order, { record, timestamp, purpose: "client" }, modules);
+  // `hasRival`: a replica has seen the query of another attempt, even if the client calls this one the first.
   if (attempt !== undefined && (plan.isRetry === true || query.hasRival))
     await fenceAttempts(plan, order, { tag: attempt.tag, stored: { record, timestamp } }, modules);
   return { version: { timestamp, writeId: plan.identity.writeId }, acked };

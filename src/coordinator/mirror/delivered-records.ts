@@ -53,6 +53,7 @@ export async function deliveredRecords(
       const record = stored.get(each.key)?.get(node);
       return record !== undefined && equalBytes(record.bytes, each.record.bytes);
     });
+    // At least a majority. The `extra` replicas, which are copying, were excluded above.
     const needed = membersNeeded(replicas) - replicas.extra;
     return { each, name: latin1Text(keyOfRecordKey(each.key)), partition, witnesses, needed };
   });
@@ -79,6 +80,7 @@ export async function deliveredRecords(
       (candidate) =>
         candidate.witnesses.length >= candidate.needed && !delivered.has(candidate.each),
     );
+    // One further page of the logs is always read. More are read only while over half of the records may be left out.
     const isWorthwhile =
       candidates.length > 0 &&
       (pages === 0 || candidates.length + delivered.size > records.length / 2);

@@ -53,6 +53,8 @@ export async function readLogRecords(
     return { page: undefined, queried, unresponsive };
 
   const { consumed, unreadable } = await readEntries(cursor, responses, plan, records, modules);
+  // `isAtEnd`: the smaller quorum of logs has nothing more to send. If the page is still not current then, it names the
+  // members whose logs it lacks, so that the caller stops asking for more.
   const ended = new Map([...coverage].filter(([node]) => consumed.get(node)?.ended === true));
   const isAtEnd = uncoveredPartitions(replicasOf, ended).length === 0;
   const isCurrent = isAtEnd && uncoveredPartitions(completeQuorums, ended).length === 0;
@@ -61,6 +63,7 @@ export async function readLogRecords(
   );
   if (!isCurrent) missing.push(...unreadable);
   const missingMembers = isAtEnd && missing.length > 0 ? [...new Set(missing)] : undefined;
+  // The fence is the timestamp up to which everything has been delivered. `watermark` was read before the logs.
   const fence = isCurrent && watermark > cursor.fence ? watermark : cursor.fence;
   const next = { since: plan.since, fence, members: positionsAfter(cursor, responses, consumed) };
   return { page: { changes: [], cursor: next, isCurrent, missingMembers }, queried, unresponsive };
@@ -81,6 +84,7 @@ export async function readAvailableLogs(
 ): Promise<ChangeCursor> {
   const logs = new Map(await requestNames(cursor, plan, modules, hasAnyLog));
   for (const [node, log] of logs) {
+    // The cursor has no position for this data directory. Treat its log as unusable, so that it does not enter.
     if (log.directory !== cursor.members.get(node)?.directory)
       logs.set(node, { ...log, through: undefined, entries: [] });
   }
@@ -99,10 +103,13 @@ function requestNames(
 ): Promise<Logs> {
   const { members, mirror, replicasOf } = plan;
   return requestLogs(cursor, plan, modules, {
+    // Each key is in N logs, so this yields about `LOG_NAMES_MAX` distinct keys, however many members there are.
     entriesMax: Math.ceil(LOG_NAMES_MAX * Math.min(1, replicasOf(0).n / members.length)),
     withMetadata: false,
+    // If both sites accept writes, do not send the peer's own changes back to it.
     withoutMirrored: mirror?.role === "two-way",
     isEnough,
+    // The long wait is not spent on a member that is already known to be slow or down.
     ...(members.every((node) => modules.replicas.isPrompt(node)) && { stragglerMs: STRAGGLER_MS }),
   });
 }
@@ -166,6 +173,7 @@ async function readEntries(
     records,
     modules,
   );
+  // `readRecords` may take more keys from the generator than it reads.
   const read = new Set([...requested].slice(0, count));
   const consumed = new Map<NodeId, LogSlice>();
   for (const [node, { entries, through, ended }] of responses) {
@@ -181,6 +189,7 @@ async function readEntries(
     );
     records.push(...records.splice(first).filter(({ key }) => consumedKeys.has(idOf(key))));
   }
+  // Take this page's records out again, and put back only those that the peer does not have.
   const page = records.splice(first);
   const readLogs = (members: ChangeCursor["members"]): Promise<Logs> =>
     requestNames(

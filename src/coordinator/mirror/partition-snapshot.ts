@@ -71,10 +71,13 @@ export async function partitionSnapshotPage(
   );
   const versions = entries.flatMap(({ values }) => {
     const key = values[0]?.key;
+    // Skip the records of an earlier bucket of this name that partitioned its keys differently.
     if (key === undefined || !isPlacedBy(key, feed)) return [];
+    // One element per response; undefined for the replicas that lack the key.
     return { key, records: Array.from(responses, (_, at) => values[at]?.record) };
   });
   records.push(...(await resolveRecords(versions, plan, modules)));
+  // `through` is the last key that all responses cover; undefined at the end of the partition.
   const next = through === undefined ? partition + 1 : partition;
   const rest =
     next === PARTITION_COUNT

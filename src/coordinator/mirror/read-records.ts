@@ -136,6 +136,7 @@ export async function resolveRecords(
   const merged = new Map<RecordKey, KvRecord | undefined>();
   for (const { key, records } of all) {
     const [record] = records;
+    // A `strong` record must also be uncontested: after a later Paxos promise, another proposal may be in flight.
     const isAgreed =
       record !== undefined &&
       records.length >= holdersNeeded(replicasOf(partitionOfRecordKey(key))) &&
@@ -147,6 +148,7 @@ export async function resolveRecords(
       differing.push({ key, records: records.map((each) => each && metadataOf(key, each)) });
     }
   }
+  // `resolveChanges` decides which keys need a read, but returns no values. So capture the records that it reads.
   const readAndRepair = async (key: RecordKey, replicas: number): Promise<KvRecord | undefined> =>
     merged.set(key, await modules.readAndRepair(key, replicas)).get(key);
   const { unresolved } = await resolveChanges(

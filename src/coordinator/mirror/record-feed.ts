@@ -79,8 +79,10 @@ export class RecordFeed {
   ): Promise<RecordPage> {
     const { clock, clusterWatermark } = this.#modules;
     const { inbound, role } = mirror;
-    // The peer raises its inbound fence to the watermark that this site reports. A bucket's watermark is normally
-    // capped by its own inbound fence, so in a two-way mirror each site's fence would wait for the other's.
+    // A site's inbound fence is the timestamp up to which it has all of the other's writes. The peer raises its own to
+    // the GC watermark that this site reports. That watermark is normally capped by this site's fence (by `settled`,
+    // the part on which all replicas agree). In a two-way mirror, where both sites send, each fence would then wait for
+    // the other. So the cap is lifted there, once the fence with which this site began to receive has settled.
     const isUncapped =
       role === "two-way" && inbound !== undefined && inbound.settled >= inbound.start;
     const records: KeyedRecord[] = [];
@@ -106,12 +108,13 @@ export class RecordFeed {
     return { records, next };
   }
 
-  /** One page of all records, in key order. */
+  /** One page of all records, in key order, for example to compare the two sites. */
   scan(bucket: BucketName, after: Key | undefined): Promise<RecordPage> {
     const records: KeyedRecord[] = [];
     return this.#run(bucket, async (plan) => {
       const start = await snapshotStart({ plan, hasCopy: true, isNow: true }, this.#modules);
       const snapshot = { fence: start.fence, hasCopy: true, after };
+      // The clients' snapshot lists the keys. Its hook for values reads the full records instead.
       const addValues: ChangesPlan["addValues"] = async (changes) => {
         const keys = changes.map(({ key }) => recordKey(bucket, key, plan.feed.partitionSegments));
         const queried = [...start.members.keys()];
@@ -169,6 +172,7 @@ export class RecordFeed {
     } catch (error) {
       if (!hasCode(error, "read-unavailable") || unresponsive.length === 0 || since === undefined)
         throw error;
+      // Drop what the failed page has appended. A response in a snapshot has begun with the new changes already.
       records.length = earlier;
       const next = isInSnapshot(since) ? since : await this.#newChanges(bucket, since, records);
       if (records.length === 0) throw error;
@@ -228,7 +232,8 @@ export class RecordFeed {
  *
  * - `majority` suffices to send changes.
  * - `complete` overlaps every write quorum, which a snapshot and the end of the feed need.
- * - `all` is for a drain. An unacknowledged write on a skipped replica would later appear at this site alone.
+ * - `all` is for a drain, the last read before the sites swap roles. An unacknowledged write on a skipped replica
+ *   would later appear at this site alone.
  */
 function withQuorums(basePlan: ChangesPlan, quorum: "majority" | "complete" | "all"): ChangesPlan {
   const replicasOf = (partition: number): ReplicaSet => {

@@ -53,7 +53,7 @@ const NO_REQUEST = {
 interface RecordWriterModules
   extends RoundModules, Pick<AdmissionModules, "awaitLease" | "caughtUp" | "running"> {
   readonly clusterConfig: () => ClusterConfig;
-  /** As `TombstoneGc.pruningWatermark`. */
+  /** The timestamp up to which version vectors may be pruned: `TombstoneGc.pruningWatermark`. */
   readonly pruningWatermark: () => HlcTimestamp | undefined;
   readonly sequencer: {
     proposeMirrored(
@@ -70,7 +70,8 @@ interface RecordWrite {
   readonly mirror: Mirror;
   /**
    * `peer`: the records are checked against the inbound fence instead of the write fence, and are not sent back.
-   * `local`: a reseed has given them new timestamps, so they count as this site's own writes.
+   * `local`: a reseed, which reconciles two diverged sites, has given them new timestamps, so they count as this site's
+   * own writes.
    */
   readonly origin: "peer" | "local";
   readonly page: PeerPage;
@@ -112,7 +113,8 @@ interface RecordWriterOptions {
  * mirror's inbound fence, up to which everything has arrived, passes 150, and the tombstone is collected. If n1 now
  * stored its page, nothing would supersede v. So the writer checks the current inbound fence immediately before it
  * sends a record to the replicas, and tombstone GC waits for the messages in flight. A version up to the fence is
- * stored only if it proves to be a late write (`core/mirror/inbound-record.ts`).
+ * stored only if it proves to be a late write: one that this site has never had, although the fence has passed it
+ * (`core/mirror/inbound-record.ts`).
  */
 export class RecordWriter {
   readonly #timeoutMs: number;
@@ -205,6 +207,8 @@ export class RecordWriter {
       const local = needsLocalRecord(record, inbound)
         ? await this.#readMajority(this.#plan(key, write, deadline))
         : undefined;
+      // `unknown`: the versions up to the fence of which this site has no trace. Each is either a late write, or was
+      // deleted here and its tombstone collected.
       const { record: remaining, unknown } = filterInbound(key, record, local, inbound);
       const ids = unknown.map((dot) => `${fence} ${dot.actor} ${dot.timestamp} ${latin1Text(key)}`);
       if (remaining !== undefined && this.#areLate(ids, write))
@@ -236,6 +240,7 @@ export class RecordWriter {
 
   /**
    * Reads this site's record. A majority has everything up to the fence, because each page was stored on a majority.
+   * The read gets no GC watermark, so that it repairs old tombstones like any other version.
    */
   async #readMajority(plan: SequencerPlan): Promise<KvRecord | undefined> {
     const r = majority(plan.preferenceList.length - plan.extra);

@@ -26,6 +26,7 @@ export interface AssignedTimestamp {
   readonly latest: HlcTimestamp;
 }
 
+/** `timestamps.latest` caps its argument at this node's clock plus the allowed skew, so this yields that cap. */
 const END_OF_TIME = Number.MAX_SAFE_INTEGER as HlcTimestamp;
 
 /**
@@ -64,7 +65,10 @@ export function assignPromptly(
   return dot instanceof Promise ? dot.then(complete) : complete(dot);
 }
 
-/** The other site of a mirror may have used, or stopped accepting, the timestamps up to the bucket's floor. */
+/**
+ * Raises the timestamp above the floor of a bucket that is mirrored to another cluster. That cluster may have used the
+ * timestamps up to the floor, or stopped accepting them.
+ */
 function aboveFloor({ mirror }: WritePlan, own: HlcTimestamp): HlcTimestamp {
   return mirror === undefined ? own : timestampAfter({ own, newest: mirror.timestampFloor });
 }

@@ -86,6 +86,7 @@ export class Deadline {
   #passAfter(ms: number): Timer {
     return this.#clock.after(ms, () => {
       const leftMs = this.#at - this.#clock.now();
+      // `extend` has moved the deadline since the timer was set.
       if (leftMs >= TIMER_GRAIN_MS) {
         this.#timer = this.#passAfter(leftMs);
         return;

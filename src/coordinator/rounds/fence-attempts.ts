@@ -89,6 +89,7 @@ async function queryWitnesses(
 ): Promise<WitnessQuorum> {
   const { key, deadline, identity } = plan;
   const size = witnessSizeOf(plan, order);
+  // The tag tells this attempt from the others. Without a timestamp, the query only asks, and announces no write.
   const query = { key, idHash: identity.idHash, attempt: { tag, timestamp: NO_TIMESTAMP } };
   for (let tries = 0; ; tries++) {
     const quorum = new WitnessQuorum(size);

@@ -125,6 +125,7 @@ async function forwardTo(
 
 export function sequencerRequestOf(plan: ForwardPlan): SequencerRequest {
   const { key, identity, content, ttlSeconds, durability } = plan;
+  // `USUAL_W` tells the sequencer to take the bucket's W from its own configuration.
   const w = plan.usesBucketW === true ? USUAL_W : plan.w;
   const { intent, context, condition, update, sentAfter, isRetry, mustNotGrow, step } = plan;
   return {
@@ -138,6 +139,7 @@ export function sequencerRequestOf(plan: ForwardPlan): SequencerRequest {
     context,
     condition,
     update,
+    // Selects the current layout of the message.
     withEffects: true,
     sentAfter,
     isRetry,
@@ -154,6 +156,8 @@ export function attemptOf(
   round: { readonly failures: string },
 ): Attempt {
   const { identity, intent } = plan;
+  // `quorum.end` is the sequencer's response. `unmet`, `step` and `locked` pass through unchanged. Without a response,
+  // the sequencer has either refused the operation or stayed silent.
   if (quorum.end?.kind === "written") {
     const { timestamp, acked, context: seen, effects } = quorum.end;
     const version = { timestamp, writeId: identity.writeId };
@@ -190,6 +194,7 @@ function unconfirmedError(
   });
 }
 
+/** The error when no replica accepted the write. A retry cannot pass on a refusal, whose outcome is `not-applied`. */
 function refusedError(plan: ForwardPlan, refusal: KvError | undefined): KvError {
   if (refusal !== undefined && plan.attempt === 1) return refusal;
   const why = "no replica of the key can sequence the write; nothing was written";

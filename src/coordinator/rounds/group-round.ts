@@ -108,6 +108,7 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
     this.#start(clock.now());
     const handlers: Promise<void>[] = [];
     while (this.#pending > 0 || this.#ended.length > 0) {
+      // Woken when the last subgroup ends, or when those that have ended have waited long enough for the others.
       if (this.#pending > 0) await new Promise<void>((resolve) => (this.#wake = resolve));
       this.#lingerTimer?.cancel();
       this.#lingerTimer = undefined;
@@ -123,6 +124,7 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
     this.#monitor.begin(now);
     if (deadline.passed) return this.#expire();
     for (const subgroup of this.#subgroups) this.#queryEnough(subgroup, now);
+    // These two have no replica left to hedge with: a write goes to all of them, and a forward to its one sequencer.
     if (name !== "write" && name !== "forward") {
       // The more messages a round has, the more often one of them is slow.
       const messages = this.#outbox.size + this.#digestOutbox.size;
@@ -139,7 +141,12 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
     }
   }
 
-  /** The hedged requests of one moment count as one, because they usually replace one message. */
+  /**
+   * Sends hedged requests. Those of one moment count as one in the budget, because they usually replace one message.
+   *
+   * @param isLong whether the longest hedging delay has passed
+   * @returns whether a replica is left for a later hedged request
+   */
   #onOverdue(now: Instant, isLong: boolean): boolean {
     const { hedging, replicas } = this.#modules;
     let isAllowed: boolean | undefined;
@@ -176,6 +183,7 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
     let message = outbox.get(request.node);
     if (message === undefined) outbox.set(request.node, (message = { request, subgroups: [] }));
     message.subgroups.push(subgroup);
+    // The subgroups of a message share one request object, so each selector sees its response or failure.
     requests.push(message.request);
   }
 

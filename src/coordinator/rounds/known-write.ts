@@ -40,6 +40,7 @@ export async function confirmKnown(
   modules: RoundModules,
 ): Promise<Written> {
   const { writeId, contentHash } = plan.identity;
+  // A replica that finds the id only on a sibling, no longer among the key's recent writes, reports the second hash.
   const hasSameContent = ({ write }: Witness): boolean =>
     write.contentHash === contentHash ||
     write.contentHash === unlistedHashOf({ writeId, content: plan.content });
@@ -59,12 +60,16 @@ export async function confirmKnown(
   // of this attempt therefore does not prove that the write was not applied.
   const asRetry = { ...plan, attempt: 2 };
   const acked = await replicate(asRetry, order, { record, timestamp, purpose: "repair" }, modules);
+  // A third attempt may still be in flight, and must not supersede the writes that follow this acknowledgement.
   if (attempt !== undefined)
     await fenceAttempts(plan, order, { tag: attempt.tag, stored: { record, timestamp } }, modules);
   return { version: { timestamp, writeId }, acked };
 }
 
-/** Puts an evicted write back on the record's list, so that every replica that gets it remembers the write id. */
+/**
+ * A record lists only its key's most recent writes. This puts an evicted write back on that list, so that every replica
+ * that gets the record remembers the write id.
+ */
 function withWriteListed(
   key: RecordKey,
   record: KvRecord,

@@ -109,6 +109,7 @@ export class SharedQueries {
       attempt,
       plan,
     });
+    // The key could not share a round, and needs one of its own.
     if (result === undefined) return await queryTimestamp(plan, order, attempt, this.#modules);
     if (result.end === "met") return quorum;
     throw queryFailure(plan, { ...result, needed, acked: quorum.acked });
@@ -116,8 +117,9 @@ export class SharedQueries {
 }
 
 /**
- * What a write announces in its timestamp queries. A write that needs no overlapping quorums announces nothing, because
- * nothing could be concluded from the responses.
+ * What a write announces in its timestamp queries. Replicas note it, so that a retry can find the other attempts of its
+ * write (`fence-attempts.ts`). A write without overlapping quorums announces nothing, because nothing could be
+ * concluded from the responses. Neither does one without `sentAfter`: it is internal, or the upgrade is not finalised.
  *
  * @param reading of this node's clock; it tells the attempt from others on this node
  */
@@ -147,13 +149,17 @@ export function ifConclusive(
 ): ReplicaResponse<TimestampQueryResponse> {
   if (response.kind !== "ok") return response;
   const { known, report } = response.value;
+  // The id was found, or the query announced no attempt and so got no report on the replica's memory.
   if (known !== undefined || report === undefined) return response;
   return report.knownMs >= now - earliestAttemptOf(plan)
     ? response
     : { kind: "refused", reason: "short-history" };
 }
 
-/** The size of the query quorum, including the extra replicas of a moving partition. */
+/**
+ * The size of the query quorum, including the extra replicas of a moving partition. `least` is what the query settles
+ * for if replicas fail or are slow; it is below `needed` only if R + W ≤ N.
+ */
 export function querySizeOf(
   { extra, r, w }: Pick<WritePlan, "extra" | "r" | "w">,
   replicas: readonly NodeId[],

@@ -57,6 +57,7 @@ export async function read(plan: ReadPlan, modules: QuorumReadModules): Promise<
     action = quorum.finalAction();
   }
   const { clock } = quorum;
+  // While a partition moves, it has `extra` replicas beyond N. Quorums include them, but the reported counts do not.
   const acked = quorum.acked - plan.extra;
   let holders = acked;
   assert(action.kind !== "fetch", "a quorum of records leaves none to fetch");
@@ -119,6 +120,7 @@ async function fetchRecords(
     modules.clusterWatermark(key),
     modules.clusterWatermark(key, "siblings"),
   );
+  // Carry over the responses of the first round that need no fetch.
   const known = quorum.adopt(at.quorum);
   const fallbacks = order.filter((node) => !from.includes(node) && !known.has(node));
   const round = new Round<ReadResponse>(

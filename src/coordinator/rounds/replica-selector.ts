@@ -64,8 +64,9 @@ export class ReplicaSelector {
   }
 
   /**
-   * One hedged request per unresponsive replica, suspect ones first. Hedging for a suspect replica is free unless the
-   * target is suspect too: if all replicas are slow from overload, free requests would keep them overloaded.
+   * One hedged request per unresponsive replica, first for those that the failure detector suspects (not `isPrompt`).
+   * Hedging for a suspect replica is not charged to the budget, unless the target is suspect too: if all replicas are
+   * slow from overload, free requests would keep them overloaded.
    *
    * @param takeHedge charges a request to the budget, if that allows it
    */
@@ -78,6 +79,7 @@ export class ReplicaSelector {
     const suspects = this.#unanswered().filter(({ node, sentAt }) =>
       node === replicas.self ? now - sentAt >= LOCAL_SILENCE_MS_MAX : !replicas.isPrompt(node),
     ).length;
+    // `covered` counts the slow requests that already have a hedged one. Each turn of the loop adds one.
     let covered = this.requests.filter((request) => covers(request, now - hedging.delayMs)).length;
     for (; covered < this.#unanswered().length; covered++) {
       const { next } = this;

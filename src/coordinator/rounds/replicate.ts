@@ -134,6 +134,7 @@ export async function replicate(
     record,
     watchLocalWrite,
   });
+  // undefined: the write could not share a round, and nothing has been sent yet.
   let result = sharing && (await sharing);
   if (result === undefined) {
     const round = writeRound(plan, { order, quorum, replicated }, modules);
@@ -156,6 +157,7 @@ function writeRound(
   const local = modules.replicas.of(self);
   const replicas =
     watchLocalWrite === undefined ? order : [self, ...order.filter((node) => node !== self)];
+  // Fault injection for the simulator.
   let sendsLeft = modules.buggify("write-reaches-one-replica") ? 1 : order.length;
   return new Round<"applied">(
     {

@@ -64,7 +64,10 @@ export class RoundMonitor {
     this.#span = this.#deadline.span?.child(`${spanNameOf(this.#name)} phase`);
   }
 
-  /** Calls back repeatedly, because a hedged request that is not allowed now may be later. */
+  /**
+   * Calls back after the current hedging delay, again at the longest delay, and then at that interval while a replica
+   * is left. It repeats because a hedged request that is not allowed now may be later.
+   */
   watch(onOverdue: OnOverdue, delayMs: number = this.#modules.hedging.delayMs): void {
     const { clock, hedging } = this.#modules;
     this.#timer = clock.after(delayMs, () => {

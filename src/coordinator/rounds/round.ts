@@ -80,6 +80,7 @@ export class Round<T> {
       };
       // If this process was stalled, let this iteration of the event loop read the responses that arrived in time.
       deadline.onPass(() => clock.soon(() => this.#finish?.("deadline", clock.now())));
+      // The timer is needed only if a replica is left to hedge with, or the quorum may stop waiting for slow ones.
       if (first < replicas.length || quorum.noteLongDelay !== undefined) {
         hedging.begun();
         this.#monitor.watch((at, isLong) => this.#onOverdue(at, isLong));
@@ -99,6 +100,12 @@ export class Round<T> {
     return this.#selector.failures;
   }
 
+  /**
+   * Sends hedged requests.
+   *
+   * @param isLong whether the longest hedging delay has passed
+   * @returns whether a replica is left for a later hedged request
+   */
   #onOverdue(now: Instant, isLong: boolean): boolean {
     if (isLong) {
       this.#plan.quorum.noteLongDelay?.();
@@ -188,7 +195,10 @@ export function cachedCosts(replicas: Replicas): Pick<Replicas, "cost"> {
   };
 }
 
-/** Orders the replicas by cost; the preference list decides ties. */
+/**
+ * Orders the replicas by cost; the preference list decides ties. This is a stable insertion sort, written out because
+ * it runs for every operation and allocates less than `toSorted` with a map of the costs.
+ */
 export function queryOrder(
   replicas: Pick<Replicas, "cost">,
   list: readonly NodeId[],

@@ -108,6 +108,7 @@ export class SharedRounds<K extends KeyRound<T>, T> {
    */
   run(key: K): Promise<KeyResult | undefined> | undefined {
     const { bytes, deadline } = key;
+    // A traced key runs alone too, because a shared round records no spans.
     if (bytes > GROUPED_VALUE_BYTES_MAX || deadline.span !== undefined || deadline.passed)
       return undefined;
     const group = this.#open.findLast((open) => fits(open, key)) ?? this.#openGroup(deadline.at);
@@ -159,6 +160,7 @@ export class SharedRounds<K extends KeyRound<T>, T> {
       (byFirst[first] ??= new Subgroup(this.#orderOf(member.key), first, round)).include(member);
     }
     const isWrite = !HAS_NEXT_ROUND.has(name);
+    // Fault injection for the simulator.
     let sendsLeft = isWrite && buggify("write-reaches-one-replica") ? 1 : Infinity;
     return new GroupRound<K, T, Subgroup<K, T>>(
       {
@@ -215,6 +217,7 @@ class Subgroup<K extends KeyRound<T>, T> implements SubgroupQuorum<K, T> {
   readonly first: number;
   readonly #round: RoundFacts;
   readonly #members: Member<K>[] = [];
+  /** The keys in each node's message, in the order of its responses. */
   readonly #sent = new Map<NodeId, readonly Member<K>[]>();
   /** Keys that go on to another phase wait for each other, so that they share that too. */
   #delaysResults: boolean;
@@ -246,7 +249,8 @@ class Subgroup<K extends KeyRound<T>, T> implements SubgroupQuorum<K, T> {
   }
 
   add(node: NodeId, response: GroupResponse<T>, now: Instant): void {
-    // The round falls back to another replica only if a whole message fails.
+    // The round falls back to another replica only if a whole message fails. A key that is refused within a successful
+    // message, and still lacks a verdict, must therefore continue `alone` to reach the other replicas.
     const lacksFallback = response.kind === "ok" && this.first < this.replicas.length;
     this.#sent.get(node)?.forEach((member, at) => {
       if (member.end !== undefined) return;
@@ -296,6 +300,7 @@ class Subgroup<K extends KeyRound<T>, T> implements SubgroupQuorum<K, T> {
       const { end, failed = NO_FAILURES } = member;
       if (end === undefined || member.isResolved) continue;
       member.isResolved = true;
+      // For the key's log line: the replicas' times from the shared round, with the key's own duration and end.
       member.key.deadline.recordPhase(() => ({
         ...deadline.phases()[0],
         phase: labelOf(name),

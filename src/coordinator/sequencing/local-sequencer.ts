@@ -122,11 +122,12 @@ export class LocalSequencer implements Sequencer {
     await sleep(this.#modules.clock, LAST_RESPONSES_MS);
   }
 
-  /** Whether every version created by this node's actor is on its disk. */
+  /** Whether every `siblings` version created by this node's actor, its identity in version vectors, is on its disk. */
   get isTrusted(): boolean {
     return this.#siblings.isTrusted;
   }
 
+  /** Handles a write that queues until its key is free, as for a lock. */
   turn(request: TurnRequest, deadline: Instant, onResponse: OnResponse<"applied">): void {
     this.waitQueues.handle(request, deadline, onResponse);
   }
@@ -172,6 +173,7 @@ export class LocalSequencer implements Sequencer {
       const paused = this.pause.hold(request, deadline);
       if (paused !== undefined) {
         await paused;
+        // The coordinator then forwards the write again.
         value = { kind: "locked", intent: undefined };
       } else if (request.step === undefined) {
         value = await this.#run(request, deadline);
@@ -194,6 +196,7 @@ export class LocalSequencer implements Sequencer {
     running.end(cohort);
     this.#inflight.add(bucket, -1);
     this.#log.ended({
+      // The name of a sequenced operation in logs.
       op: "mint",
       mode: clusterConfig().buckets.get(bucket)?.mode,
       key: request.key,
@@ -247,6 +250,7 @@ export class LocalSequencer implements Sequencer {
 
   #start(request: SequencerRequest, deadline: Deadline): Promise<SequencerResponse> {
     const modules = this.#modules;
+    // Starts early any disk write that assigning a timestamp may have to wait for.
     modules.timestamps.prepare();
     const config = modules.clusterConfig();
     const properties = config.buckets.get(bucketOfRecordKey(request.key));
@@ -261,6 +265,8 @@ export class LocalSequencer implements Sequencer {
     }
     const replicas = config.layout.replicaSet(partitionOfRecordKey(request.key), properties);
     const plan = planOf(request, { properties, replicas }, config, deadline);
+    // A quorum that must overlap others needs the configuration lease: proof that this node's configuration is current.
+    // After a wait for it, start again, because the configuration may have changed.
     const leaseWait = dependsOnConfig(plan.w, replicas)
       ? modules.awaitLease("not-applied", deadline.at)
       : undefined;
@@ -279,6 +285,7 @@ export class LocalSequencer implements Sequencer {
     if (this.#isTooOld(plan))
       throw notSequenced(plan, "got it too late to rule out that a retry was applied");
     if (properties.mode === "strong") return this.#strong.sequence(plan);
+    // Steps belong to transactions, which only `strong` buckets have.
     if (plan.step !== undefined) throw notSequenced(plan, "has the bucket in another mode");
     const acquired = this.#lock(plan);
     return acquired instanceof Promise
@@ -286,6 +293,7 @@ export class LocalSequencer implements Sequencer {
       : this.#siblings.sequence(plan, acquired);
   }
 
+  /** A nearly full disk rejects ordinary writes, but keeps a reserve for deletes and leases. */
   #hasSpaceFor(plan: SequencerPlan): boolean {
     const { hasSpaceFor } = this.#modules;
     return hasSpaceFor("client") || hasSpaceFor(reserveWriteOf(plan) ?? "client");
@@ -361,7 +369,10 @@ function planOf(
   };
 }
 
-/** For a repair, the requester counted replicas using its own configuration, in which N may differ. */
+/**
+ * `USUAL_W` stands for the bucket's W. For a repair, the requester counted replicas using its own configuration, in
+ * which N may differ.
+ */
 function wOf({ w, intent }: Pick<SequencerRequest, "w" | "intent">, replicas: ReplicaSet): number {
   if (w === USUAL_W) return replicas.w;
   return intent === "repair" ? Math.min(replicas.n, Math.max(w, replicas.w)) : w;
@@ -379,6 +390,7 @@ async function awaitLock(
   const begun = clock.now();
   plan.deadline.extend();
   const unlock = await plan.deadline.race(acquired, "turn");
+  // Anything but the release function means that the wait has failed. A lock granted after that is released at once.
   if (typeof unlock === "function") {
     const now = clock.now();
     if (plan.deadline.endsAt - now >= (now - begun) * LEFT_SHARE_MIN) {
