@@ -36,6 +36,7 @@ export class Copiers {
       ...modules,
       scan: (peer, scan, deadline) => {
         const info = modules.nodeInfoOf(peer);
+        // A partial scan also returns what an out-of-sync or corrupt replica has left. Older releases do not know it.
         const isPartial = scan.isPartial === true && isKnownTo(info, "partial-scans");
         return requestPeer(
           { peer, request: { kind: "scan", scan: { ...scan, isPartial } }, deadline },
@@ -49,8 +50,9 @@ export class Copiers {
       missingPartitions: resync.missingPartitions,
       onCopied: async ({ isLossAccepted }) => {
         telemetry.log.info({}, "resync complete: the data directory is in sync");
-        // The peers' GC watermark would claim that every older key that this node lacks was deleted. A lost replica that
-        // returns after all would then purge the only copy of such a key.
+        // After `--accept-data-loss`, the peers' GC watermark is not adopted. It would claim that every older key that
+        // this node lacks was deleted. A lost replica that returns after all would then purge the only copy of such a
+        // key.
         if (!isLossAccepted) await onCopied();
       },
     });
@@ -81,6 +83,7 @@ export class Copiers {
     return this.#inboundCopier.progress(this.#modules.inboundTransfers.left);
   }
 
+  /** The peers from which an inbound transfer cannot copy at present, and why. */
   get inboundBlockers(): readonly CopyBlocker[] {
     if (this.#modules.inboundTransfers.left === 0) return [];
     return [...this.#inboundCopier.blockers].map(([node, why]) => ({ node, why }));

@@ -22,7 +22,7 @@ function isCount(value: unknown): boolean {
   return typeof value === "number" && Number.isSafeInteger(value) && value >= 0;
 }
 
-/** Earlier releases did not store this field. */
+/** Validates `succeeded`, the ids of the replaced directories. Earlier releases did not store this field. */
 function isIds(value: unknown): boolean {
   if (value === undefined) return true;
   return Array.isArray(value) && value.every((id) => DIRECTORY_ID.test(String(id)));

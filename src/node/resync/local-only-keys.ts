@@ -63,7 +63,7 @@ interface Source {
   readonly watermark: HlcTimestamp | undefined;
 }
 
-/** A local key that a source lacks. A `siblings` key has a `correction`, and may differ only in some values. */
+/** A local key that a source lacks. A `siblings` key may differ only in some values, which `correction` describes. */
 interface Difference {
   readonly key: RecordKey;
   correction?: Correction | undefined;
@@ -131,10 +131,13 @@ export class LocalOnlyKeys {
   async comparePage(page: Page, { peer, watermark }: Source): Promise<boolean> {
     for await (const { key, correction, older } of this.#differences(page)) {
       const clusterConfig = this.#modules.clusterConfig();
+      // That a peer lacks a key means nothing unless it should have the key.
       if (!isSourceOf(clusterConfig, key, peer)) continue;
       const mode = sharedBucket(clusterConfig, key, [this.#self, peer])?.mode;
       if (mode === undefined) continue;
+      // No `siblings` value is collected until the upgrade to the release that does so is finalised.
       if (mode === "siblings" && !isFinal(clusterConfig, FEATURES["siblings-gc"].since)) continue;
+      // An out-of-sync source proves nothing. Its older version is ignored, but a key that it lacks fails the page.
       if (watermark === undefined && older !== undefined) continue;
       if (watermark === undefined) return false;
       const id = latin1Text(key);
@@ -180,6 +183,8 @@ export class LocalOnlyKeys {
       if (mode === "strong" && isInbound && isSourceOf(clusterConfig(), key, this.#self)) continue;
       const sources = [...copied].filter((peer) => isSourceOf(clusterConfig(), key, peer));
       if (!sources.every((peer) => lackedBy.has(peer))) continue;
+      // The purge reaches up to the sources' watermark, as far as that applies to this mode and to a mirrored bucket,
+      // or up to the bucket's creation if that is later.
       const createdAt = isInbound ? NO_TIMESTAMP : creationOf(clusterConfig(), key);
       const applied =
         mode === "siblings" ? siblingsLimit.applied(candidate.watermark) : candidate.watermark;
@@ -208,7 +213,7 @@ export class LocalOnlyKeys {
     const { clusterConfig, highestFence, storage } = this.#modules;
     const remoteRecords = new Map(entries.map(({ key, record }) => [latin1Text(key), record]));
     const fullRange = rangeOf(partition, bucket);
-    // The page's last key is included, because it may be an empty register.
+    // The page's last key is included, because it may be an empty register. Appending 0 gives the next possible key.
     const before = through === undefined ? fullRange.before : Uint8Array.of(...through, 0);
     const range = { after: after ?? fullRange.after, before };
     for await (const page of metadataPages(storage, range, LOCAL_PAGE)) {
@@ -218,6 +223,8 @@ export class LocalOnlyKeys {
         if (key === undefined) continue;
         const remote = remoteRecords.get(latin1Text(key));
         const fence = Math.max(highestFence(), creationOf(clusterConfig(), key)) as HlcTimestamp;
+        // A key that the source has needs no closer look, with three exceptions: `siblings` records are compared value
+        // by value, a mirrored `lww` record may be reverted (see `purge`), and an empty register counts as absent.
         const hasKey = remote !== undefined && remote.mode !== "siblings";
         const mayRevert = remote?.mode === "lww" && mirrorOfKey(clusterConfig(), key) !== undefined;
         if (hasKey && !mayRevert && !isEmptyRegister(remote, highestFence())) continue;
@@ -238,6 +245,8 @@ export class LocalOnlyKeys {
           if (correction !== undefined) yield { key, correction };
           continue;
         }
+        // A register (the Paxos state of a `strong` key) is local-only if the source has not accepted its ballot or a
+        // later one. An unreadable local record has no timestamp to test, so it is a candidate too.
         const isLocalOnly =
           local?.mode === "strong" ? local.accepted > acceptedBy(remote) : remote === undefined;
         if (isLocalOnly && (local === undefined || changedAt(local) <= fence)) yield { key };

@@ -32,6 +32,7 @@ const PAGE_MS_MAX = 10_000;
 const PAGE_ATTEMPTS_MAX = 4;
 const PAGE_PAUSE_MS = 100;
 
+/** The configuration changed after the page was requested. This is transient, so the page is fetched again. */
 const OUTDATED: Failure = { kind: "refused", reason: "expired" };
 
 /** Failures for which retrying the same page from the same peer would give the same result. */
@@ -62,7 +63,7 @@ export interface PageCopierModules extends TransferPaceModules {
 
 interface PageRequest extends Omit<ScanRequest, "hint"> {
   readonly peer: NodeId;
-  /** As in `ScanHint`. */
+  /** Where the previous source's page ended. Ending this one there too keeps the sources' pages comparable. */
   readonly through: RecordKey | undefined;
   /** The page of another source that this one probably equals. */
   readonly expected: CopiedPage | undefined;
@@ -130,6 +131,7 @@ export class PageCopier {
     if (response.kind !== "ok") return response;
     const { page: sent, isBusy } = response.value;
     if (isBusy) this.pacer.onBusy();
+    // `same` means that the source's page has the digest of `expected`.
     const wasSent = sent !== "same";
     const page = wasSent ? { ...sent, bytes: pageBytes(sent), digest: pageDigest(sent) } : expected;
     if (page === undefined) return { kind: "unknown", reason: "damaged-answer" };
@@ -171,7 +173,8 @@ export class PageCopier {
     { deadline, version }: { readonly deadline: Instant; readonly version: number },
   ): Promise<Failure | undefined> {
     const { clock, clusterConfig, commits } = this.#modules;
-    // The page may have records of a bucket whose name has been reused since.
+    // Once a bucket has been removed (`removals`), any new version may reuse its name. The page's records of the old
+    // bucket must not end up in the new one.
     const isOutdated = (): boolean =>
       clusterConfig().removals !== undefined && clusterConfig().version !== version;
     if (isOutdated()) return OUTDATED;

@@ -106,6 +106,7 @@ export class PeerDirectories {
     return covers(this.#known.get(peer)?.persisted);
   }
 
+  /** Does nothing while another write for the peer is in progress; a later heartbeat tries again. Never rejects. */
   async #persist(peer: NodeId, state: RememberedDirectory, at: Instant): Promise<void> {
     if (this.#persisting.has(peer)) return;
     this.#persisting.add(peer);
@@ -137,6 +138,7 @@ export function peerKey(peer: NodeId): Uint8Array {
   return metaKey(`peer/${peer}`);
 }
 
+/** A run is the time between one start of a data directory and the next. */
 function isOtherRun(a: DirectoryState, b: DirectoryState): boolean {
   return a.directoryId !== b.directoryId || a.startEpoch !== b.startEpoch;
 }

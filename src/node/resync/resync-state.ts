@@ -94,6 +94,8 @@ export class ResyncState {
     const { directory, put } = modules;
     this.#options = options;
     this.#modules = modules;
+    // A member's vote on the cluster configuration is bound to its directory id. A new id claims that vote only if an
+    // operator has accepted the loss.
     const vote = (): { readonly claims?: true } =>
       options.acceptDataLoss || this.acceptedLoss !== undefined ? CLAIMS_VOTE : {};
     this.#writer = new ResyncEntryWriter({
@@ -170,6 +172,7 @@ export class ResyncState {
     return this.#state.entry.acceptedLoss;
   }
 
+  /** Increases whenever the partitions copied so far must be copied again. */
   get generation(): number {
     return this.#state.generation;
   }
@@ -183,7 +186,8 @@ export class ResyncState {
 
   /**
    * A majority confirms that this node is still joining and had no earlier data directory. No quorum has ever included
-   * it, so it cannot have lost a write, and it need not wait for members that are down.
+   * it, so it cannot have lost a write, and it need not wait for members that are down. The majority is that of
+   * `voters`, the members that decide configuration changes. Clusters that predate majority voting have none.
    */
   get #isConfirmedAsJoining(): boolean {
     const { layout, voters } = this.#modules.clusterConfig();
@@ -241,6 +245,7 @@ export class ResyncState {
   onHeartbeatRequest({ from, remembered }: Heartbeat): void {
     const { directory, clusterConfig } = this.#modules;
     this.#reported.add(from);
+    // This peer is up after all, so a resync that may skip lost peers must not skip this one.
     if (this.acceptedLoss?.survivors.includes(from) === false) {
       this.#apply({ kind: "survivor-found", peer: from });
       this.#writer.write("entry");
@@ -283,7 +288,10 @@ export class ResyncState {
     return this.#state.entry.renamed?.find((found) => found.directoryId === directoryId);
   }
 
-  /** A directory id from an earlier run is replaced, and all partitions become missing. An id from this run stays. */
+  /**
+   * A directory id from an earlier run is replaced, and all partitions become missing. An id from this run (`fresh`)
+   * stays: the directory is new, or its loss has been handled, so the peer's ids only join its predecessors.
+   */
   #onContradiction(peer: NodeId, remembered: RememberedDirectory): void {
     const { directory, clusterConfig, telemetry } = this.#modules;
     const own = directory.state;

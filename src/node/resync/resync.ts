@@ -24,7 +24,7 @@ type ResyncModules = ResyncStateModules & Omit<ScanServerModules, "isInSync">;
  * Detects whether this node's data directory is missing acknowledged writes, and keeps the replica from serving reads
  * while it is. `Copier` then copies the missing partitions from other replicas, which is called a resync.
  *
- * What must hold: a replica that may have lost a write counts in no read quorum and no timestamp query quorum. To a
+ * What must hold: once a loss is detected, the replica counts in no read quorum and no timestamp query quorum. To a
  * coordinator, a lost key looks like one that was never written. Take N = 3 and R = W = 2: n1 and n2 acknowledge a
  * write that n3 misses, and n1 restarts on an empty disk. If n1 served reads, n1 and n3 would agree that the key does
  * not exist. So n1 refuses reads of a partition until it has copied that partition. It still accepts writes, which are
@@ -35,15 +35,27 @@ type ResyncModules = ResyncStateModules & Omit<ScanServerModules, "isInSync">;
  * heartbeats. A report that is ahead of the data directory proves a loss (`ResyncState`). Peers may be down, so callers
  * require different amounts of evidence:
  *
- * - `hasMajorityOfReports`: a majority has reported, counting this node. Needed for coordinator-only nodes' queries.
+ * - `hasMajorityOfReports`: a majority has reported, counting this node. Needed for coordinator-only nodes' queries:
+ *   a member reports before it sends a query, but those nodes remember nothing that they could report.
  * - `hasAllPeerReports`: every peer has reported. Needed to trust that no `siblings` version created here was lost.
  * - `startupChecked`: every peer has reported and, if the directory is new, it is known whether it replaces a lost one.
- * - `hasWaitedForPeers`: the same, or `PEER_REPORTS_MS_MAX` has passed. Needed to serve reads and to vote.
+ * - `hasWaitedForPeers`: the same, or `PEER_REPORTS_MS_MAX` has passed. Needed to serve reads, and to vote on the
+ *   cluster configuration.
  *
- * These say only that reports have arrived. `isInSync` and `isFullyInSync` say whether data is missing. See
- * docs/design/001-resynchronising.md.
+ * These say only that reports have arrived. `isInSync` and `isFullyInSync` say whether data is missing.
+ *
+ * The timeout lets a restarted node serve while a peer is down, and leaves a risk. A directory that was rolled back is
+ * trusted until a peer that remembers more of it reports, and reads can miss the lost writes until then:
+ *
+ * - With R = 1, this node alone returns whatever it has.
+ * - A larger quorum includes a peer, which counts only after it has reported. So the read is wrong only if that peer
+ *   lacks both the write and the later state: n3 was down during the write, and n2 is down now.
+ *
+ * An empty directory is not at risk, because it stays out of sync without a timeout. A rollback of only the last
+ * moments before a stop, which no peer has recorded, is never detected. See docs/design/001-resynchronising.md.
  */
 export class Resync {
+  /** The buckets that this node refuses because it is their only replica, and may have lost some of their writes. */
   readonly soleCopies: SoleCopies;
   readonly #modules: ResyncModules;
   readonly #peerDirectories: PeerDirectories;
@@ -65,6 +77,7 @@ export class Resync {
     this.soleCopies = parts.soleCopies;
     this.#scans = new ScanServer({
       ...modules,
+      // A rebalance must not copy a refused bucket from here: the new replica would serve it with its writes missing.
       isInSync: (partition) => this.isInSync(partition) && !this.soleCopies.isMovingAway(partition),
     });
     this.#resyncState.watch(() => this.#changed());

@@ -22,6 +22,7 @@ import { isDirectoryState } from "./directory-state.ts";
 import { LOSS_KEY, lossWrite } from "./sole-copies.ts";
 
 const PAGE = { entriesMax: 1_000, bytesMax: 4 * 1024 * 1024 };
+/** All keys that start with `peer/`: "0" is the character after "/". */
 const PEERS = { after: metaKey("peer/"), before: metaKey("peer0") };
 const RECORDS = { after: utf8("r"), before: recordKeyPrefix(PARTITION_COUNT) };
 
@@ -42,7 +43,7 @@ interface Salvage {
   readonly isIncomplete?: boolean;
   /** The files of `from` are known to have every fsynced write. */
   readonly hasAllWrites?: boolean;
-  /** If given, `from` loses the records that have been copied. */
+  /** Given if the disk has no room for two databases. It deletes the files of `from` whose records have been copied. */
   readonly progress?: CopyProgress | undefined;
 }
 
@@ -78,6 +79,7 @@ export async function salvageDatabase({
   ];
   // Uses fsync, because a new database may fail to open if it loses power before its first synced write.
   await to.batch(entries, { sync: true });
+  // `count` is about records, so these entries get a count of their own, which is discarded.
   await copyIntact(
     { from, to, range: PEERS, isValid: isPeerEntry },
     { kept: 0, damaged: 0, gaps: 0 },
@@ -156,6 +158,7 @@ async function separatedRecords(
   entries: Entries,
   intactDatabase: StorageReader | undefined,
 ): Promise<Entries> {
+  // A value's key is the byte 'v' followed by the record key.
   const records = entries.map(({ key, value }) => ({ key: key.subarray(1), value }));
   const metadata = await readUnlessCorrupt(
     intactDatabase,
@@ -178,8 +181,9 @@ async function readUnlessCorrupt(
 }
 
 /**
- * Merges the records with those already in the new database, because a key can have both a record and a
- * separately stored value. The mark of an `UnconfirmedRecord` is dropped, since the whole data directory will be resynced anyway.
+ * Merges the records with those already in the new database, because a key can have both a record and a separately
+ * stored value. An unconfirmed record, one that was written over a corrupt one, loses that mark, since the whole data
+ * directory will be resynced anyway.
  */
 async function mergedWith(
   to: Storage,

@@ -106,7 +106,8 @@ export class ScanServer {
     const entries: { key: RecordKey; record: KvRecord }[] = [];
     let bytes = 0;
     let skipped = 0;
-    // An unconfirmed record may hide a newer, corrupt one. But it was acknowledged, and may be the last copy.
+    // An unconfirmed record was written over a corrupt one, which may have been newer, so `decodeRecord` treats it as
+    // damaged. A partial scan returns it, because it was acknowledged and may be the last copy.
     const decode = isPartial ? decodeStored : decodeRecord;
     for (const { key, value } of stored) {
       bytes += scanEntryBytes(key, value);
@@ -137,6 +138,7 @@ function applyHint(full: ScanPage, { through, digest }: ScanHint): ScanResponse[
   const end = full.entries.findIndex(
     ({ key }) => through !== undefined && compareBytes(key, through) > 0,
   );
+  // If even the first key is beyond `through`, the page is not cut: only the last page may be empty.
   const page = end > 0 ? { entries: full.entries.slice(0, end), ended: false } : full;
   return digest !== undefined && pageDigest(page) === digest ? "same" : page;
 }

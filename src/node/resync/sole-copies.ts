@@ -27,9 +27,9 @@ export function lossWrite(): StorageWrite {
 }
 
 /**
- * Tracks the buckets whose only replica is this node, after a salvage of its database may have lost writes. No resync
- * can restore those writes, and a read would silently return an old value or none. So the replica refuses these buckets
- * until an operator starts it with `--accept-data-loss`.
+ * Tracks the buckets whose only replica is this node, after a salvage (a copy of what was intact in its corrupt
+ * database) may have lost writes. No resync can restore those writes, and a read would silently return an old value or
+ * none. So the replica refuses these buckets until an operator starts it with `--accept-data-loss`.
  *
  * The salvage stores an entry before its first record, which says only that writes may be lost. As soon as the node
  * knows the newest cluster configuration, it replaces that entry with the names of the affected buckets. So a bucket
@@ -133,6 +133,8 @@ export class SoleCopies {
     this.#refused = new Set(refusedBuckets);
     const affected = new Set([...refusedBuckets, ...undefinedBuckets.map(({ name }) => name)]);
     this.#modules.telemetry.metrics.dataLossBuckets.with().set(affected.size);
+    // An assessed loss only shrinks, so the same size means no change. A first assessment is stored only under the
+    // newest configuration, because an outdated one may lack buckets. Until then it applies in memory, and is repeated.
     if (wasAssessed ? sizeOf(this.#loss) === sizeOf(before) : isBehind()) return;
     this.#isAssessed = true;
     if (!wasAssessed) this.#logLoss();
@@ -178,6 +180,7 @@ async function findUndefinedBuckets(
     const record = key && decodeRecord(key, entry.value);
     if (key === undefined || record?.kind !== "record") continue;
     const name = bucketOfRecordKey(key);
+    // The byte after the bucket's name says how many segments of a key form its partition key; 0 if it has none.
     const partitionSegments = key[bucketNameEnd(key)] ?? 0;
     if (!isKnown(config, name)) found.set(name, { name, mode: record.mode, partitionSegments });
     after = recordKeysOf(partitionOfRecordKey(key), name).before;

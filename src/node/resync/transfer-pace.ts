@@ -20,6 +20,7 @@ export interface TransferPaceModules {
 /**
  * Paces the pages of a resync, an inbound transfer or a handoff cleanup. The limit in bytes per second is that of the
  * cluster configuration, or else the node's option. While clients are busy, the pacer also pauses after each page.
+ * `canWait` marks work that restores no redundancy, such as a cleanup, and makes those pauses longer.
  */
 export function transferPacer(
   worker: Worker,

@@ -26,7 +26,8 @@ export class BatchBudget {
   }
 
   /**
-   * Charges a key for its largest write. If that does not fit, its large writes are refused and removed.
+   * Charges a key for its largest write. If that does not fit, its large writes are refused, and are removed from
+   * the commit's `writers`.
    * @returns whether any write is left
    */
   charge({ writers }: KeyCommit, stored: Mergeable): boolean {
@@ -48,7 +49,10 @@ export class BatchBudget {
   }
 }
 
-/** Maintenance without a record is free, because it is what removes records. */
+/**
+ * Maintenance without a record is free, because it is what removes records. Any other write without one is a Paxos
+ * promise, which rewrites the stored record.
+ */
 function bytesWrittenBy({ isMaintenance, record }: QueuedWrite, stored: Mergeable): number {
   if (record !== undefined) return record.bytes.length;
   return isMaintenance === true ? 0 : (storedBytesOf(stored) ?? 0);

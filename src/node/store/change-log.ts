@@ -89,6 +89,7 @@ export class ChangeLog {
   readonly #marks: LogMarks;
   /** Buckets for which every record written from now on gets a log entry. */
   readonly #ready: Set<BucketName>;
+  /** As `State.skipped`. */
   #skipped: HlcTimestamp;
   #lease: number;
   /** The lease on disk. It is behind `#lease` until a batch with the new state has succeeded. */
@@ -97,6 +98,7 @@ export class ChangeLog {
   #stagedLease: number | undefined;
   /** The last number assigned. Its entry may not be stored yet. */
   #last: number;
+  /** The value of `#last` when the latest batch was stored. */
   #end: number;
   /** The lowest local GC watermark of the other members. Up to it, they have every version that any replica has. */
   #watermarkOfOthers: () => HlcTimestamp = () => NO_TIMESTAMP;
@@ -169,7 +171,7 @@ export class ChangeLog {
     return this.watermarkOf(bucket, start < copied ? start : copied);
   }
 
-  /** The bucket's GC watermark, given the cluster's. */
+  /** The bucket's GC watermark, given the cluster's. It is lower while older records can still arrive from a mirror. */
   watermarkOf(bucket: BucketName, watermark: HlcTimestamp): HlcTimestamp {
     return bucketWatermark(this.#mirrorOf(bucket), watermark);
   }
@@ -267,8 +269,11 @@ export class ChangeLog {
       // Only in an `lww` bucket does every change increase the record's timestamp.
       const isLww = merged.mode === "lww";
       const mirror = this.#mirrorOf(bucket);
+      // In a two-way mirror both sites take writes. The mark keeps a change from being sent back to where it came from.
       const isMirrored = mirror?.role === "two-way" && commit.isMirrored === true;
-      // The other replicas logged such an old version long ago. Logging it again would replay the whole partition.
+      // A copy comes from a resync or a rebalance. The other replicas logged such an old version long ago, and logging
+      // it again would replay the whole partition. That does not follow if the bucket receives mirrored records
+      // (`inbound`), which can arrive with any timestamp.
       if (isCopy && isLww && merged.timestamp <= othersWatermark && mirror?.inbound === undefined)
         skipped = othersWatermark;
       else writes.push(this.#entry(bucket, key, isLww ? merged.timestamp : now, isMirrored));
@@ -279,6 +284,8 @@ export class ChangeLog {
       const isMirrored = this.#mirrorOf(bucket)?.role === "two-way";
       if (this.#logged.has(bucket)) writes.push(this.#entry(bucket, key, now, isMirrored));
     }
+    // The state joins the batch, with fsync, if the entries need more numbers than are reserved on disk, or if
+    // `skipped` has risen.
     const isLeaseExceeded = this.#last > this.#storedLease;
     // A state that waited in the queue may have an older lease, so the current state must overwrite it.
     const hasState = metadata.some((put) => put.writes.some(({ key }) => key === STATE_KEY));

@@ -80,7 +80,9 @@ interface CommitPhases {
 /** A shorter merge read nothing from disk, and is not worth a span. */
 const TRACED_MERGE_MS_MIN = 1;
 const NO_BACKLOG: Backlog = { count: 0, bytes: 0 };
+/** Appended to a key, it gives the next possible key. */
 const ZERO = Uint8Array.of(0);
+/** The refusal of a write that `admits` does not allow. */
 const NO_BUCKET: Failure = { kind: "refused", reason: "epoch-mismatch" };
 const OUTCOME_UNKNOWN: Failure = { kind: "unknown", reason: "storage-error" };
 
@@ -142,6 +144,7 @@ type ProposedWrite = Pick<QueuedWrite, "record"> & Partial<Pick<QueuedWrite, "ke
 export class CommitQueue {
   /** Whether the key's bucket accepts records. The node sets it before the first write. */
   admits: (key: RecordKey) => boolean = () => true;
+  /** The bytes stored of each bucket with a quota. Every commit updates them. */
   readonly sizes: StoredSizes;
   readonly #options: CommitQueueOptions;
   readonly #modules: CommitQueueModules;
@@ -312,6 +315,7 @@ export class CommitQueue {
     return kind !== undefined && space.admits(kind);
   }
 
+  /** An empty queue takes a write of any size, or a record above the byte limit could never be stored. */
   #limitExceededBy(
     write: Pick<QueuedWrite, "record">,
     ahead: Backlog,
@@ -343,6 +347,7 @@ export class CommitQueue {
     });
   }
 
+  /** Each round runs at most one read, one copy and one batch of writes, so that none of them starves the others. */
   async #run(): Promise<void> {
     while (this.#hasWork()) {
       const read = this.#reads.shift();
@@ -362,6 +367,8 @@ export class CommitQueue {
   async #commitCopy({ after, entries, onDone }: WaitingCopy): Promise<void> {
     const { intents, leases, quarantine, storage } = this.#modules;
     const stored = await keysInRange(storage, after, entries);
+    // `onDone(entries)` hands everything back for the slow path. A quarantined (corrupt) key may look absent here, and
+    // only a merge handles it correctly.
     if (stored === undefined || !quarantine.isEmpty) return onDone(entries);
     const isStored = (key: RecordKey): boolean => stored.size > 0 && stored.has(latin1Text(key));
     const rest = entries.filter(({ key }) => isStored(key));
@@ -426,6 +433,7 @@ export class CommitQueue {
     try {
       if (writes.length > 0) await storage.batch(writes, { sync });
     } catch (error) {
+      // It is unknown whether these records changed, so their partitions are counted again for the quotas.
       for (const { key } of [...commits, ...copied]) this.sizes.changed(key, undefined, undefined);
       this.#fail(
         error,
@@ -462,7 +470,7 @@ export class CommitQueue {
   }
 
   /**
-   * Adds the Merkle tree updates to the batch. A batch that only rewrites unchanged records also gets an entry in the
+   * Appends the Merkle tree updates to `writes`. A batch that only rewrites unchanged records also gets an entry in the
    * trees' journal. If a power loss undoes the earlier batch that changed those records, the gap in the journal shows
    * it.
    */
@@ -531,7 +539,10 @@ export class CommitQueue {
     return merged;
   }
 
-  /** @param budget undefined if the commits have been charged */
+  /**
+   * @param budget undefined if the commits have been charged
+   * @returns the commits that were merged; the writers of the others have been given a failure
+   */
   #mergeWith(
     commits: readonly KeyCommit[],
     storedRecords: readonly StoredMetadata[],
@@ -559,6 +570,7 @@ export class CommitQueue {
       this.sizes.changed(key, merged, commit.replacedCharge);
     if (commit.endsQuarantine) quarantine.release(key);
     if (commit.isVisibleChange) for (const listener of this.#listeners) listener(key);
+    // Only trusted records are cached, and the tombstones of a bulk delete would push out live ones.
     if (!commit.isConfirmed || merged === undefined || quarantine.has(key)) cache.drop(key);
     else if (commit.isBulkDelete) cache.drop(key, commit.id);
     else if (commit.isChanged) cache.addCommitted(key, merged, commit.id);
@@ -571,6 +583,7 @@ export class CommitQueue {
    */
   #fail(error: unknown, writers: readonly QueuedWrite[], puts: readonly WaitingPut[]): void {
     const isFull = storageErrorKind(error) === "no-space";
+    // These three already reflect the batch, which may not be on disk. They are rebuilt from the storage.
     this.#modules.intents.isComplete = false;
     this.#modules.leases.reset();
     this.#modules.trees.suspend();

@@ -222,7 +222,11 @@ export function queuedMaintenanceOf(
   }
 }
 
-/** Refuses the writes that the mirrors of their buckets do not allow, and returns the others. */
+/**
+ * Refuses the writes that the mirrors of their buckets do not allow, and returns the others. A mirror replicates a
+ * bucket between two clusters. Client writes need a writable site. Repairs and copies are refused only while the site
+ * deletes its old copy of the bucket (`clearing`), because they would bring that back.
+ */
 export function allowedByMirrors(
   writers: readonly QueuedWrite[],
   config: MirrorConfig,

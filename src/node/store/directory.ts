@@ -18,7 +18,10 @@ import { damagedEntry, META_RANGE, metaKey, encodeMeta, decodeMeta } from "./met
 import { STALE_TREES } from "./trees/tree-journal.ts";
 
 const FORMAT = 1;
-/** The format after finalisation. Release 0.1.0 rejects it, instead of treating unreadable records as corrupt. */
+/**
+ * The format after an upgrade is finalised, which rules out a downgrade. Release 0.1.0 rejects it, instead of treating
+ * unreadable records as corrupt.
+ */
 const FINAL_FORMAT = 2;
 const DIRECTORY_ID_BYTES = 8;
 /**
@@ -152,7 +155,8 @@ export class Directory {
     const placement = placementOf(layout);
     const hasOtherLayout =
       (found?.placement?.hash ?? placement.hash) !== placement.hash && !acceptLayout;
-    // A wrong initial peer list can be corrected: a data directory without records is reinitialised.
+    // A wrong initial peer list can be corrected: a data directory without records is reinitialised. So `found` is the
+    // identity on disk, and `before` is the one that this run continues, if any.
     const isEmpty = (hasOtherLayout || found === undefined) && !(await hasRecords(storage));
     const before = hasOtherLayout && isEmpty ? undefined : found;
     if (before?.placement !== undefined && hasOtherLayout)
@@ -180,6 +184,8 @@ export class Directory {
     const staleMetadata = isNew && found !== undefined ? await metadataDeletions(storage) : [];
     // Uses fsync, because a new database fails to open if it loses power before its first synced write.
     const writes = [...staleMetadata, identityWrite(identity), ...(isNew ? firstEntries : [])];
+    // The stored Merkle trees do not match records that were salvaged, or written by a release that did not maintain
+    // them.
     if (found === undefined ? !isEmpty : found.keepsTrees !== true) writes.push(STALE_TREES);
     await storage.batch(writes, { sync: true });
     return new Directory(modules, { identity, lease, position, isNew });
@@ -280,7 +286,7 @@ export class Directory {
     this.#isAwaitingNewId = false;
   }
 
-  /** The identity with which this node votes on the cluster configuration. */
+  /** The identity with which this node votes on the cluster configuration. A directory known to lack data has none. */
   get voter(): Voter {
     const { claims = false, directoryId } = this.#identity;
     return { directory: this.#isAwaitingNewId ? undefined : directoryId, claims };
@@ -358,6 +364,7 @@ function epochsAfter(before: Identity, position: number, rng: Rng): Epochs {
   };
 }
 
+/** The next value of `Identity.since`: unchanged if this release also ran last, and otherwise now. */
 function sinceOf(found: Identity | undefined, nowMs: number): number {
   const isSame = found?.release === FORMAT_RELEASE;
   // A time in the future means that the clock was wrong when it was stored.
@@ -369,6 +376,7 @@ function nextEpoch(current: Identity, rng: Rng): number {
   return Math.max(current.startEpoch, actorEpochOf(current)) + step;
 }
 
+/** 24 hex digits: 16 of the directory id, then 8 of the actor epoch. */
 function actorOf(identity: Identity): ActorId {
   return parseActorId(identity.directoryId + actorEpochOf(identity).toString(16).padStart(8, "0"));
 }

@@ -82,7 +82,7 @@ export class GcWatermark {
     return this.#siblingsAbove;
   }
 
-  /** undefined until the upgrade is finalised. */
+  /** Which scrub passes still count after a restart of this node. undefined until the upgrade is finalised. */
   get flushed(): FlushedPasses | undefined {
     return this.#flushed;
   }

@@ -83,7 +83,8 @@ export class KeyCommit {
   }
 
   /**
-   * Merges the writes into the stored record. A quarantined key is merged like any other, but stays unconfirmed. The
+   * Merges the writes into the stored record, and sets the fields above. A quarantined key, whose record was found
+   * corrupt, is merged like any other, but stays unconfirmed: it serves no reads until a restore from the peers. The
    * stored record is not retained, because a batch of small writes may replace many large values.
    */
   merge(stored: Mergeable, fence: HlcTimestamp, sizes: Pick<StoredSizes, "covers">): void {
@@ -103,6 +104,7 @@ export class KeyCommit {
     this.#fenced = undefined;
     for (const writer of this.writers) {
       const { record, next } = writer;
+      // A Paxos request or a maintenance task computes the next record itself. On a quarantined key it is refused.
       if (next !== undefined) {
         if (stored.kind !== "quarantined") this.#setMerged(next(this.merged));
         continue;
@@ -121,6 +123,7 @@ export class KeyCommit {
       // A register that loses a merge may hold an abandoned proposal, whose writes were never applied.
       if (record.mode !== "strong") history.noteArrived(this.key, record, this.merged);
     }
+    // The ids of the writes in the corrupt record are lost, so the write history is no longer complete.
     if (this.endsQuarantine) history.noteGap(partitionOfRecordKey(this.key));
     // Corrupt bytes stay on disk until the repair. If they were removed, the key would look absent after a restart.
     const isRewritten =
@@ -177,6 +180,7 @@ export class KeyCommit {
       return resurrectsSibling(this.merged, merged(), limit);
     }
     if (limit === undefined || record.timestamp > limit || record.mode !== "lww") return false;
+    // The stored record is at least as new, so the write resurrects nothing.
     if (record.timestamp <= (this.merged?.timestamp ?? NO_TIMESTAMP)) return false;
     // Other replicas may still have a tombstone that this one has collected, and read repair may write it back.
     return isClientWrite === true || !isCollectable(record, limit);

@@ -19,8 +19,9 @@ type QuarantineReason = DamagedRecord["reason"] | "block" | UnconfirmedRecord["k
 
 /**
  * The keys whose stored record cannot be trusted. This replica serves no reads for them and creates no versions from
- * them. Writes to them are stored as unconfirmed. A key leaves the quarantine only when its record has been merged from
- * enough peers to cover everything that this replica may have acknowledged.
+ * them. Writes to them are stored with the mark `unconfirmed`, which quarantines the key again after a restart. A key
+ * leaves the quarantine only when its record has been merged from enough peers to cover everything that this replica
+ * may have acknowledged.
  */
 export class Quarantine {
   readonly #cache: RecordCache;

@@ -48,8 +48,10 @@ export type ReadTickets = (key: RecordKey) => ReadTicket;
  */
 export class RecordCache {
   readonly #entries: PackedCache<KnownRecord>;
+  /** The commit counts by slot and by partition, from which tickets are taken. */
   readonly #commits = new Uint32Array(SLOT_COUNT);
   readonly #partitionCommits = new Uint32Array(PARTITION_COUNT);
+  /** By partition: 1 if the batch in progress has one of its records. */
   readonly #beingWritten = new Uint8Array(PARTITION_COUNT);
   readonly #observers: WriteObserver[] = [];
   readonly #hits: { add(): void };
@@ -184,7 +186,10 @@ function recordIn(known: KnownRecord): KvRecord | undefined {
   return known.kind === "full" ? known.record : known.metadata.record;
 }
 
-/** Any hash will do: a collision may prevent a record from being cached, but never makes an entry wrong. */
+/**
+ * Any hash will do: a collision may prevent a record from being cached, but never makes an entry wrong. So this one
+ * reads only the last three bytes of the key and one byte of its partition number.
+ */
 function slotOf(key: RecordKey): number {
   const n = key.length;
   const tail = (key[n - 1] ?? 0) + 31 * (key[n - 2] ?? 0) + 961 * (key[n - 3] ?? 0);

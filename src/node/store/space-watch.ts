@@ -67,6 +67,7 @@ export class SpaceWatch extends Worker {
     return this.#isFull;
   }
 
+  /** As the disk fills, client writes are refused first. Repairs, deletes and metadata may use some of the reserve. */
   admits(write: WriteClass): boolean {
     return !this.#isFull && this.#space.admits(write);
   }
@@ -76,11 +77,12 @@ export class SpaceWatch extends Worker {
     return this.lacks === "space" ? this.#space.shortfall({ mustReopen: this.#isFull }) : undefined;
   }
 
+  /** The most that the next batch may write in large records. */
   get largeBytesMax(): number {
     return this.#space.largeBytesMax;
   }
 
-  /** As `FreeSpace.spent`. */
+  /** Accounts for a stored batch until the next measurement. `largeBytes` is what it used of `largeBytesMax`. */
   spent(bytes: number, largeBytes: number): void {
     this.#space.spent(bytes, largeBytes);
     this.#reportState();

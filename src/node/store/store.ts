@@ -141,11 +141,13 @@ export class Store implements StoreParts {
         intents.isComplete = false;
         leases.needsRestore = true;
         await trees.load(storage);
+        // The failed batch may have held versions that this node created, and that other replicas have.
         await directory.renewActor();
       },
     });
     const watermark = await GcWatermark.open(storage);
     const changeLog = await ChangeLog.open({ clock, clusterConfig: current.get, storage });
+    // The write history goes to disk only once the upgrade is finalised: after a downgrade, nothing would maintain it.
     const isStored = (): boolean => isFinal(current.get(), FEATURES.attempts.since);
     const history = await WriteHistory.open(storage, {
       clock,
@@ -211,7 +213,7 @@ export class Store implements StoreParts {
     return this.directory.finalise([write], (writes) => this.putTracked(...writes));
   }
 
-  /** Switches this node to a new actor for the versions that it creates. */
+  /** Switches this node to a new actor: the writer identity in the versions that it creates. */
   renewActor(): Promise<void> {
     return this.directory.renewActor((writes) => this.put(...writes));
   }

@@ -88,6 +88,7 @@ export class StoredRecords {
     const { clock, quarantine, telemetry } = this.#modules;
     const startedAt = clock.now();
     let found: readonly Found[] = [];
+    // Reads again if a quarantined key was repaired during the read; see `READS_MAX`.
     for (let tries = 0, seen = -1; tries < READS_MAX && seen !== quarantine.released; tries++) {
       seen = quarantine.released;
       found = await this.#find(keys, read);

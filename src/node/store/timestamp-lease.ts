@@ -94,10 +94,12 @@ export class TimestampLease implements Timestamps {
     return this.#hlc.last;
   }
 
+  /** The wall clock as a timestamp. Nothing is assigned. */
   reading(): HlcTimestamp {
     return timestampOfMs(this.#modules.clock.wallMs());
   }
 
+  /** The later of `reading()` and another node's reading, which counts only up to the allowed clock skew. */
   latest(reported: HlcTimestamp): HlcTimestamp {
     const { clock, clockOffsetMaxMs } = this.#modules;
     const reading = this.reading();
@@ -123,6 +125,7 @@ export class TimestampLease implements Timestamps {
     return this.#headroom(wallMs) > 0 ? this.#hlc.assign(wallMs) : this.#assignLater();
   }
 
+  /** Returns the timestamp together with its actor (a `Dot`), because that may be the temporary one. */
   assignPromptly(): Dot | Promise<Dot> {
     this.#modules.checkClock();
     const wallMs = this.#modules.clock.wallMs();

@@ -84,6 +84,7 @@ export class ValueSeparatingStorage implements MetadataStorage {
   }
 
   batch(writes: readonly StorageWrite[], options: BatchOptions): Promise<void> {
+    // The usual batch has no large record, and is passed on without a copy.
     const isPlain = writes.every((write) => !isRecordKey(write.key) || this.#isSmall(write));
     const stored = isPlain ? writes : writes.flatMap((write) => this.#split(write));
     return this.#storage.batch(stored, options);

@@ -176,12 +176,14 @@ export class Sweeper extends Worker {
       const retained: Retained = new Map(cursor.retained);
       const { dropped, failures } = await this.#deleteCollectable(entries, watermark, retained);
       telemetry.metrics.forgottenRecords.with().add(dropped);
+      // After a restart, the watermark may be lower than the one with which the resumed sweep began.
       cursor.hasGaps ||= failures > 0 || watermark < cursor.watermark;
       cursor.retained = [...retained];
       cursor.after = after;
       await this.#pacer.pace(entries.length);
       return after !== undefined && this.#nextRequest === undefined;
     });
+    // The sweep was stopped, or was cut short by an operator's request.
     if (swept === undefined || swept.after !== undefined) return;
     this.#retained = new Map(swept.retained);
     if (swept.hasGaps) return;
@@ -242,6 +244,7 @@ export class Sweeper extends Worker {
     const now = Math.max(timestampOfMs(clock.wallMs()), record.timestamp) as HlcTimestamp;
     if (!hasNoValue(record, now)) return;
     const bucket = bucketOfRecordKey(key);
+    // If the watermark has passed the record, then a mirror or the change feed is what keeps it.
     const isPassed = isCollectable(record, tombstoneGc.watermarkFor(record.mode, clusterWatermark));
     const holder = isCollectable(record, unmirrored) ? "mirror" : "changes";
     const expiries = record.versions.map(({ expiresAt = 0 }) => timestampOfMs(expiresAt));
@@ -285,7 +288,7 @@ export class Sweeper extends Worker {
   ): boolean {
     const { buckets, removed } = this.#modules.clusterConfig();
     const bucket = bucketOfRecordKey(key);
-    // In a salvaged configuration, a name may be reserved that has since been reused.
+    // An outdated configuration, such as one salvaged from a corrupt disk, may list a name that has since been reused.
     if (removed.has(bucket)) return !this.#modules.isBehind();
     const properties = buckets.get(bucket);
     if ((properties !== undefined && isPlacedBy(key, properties)) || this.#modules.isBehind())
@@ -296,7 +299,10 @@ export class Sweeper extends Worker {
   }
 }
 
-/** Includes the epoch, because what was kept for the peer before a promotion says nothing about the time after it. */
+/**
+ * Includes the mirror's epoch, because what was kept for the peer before a promotion (a failover to the other site)
+ * says nothing about the time after it.
+ */
 function retentionId({ id, epoch }: Mirror): string {
   return `${id} ${epoch}`;
 }

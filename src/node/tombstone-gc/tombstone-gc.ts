@@ -37,7 +37,7 @@ interface TombstoneGcModules {
   readonly peers: () => readonly NodeId[];
   /** No rebalance is in progress, and all other members know that. */
   readonly isSteady: () => boolean;
-  /** Whether the peer is up and has every write that it acknowledged. */
+  /** Whether the peer responds promptly and has every write that it acknowledged. */
   readonly isInSync: (peer: NodeId) => boolean;
   /** Changes when this node is found to be missing data, and when partitions move to other replicas. */
   readonly generation: () => string;
@@ -89,10 +89,18 @@ const NO_PROGRESS = { fence: NO_TIMESTAMP, compared: NO_TIMESTAMP, local: NO_TIM
  * delete it at its own pace. Records from a mirror bypass the fence, so a mirrored bucket has a lower limit
  * (`bucketWatermark`).
  *
+ * Nothing rejects a repair that a member sends and that the network delays beyond the wait of step 3. It bypasses the
+ * fence, because the scrub must spread old versions, and its deadline counts from its arrival. Instead, its sender
+ * holds the watermark back. A connection delivers in order, so the heartbeats behind the repair get no response either.
+ * The sender then suspects the receiver (`blocker`) and does not raise its `local`, so the repair still meets the
+ * tombstone. A reconnect closes the old connection, and drops what was left in it. This part of the invariant depends
+ * on timing: the failure detector must notice the stall within `DELIVERY_MS`. Coordinator-only nodes have no `local` to
+ * hold back, so replicas do reject their repairs of values up to `highestWatermarkFor`.
+ *
  * Nothing advances while a member is down or out of sync, or during a rebalance, because the pass would miss a replica.
  * Data that predates the watermark can still come back on a disk, and that is handled elsewhere: a resync drops it from a
  * restored disk, `HandoffCleanup` deletes it from a former replica, and the data directory of a removed member is never
- * readmitted. Clocks decide only when a tombstone is deleted, not whether that is safe. See
+ * readmitted. Wall clocks decide only when a tombstone is deleted, not whether that is safe. See
  * docs/design/005-tombstone-gc.md.
  */
 export class TombstoneGc extends Worker {
@@ -130,13 +138,16 @@ export class TombstoneGc extends Worker {
     this.#highestFence = modules.watermark.fence;
     this.siblingsLimit.note(modules.watermark.siblingsAbove);
     const { fence, flushed, local } = modules.watermark;
-    // Without sync barriers, only a pass up to a fence of this run counts, so the stored fence is not reported.
+    // Until `flushed` is set (`#enableResumedPasses`), only a pass up to a fence of this run counts, so the stored
+    // fence is not reported.
     this.#announce({ ...NO_PROGRESS, local, ...(flushed && { fence }) });
   }
 
   /** What this member reports in its heartbeat responses. */
   get state(): WatermarkState {
     const { generation, isFullyInSync } = this.#modules;
+    // Passes of an earlier generation compared other data or other replicas. A member that is out of sync reports
+    // no progress.
     const isStale = generation() !== this.#generation;
     const known = isStale ? { ...NO_PROGRESS, local: this.#announced.local } : this.#announced;
     const state = isFullyInSync() ? known : NO_PROGRESS;
@@ -246,7 +257,7 @@ export class TombstoneGc extends Worker {
     return this.#clusterWatermark;
   }
 
-  /** Whether registers are collected, once the watermark has passed them. */
+  /** Whether registers (the Paxos state of `strong` keys) are collected, once the watermark has passed them. */
   get collectsRegisters(): boolean {
     return this.#modules.watermark.registersAbove !== undefined;
   }
@@ -452,8 +463,9 @@ export class TombstoneGc extends Worker {
       now - at >= this.#options.forgetAfterMs;
     const old = readings.findLast(isOld);
     this.#readings = readings.filter((reading) => reading === old || !isOld(reading));
-    // A clock that was set back since then has assigned timestamps below the old reading, which are still young.
     if (old === undefined) return NO_TIMESTAMP;
+    // The lowest reading since `old` counts: a clock that was set back has assigned lower timestamps that are still
+    // young.
     return this.#readings.reduce(
       (least, later) => (later.timestamp < least ? later.timestamp : least),
       timestamp,
@@ -467,6 +479,7 @@ export class TombstoneGc extends Worker {
     this.#recompute();
   }
 
+  /** The cluster GC watermark and the highest fence never decrease, even if a member reports less during a resync. */
   #recompute(): void {
     this.#clusterWatermark = Math.max(
       this.#clusterWatermark,

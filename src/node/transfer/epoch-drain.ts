@@ -38,9 +38,10 @@ interface EpochDrainModules {
  * from n1 to n4, with N=3, R=W=2, and a slow write has picked n1, n2 and n3. If n4 copied the partition now, and n1 and
  * n2 acknowledged the write afterwards, a later read of n3 and n4 would miss it.
  *
- * The current epoch is drained once it is in effect, and either every member reports that those operations have ended,
- * or the longest request timeout has passed. Members that are declared dead or have left need not report, because no
- * member accepts their requests while partitions move (see `PeerConnections`).
+ * An epoch numbers a layout. The current one is drained once it is in effect (no node can begin an operation with an
+ * older one), and either every member reports that those operations have ended, or the longest request timeout has
+ * passed. Members that are declared dead or have left need not report, because no member accepts their requests while
+ * partitions move (see `PeerConnections`).
  */
 export class EpochDrain {
   readonly #options: EpochDrainOptions;

@@ -104,6 +104,7 @@ export class HandoffCleanup extends Worker {
     options: HandoffCleanupOptions,
     modules: HandoffCleanupModules,
   ): Promise<HandoffCleanup> {
+    // No partition has moved in the first layout epoch, so there is nothing to read.
     const isFirst = modules.clusterConfig().layout.epoch.number === FIRST_EPOCH_NUMBER;
     const [bytes] = isFirst ? [] : await modules.storage.getMany([CLEARED_KEY]);
     const cleared = bytes && decodeMeta(CLEARED_KEY, bytes);
@@ -121,6 +122,7 @@ export class HandoffCleanup extends Worker {
    */
   get needsDrain(): boolean {
     const { layout } = this.#modules.clusterConfig();
+    // A joining node has no records of earlier layouts, unless it has had to clean up before.
     const mayHaveRecords =
       layout.isFullMember(this.#options.id) || this.#clearedEpoch > FIRST_EPOCH_NUMBER;
     const isOverdue = mayHaveRecords && this.#clearedEpoch < layout.epoch.number - 1;

@@ -79,8 +79,9 @@ export class Transfers extends Worker {
   }
 
   /**
-   * Whether this member proposes the next stage: the sequencer at once, and any other member after a delay. With
-   * majority voting, it is harmless if two members propose the same stage.
+   * Whether this member proposes the next stage: the sequencer (the member that drives automatic configuration changes)
+   * at once, and any other member after a delay. That needs `voters`, the members whose majority decides a change,
+   * which make it harmless if two members propose the same stage. Clusters that predate majority voting have none.
    */
   get #isDriving(): boolean {
     const { changes, clock, configManager } = this.#modules;

@@ -38,6 +38,7 @@ export async function measureBucket(
 ): Promise<BucketSize> {
   const { clock, clusterConfig, membership, quotaCounter, self } = modules;
   const reports = [quotaCounter?.sizesOf(bucket, part) ?? []];
+  // Every peer that responds at all, even if slowly.
   const peers = clusterConfig()
     .layout.others(self)
     .filter((peer) => membership.isAtLeast(peer, "late"));
@@ -48,6 +49,7 @@ export async function measureBucket(
     }),
   );
   for (;;) {
+    // `all` resolves to an array, and `sleep` to undefined. The loop ends because every request has a deadline.
     const hasAll = (await Promise.race([all, sleep(clock, STRAGGLER_MS)])) !== undefined;
     const sizes = reportedSizes(reports);
     const isComplete = sizes.length === PARTITION_COUNT;

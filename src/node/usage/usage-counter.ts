@@ -53,6 +53,7 @@ export class UsageCounter extends Worker {
     const isCurrent = last !== undefined && this.#isCurrent(last);
     if (!isCurrent && !this.isPending) this.wake(this.delayMs);
     if (last === undefined) return undefined;
+    // 0 means that the figures are current, so an outdated count is at least 1 ms old.
     const ageMs = isCurrent ? 0 : Math.max(1, Math.ceil(this.#modules.clock.now() - last.begunAt));
     const quotas = this.#quotas();
     return {
@@ -104,6 +105,7 @@ export class UsageCounter extends Worker {
       },
       { isInSync, isStopped, storage },
     );
+    // A failed count is charged like a full sample, so that its retries are rate-limited too.
     let cost = SAMPLE_RECORDS;
     try {
       const scanned = await scan.run();

@@ -94,6 +94,7 @@ export class UsageReports {
 
   async #request(node: NodeId, deadline: Instant): Promise<CountState | { reason: string }> {
     const { clock, clusterConfig, membership } = this.#modules;
+    // A peer's release is known only while it is connected.
     if (membership.view(node).release === undefined) return { reason: "it is unreachable" };
     const response = await requestPeer(
       { peer: node, request: { kind: "usage" }, deadline },

@@ -12,6 +12,9 @@ import type { Storage, StoragePage, StorageWrite } from "../../../ports/storage.
  * and stored in pages. The last page is rewritten until it is full, so its header is the current one.
  *
  *     'w' | page number, 8      time, 8 | complete since, 8 | first entry, 8 | entries | CRC-32
+ *
+ * The key is on the left, and sizes are in bytes. "Complete since" is stored plus 1, so that 0 can stand for
+ * `-Infinity`.
  */
 const KIND_HISTORY = 0x77;
 const PAGE_ENTRIES = 32;

@@ -94,6 +94,7 @@ export class WriteHistory implements EvictedWrites {
   readonly #uncommitted = new Map<string, number>();
   #batch = 0;
   #gapCount = 0;
+  /** Converts the monotonic clock to the history's time, which continues from the last stored page. */
   #timeOffsetMs: number;
   /** Evicted increments may be missing before this time: the start of this run if `wasUnstored`, otherwise never. */
   readonly #incrementsSince: number;
@@ -222,6 +223,7 @@ export class WriteHistory implements EvictedWrites {
     for (const { idAt, timestamp, contentHash } of evictions.writes) {
       if (timestamp <= agedUpTo) return;
       const id = this.#scopedToGeneration(key, keyedIdAt(key, before, idAt));
+      // A write is added a second time only to record that it is now known to be decided.
       const isNoted = this.#table
         .find(id)
         .some((entry) => entry.timestamp === timestamp && (entry.flag || !flag));
@@ -244,6 +246,7 @@ export class WriteHistory implements EvictedWrites {
     }
   }
 
+  /** Like `find`, for an increment. The result includes the counter's value after it. */
   findIncrement(key: RecordKey, idHash: WriteIdHash): PastWrite | undefined {
     const entries = this.#table.find(
       this.#scopedToGeneration(key, keyedIncrementId(key, halvesOf(idHash))),
@@ -254,6 +257,7 @@ export class WriteHistory implements EvictedWrites {
     return { timestamp, contentHash, isDecided, counter };
   }
 
+  /** Like `knownMs`, for the increments of a counter. */
   incrementsKnownMs(key: RecordKey, fence: HlcTimestamp): number {
     const gap = this.#gaps[partitionOfRecordKey(key)] ?? this.#latestGap;
     const since = Math.max(gap, this.#table.droppedUpTo, this.#incrementsSince);
@@ -313,10 +317,12 @@ export class WriteHistory implements EvictedWrites {
   stored(): void {
     this.#stored = this.#staged ?? this.#stored;
     if (this.#uncommitted.size === 0) return;
+    // `stage` has already advanced `#batch`, so the batch that was just written is the previous one.
     for (const [id, batch] of this.#uncommitted)
       if (batch === this.#batch - 1) this.#uncommitted.delete(id);
   }
 
+  /** Generation 0, the first bucket of a name, leaves the id as it is. */
   #scopedToGeneration(key: RecordKey, id: KeyedId): KeyedId {
     const generation = this.#modules.generationOf?.(key) ?? 0;
     return generation === 0 ? id : { high: id.high ^ generation, low: id.low };

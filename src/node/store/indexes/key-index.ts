@@ -37,7 +37,7 @@ class KeyIndex {
   }
 }
 
-/** The keys with a requested lease. */
+/** The keys with a requested lease: a TTL that a client asked for as a lock, and whose end needs a tombstone. */
 export const LEASE_INDEX = new KeyIndex(
   "l",
   (record) => kindOfLease(versionWithTtl(record)?.lease) === "requested",

@@ -74,6 +74,7 @@ export class LeaseTimers {
     if (old?.lease?.id === next?.lease?.id) return;
     const { clock, telemetry, bytesMax = BYTES_MAX } = this.#modules;
     const id = latin1Text(key);
+    // The old timer keeps running, but `sweep` will drop it without asking for a tombstone.
     const replaced = old?.lease && this.#tableOf(old.lease).timers.get(id);
     if (replaced !== undefined) replaced.expiresAt = undefined;
     if (next?.lease === undefined) return;
@@ -149,7 +150,7 @@ export class LeaseTimers {
     // Without a timer, the lease has ended or began before `#timingSince`.
     const leftMs = (timer?.endsAt ?? this.#timingSince + lease.ms) - now;
     if (leftMs <= 0) return 0;
-    // A timer that did not start with the write would prolong a one-time token.
+    // A timer that is missing or did not start with the write would prolong a one-time token.
     return timer?.isLate !== false && kindOfLease(lease) === "inferred" ? undefined : leftMs;
   }
 
@@ -167,6 +168,8 @@ export class LeaseTimers {
       const expiredUpTo = table === this.#tables.requested ? 0 : wallMs + slackMs;
       for (const [id, { endsAt, expiresAt = 0 }] of table.timers) {
         if (endsAt > now) continue;
+        // The timer of a replaced version has no `expiresAt`, so it is always dropped. A reported one stays until
+        // `dismiss`.
         if (expiresAt > expiredUpTo) ended.push(latin1(id) as RecordKey);
         else table.delete(id);
       }

@@ -94,6 +94,7 @@ export class ExpiringSums {
     if (expiry !== undefined) {
       const id = slotIdOf(expiry);
       let slot = this.#slots.get(id);
+      // The charge had expired before its slot was created, or has expired and has no slot. It is in no sum.
       if (expiry.atMs <= (slot?.sinceMs ?? this.#nowMs)) return;
       if (slot === undefined) {
         slot = { sinceMs: this.#nowMs, endsAtMs: 0, bytes: new Float64Array(PARTITION_COUNT) };

@@ -150,7 +150,10 @@ export class StoredSizes {
     return isCovered(key, this.#buckets.get(bucketOfRecordKey(key)));
   }
 
-  /** @param replaced undefined if the change is unknown, so that the partition must be counted again */
+  /**
+   * @param replaced the old record's charge: what it counted towards the quota. undefined if the change is unknown, so
+   * that the partition must be counted again.
+   */
   changed(key: RecordKey, record: KvRecord | undefined, replaced: Charge | undefined): void {
     if (this.#buckets.size === 0) return;
     const count = this.of(bucketOfRecordKey(key));

@@ -20,6 +20,14 @@ import { Forest, type TreeUpdate } from "./partition-trees.ts";
  *
  *     'h' 'c' | partition, 2              a checkpoint: the partition's trees after that journal entry
  *     'h' 'j' | sequence % ring size, 2   a journal entry: the updates of one batch
+ *     'h' 's' | 0, 2                      `STALE_TREES`, whose value is empty
+ *
+ * Between the sequence number (8 bytes) and the CRC, with sizes in bytes:
+ *
+ *     checkpoint      is stale, 1 | for each tree: bucket name | the encoded tree
+ *     journal entry   for each update: bucket name | partition, 1 | slot, 2 | hash delta, 4 | added keys + 1, 1
+ *
+ * A name starts with its length. In a journal entry, an empty name repeats the previous one.
  */
 const KIND_TREES = 0x68;
 const CHECKPOINT = 0x63;

@@ -54,6 +54,7 @@ export function scanTrees(
     return tree;
   };
   let cursor = range.after;
+  // The updates ahead of the cursor while a page is being read; undefined between pages.
   let concurrent: KeyUpdate[] | undefined;
   let isValid = true;
   const onUpdate = (update: KeyUpdate): void => {

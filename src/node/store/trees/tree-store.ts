@@ -32,7 +32,7 @@ export interface KeyUpdate extends TreeUpdate {
 /** Lets a reader of a partition account for the commits that run concurrently with its reads. */
 export interface Observer {
   readonly partition: number;
-  /** Commits maintain this bucket's segment index, although its tree is not indexed yet. */
+  /** Commits maintain this bucket's segment index (see `#apply`), although its tree is not indexed yet. */
   readonly indexes?: BucketName | undefined;
   readonly onUpdate: (update: KeyUpdate) => void;
   /** Records have changed in an unknown way. */
@@ -167,6 +167,8 @@ export class TreeStore {
   #apply(update: KeyUpdate, writes: StorageWrite[]): void {
     const { key, partition, bucket, slot, addedKeys } = update;
     const tree = this.#forest.of(partition).update(update);
+    // A large tree has several leaves (segments), and an index on disk that lists the keys of each. Only a key that is
+    // created or removed changes that index.
     let { isIndexed } = tree;
     for (const observer of this.#observers) {
       if (observer.partition !== partition) continue;
