@@ -80,7 +80,7 @@ interface ProcessResources {
   readonly dev: DevNodes;
   /** Set on a member that has workers. */
   readonly workers?: WorkerPool | undefined;
-  /** Set in a worker. */
+  /** Set in a worker: how it relays to its member the requests that it cannot serve itself. */
   readonly member?: Parameters<typeof HttpApi.open>[1]["member"];
 }
 
@@ -103,8 +103,10 @@ export async function startNode(
   mainFile = "",
 ): Promise<RunningNode> {
   const isCoordinator = input.role === "coordinator";
+  // Members track a coordinator-only node's lease by its id, so each run needs an id of its own.
   const config = isCoordinator ? { ...input, id: ephemeralNodeId(input.id, systemRng()) } : input;
   const own = await openResources(config);
+  // The node is opened with the worker pool, and the pool needs the node once it starts, so it gets a callback.
   let opened: ServedNode | undefined;
   const workers = createWorkers(config, { ...own, mainFile, member: () => asMember(opened) });
   const resources: ProcessResources = { ...own, dev, workers };
@@ -112,6 +114,7 @@ export async function startNode(
   const ended = deferred();
   // The storage may fail while the node opens, before anything awaits this.
   ended.promise.catch(() => {});
+  // Adjusts the CPU priority of LevelDB's compaction thread.
   const priority = await CompactionPriority.open(systemClock, telemetry);
   const open = isCoordinator ? openCoordinator : openMember;
   const { storage, node } = await open(config, resources, (error) => {
@@ -217,6 +220,7 @@ export async function runWorker(terminated: AbortSignal): Promise<void> {
   await node.sourcesChecked();
   late.cancel();
   await channel.send({ kind: "ready" });
+  // On SIGTERM a worker only tells its member, which decides when it stops.
   const report = (): void => void channel.send({ kind: "terminated" });
   if (terminated.aborted) report();
   else terminated.addEventListener("abort", report);
@@ -408,6 +412,7 @@ async function openMember(
       secret: resources.secret,
       onStorageError,
     });
+    // The database has proved to be this node's. With that on file, a salvage can go ahead without its identity entry.
     await recordOwner(data, owner).catch((err: unknown) =>
       telemetry.log.warn({ err }, "the owner of the database could not be recorded"),
     );
@@ -450,6 +455,7 @@ async function startupChecked(node: ServedNode): Promise<void> {
       resolve();
     });
   });
+  // A bucket that is mirrored to another site accepts writes only after one attempt to poll that site.
   await node.sourcesChecked();
 }
 

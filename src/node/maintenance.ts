@@ -73,13 +73,20 @@ interface MaintenanceModules {
  */
 export class Maintenance {
   readonly scrub: Scrub;
+  /** Completes a configuration change whose proposer has died. */
   readonly changeRecovery: ChangeRecovery;
   readonly compaction: LocalCompaction;
+  /** This member's side of `kv repair`. */
   readonly convergence: LocalConvergence;
+  /** Keeps the list of voters, the members that vote on configuration changes, up to date. */
   readonly enrolment: VoterEnrolment;
+  /** Ends the rollback window after an upgrade. */
   readonly finaliser: Finaliser;
+  /** Ends the transactions whose coordinator has failed. */
   readonly intents: IntentRecovery;
+  /** Deletes the records of removed buckets. */
   readonly purger: BucketPurger;
+  /** Tells whether the current stage of a rebalance is finished. `transfers` then starts the next. */
   readonly stage: Stage;
   readonly transfers: Transfers;
   readonly treeExchange: TreeExchange;
@@ -99,7 +106,9 @@ export class Maintenance {
     const { clientLoad, tombstoneGc } = ownership;
     const self = options.id;
     const repair = repairOf(modules);
+    // Background tasks yield to clients, and this tells them when the coordinator has client requests in flight.
     clientLoad.isServing = () => coordinator.isServing;
+    // "late" is the lowest liveness level at which a peer still responds.
     const isUp = (node: NodeId): boolean => node === self || membership.isAtLeast(node, "late");
 
     this.#barrier = new SyncBarrier({ ...modules, self, resync: ownership.resync });
@@ -127,6 +136,7 @@ export class Maintenance {
       replicas,
       telemetry,
     });
+    // Called for each client write that a peer has missed.
     replicas.watch((peer, key) => this.missed(peer, key));
     this.#sweeper = createSweeper(options, modules);
     this.purger = createPurger(modules);
@@ -186,7 +196,7 @@ export class Maintenance {
     this.#hints.add(peer, key);
   }
 
-  /** See `Sweeper.retainedBytes`. */
+  /** The size of the tombstones and expired values that this member keeps for the other site of the bucket's mirror. */
   retainedBytes(bucket: BucketName): number {
     return this.#sweeper.retainedBytes(bucket);
   }
@@ -234,6 +244,8 @@ function createSweeper(options: MaintenanceOptions, modules: MaintenanceModules)
     clusterWatermarkNow: () => tombstoneGc.lowestWatermark,
     commits,
     clusterConfig,
+    // There may be records of buckets that this node does not know: its configuration is outdated, or a salvage of a
+    // damaged database has lost their definitions.
     isBehind: () => configManager.isBehind || ownership.resync.soleCopies.lacksDefinitions,
     storage,
     telemetry,
@@ -245,8 +257,11 @@ function createPurger(modules: MaintenanceModules): BucketPurger {
   const { configManager, ownership, store } = modules;
   const { clientLoad, resync } = ownership;
   const hasClusterConfig = (): boolean => configManager.hasClusterConfig;
+  // A salvage has kept the bucket's records and lost its definition. An operator must decide what they are.
   const awaitsOperator = (bucket: BucketName): boolean =>
     resync.soleCopies.loss?.undefinedBuckets.some(({ name }) => name === bucket) === true;
+  // A node that started without a stored configuration may have lost it in a salvage. It purges nothing until it has
+  // the current one and has resynced.
   const isSalvaged = (bucket: BucketName): boolean =>
     (!store.hadConfig && !(hasClusterConfig() && resync.isFullyInSync)) || awaitsOperator(bucket);
   const purger = new BucketPurger({
@@ -256,6 +271,8 @@ function createPurger(modules: MaintenanceModules): BucketPurger {
     isSalvaged,
     awaitsOperator,
   });
+  // The store and the configuration manager exist before the purger, so their hooks are set here. The first refuses
+  // records of removed buckets, and the second purges old records before a bucket's name is reused.
   store.commits.admits = (key) => purger.admits(key);
   configManager.prepare = (next) => purger.prepareFor(next);
   configManager.watch(() => purger.wake());
@@ -333,6 +350,7 @@ function createConvergence(
   { clock, configManager, ownership, store, telemetry }: MaintenanceModules,
   { treeExchange }: Pick<Maintenance, "treeExchange">,
 ): LocalConvergence {
+  // Why this member cannot claim to have all writes; undefined if it knows no reason.
   const knownGap = (): string | undefined => {
     if (!ownership.resync.isFullyInSync) return "it is resyncing";
     if (!ownership.inboundTransfers.isFullyInSync) return "a rebalance is copying partitions to it";

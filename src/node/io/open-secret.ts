@@ -17,6 +17,7 @@ export async function openSecret(options: Options): Promise<ClusterSecret> {
     const detail = `${flagOf("secretFormer")} is the same as ${flagOf("secret")}: set the first to the previous secret and the second to the new one`;
     throw new KvError("option-invalid", detail);
   }
+  // `--secret-former none` accepts peers without a secret, while a cluster gets its first one.
   return new ClusterSecret(current, options.secretFormer === NO_SECRET ? undefined : previous);
 }
 

@@ -10,6 +10,7 @@ const ADJUSTMENT_MS_MAX = 1_000;
 export function suspendAwareClock(clock: Clock): Clock {
   let lastOffsetMs = clock.wallMs() - clock.now();
   let suspendedMs = 0;
+  // The monotonic clock stops during a suspend and the wall clock does not, so their difference jumps by its length.
   const now = (): number => {
     const monotonic = clock.now();
     const offsetMs = clock.wallMs() - monotonic;
@@ -19,6 +20,7 @@ export function suspendAwareClock(clock: Clock): Clock {
   };
   return {
     now,
+    // Without the suspends, for durations that a forward step of the wall clock must not lengthen.
     awake: () => clock.now(),
     wallMs: () => clock.wallMs(),
     after: (delayMs, action) => clock.after(delayMs, action),

@@ -19,6 +19,7 @@ export function systemRng(): Rng {
   return {
     bytes: take,
     fraction() {
+      // Six bytes as the base-256 digits of a number in [0, 1).
       const [a = 0, b = 0, c = 0, d = 0, e = 0, f = 0] = take(6);
       return (((((a / 256 + b) / 256 + c) / 256 + d) / 256 + e) / 256 + f) / 256;
     },

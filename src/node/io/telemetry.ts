@@ -96,6 +96,7 @@ export function systemTelemetry(opts: {
     destination,
   );
   const requests = new RequestCounts();
+  // By gauge: the series from `replaceSeries`.
   const replaced = new Map<string, readonly GaugeSeries[]>();
   const metrics = instruments(registry, requests, replaced);
   metrics.buildInfo.with(opts.base["version"] ?? "unknown", process.version).set(1);
@@ -197,6 +198,8 @@ function instruments(
   requests: RequestCounts,
   replaced: ReadonlyMap<string, readonly GaugeSeries[]>,
 ): Metrics & Families {
+  // In each case, `make` creates the instrument for one combination of labels, and prom-client calls `collect`, if
+  // there is one, at each scrape.
   const families = Object.entries(METRICS).map(([name, spec]) => {
     const { name: promName, help, labels } = spec;
     const config = { name: promName, help, labelNames: [...labels], registers: [registry] };
@@ -236,6 +239,7 @@ function instruments(
         const make = (values: readonly string[]) => {
           const child = gauge.labels(...values);
           let current = 0;
+          // The sum of the workers' values. They report changes, so `merge` adds.
           let ofWorkers = 0;
           publishers.push(() => child.set(current + ofWorkers));
           return {
@@ -320,6 +324,7 @@ class LogFile {
 
   write(line: string): void {
     this.#onLine?.(line);
+    // End the torn line first, so that it does not spoil this one.
     const bytes = Buffer.from(this.#isTorn ? `\n${line}` : line);
     try {
       const taken = writeSync(this.#file, bytes);

@@ -33,6 +33,7 @@ export function showUsageMetrics(
   const stored = usage?.buckets.filter(({ name }) => exists(name as BucketName)) ?? [];
   const largestFirst = stored
     .flatMap((bucket): (readonly [string, Usage])[] => {
+      // An estimate of the whole bucket without replication, scaled up from this member's partitions.
       const logical = logicalUsage([bucket]);
       return logical === undefined ? [] : [[bucket.name, logical]];
     })
@@ -59,6 +60,7 @@ const NAMES = [
   METRICS.bucketQuotaUsed.name,
   ...MIRROR_METRIC_NAMES,
 ];
+/** One line of these metrics. The node's totals match too, without a bucket, so they are hidden as well. */
 const BUCKET_SERIES = new RegExp(
   `^(?:${NAMES.join("|")})(?:\\{bucket="([^"]*)".*\\})? .*\\n`,
   "gm",

@@ -18,7 +18,7 @@ interface ClockGuardOptions {
 /**
  * Stops a node with a skewed wall clock from coordinating, because its timestamps and expiry decisions would be wrong.
  * The node keeps working as a replica: replicas that rejected writes based on clocks would not converge.
- * {@link disagreeingClocks} defines when a clock is skewed.
+ * A clock is skewed if most members' clocks differ from it by more than `clockOffsetMaxMs` ({@link disagreeingClocks}).
  */
 export class ClockGuard {
   readonly #options: ClockGuardOptions;
@@ -83,6 +83,7 @@ export class ClockGuard {
 
   /** Whether this node's wall clock has jumped since the last check. */
   #hasJumped(): boolean {
+    // Negated, so that the initial NaN counts as a jump and forces the first check.
     return !(Math.abs(this.#wallOffsetMs() - this.#checkedOffsetMs) < JUMP_MS_MIN);
   }
 
@@ -91,6 +92,7 @@ export class ClockGuard {
     return clock.wallMs() - clock.now();
   }
 
+  /** How far the peer's wall clock is ahead of this node's, as measured by heartbeats; undefined if unknown. */
   offset(peer: NodeId): ClockOffset | undefined {
     const { clock, members } = this.#modules;
     return members.get(peer)?.clock.offset({ wallMs: clock.wallMs(), now: clock.now() });

@@ -117,6 +117,7 @@ export class ConfigLease {
   onConfig(): void {
     const { clock, members } = this.#modules;
     this.#configAdoptedAt = clock.now();
+    // The leases that this node has extended so far are now leases on the previous configuration.
     for (const member of members.values())
       member.previousLeaseGrantedAt = member.leaseGrantedAt ?? member.previousLeaseGrantedAt;
     this.renew();
@@ -124,6 +125,7 @@ export class ConfigLease {
 
   /** Called before this node reports that it has accepted a proposal, and at startup if it had accepted one. */
   onAccepted(version: number, voters: ReadonlySet<string>): void {
+    // Whether every change by the proposed voters needs this node's vote; see `#acceptedVersion`.
     const isNeeded = voters.size <= ALL_VOTERS_MAX && voters.has(this.#modules.self);
     this.#acceptedVersion = isNeeded ? 0 : version;
     this.renew();
@@ -151,6 +153,7 @@ export class ConfigLease {
       .flatMap((member) => member.confirmed ?? [])
       .toSorted((a, b) => b.at - a.at)
       .slice(0, needed);
+    // If this node's own vote is enough, no confirmation is needed, and the lease runs from now.
     const oldest = confirmed.at(-1) ?? { at: clock.now(), wallMs: clock.wallMs() };
     if (confirmed.length < needed) return { at: 0, wallMs: 0 };
     const wallMs = Math.min(oldest.wallMs, ...confirmed.map((moment) => moment.wallMs));
@@ -164,6 +167,7 @@ export class ConfigLease {
   get haveOlderLeasesExpired(): boolean {
     const { clock, clusterConfig, self } = this.#modules;
     const { version, votedSince, voters } = clusterConfig();
+    // `votedSince` is the version that introduced voters. A node that missed it has no lease that could expire.
     if (voters === undefined || version === votedSince) return false;
     const before = clock.now() - LEASE_EXPIRY_MS;
     const hasItLongEnough =
@@ -190,7 +194,10 @@ export class ConfigLease {
     });
   }
 
-  /** The number of voters that report a different data directory than the one registered for their vote. */
+  /**
+   * The number of voters that report a different data directory than the one registered for their vote. One that
+   * `claims` the vote does not count: an operator has accepted the loss, and its new directory votes instead.
+   */
   #votersWithLostDisk(voters: ReadonlyMap<NodeId, string>): number {
     const { members, self } = this.#modules;
     return [...voters].filter(([id, directory]) => {

@@ -33,7 +33,8 @@ export class ConfigurationPropagation {
   checkInEffect(): boolean {
     const { clusterConfig, lease } = this.#modules;
     const { version, voters } = clusterConfig();
-    // Without voters there are no configuration leases, so every member must confirm the version each time.
+    // Voters are the members whose majority decides changes and confirms leases. Until the configuration lists them
+    // there are no leases, so every member must confirm the version each time.
     if (voters === undefined) return this.#areAllMembersUpToDate();
     if (
       version > this.#versionInEffect &&
@@ -70,6 +71,7 @@ export class ConfigurationPropagation {
   /** For each peer: how long ago this node last extended its lease on the previous configuration. */
   previousLeaseAgesMs(): Readonly<Record<string, number>> {
     const now = this.#modules.clock.now();
+    // Grants from before this node's start are not recorded, so the start stands in for them.
     const ages = [...this.#modules.members].map(
       ([peer, { previousLeaseGrantedAt = this.#openedAt }]) => [peer, now - previousLeaseGrantedAt],
     );

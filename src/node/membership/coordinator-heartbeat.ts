@@ -26,6 +26,7 @@ export class CoordinatorHeartbeat {
     this.#sender = new HeartbeatSender(options, {
       ...modules,
       buildRequest: () => {
+        // The oldest partition layout that this node's operations still use. A rebalance waits for those operations.
         const { oldestEpoch } = modules.running;
         const configVersion = modules.clusterConfig().version;
         const heartbeat = { from: options.id, configVersion, isLeaving: false, oldestEpoch };
@@ -38,7 +39,7 @@ export class CoordinatorHeartbeat {
     this.#sender.start();
   }
 
-  /** As {@link HeartbeatSender.beat} */
+  /** Sends a heartbeat to the peer now, and restarts its interval. */
   beat(peer: NodeId): void {
     this.#sender.beat(peer);
   }
@@ -74,6 +75,7 @@ export async function announceLeave(
   const heartbeat = { from, configVersion: clusterConfig().version, isLeaving: true };
   const request: PeerRequest = { kind: "coordinator-heartbeat", heartbeat };
   const deadline = clock.now() + LEAVE_MS_MAX;
+  // "met": heartbeats have been exchanged on the current connection, even if the peer is silent now.
   const requests = membership.peers
     .filter((peer) => membership.isAtLeast(peer, "met"))
     .map((peer) => requestPeer({ peer, request, deadline }, { clock, clusterConfig, transport }));

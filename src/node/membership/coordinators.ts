@@ -30,9 +30,12 @@ interface LeaseHolder {
 
 /** The operations that a coordinator-only node may be running. */
 interface KnownOperations {
-  /** The oldest layout epoch that they use; 0 if it is unknown. */
+  /** The oldest epoch (version of the partition layout) that they use; 0 if it is unknown. */
   readonly oldestEpoch: number;
-  /** By `awakeNow`: when they have ended, even if the node is never heard again. */
+  /**
+   * When they have ended, even if the node is never heard again. It is a time of `awakeNow`, the monotonic clock
+   * without suspends, which a step of the wall clock cannot advance.
+   */
   readonly endBy: number;
 }
 
@@ -142,6 +145,7 @@ export class Coordinators {
     return this.#areHoldersUnknown || !this.isDirectoryCurrent();
   }
 
+  /** Operations may still run under leases from before the restart, and `#operations` does not list them. */
   get #mayMissOperations(): boolean {
     return (
       awakeNow(this.#modules.clock) < this.#earlierOperationsEndBy && this.#areEarlierLeasesUnknown
@@ -198,9 +202,10 @@ export class Coordinators {
     }
   }
 
-  /** How long ago this node last confirmed an earlier configuration to a node that may still use it. */
+  /** How long ago this node last confirmed an earlier configuration to a node that may still use it; else Infinity. */
   get quietMs(): number {
     const now = this.#modules.clock.now();
+    // An unknown lease from before the restart counts as confirmed at the start.
     const openMs = now - this.#openedAt;
     const unknownMs = openMs < LEASE_EXPIRY_MS && this.#areEarlierLeasesUnknown ? openMs : Infinity;
     const quiet = [...this.#leaseHolders.values()].map(
@@ -217,6 +222,7 @@ export class Coordinators {
   /** The layouts that the operations of coordinator-only nodes may still use. */
   get drainReports(): readonly DrainReport[] {
     const now = awakeNow(this.#modules.clock);
+    // Epoch 0 stands for any layout, so a rebalance waits.
     if (this.#mayMissOperations) return [{ oldestEpoch: 0, cause: "restarted" }];
     return [...this.#operations]
       .filter(([, { endBy }]) => now < endBy)
@@ -239,8 +245,10 @@ export class Coordinators {
     const { clusterConfig, put, telemetry } = this.#modules;
     this.#isClosed = true;
     this.#sweepTimer?.cancel();
+    // This node has never confirmed such a lease.
     if (!this.#hadEntry && !this.#isMarkerStored) return;
     if (this.#mayMissOperations) return;
+    // A rollback is possible until the upgrade to the release that introduced workers is finalised.
     if (!isFinal(clusterConfig(), FEATURES.workers.since)) return;
     const saved = [...this.#operations].map(([id, { oldestEpoch }]): SavedCoordinator => ({
       id,

@@ -73,18 +73,19 @@ export class Heartbeats {
     this.#sender.start();
   }
 
-  /** As {@link HeartbeatSender.beat} */
+  /** Sends a heartbeat to the peer now, and restarts its interval. */
   beat(peer: NodeId): void {
     this.#sender.beat(peer);
   }
 
   /**
-   * Reports this node as read-only in heartbeats, so that peers choose other sequencers. Every release understands that
-   * flag. Otherwise, a write forwarded to this node as it stops would have an unknown outcome. Resolves when all
-   * connected peers know, or on timeout.
+   * Reports this node as read-only in heartbeats, so that peers forward their writes to other replicas. Every release
+   * understands that flag. Otherwise, a write forwarded to this node as it stops would have an unknown outcome.
+   * Resolves when all connected peers know, or on timeout.
    */
   async announceStop(): Promise<void> {
     const { clock, membership } = this.#modules;
+    // "met": the peer is connected, and heartbeats have gone both ways.
     const peers = membership.peers.filter((peer) => membership.isAtLeast(peer, "met"));
     if (peers.length === 0) return;
     const allConfirmed = new Promise<void>((resolve) => {
@@ -108,6 +109,7 @@ export class Heartbeats {
     membership.recordRequest(heartbeat.from);
     if (this.#stopping !== undefined) countHeartbeat(heartbeat.from, this.#stopping);
     const ownState = this.ownState();
+    // Version 0 means that this node does not know yet whether its configuration is current. That extends no lease.
     if (ownState.configVersion > 0) membership.propagation.recordLeaseGrant(heartbeat.from);
     this.#idleMode.recordState(this.#self, ownState);
     this.#sender.echo(heartbeat.from);

@@ -75,6 +75,7 @@ export class IdleMode {
 
   #scheduleCheck(): void {
     const { clock, ownState } = this.#modules;
+    // The next check is scheduled first, so that `recordState` cancels it if it ends idle mode.
     this.#checkTimer = clock.after(this.#options.heartbeatEveryMs, () => {
       this.#scheduleCheck();
       this.recordState(this.#options.id, ownState());

@@ -32,7 +32,7 @@ export class IsolationGuard {
     return this.#problem;
   }
 
-  /** Most of the known members report that this node was removed. It may have missed that change. */
+  /** At least half of the other members report that this node was removed. It may have missed that change. */
   get isRemoved(): boolean {
     return this.#isRemoved;
   }
@@ -65,6 +65,7 @@ export class IsolationGuard {
   }
 }
 
+/** `ended`: nothing listens at its address, so it serves no clients. `lost`: other nodes may still reach it. */
 function reachabilityOf(state: MemberState): Reachability {
   if (state.kind !== "unreachable") return "reached";
   return state.hasEnded === true ? "ended" : "lost";

@@ -123,6 +123,7 @@ export class KnownMember {
     version: number,
   ): void {
     const { configVersion } = response;
+    // The peer knows no newer configuration, which extends this node's lease. With version 0 it cannot tell yet.
     if (configVersion > 0 && configVersion <= version) {
       this.confirmed = { at: sentAt, wallMs: sentWallMs };
     }
@@ -134,6 +135,7 @@ export class KnownMember {
       // The position counts the batches that the peer has synced, so its progress shows how fast the disk is.
       const quickMs = (directory.position - before.position) * QUICK_BATCH_MS;
       if (quickMs > 0) this.detector.recordCommit(sentAt);
+      // It has synced at least one batch per `QUICK_BATCH_MS` since its previous response.
       if (quickMs >= respondedAt - this.#respondedAt) this.detector.recordFastCommit(sentAt);
     }
     this.#hasResponded = true;

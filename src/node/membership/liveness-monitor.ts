@@ -44,6 +44,15 @@ const NON_MEMBER: LivenessSignals = {
  * Runs the failure detector of each peer, and reports which peers are alive. Suspicion affects only the order in
  * which replicas are queried, and how many requests an unresponsive peer gets. It never changes who is a member, what
  * counts towards a quorum, or what a returning node reports to a healthy one.
+ *
+ * The levels of `Liveness`, from the lowest:
+ *
+ *     away       not connected
+ *     connected  it has not responded to a heartbeat on this connection
+ *     answered   it has responded, but has sent no heartbeat of its own
+ *     met        heartbeats have gone both ways, but it is silent now
+ *     late       it responds, but not to every request, or not in time
+ *     prompt     it is likely to respond immediately
  */
 export class LivenessMonitor {
   readonly #options: LivenessMonitorOptions;
@@ -131,6 +140,7 @@ export class LivenessMonitor {
     const dueAt = clock.now() + intervalMs;
     this.#timer = clock.after(intervalMs, () => {
       const lateMs = clock.now() - dueAt;
+      // A timer that is late by more than one short interval means that this process was stalled.
       this.#check(lateMs > activeIntervalMs ? lateMs : 0);
       this.#scheduleCheck();
     });

@@ -165,11 +165,12 @@ export class Membership {
     return this.#members.has(peer);
   }
 
-  /** Most other members report that this node has been removed. */
+  /** At least half of the other members report that this node has been removed. */
   get isRemoved(): boolean {
     return this.isolationGuard.isRemoved;
   }
 
+  /** The levels, from the lowest: away, connected, answered, met, late, prompt. {@link Liveness} defines them. */
   isAtLeast(peer: NodeId, level: Liveness): boolean {
     return this.#monitor.isAtLeast(peer, level);
   }
@@ -201,7 +202,7 @@ export class Membership {
     return this.#members.get(peer)?.roundTripMs;
   }
 
-  /** See {@link KnownMember.readingBefore}. */
+  /** Translates an instant of this node's monotonic clock to the peer's, erring on the early side. */
   readingBefore(peer: NodeId, instant: number): number | undefined {
     return this.#members.get(peer)?.readingBefore(instant);
   }

@@ -39,10 +39,12 @@ export class PeerRanking {
 
   cost(peer: NodeId, purpose: Purpose): number {
     const liveness = this.#modules.monitor.liveness(peer);
+    // Until heartbeats have gone both ways ("met"), the peer's responses do not count towards a quorum.
     if (!isAtLeast(liveness, "met")) return COST.unreachable;
     const { response, isStopping } = this.#modules.members.get(peer) ?? {};
     if (isStopping === true || response?.resynchronising === true) return COST.likelyToRefuse;
     if (purpose === "forward" && !this.acceptsForwardedWrites(peer)) return COST.likelyToRefuse;
+    // A "late" peer still responds. One that is only "met" has gone silent.
     if (liveness !== "prompt") return liveness === "late" ? COST.slow : COST.unresponsive;
     // A peer that is still copying partitions may need a read repair first.
     const isSecondChoice = this.#isDistant(peer) || response?.transferring === true;

@@ -36,7 +36,8 @@ type Add = Extract<MirrorAction, { action: "add" }>;
  *
  * - With `to`, at the site that has the data. The mirror then waits for the other site, the peer.
  * - With `from`, at the site that gets the copy. It creates the bucket, and joins the peer. If the bucket already has
- *   keys, it needs `replace`, and the mirror stays `diverged` until a reseed has saved them.
+ *   keys, it needs `replace`, and the mirror stays `diverged` (read-only) until an operator reseeds it. A reseed
+ *   saves the keys that differ to a file, and replaces this site's keys with a new copy of the peer's.
  *
  * Repeating the command changes nothing, except that it completes an interrupted one.
  */
@@ -47,6 +48,8 @@ export async function addMirror(
 ): Promise<void> {
   const { clusterConfig, localSite, rng } = modules;
   const config = clusterConfig();
+  // Unlike `existing` below, this includes a removed mirror. The new one inherits its `timestampFloor`, the lower limit
+  // for new writes, and its `inbound` fence, which keeps deleted values from coming back.
   const before = config.mirrors?.get(bucket);
   const mirror: Mirror = {
     id: hex(rng.bytes(8)),
@@ -65,6 +68,7 @@ export async function addMirror(
   };
   const existing = mirrorOf(config, bucket);
   if (existing !== undefined) {
+    // A `waiting` mirror is on the `to` side. In a two-way mirror, the role does not show that.
     const isOtherDirection = existing.phase === "waiting" && action.direction === "from";
     if (
       isOtherDirection ||
@@ -97,6 +101,7 @@ export async function addMirror(
     return localSite.change(bucket, before, enterPhase(paired, "joining"), { create: properties });
   if (action.replace !== true && (await hasKeys(bucket, modules)))
     throw mirrorRefused(await hasKeysText(bucket, mirror, modules));
+  // A barrier needs every member, so a missing one fails the command before the bucket becomes read-only.
   await localSite.barrier(bucket, mirror);
   await localSite.change(bucket, before, enterPhase(paired, "diverged"), { adopt: properties });
   await joinIfEmpty(bucket, modules);
@@ -110,7 +115,8 @@ export async function addMirror(
  * that is copied from this site. Suppose that the source loses all its disks, and is rebuilt and added again under the
  * same URLs. A reseed of the target would then replace the only copy with an empty bucket.
  *
- * A reseed sets `peerId` in `freeze`. The later steps, up to the last request before the purge, require that same peer.
+ * A reseed sets `peerId` in its step `freeze`. The later steps, up to the last request before the purge, require that
+ * same peer.
  */
 export async function checkOrigin(
   bucket: BucketName,
@@ -118,6 +124,7 @@ export async function checkOrigin(
   { localSite }: Pick<MirrorModules, "localSite">,
 ): Promise<void> {
   if (isOrigin(local, peer)) return;
+  // An unrelated peer is harmless if no member has a record of the bucket.
   if ((await localSite.barrier(bucket, local, "check")).isEmpty !== true)
     throw mirrorRefused(unrelatedPeerText(bucket, local));
 }
@@ -135,6 +142,7 @@ async function availableSource(
     reachesPeer === true && isPairedElsewhere(mirror, local);
   const first = await writablePeer(bucket, local, modules);
   if (!isInUse(first)) return first;
+  // The source may have just been given this site's address, and still report that it reaches the old one.
   await sleep(modules.clock, PEER_POLL_MS_MAX);
   const second = await writablePeer(bucket, local, modules);
   if (!isInUse(second)) return second;
@@ -167,12 +175,14 @@ async function hasKeysText(
 async function joinIfEmpty(bucket: BucketName, modules: MirrorModules): Promise<void> {
   const { localSite } = modules;
   const local = localSite.mirror(bucket);
+  // Promotions and reseeds raise the epoch. A mirror that has diverged after one of those needs a reseed.
   if (local.phase !== "diverged" || local.epoch > 0) return;
   await localSite.barrier(bucket, local);
   if (!(await hasKeys(bucket, modules)))
     await localSite.change(bucket, local, enterPhase(local, "joining"));
 }
 
+/** A page of a listing can be empty although more follow, so this reads on to the first key. */
 async function hasKeys(bucket: BucketName, { operations }: MirrorModules): Promise<boolean> {
   let cursor: string | undefined;
   do {
@@ -202,6 +212,7 @@ export async function writablePeer(
   if (mirror.id === local.id) throw mirrorRefused("the peer's address is this cluster's own");
   if (!isWritable(mirror)) {
     const promote = `. If its source is lost, run 'kv mirror promote ${bucket} --force --yes' there first`;
+    // The peer is a complete copy of some third site, so a promotion would make it a usable source.
     const isCopy =
       mirror.role === "target" && mirror.phase === "active" && !isOrigin(local, mirror);
     throw mirrorRefused(
@@ -213,6 +224,7 @@ export async function writablePeer(
       "one site's mirror is two-way and the other's is not; use --two-way at both or at neither",
     );
   const { buckets, layout } = clusterConfig();
+  // If the bucket does not exist here yet, it will get the default N.
   const replicas = properties.n + (buckets.get(bucket)?.n ?? Math.min(3, layout.members.length));
   if (
     local.role === "two-way" &&

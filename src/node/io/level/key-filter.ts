@@ -36,6 +36,7 @@ export class KeyBits {
   get isOverfull(): boolean {
     const sample = this.#words.subarray(0, SAMPLE_WORDS);
     let set = 0;
+    // Each step clears the lowest set bit.
     for (let word of sample) for (; word !== 0; word &= word - 1) set += 1;
     return set > (32 * sample.length) / 2;
   }
@@ -65,7 +66,9 @@ export class KeyBits {
 export class KeyFilter {
   readonly #db: Database;
   readonly #bits: KeyBits;
+  /** By partition: the lookups of absent keys since its last scan. */
   readonly #misses = new Uint32Array(PARTITION_COUNT);
+  /** The partitions for which `#run` has yet to decide whether a scan is due. */
   readonly #candidates = new Set<number>();
   #running: Promise<void> | undefined;
   #isStopped = false;
@@ -114,6 +117,7 @@ export class KeyFilter {
     this.#running = undefined;
   }
 
+  /** @returns whether the filter now has all keys of the partition */
   async #scanIfDue(partition: number): Promise<boolean> {
     const range = { start: recordKeyPrefix(partition), end: recordKeyPrefix(partition + 1) };
     const bytes = await this.#db.approximateSize(range.start, range.end);
@@ -154,6 +158,7 @@ export class KeyFilter {
   }
 }
 
+/** The three bits that a key sets in its word. */
 function bitsOf(hash: number): number {
   // A shift uses the low five bits of its count.
   const bits = mix32(hash);

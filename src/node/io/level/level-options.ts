@@ -50,7 +50,8 @@ export interface LevelOptions {
 
 /**
  * Larger write buffers mean fewer rewrites of each byte, but larger compactions. So the buffer is as large as both the
- * memory and the free-space watermark allow.
+ * memory and the free-space watermark allow. The watermark is the free disk space below which the node is read-only:
+ * `diskFreeBytesMin`, or a default if that is 0.
  */
 export function levelOptions(
   { storageMemoryBytes = STORAGE_MEMORY_BYTES, diskFreeBytesMin = 0, ...fixed }: StorageLimits,

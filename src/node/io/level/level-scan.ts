@@ -33,9 +33,9 @@ export async function scanLevel(
 ): Promise<StoragePage> {
   const range = { gt: after, lt: before, reverse };
   try {
-    const { hasEnded, ...page } = await pageOf(db, range, bounds);
+    const { hasIteratorEnded, ...page } = await pageOf(db, range, bounds);
     const last = page.entries.at(-1)?.key;
-    if (hasEnded || last === undefined) return page;
+    if (hasIteratorEnded || last === undefined) return page;
     const read = reverse ? { gte: last, lt: before } : { gt: after, lte: last };
     return { ...page, damaged: !(await isIntact(db, read)) };
   } catch (error) {
@@ -77,8 +77,8 @@ export async function scanLevelKeys(
 }
 
 interface EndedPage extends StoragePage {
-  /** The iterator has ended, so it would have reported a skipped block. */
-  readonly hasEnded: boolean;
+  /** The iterator has ended, so it would have reported a skipped block. `ended` is about the range instead. */
+  readonly hasIteratorEnded: boolean;
 }
 
 async function pageOf(
@@ -99,17 +99,19 @@ async function pageOf(
   try {
     while (bytes <= bytesMax) {
       const taken = await iterator.nextv(entriesMax + 1 - entries.length);
-      if (taken.length === 0) return { entries, ended: true, damaged: false, hasEnded: true };
+      if (taken.length === 0)
+        return { entries, ended: true, damaged: false, hasIteratorEnded: true };
       for (const [key, value] of taken) {
         entries.push({ key, value });
         bytes += key.length + value.length;
       }
+      // One entry too many shows that more follow. It is dropped, after one more step has ended the iterator.
       if (entries.length <= entriesMax) continue;
       await iterator.next();
       entries.pop();
-      return { entries, ended: false, damaged: false, hasEnded: true };
+      return { entries, ended: false, damaged: false, hasIteratorEnded: true };
     }
-    return { entries, ended: false, damaged: false, hasEnded: false };
+    return { entries, ended: false, damaged: false, hasIteratorEnded: false };
   } finally {
     await iterator.close();
   }
@@ -132,6 +134,7 @@ async function pageOneByOne(
       entries.push({ key, value });
       bytes += key.length + value.length;
     }
+    // The first read met corruption, and this iterator has not ended, so it may have skipped a block unreported.
     return { entries, ended: false, damaged: true };
   } catch (error) {
     if (!isCorruption(error)) throw error;

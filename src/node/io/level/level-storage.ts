@@ -97,10 +97,11 @@ export class LevelStorage implements Storage {
   readonly #filterSaver: KeyFilterSaver;
   readonly #reaper: FileReaper;
   readonly #freeSpace: FreeSpace;
-  /** The scans and flushes in progress. Closing LevelDB would fail the first, and wait for the second. */
+  /** The scans and flushes in progress. Closing LevelDB would fail a scan, and would wait for a flush. */
   readonly #longCalls = new Set<Promise<unknown>>();
   #maxFileSize: number;
   #stats = parseLevelStats("");
+  /** Cleared by a reopen. Until then no manual compaction starts, and the key filter is not saved. */
   #hasFailedWrite = false;
   /** Writes wait for all of a reopen, and reads only for the part in `#closingAndOpening`. */
   #reopening: Promise<void> | undefined;
@@ -199,7 +200,7 @@ export class LevelStorage implements Storage {
   /**
    * Makes the opened database durable, and repairs its misordered keys before anything else writes.
    *
-   * @param misordered undefined if they are unknown
+   * @param misordered the keys whose lookup may return an overwritten version; undefined if damage prevented the search
    */
   async #prepare(
     misordered: readonly Uint8Array[] | undefined,
@@ -226,6 +227,7 @@ export class LevelStorage implements Storage {
       const values: readonly (Uint8Array | undefined)[] = await this.#gate.read(() =>
         this.#db.getMany(wanted),
       );
+      // `wanted` is a subsequence of `keys`. A key that is not in it was ruled out by the filter.
       let next = 0;
       return keys.map((key) => {
         if (key !== wanted[next]) return undefined;
@@ -305,11 +307,13 @@ export class LevelStorage implements Storage {
     }
   }
 
+  /** Measures the disk. It also updates `#freeSpace`, and has the compactor look for garbage if space is short. */
   async space(): Promise<StorageSpace> {
     try {
       const space: StorageSpace = {
         ...spaceOf(await statfs(this.#path)),
         headroomBytes: this.#bytesOf(HEADROOM_BUFFERS),
+        // The two extra buffers are the current log and the one that is being flushed.
         compactionBytes: this.#bytesOf(COMPACTION_BUFFERS) + 2 * this.#writeBufferBytes,
       };
       this.#freeSpace.measured(space);
@@ -333,6 +337,8 @@ export class LevelStorage implements Storage {
     let obstacle = await this.#compactionObstacle();
     if (obstacle !== undefined) return obstacle;
     await this.flush();
+    // The caller now writes keys that enclose all others. LevelDB rewrites a table of its lowest level only if a higher
+    // table overlaps it.
     await afterFlush();
     const mayContinue = async (): Promise<boolean> => {
       const until = this.#clock.now() + BUSY_MS_MAX;
@@ -364,7 +370,7 @@ export class LevelStorage implements Storage {
   /**
    * Reopens a database that has outgrown its tables, unless that has to wait. Calls wait during the reopening, so this
    * first empties the log, which LevelDB would replay, and lets slow scans end.
-   * @param reopen calls {@link reopen}
+   * @param reopen the caller's wrapper around {@link reopen}
    */
   async enlargeTables(reopen: () => Promise<void>): Promise<void> {
     const options = { maxFileSize: this.#maxFileSize, writeBufferSize: this.#writeBufferBytes };
@@ -377,6 +383,9 @@ export class LevelStorage implements Storage {
     });
   }
 
+  /**
+   * Closes and opens LevelDB, to recover from a failed write or to change the table size. Concurrent calls share one.
+   */
   reopen(): Promise<void> {
     this.#reopening ??= this.#reopen().finally(() => {
       this.#reopening = undefined;
@@ -410,13 +419,17 @@ export class LevelStorage implements Storage {
           sleep(this.#clock, SWITCH_POLL_MS).then(() => false),
         ]);
       }
+      // Wrapped in an object, so that the gate does not await the compaction itself.
       return { compaction };
     });
     this.#filterSaver.changed();
     await compaction;
   }
 
-  /** A compaction that meets corruption or a full disk makes LevelDB reject all further writes. */
+  /**
+   * Why no manual compaction may start; undefined if one may. A compaction that meets corruption or a full disk makes
+   * LevelDB reject all further writes.
+   */
   async #compactionObstacle(): Promise<string | undefined> {
     const { freeBytes, compactionBytes = 0 } = await this.space();
     while (this.#reopening !== undefined) await this.#reopened();

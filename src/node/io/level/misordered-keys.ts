@@ -116,6 +116,7 @@ function inLookupOrder(places: ReadonlyMap<number, TablePlace>): number[][] {
     levels.set(level, levels.get(level) ?? []);
     levels.get(level)?.push(number);
   }
+  // Tables are numbered in order of creation, so the highest number of level 0 is the newest.
   const [level0 = [], ...others] = levels.values();
   return [...level0.toSorted((a, b) => b - a).map((number) => [number]), ...others];
 }
@@ -136,8 +137,10 @@ async function misorderedIn(runs: readonly AsyncIterator<Chunk>[]): Promise<stri
   const cursors: Cursor[] = runs.map((run) => ({ run, chunk: { table: 0, entries: [] }, at: 0 }));
   for (const cursor of cursors) await refill(cursor);
   const keys = new Set<string>();
+  // The version of the current key that a lookup returns.
   let found: { entry: Entry; cursor: Cursor; table: number } | undefined;
   for (;;) {
+    // Takes the lowest key. On a tie the earlier run wins, as it does in a lookup.
     let cursor: Cursor | undefined;
     let entry: Entry | undefined;
     for (const other of cursors) {
@@ -149,6 +152,7 @@ async function misorderedIn(runs: readonly AsyncIterator<Chunk>[]): Promise<stri
     if (cursor === undefined || entry === undefined) return [...keys];
     const { table, entries } = cursor.chunk;
     if (entry.key !== found?.entry.key) found = { entry, cursor, table };
+    // One level has versions of the key in two tables, and a compaction may move only the newer one down.
     const isSplit = cursor === found.cursor && table !== found.table;
     if (isSplit || entry.sequence > found.entry.sequence) keys.add(entry.key);
     if (++cursor.at === entries.length) await refill(cursor);

@@ -37,7 +37,7 @@ interface RangeCompactorModules {
   readonly canCompact: () => Promise<boolean>;
   /** How much must be freed for the node to accept client writes; 0 if the disk has enough. */
   readonly shortfallBytes: () => number;
-  /** As `FreeSpace.urgentGarbageBytes`. */
+  /** Garbage of this size must be compacted, because deletes are about to be refused. Infinity until then. */
   readonly urgentGarbageBytes: () => number;
   readonly compact: (range: KeyRange) => Promise<void>;
   readonly save: (counts: GarbageCounts) => Promise<void>;
@@ -70,9 +70,12 @@ export class RangeCompactor extends Worker {
   readonly #changes = new Map<number, Changes>();
   #bytesSinceCheck = 0;
   #garbageSinceCheck = 0;
+  /** Since when a due compaction has been waiting for deletions to end. */
   #postponedAt: Instant | undefined;
   readonly #compactions = new SerialQueue();
+  /** The tasks in `#compactions`, including the running one. */
   #queued = 0;
+  /** The garbage counts as they are on disk. */
   #savedJson = "[]";
   #hasUncheckedCounts = false;
 
@@ -84,13 +87,14 @@ export class RangeCompactor extends Worker {
     this.#modules = modules;
   }
 
-  /** Adds saved counts. They take effect at the next write. */
+  /** Adds the garbage counts that the previous run saved. They are first checked after the next write. */
   restore(counts: GarbageCounts): void {
     for (const [range, bytes] of counts) this.#changesOf(range).garbage += bytes;
     this.#savedJson = JSON.stringify(counts);
     this.#hasUncheckedCounts = counts.length > 0;
   }
 
+  /** Counts a committed batch. `replacedBytes` is the size of the record that a write has replaced. */
   written(writes: readonly StorageWrite[]): void {
     const lacksSpace = this.#modules.shortfallBytes() > 0;
     for (const { key, value, replacedBytes = 0 } of writes) {
@@ -154,6 +158,7 @@ export class RangeCompactor extends Worker {
     await this.#modules.save(counts).then(() => (this.#savedJson = json), this.#modules.onError);
   }
 
+  /** One check. It compacts the ranges with much garbage, then what a full disk needs, then bulk loads if idle. */
   async #run(): Promise<void> {
     const wasIdle = this.#isIdle();
     const isDeleting = this.#garbageSinceCheck >= DELETING_BYTES_MIN;
@@ -170,6 +175,7 @@ export class RangeCompactor extends Worker {
       await this.#compact(due, () => true);
     }
     await this.#relieveDisk();
+    // A bulk load may be in progress, so check again until the writes have stopped.
     if (!wasIdle) return this.wake(CHECK_EVERY_MS);
     await this.#compact(await this.#due("written", LOAD_SHARE, LOAD_BYTES_MIN), () =>
       this.#isIdle(),
@@ -226,6 +232,11 @@ export class RangeCompactor extends Worker {
     return dueBytes < bytesMin ? [] : [...due.keys()].toSorted((a, b) => a - b);
   }
 
+  /**
+   * Compacts the ranges in steps. It gives up, and schedules a check, as soon as either condition is false.
+   * @param isWanted whether the reason for this compaction still holds
+   * @param canCompact whether the database can take a compaction now
+   */
   async #compact(
     ranges: readonly number[],
     isWanted: () => boolean,
@@ -247,12 +258,14 @@ export class RangeCompactor extends Worker {
     }
   }
 
+  /** Removes and returns the counts of the step's ranges, so that changes during its compaction count from zero. */
   #take({ first, last }: Step): ReadonlyMap<number, Changes> {
     const taken = new Map([...this.#changes].filter(([range]) => range >= first && range <= last));
     for (const range of taken.keys()) this.#changes.delete(range);
     return taken;
   }
 
+  /** Restores the counts of an interrupted step, so that it becomes due again. */
   #putBack(taken: ReadonlyMap<number, Changes> | undefined): void {
     for (const [range, { garbage, written }] of taken ?? []) {
       const changes = this.#changesOf(range);

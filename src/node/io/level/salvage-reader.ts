@@ -10,7 +10,7 @@ import { TableFile, type BlockEntries } from "./format/table-file.ts";
 /** Far more than the tables that can overlap at one key: 12 of level 0, and one of each other level. */
 const OPEN_TABLES_MAX = 64;
 
-/** A table, and limits on its keys. */
+/** A table, and limits on its keys. Keys are Latin-1 strings here, which compare as their bytes do. */
 interface Table {
   readonly path: string;
   readonly first: string;
@@ -82,6 +82,7 @@ export class SalvageReader implements StorageReader {
     const values: (Uint8Array | undefined)[] = [];
     for (const key of keys.map((bytes) => latin1Text(bytes))) {
       let value: Uint8Array | undefined;
+      // A key followed by a zero byte is the next possible key.
       for await (const entry of this.#newest(key, `${key}\0`)) value = entry.value;
       values.push(value);
     }
@@ -135,6 +136,7 @@ export class SalvageReader implements StorageReader {
         const next = cursor.entries[cursor.at]?.key ?? end;
         if (next < key) key = next;
       }
+      // The tables are sorted by first key. Each joins the merge only when that is reached, so few are open at once.
       const table = waiting[0];
       if (table !== undefined && table.first <= key) {
         waiting.shift();
@@ -164,6 +166,7 @@ export class SalvageReader implements StorageReader {
     const more = async (): Promise<readonly Entry[] | undefined> => {
       const read = await readSorted(await this.#file(table), next++);
       const entries = read?.entries.filter(({ key }) => key >= start);
+      // The block is intact, or the table has ended.
       if (read?.isIntact !== false) return entries;
       this.#damagedBlocks += 1;
       return entries?.map((entry): Version => ({ ...entry, isSuspect: true }));
@@ -218,13 +221,17 @@ async function describeTable(path: string): Promise<Table> {
     // The limit of the last block is far above its keys: LevelDB rounds it up to one byte.
     const end = await readSorted(file, file.blocks.length - 1);
     const last = end?.isIntact === true ? end.entries.at(-1)?.key : file.blocks.at(-1)?.limit;
+    // If the first block is damaged, "" is a safe lower limit.
     return { path, first: first ?? "", last: last ?? "" };
   } finally {
     await file.close();
   }
 }
 
-/** @returns whether no record was skipped */
+/**
+ * Adds the entries of a log to `newest`, replacing earlier ones of the same key.
+ * @returns whether no record was skipped
+ */
 async function replay(path: string, newest: Map<string, Entry>): Promise<boolean> {
   let isComplete = true;
   await readLog(path, ({ payload, isAfterGap }) => {

@@ -3,7 +3,8 @@ import { sizeOfFiles } from "../files/size-of-files.ts";
 import { COMPACTION_BUFFERS, TABLE_OR_LOG, WRITE_BUFFER_BYTES_MIN } from "./level-options.ts";
 import { diskUsageAt } from "./level-storage.ts";
 
-// Estimates the free disk space that the salvage of a damaged database needs (`database.ts`).
+// Estimates the free disk space that the salvage of a damaged database needs (`database.ts`). A salvage copies the
+// readable records to a new database. If there is no room for a full copy, it frees each old table once it is copied.
 
 const MiB = 1024 * 1024;
 /** A salvage keeps the old tables if this multiple of their size is free: a copy, and room for its compactions. */

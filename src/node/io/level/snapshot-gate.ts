@@ -54,6 +54,7 @@ export class SnapshotGate {
     try {
       return await read();
     } finally {
+      // If a write has ended meanwhile, it has moved this read to the stale count.
       if (endedWrites === this.#endedWrites) this.#currentReads -= 1;
       else if (--this.#staleReads === 0) this.#onNoStaleReads?.();
     }
@@ -62,6 +63,7 @@ export class SnapshotGate {
   /** Writes run in the order of their calls. */
   write(write: () => Promise<void>): Promise<void> {
     return this.#queue.run(async () => {
+      // Without stale reads a switch is harmless, so the memtable's size is not even queried.
       const maySwitch = this.#staleReads === 0 || this.#mayBeFull();
       if (maySwitch && this.#staleReads > 0) await this.#noStaleReads();
       this.#begin({ maySwitch });

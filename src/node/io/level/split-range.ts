@@ -1,6 +1,6 @@
 import { KEY_BYTES_MAX } from "../../../core/ids.ts";
 
-/** Longer than any storage key with its prefix and bucket name. */
+/** Hex digits of a key as a number: more than any storage key has, with its prefix and bucket name. */
 const KEY_DIGITS = 2 * (KEY_BYTES_MAX + 256);
 
 export interface KeyRange {

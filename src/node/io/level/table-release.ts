@@ -10,7 +10,7 @@ import { findTableDamage, HELD } from "./integrity/held-tables.ts";
 import type { SalvageReader } from "./salvage-reader.ts";
 import { exists } from "../files/exists.ts";
 
-/** A file in the damaged database: a checksum, and the range as JSON. */
+/** A file in the damaged database: a big-endian masked CRC-32C of the rest, and then the `Range` as JSON. */
 const COPIED = "COPIED";
 /** LevelDB's lock file. LevelDB cannot open a database in which this is a directory. */
 const LOCK = "LOCK";
@@ -73,7 +73,10 @@ export class TableRelease implements CopyProgress {
     await syncDirectory(database);
   }
 
+  /** Call this once the records up to `through` are fsynced to the new database. It frees the tables that it can. */
   async copied(through: Uint8Array, lastSkipped: Uint8Array | undefined): Promise<void> {
+    // The range must begin above every key that may not have been copied intact (condition 2): one whose newest version
+    // came from a damaged block, or whose record was skipped as corrupt.
     const unsafeKeys = [this.#reader.lastSuspectKey, lastSkipped ? latin1Text(lastSkipped) : ""];
     const after = unsafeKeys.reduce((a, b) => (a > b ? a : b), this.#range[0]);
     this.#range = [after, latin1Text(through)];
@@ -85,6 +88,7 @@ export class TableRelease implements CopyProgress {
       if ((await findTableDamage(this.#database, name)) !== undefined) continue;
       if (this.freedTables === 0) await seal(this.#database);
       this.freedTables += 1;
+      // `HELD` has hard links to tables that await verification, and a link would keep the space in use.
       await rm(join(this.#database, HELD, name), { force: true });
       // With a file missing, a resumed salvage would distrust the manifest and read obsolete tables too. Truncating the
       // file instead would also destroy a backup that is made of hard links.

@@ -48,6 +48,7 @@ export class WriteThrottle {
     const writeMs = clock.now() - startedAt;
     const delayMs = Math.max(0, Math.floor(Math.min(costMs, DELAY_MS_MAX) - writeMs));
     if (delayMs > 0) await sleep(clock, delayMs);
+    // At the stop limit LevelDB itself may have blocked the write, so its duration counts as a stall too.
     onStall(tables >= STOP_TABLES ? writeMs + delayMs : delayMs);
   }
 }

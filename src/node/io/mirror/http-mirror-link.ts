@@ -92,6 +92,7 @@ export class HttpMirrorLink implements MirrorLink {
     return new HttpMirrorLink(options, await firstCredentials(options, modules), modules);
   }
 
+  /** Starts to reload the token and CA files when they change. */
   watch(): void {
     this.#watched?.start();
   }
@@ -161,6 +162,7 @@ export class HttpMirrorLink implements MirrorLink {
     }
   }
 
+  /** If a direct connection could not be made although a proxy variable is set, adds why the proxy was not used. */
   #withProxyAdvice(error: unknown, { client, url }: Connection): unknown {
     const isTls = error instanceof Error && tlsFailureOf(error) !== undefined;
     if (client.hasConnected || client.proxy !== undefined || isTls) return error;
@@ -171,6 +173,7 @@ export class HttpMirrorLink implements MirrorLink {
   #acquire(url: string): Connection {
     const { ca } = this.#credentials;
     const { cert, key } = this.#modules.certificates?.credentials ?? {};
+    // A connection from before a change of the CA or the certificate is not reused.
     const at = this.#idle.findLastIndex(
       (idle) => idle.url === url && idle.ca === ca && idle.cert === cert,
     );

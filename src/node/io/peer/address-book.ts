@@ -58,6 +58,7 @@ export class AddressBook {
       this.#last = advertised;
     this.#advertised = advertised;
     this.#unreachable.clear();
+    // The peer is up, so stop cycling through the candidates and dial the likeliest one.
     this.#next = this.#last ?? this.#next;
   }
 
@@ -87,6 +88,7 @@ export class AddressBook {
     const all = this.#all;
     if (isUnreachable) this.#unreachable.add(addressText(at));
     else this.#unreachable.delete(addressText(at));
+    // Forget the addresses that are no longer candidates.
     for (const text of this.#unreachable) {
       if (!all.some((address) => addressText(address) === text)) this.#unreachable.delete(text);
     }

@@ -74,6 +74,7 @@ export async function dial(
   options: DialOptions & DialModules & Abortable,
 ): Promise<DialledPeer> {
   const { certificates, tlsOptional } = options;
+  // One connection, because the listener's challenge is valid only on the socket that received it.
   const plain = (): Client => new Client(`http://${addressText(at)}`, { pipelining: 1 });
   if (certificates === undefined) return handshakeOrClose(plain(), peer, options);
   const connect = certificates.credentials;
@@ -159,6 +160,7 @@ function proofHeaders(
   const [preferred = "", previous] = accepted.map((secret) =>
     proofOf("dialler", { ...about, secret }),
   );
+  // A release without secret rotation reads only `PROOF_HEADER`, so during a rotation that has the previous secret.
   if (previous === undefined) return { [PROOF_HEADER]: preferred };
   return { [PROOF_HEADER]: previous, [PREFERRED_PROOF_HEADER]: preferred };
 }

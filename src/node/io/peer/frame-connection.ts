@@ -35,6 +35,7 @@ interface FrameHandler {
 export class FrameConnection {
   readonly #socket: Socket;
   readonly #handler: FrameHandler;
+  /** Gathers the small frames for the next write. */
   #writer = new ByteWriter();
   /** Writers for reuse, whose bytes the operating system has taken. */
   readonly #freeWriters: ByteWriter[] = [];
@@ -80,10 +81,12 @@ export class FrameConnection {
     return this.#writer.length + this.#socket.writableLength;
   }
 
+  /** Only a part of an incoming frame has arrived. */
   get isAmidFrame(): boolean {
     return this.#splitter.isAmidFrame;
   }
 
+  /** Queues a frame, whose payload `encode` writes during this call. Does nothing on a closed connection. */
   append(correlation: number, encode: (writer: ByteWriter) => void): void {
     if (this.#closed) return;
     const start = this.#writer.length;

@@ -36,6 +36,7 @@ export interface Hello {
   readonly from: NodeId;
   readonly to: NodeId;
   readonly clusterId: ClusterId;
+  /** The version of the partition layout that the dialler uses: a number, and a hash of that layout. */
   readonly epoch: Epoch;
   readonly nonce: string;
   readonly run: string;
@@ -84,6 +85,7 @@ export function refusalOf(headers: Headers, self: PeerIdentity): string | undefi
     return `this is node '${self.id}', not '${String(headers["kv-peer-to"])}'`;
   }
   const epoch = parseEpoch(headers["kv-peer-epoch"]);
+  // Different numbers pass. The same number with another hash means that the nodes began with different `--peers`.
   if (epoch === undefined || !areCompatible(epoch, self.epoch)) {
     return `epoch ${String(headers["kv-peer-epoch"])} is not ${epochText(self.epoch)}: the peer lists differ`;
   }
@@ -113,6 +115,7 @@ export function proofOf(
     "kv-peer-nonce",
     RUN_HEADER,
   ].map((name) => String(opts.headers[name]));
+  // A cluster without a secret runs the same handshake with an empty key.
   return hex(
     new Mac(opts.secret ?? "").of([
       utf8([side, opts.run ?? "", opts.challenge, ...hello].join("\n")),

@@ -58,7 +58,7 @@ export class PeerLink {
   readonly #modules: PeerLinkModules;
   /** The requests in flight, by correlation id. */
   readonly #pending = new InFlight<OutgoingRequest>();
-  /** How many of them are long polls. */
+  /** How many of them are long polls, which a healthy peer may hold until their deadline. */
   #longPolls = 0;
   #connection: FrameConnection | undefined;
   #peerRun = "";
@@ -86,6 +86,7 @@ export class PeerLink {
     this.#connectedGauge().set(0);
   }
 
+  /** A connected state includes the peer's advertised address only if this node has reached it there. */
   get state(): PeerState {
     const { advertised } = this.#addressBook;
     if (this.#state.kind !== "connected" || advertised === undefined) return this.#state;
@@ -109,6 +110,7 @@ export class PeerLink {
     return this.#connection === undefined ? undefined : this.#nodeInfo;
   }
 
+  /** Updates this peer's gauges. */
   showState(): void {
     const { peerInflight, peerQueued } = this.#modules.telemetry.metrics;
     const { id } = this.#options.peer;
@@ -210,6 +212,7 @@ export class PeerLink {
       this.#redialDelayMs = peerReconnectDelayMs;
       this.#addressBook.found(at);
       this.#reachedAt = at;
+      // During a secret rotation, tokens are signed with the previous secret while any member has only that one.
       this.#options.identity.secret.found(peer.id, responder.secret);
       this.#peerRun = responder.run;
       this.#nodeInfo = responder.nodeInfo;
@@ -249,6 +252,7 @@ export class PeerLink {
 
   #receive(correlation: number, payload: Uint8Array): void {
     const request = this.#take(correlation);
+    // Only long polls are left, so the peer may be silent.
     if (this.#pending.size === this.#longPolls) this.#silentSince = undefined;
     // Undefined if the response arrives after its deadline.
     request?.onReply({ kind: "payload", payload });
@@ -268,6 +272,7 @@ export class PeerLink {
     if (!this.#closed) this.#connectedGauge().set(0);
     this.#modules.telemetry.metrics.peerConnections.with(this.#options.peer.id, "lost").add();
     this.#markUnreachable(reason);
+    // All are removed before any `onReply` runs, so that the callbacks see a consistent link.
     const unanswered = this.#pending.entries();
     for (const [correlation] of unanswered) this.#take(correlation);
     for (const [correlation, request] of unanswered) {
@@ -325,6 +330,7 @@ export class PeerLink {
       if (request.deadline >= now) continue;
       // The `onReply` of an earlier request may have ended this one already.
       if (this.#take(correlation) === undefined) continue;
+      // A large frame that is still queued has certainly not been sent.
       const isUnsent = this.#connection?.withdraw(correlation) === true;
       request.onReply(
         isUnsent ? { kind: "not-sent", isBusy: true } : { kind: "unknown", reason: "deadline" },

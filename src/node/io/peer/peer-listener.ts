@@ -110,7 +110,7 @@ export class PeerListener {
   >();
   /** The peers that may connect; none once this node has left the cluster. */
   #members: readonly ReachablePeer[] = [];
-  /** The highest epoch reported by an authenticated node that is not a member here. */
+  /** The highest epoch (version of the partition layout) that an authenticated non-member has reported. */
   #nonMemberEpoch = 0;
   /** The last logged rejection per member. A member keeps retrying, and each reason is logged once. */
   readonly #loggedRefusals = new Map<
@@ -219,6 +219,7 @@ export class PeerListener {
       if (!rejections.includes(undefined)) return rejections[0];
     }
     const run = this.#modules.runAt(id);
+    // This node's own link has reached another process under that id. The one at the member's address wins.
     const isDuplicate = run !== undefined && run !== request.headers[RUN_HEADER];
     const nodeInfo = nodeInfoIn(request.headers);
     const rejection = this.#modules.refusalOfPeer?.(id, nodeInfo);
@@ -245,6 +246,7 @@ export class PeerListener {
     }
     if (!isNodeId(from)) return notMemberReason(from);
     const refusal = this.#modules.refusalOfPeer?.(from, nodeInfo);
+    // Only "was removed" and "belongs to another cluster" tell a non-member more than the general reason.
     return refusal !== undefined && isSentToUnknownPeer(from, refusal)
       ? refusal
       : notMemberReason(from);
@@ -252,13 +254,15 @@ export class PeerListener {
 
   /**
    * Whether the request is from a non-member that reports a higher epoch than any seen so far. This node may have
-   * missed a membership change, so the sender is allowed to continue and authenticate.
+   * missed a membership change, so the sender is allowed to continue and authenticate. It is still rejected after that,
+   * but `onLaterEpoch` can then trust its epoch, and stop this node from serving with an outdated member list.
    */
   #hasLaterEpoch({ headers, url }: IncomingMessage): boolean {
     const number = parseEpoch(headers["kv-peer-epoch"])?.number ?? 0;
     const { identity } = this.#options;
     if (url !== PEER_PATH || refusalOf(headers, identity) !== undefined) return false;
     if (this.#members.some(({ id }) => id === headers["kv-peer-from"])) return false;
+    // Only a sender that counts this node as an established member matters. An invitation may come from any cluster.
     if (!claimsAsMember(nodeInfoIn(headers))) return false;
     return number > identity.epoch.number && number > this.#nonMemberEpoch;
   }
@@ -281,7 +285,10 @@ export class PeerListener {
     const challenge = this.#challenges.get(socket) ?? "";
     this.#challenges.delete(socket);
     const { accepted } = identity.secret;
+    // `head` has the bytes that followed the request. A dialler sends none before it has the response.
     const isUpgrade = challenge !== "" && head.length === 0 && headers.upgrade === UPGRADE_PROTOCOL;
+    // An index into `accepted`. The preferred proof is tried first, so that the newer secret wins if both sides have
+    // it.
     const provenSecret = [headers[PREFERRED_PROOF_HEADER], headers[PROOF_HEADER]]
       .map((proof) => secretBehind(proof, "dialler", { accepted, challenge, headers }))
       .find((secret) => secret !== undefined);
@@ -347,6 +354,7 @@ export class PeerListener {
         // The peer's later requests are stuck behind this large frame, so without a keepalive it would time out.
         if (!connection.isAmidFrame || clock.now() < keepaliveAt + KEEPALIVE_MS) return;
         keepaliveAt = clock.now();
+        // An empty frame with a correlation id that no request has. The peer counts its bytes as a sign of life.
         connection.append(NOT_IN_FLIGHT, () => undefined);
       },
       onFrame: (correlation, payload) =>
@@ -365,7 +373,7 @@ export class PeerListener {
     );
   }
 
-  /** Workers do not count towards the limit. */
+  /** Worker processes connect like coordinator-only nodes, but do not count towards the limit. */
   #limitConnections(): void {
     const workers = [...this.#connections.keys()].filter(isWorkerId);
     this.#server.maxConnections = CONNECTIONS_MAX + workers.length;

@@ -69,6 +69,7 @@ export class PeerTransport implements Transport {
       id,
       clusterId,
       secret,
+      // A getter, because each handshake must present the current layout version.
       get epoch() {
         return events.layout().epoch;
       },
@@ -101,6 +102,7 @@ export class PeerTransport implements Transport {
     this.reach(events.layout().members);
   }
 
+  /** Sets the peers: accepts their connections, dials the new ones, and closes the links to all others. */
   reach(members: readonly Member[]): void {
     const { listener, linkTo } = this.#running;
     const reached = members.map((member) => this.#reachable(member));
@@ -160,6 +162,7 @@ export class PeerTransport implements Transport {
   peerState(peer: NodeId): PeerState {
     const state = this.#links.get(peer)?.state;
     if (state === undefined) return { kind: "unreachable", reason: "no such peer" };
+    // A reason that is already a rejection, such as another cluster or release, needs no addition.
     if (state.kind === "connected" || partsOfRefusal(state.reason) !== undefined) return state;
     // The peer's address is unreachable, but a misconfigured node from another cluster may be dialling in under its id.
     const refusal = this.#opened?.listener?.refusalOf(peer);

@@ -56,6 +56,8 @@ export class OtelTracer implements Tracer {
   }
 
   serve(name: string, parent: TraceContext | undefined, attributes: SpanAttributes = {}): Span {
+    // Spans are timed on the monotonic clock. After a step of the wall clock, new requests get a new origin, and those
+    // in progress keep theirs.
     const originMs = Date.now() - performance.now();
     if (Math.abs(originMs - this.#source.originMs) > CLOCK_DRIFT_MS_MAX) {
       this.#source = { ...this.#source, originMs };

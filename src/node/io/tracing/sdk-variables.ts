@@ -28,6 +28,7 @@ function checkResourceAttributes(variables: OtelVariables): void {
   const name = "OTEL_RESOURCE_ATTRIBUTES";
   const detected = envDetector.detect().attributes ?? {};
   const isDropped = entriesOf(variables, name).some((entry) => {
+    // A dummy value makes the SDK's parser decode the key alone.
     const [key] = Object.keys(parseKeyPairsIntoRecord(`${entry.split("=")[0]}=_`));
     return key === undefined || !(key in detected);
   });

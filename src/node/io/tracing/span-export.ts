@@ -22,6 +22,7 @@ type Compression = NonNullable<
 export function spanExport(settings: TracingSettings, { log, metrics }: Telemetry): SpanQueue {
   const exporter = exporterOf(settings);
   const failureLines = new LogRateLimiter({ perSecond: 1 / 60, burst: 1 });
+  // The length of the processor's queue. It drops spans silently when that is full, so `onEnd` drops them first.
   let queued = 0;
   const batches = new BatchSpanProcessor({
     maxQueueSize: settings.spanQueueMax,

@@ -2,6 +2,7 @@ import { ERRORS, isErrorCode } from "../../../core/errors.ts";
 import type { RequestTally } from "../../../ports/debug.ts";
 import { METRICS } from "../../../ports/metrics.ts";
 
+/** The upper bounds of the latency histograms' buckets. */
 export const BOUNDS_MS = METRICS.requestDuration.buckets.map((seconds) => seconds * 1_000);
 
 /** What one combination of labels has counted so far. */
@@ -72,6 +73,7 @@ class Sum {
   }
 }
 
+/** Whether the cluster failed the request. A client's own error, such as a failed condition, does not count. */
 function isFailure(result: string): boolean {
   if (!isErrorCode(result)) return false;
   return result === "overloaded" || (ERRORS[result].status ?? 500) >= 500;

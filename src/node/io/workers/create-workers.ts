@@ -62,6 +62,7 @@ function autoCount(config: Config, { log }: SystemTelemetry): number {
 /** Why no worker may run now; undefined if they may. */
 function obstacleOf({ clusterConfig, memberStatus }: Member): string | undefined {
   if (!memberStatus.isMember) return "it is not a member";
+  // An earlier release would list workers as nodes in its status, so they wait until a rollback is impossible.
   const { since } = FEATURES.workers;
   if (isFinal(clusterConfig, since)) return undefined;
   return `the cluster is new, or its upgrade to ${since} is not finalised`;
@@ -83,11 +84,13 @@ function workerConfig(config: Config, count: number, { accepted }: ClusterSecret
     clientBytesMax: shareOf(config.clientBytesMax / 2),
     // The member's share is no larger, because a worker needs room for whole batches.
     operationsMax: Math.max(1, Math.floor(config.operationsMax / (count + 1))),
+    // The member has already given the clients notice when it tells a worker to stop.
     drainNoticeMs: 0,
     // A worker that stops itself reports its missed writes and ends its lease. The member kills it at its own timeout.
     drainTimeoutMs: Math.floor(config.drainTimeoutMs * 0.9),
     // The files may already contain the secrets for the member's next start.
     secret: accepted[0],
+    // An accepted secret that is undefined stands for peers without a secret.
     secretFormer: accepted.length > 1 ? (accepted[1] ?? NO_SECRET) : undefined,
     secretFile: undefined,
     secretFormerFile: undefined,

@@ -27,6 +27,7 @@ interface WorkerParts {
  */
 export class MemberChannel {
   readonly start: WorkerStart;
+  /** The hot-key counts in progress, by the member's number for each. The function ends one and returns it. */
   readonly #measurements = new Map<number, () => HotKeyCounts>();
   /** Requests that arrived before `serve`. */
   readonly #early: ToWorker[];
@@ -89,6 +90,7 @@ export class MemberChannel {
     if (message.kind === "totals") return { totals: telemetry.totals() };
     if (message.kind === "connection") {
       const onClosed = (): void => void this.send({ kind: "connection-closed" });
+      // If no socket came with the message, the member has counted the connection anyway, and must uncount it.
       if (socket instanceof Socket) api.adopt(socket.once("close", onClosed), message.arrival);
       else onClosed();
     } else if (message.kind === "shed") api.shed(message.count);

@@ -14,10 +14,11 @@ export interface WorkerStart {
   /** `id` is the member's. */
   readonly config: Config;
   readonly id: NodeId;
+  /** The member's loopback port, to which the worker forwards the requests that only the member can serve. */
   readonly relay: RelayAddress;
   /** The member and its workers. */
   readonly processes: number;
-  /** See `AppliedFiles`. */
+  /** The users, certificates and mirror credentials that the member has loaded. Workers do not read those files. */
   readonly files: ReadonlyMap<string, unknown>;
 }
 
@@ -26,6 +27,7 @@ export type WorkerRequest =
   | { readonly kind: "connection"; readonly arrival: SharedArrival }
   /** Close this many connections after their next response, so that their clients reconnect to another worker. */
   | { readonly kind: "shed"; readonly count: number }
+  /** A new version of one of `WorkerStart.files`. */
   | { readonly kind: "file"; readonly what: string; readonly content: unknown }
   | { readonly kind: "totals" }
   | { readonly kind: "begin-hot-keys" | "end-hot-keys"; readonly measurement: number }
@@ -41,7 +43,8 @@ export interface WorkerResponse {
 }
 
 export type FromWorker =
+  /** `terminated`: it has received SIGTERM, and keeps serving until the member sends `stop`. */
   | { readonly kind: "ready" | "connection-closed" | "terminated" }
   | { readonly kind: "log"; readonly line: string }
-  /** The last one has no `call`. */
+  /** `call` is that of the request. Before it exits, a worker sends its final totals without one. */
   | ({ readonly kind: "response"; readonly call?: number } & WorkerResponse);

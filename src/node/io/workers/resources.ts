@@ -36,7 +36,10 @@ export function resourcesOfProcess(
   };
 }
 
-/** The process's cgroup and its ancestors. Any of them may have a limit, and a container may see only the root. */
+/**
+ * The process's cgroup and its ancestors. Any of them may have a limit, and a container may see only the root.
+ * @param membership lines such as `4:cpu,cpuacct:/path` (v1) or `0::/path` (v2)
+ */
 function foldersOf(controller: string, membership: string): readonly string[] {
   const version1 = new RegExp(`^\\d+:(?:\\w+,)*${controller}(?:,\\w+)*:(/.*)$`, "m").exec(
     membership,

@@ -47,7 +47,7 @@ interface Slot {
   backoffMs: number;
   /** When the next worker may start, or when the current one did. */
   startsAt: number;
-  /** See `CRASH_LOOP`. */
+  /** How many workers in a row have failed here; see `CRASH_LOOP`. */
   failures: number;
 }
 
@@ -61,9 +61,11 @@ export class WorkerPool implements Workers {
   readonly #modules: WorkerPoolModules;
   readonly #slots: readonly Slot[];
   /** Workers that have ended since the last tick. */
-  #ended: NodeId[] = [];
+  #toReleaseAgain: NodeId[] = [];
+  /** The member's HTTP API; undefined before `start`. */
   #owner: Parameters<Workers["start"]>[0] | undefined;
   #timer: NodeJS.Timeout | undefined;
+  /** The result of `modules.obstacle` at the last tick. */
   #obstacle: string | undefined;
   #isStopping = false;
   #roundRobin = 0;
@@ -78,6 +80,7 @@ export class WorkerPool implements Workers {
 
   start(owner: Parameters<Workers["start"]>[0]): void {
     this.#owner = owner;
+    // Creates the series, so that the first failure shows as an increase.
     this.#modules.telemetry.metrics.workerFailures.with().add(0);
     this.#modules.appliedFiles.watch((what, content) => {
       for (const worker of this.#running) void worker.request({ kind: "file", what, content });
@@ -128,6 +131,7 @@ export class WorkerPool implements Workers {
     return this.#options.count + 1;
   }
 
+  /** The member's share of the byte budget for client requests: the total, minus the shares of the ready workers. */
   clientBytesLeft(total: number): number {
     return Math.max(1, total - this.#ready.length * this.#options.config.clientBytesMax);
   }
@@ -162,6 +166,7 @@ export class WorkerPool implements Workers {
     await Promise.all(responsive.map((worker) => worker.request({ kind: "totals" })));
   }
 
+  /** Starts to count requests per key. @returns a function that ends the count, and gives each worker's result */
   measureHotKeys(): () => Promise<readonly HotKeyCounts[]> {
     this.#measurements += 1;
     const measurement = this.#measurements;
@@ -173,6 +178,7 @@ export class WorkerPool implements Workers {
     };
   }
 
+  /** Injects a fault, for tests. */
   killOne(): void {
     const ready = this.#ready;
     this.#roundRobin += 1;
@@ -209,7 +215,7 @@ export class WorkerPool implements Workers {
   #tick(): void {
     const { release, telemetry } = this.#modules;
     // Each lease is released a second time, because a member may have read the worker's last heartbeat after the first.
-    for (const id of this.#ended.splice(0)) void release(id);
+    for (const id of this.#toReleaseAgain.splice(0)) void release(id);
     for (const worker of this.#running) {
       worker.silentTicks += 1;
       const ticksMax = SILENT_TICKS_MAX[worker.isReady ? "ready" : "starting"];
@@ -217,7 +223,7 @@ export class WorkerPool implements Workers {
       telemetry.log.warn({ worker: worker.id }, "a worker does not respond; it is being killed");
       worker.kill();
     }
-    // If the signal went to the whole process group, the workers stop in the order of the member's drain.
+    // A worker only reports SIGTERM, and is stopped here. If the member got the signal too, its drain does that.
     if (!this.#isStopping)
       this.#stopWorkers(this.#ready.filter(({ isTerminated }) => isTerminated));
     void this.collectMetrics();
@@ -253,10 +259,12 @@ export class WorkerPool implements Workers {
       slot.worker = undefined;
       if (!isFailure || ranMs >= CRASH_LOOP.runMsMax) slot.failures = 0;
       this.#owner?.onChange();
+      // `drain` releases the leases of the workers that it stops.
       if (this.#isStopping) return;
       // Only now is it certain that the worker coordinates nothing more. A paused one keeps its lease.
       void release(id);
-      this.#ended.push(id);
+      this.#toReleaseAgain.push(id);
+      // It was told to stop, so there is no backoff. A later tick fills the slot.
       if (this.#obstacle !== undefined || !isFailure) return;
       slot.failures += 1;
       const delayMs = ranMs < STABLE_MS ? slot.backoffMs : 0;

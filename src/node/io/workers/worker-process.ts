@@ -16,7 +16,7 @@ const SUMMED_GAUGES: ReadonlySet<MetricName> = new Set([
   "peerInflight",
   "peerQueued",
 ]);
-/** Alerts read these counters as the state of the links between members. */
+/** Alerts read these counters as the state of the links between members, so a worker's counts are left out. */
 const MEMBER_COUNTERS: ReadonlySet<MetricName> = new Set(["peerConnections", "suspicions"]);
 
 interface WorkerProcessModules {
@@ -43,7 +43,7 @@ export class WorkerProcess {
   silentTicks = 0;
   readonly #child: ChildProcess;
   readonly #modules: WorkerProcessModules;
-  /** The oldest first. */
+  /** The requests that await a response, by call number, the oldest first. */
   readonly #calls = new Map<number, Call>();
   #callCount = 0;
   /** What has been added to the member's metrics so far. */
@@ -90,6 +90,7 @@ export class WorkerProcess {
     this.connections += 1;
     // With a server, Node.js would track the socket across processes, and closing the server would wait for the worker.
     Object.assign(socket, { server: null });
+    // The worker gets a duplicate of the descriptor, so closing the member's own leaves the connection open.
     void this.#call({ kind: "connection", arrival }, socket).then(() => socket.destroy());
   }
 
@@ -125,6 +126,7 @@ export class WorkerProcess {
   #onMessage(message: FromWorker): void {
     switch (message.kind) {
       case "ready":
+        // The message may have been on its way when the worker was killed.
         this.isReady = !this.#child.killed;
         return this.#modules.onReady();
       case "connection-closed":
@@ -180,6 +182,7 @@ export class WorkerProcess {
     this.isReady = false;
     this.#child.removeAllListeners("message");
     this.#resolveUpTo(Infinity, {});
+    // Takes the worker's gauges and memory out of the member's sums. Its counters stay in.
     const series = [...this.#series.values()].filter(isGauge);
     this.#addTotals({
       series: series.map((gauge) => ({ ...gauge, values: [0] })),
