@@ -11,7 +11,10 @@ interface Definition {
   readonly query: readonly string[];
   /** The query parameters that a batch item takes as fields. */
   readonly batchQuery: readonly string[];
-  /** For an {@link Update}: the feature that it needs, and what would go wrong outside a `strong` bucket. */
+  /**
+   * Set for an {@link Update}, a write that derives the new value from the current one: the release feature that it
+   * needs, and what would go wrong outside a `strong` (linearizable) bucket.
+   */
   readonly update?: { readonly feature: Feature; readonly risk: string };
 }
 
@@ -68,6 +71,7 @@ export function isKeyOperation(name: unknown): name is KeyOperation {
   return typeof name === "string" && Object.hasOwn(KEY_OPERATIONS, name);
 }
 
+/** A write with neither content nor an update is a delete. */
 export function labelOfWrite(
   content: Content | undefined,
   update: Update | undefined,

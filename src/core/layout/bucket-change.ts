@@ -13,6 +13,10 @@ import { copiedProperties, type CopiedProperties } from "../mirror/properties.ts
 
 // How the creation, modification and removal of buckets and their mirrors change the cluster configuration. All
 // functions are pure, and return the same object if a change has no effect, so that a retry is harmless.
+//
+// A mirror replicates a bucket to or from another cluster. Bucket removals are numbered. A removed name stays reserved
+// until every member has deleted its records, and is then released for reuse. A bucket's generation is the highest
+// released number at its creation, so a later bucket of the same name has a higher one.
 
 /** Buckets are limited because every node has all of them, sends them in one message, and compares them serially. */
 export const BUCKETS_MAX = 4_096;
@@ -30,6 +34,7 @@ interface WithGeneration {
     | {
         /** The change is not meant for a bucket of a later generation. */
         readonly generation: number;
+        /** Recorded as the creation time if the change creates the bucket. */
         readonly wallMs: number;
       }
     | undefined;
@@ -85,7 +90,8 @@ export function stamped<Change extends BucketChange | MirrorChange>(
   config: ClusterConfig,
   wallMs: number,
 ): Change {
-  // Another attempt of a creation may create the bucket first.
+  // If the bucket is absent, another attempt of this change may create it first. That bucket must pass
+  // `checkGeneration`, so allow the highest generation that the removals so far can give it. A removal creates nothing.
   const ifAbsent = change.kind === "remove" ? 0 : (config.removals?.last ?? 0);
   const generation = generationOf(config, change.name) ?? ifAbsent;
   return { ...change, stamp: { generation, wallMs: Math.floor(wallMs) } };
@@ -134,7 +140,8 @@ function withBucket(
     throw new KvError("too-many-buckets", detail);
   }
   const isNew = before === undefined || expect === "absent";
-  // Validate against the bucket's own N, which may exceed the future number of members if the same plan lowers it.
+  // A change is validated against the bucket's own N instead of `members`. N may exceed the future number of members
+  // if the current rebalance also lowers it.
   const properties = isNew ? newBucket(wanted, members) : changedBucket(before, wanted, before.n);
   if (!isNew) checkSizesKept(name, before, properties);
   if (
@@ -205,6 +212,7 @@ function withoutBucket(config: ClusterConfig, name: BucketName): ClusterConfig {
       `the bucket '${name}' always exists and cannot be removed`,
     );
   }
+  // A retry succeeds while the name is reserved, and for a while after its release (`recent`).
   if (config.removed.has(name) || config.removals?.recent.includes(name) === true) return config;
   if (!config.buckets.has(name)) throw bucketNotFound(name);
   if (mirrorOf(config, name) !== undefined)
@@ -229,7 +237,12 @@ function withoutBucket(config: ClusterConfig, name: BucketName): ClusterConfig {
   return { ...next, removedSegments: new Map(config.removedSegments).set(name, segments) };
 }
 
-/** @throws KvError `mirror-refused`, `upgrade-incomplete`, and as `changedBuckets` */
+/**
+ * Replaces the mirror's state `expected` with `next`. Unless that ends the mirror, the same version also enables the
+ * bucket's change feed, which the other cluster reads.
+ *
+ * @throws KvError `mirror-refused`, `upgrade-incomplete`, and as `changedBuckets`
+ */
 export function changedMirror(
   config: ClusterConfig,
   { name, expected, next, create, adopt }: MirrorChange,
@@ -259,7 +272,10 @@ export function changedMirror(
   return { ...changed, buckets, version };
 }
 
-/** JSON that does not depend on the order of the fields. */
+/**
+ * JSON that does not depend on the order of the fields. The sorted list of names also filters nested objects: the
+ * fields of one that is not spread here are compared only if their names happen to be in the list.
+ */
 function textOf(mirror: Mirror | undefined): string {
   return JSON.stringify(
     mirror ?? null,
@@ -272,7 +288,10 @@ function textOf(mirror: Mirror | undefined): string {
   );
 }
 
-/** A late repetition changes nothing, even if one of its names has been removed again. */
+/**
+ * Releases the reserved names up to a removal number. A late repetition changes nothing, even if one of its names has
+ * been removed again, because that removal has a higher number.
+ */
 export function withoutNames(config: ClusterConfig, { upTo }: NamesChange): ClusterConfig {
   if (config.removals === undefined) return config;
   const { last, released, reserved } = config.removals;
@@ -308,6 +327,7 @@ function sameProperties(a: BucketProperties, b: BucketProperties): boolean {
  */
 export function parseBucketChange(json: unknown): BucketChange | undefined {
   if (typeof json !== "object" || json === null) return undefined;
+  // `given` is the name of `properties` on the wire.
   const { kind, name, given, expect, stamp } = json as Readonly<Record<string, unknown>>;
   if (typeof name !== "string" || (kind !== "remove" && kind !== "put")) return undefined;
   const common = { name: parseBucketName(name), ...parseStamp(stamp) };

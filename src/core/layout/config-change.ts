@@ -45,7 +45,8 @@ import {
 
 // Every kind of change to the cluster configuration: `changedConfig` applies one, and `changeJson` and `parseChange`
 // carry one between nodes. The rules of each kind are in a file of their own. A configuration without `voters` is from
-// before majority voting, and supports only the simple membership changes of `member-change.ts`.
+// before majority voting: every member must store each change, instead of a Paxos majority of the voters. It supports
+// only the simple membership changes of `member-change.ts`, and no plans (rebalances that combine several changes).
 
 /** Changes that require majority voting, because release 0.2.0 does not support them. */
 type VotedChange = PlanChange | CancelPlanChange | VoterChange;
@@ -75,6 +76,8 @@ export function changedConfig(
   if (change.kind === "mirrors") return changedMirrors(config, change);
   const next = changedByKind(config, change, unreachable);
   if (next === config || !isFinal(next, FEATURES.removals.since)) return next;
+  // With the feature `removals`, a bucket's name can be reused. So reject a delayed change that was meant for an
+  // earlier bucket of its name, and update the numbering of removals that tells such buckets apart.
   const isOfBucket = change.kind === "put" || change.kind === "remove" || change.kind === "mirror";
   if (isOfBucket) checkGeneration(config, change);
   const removals = numberedRemovals(config, next, isOfBucket ? change.stamp?.wallMs : undefined);
@@ -168,6 +171,7 @@ function putBucket(
   const changed = changedBuckets(config, { ...change, properties: others });
   const sizes = { n, ...(r !== undefined && { r }), ...(w !== undefined && { w }) };
   const resized = planned(changed, { ...NO_PLAN, sizes: new Map([[name, sizes]]) }, unreachable);
+  // Both steps may have raised the version, but together they are one change.
   return resized === config ? config : { ...resized, version: config.version + 1 };
 }
 

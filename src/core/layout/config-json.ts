@@ -90,6 +90,7 @@ export function propertiesJson(
   properties: Partial<BucketProperties>,
 ): Readonly<Record<string, unknown>> {
   const entries = Object.entries(properties)
+    // The argument may be a whole `Bucket`, whose state is not among the properties that an operator sets.
     .filter(([name]) => name !== "next" && name !== "changesSince")
     // Backups store this JSON, and earlier releases must be able to create an ordinary bucket from it.
     .filter(([name, value]) => name !== "partitionSegments" || value !== undefined);
@@ -219,6 +220,7 @@ function layoutJson(
   };
 }
 
+/** A rebalance in progress. The N, R and W that buckets will have after it (`Bucket.next`) are stored as `sizes`. */
 function transferJson(
   { stage, to, dead, kept }: Transfer,
   buckets: ClusterConfig["buckets"],
@@ -279,7 +281,10 @@ function parseTransfer(json: unknown): Transfer | undefined {
   };
 }
 
-/** Needs no validation: a misread value changes the layout's hash, which is checked. */
+/**
+ * Parses `kept`: the partitions that a rebalance left in place because a member was down, each with its order of
+ * members. It needs no validation: a misread value changes the layout's hash, which is checked.
+ */
 export function parseKept(json: unknown): KeptOrders {
   const entries = [...(fieldsOf(json) ?? [])].map(
     ([partition, order]) =>

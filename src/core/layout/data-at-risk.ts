@@ -4,6 +4,9 @@ import { quorumMin } from "./replica-set.ts";
 
 // What it costs to declare members dead: which acknowledged writes may be lost, and when the rebalance can no longer be
 // cancelled or restarted. `plan.ts` rejects a plan on these grounds, and `kv status` uses them for its advice.
+//
+// A partition's sources are its replicas from before the rebalance, without those that are already declared dead. In
+// the stage `moving`, its next replicas copy from them and already take part in quorums.
 
 /** Writes in a bucket that may have been acknowledged only by replicas that are declared dead. */
 export interface DataRisk {

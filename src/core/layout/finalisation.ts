@@ -14,7 +14,10 @@ import { parseVoters } from "./voters.ts";
 /** Finalises an upgrade: from now on, the cluster accepts only this release and later ones. */
 export interface FinaliseChange extends Finalisation {
   readonly kind: "finalise";
-  /** The initial voters with their data directory ids; undefined if this release predates majority voting. */
+  /**
+   * The initial voters, whose Paxos majority decides later configurations, with their data directory ids; undefined if
+   * this release predates majority voting.
+   */
   readonly voters?: Readonly<Record<string, string>> | undefined;
 }
 
@@ -44,7 +47,10 @@ export function isFinal(
   return result;
 }
 
-/** The cluster identity that tokens may carry, and the one to put into new tokens once all nodes can read it. */
+/**
+ * The cluster identity for the signed tokens that clients get, such as list cursors. A token may carry `accepted`. New
+ * tokens carry `issued`, which is set only once all nodes can read such tokens.
+ */
 export function tokenIdentityOf(config: Pick<ClusterConfig, "finalisation">): TokenIdentity {
   const accepted = config.finalisation?.identity;
   const isIssued = isFinal(config, FEATURES["bound-tokens"].since);

@@ -90,6 +90,7 @@ export class Layout {
     this.transfer = transfer;
     const joining = transfer?.to.filter(({ id }) => !this.isFullMember(id)) ?? [];
     this.members = byId([...members, ...joining]);
+    // Nodes store and compare the hash of this text, so its format must never change.
     const identity = [
       `partitions ${PARTITION_COUNT}`,
       ...this.#current.identity,
@@ -103,7 +104,7 @@ export class Layout {
     return this.#current.members;
   }
 
-  /** Whether the node is a full member, or partitions are moving to it. False if it has only been invited to join. */
+  /** Whether the node is a full member, or a joining one in the stage `moving`. Before that, it is only invited. */
   isEstablished(id: NodeId): boolean {
     const isMoving = this.transfer?.stage === "moving";
     return isMoving ? this.members.some((member) => member.id === id) : this.isFullMember(id);

@@ -6,8 +6,12 @@ import { notFinal } from "./finalisation.ts";
 import { Layout, type Transfer } from "./layout.ts";
 import { isSameMember, type Member } from "./member.ts";
 
-// Membership changes in a cluster that has no voters yet: one member joins or leaves at a time. With voters, `plan.ts`
-// handles these changes instead. It shares `withLayout` and the errors at the end of this file.
+// Membership changes in a cluster that does not yet decide its configuration by majority (it has no `voters`), because
+// release 0.2.0 may still be running. One member joins or leaves at a time. With voters, `plan.ts` handles these
+// changes instead. It shares `withLayout` and the errors at the end of this file.
+//
+// A change starts a rebalance, the layout's `transfer`, from the current members (`fullMembers`) to `transfer.to`. It
+// advances from the stage `planned` to `moving`, and then ends. `withLayout` without a transfer ends or cancels it.
 
 /** Members are limited because each keeps a connection to every other one, with several heartbeats a second. */
 export const MEMBERS_MAX = 64;
@@ -59,6 +63,7 @@ function withMember(config: ClusterConfig, member: Member): ClusterConfig {
   }
   if (transfer !== undefined) {
     const leaving = fullMembers.find(({ id }) => id === member.id);
+    // Adding the member that is leaving cancels its removal.
     if (leaving !== undefined && isSameMember(leaving, member))
       return withLayout(config, fullMembers);
     throw inProgress(config);
@@ -76,6 +81,7 @@ function withoutMember(config: ClusterConfig, id: NodeId): ClusterConfig {
     throw memberNotFound(config, id);
   }
   if (transfer !== undefined) {
+    // The member is already leaving (a retry), or is still joining (which cancels the join), or must wait.
     if (!transfer.to.some((member) => member.id === id)) return config;
     if (!config.layout.isFullMember(id)) return withLayout(config, fullMembers);
     throw inProgress(config);

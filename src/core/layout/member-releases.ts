@@ -35,6 +35,8 @@ export function finalisationBlocker(
  * When the upgrade is finalised automatically, in Unix milliseconds; undefined if never, or not until every member runs
  * the release. There is no delay if no earlier release ever used any of the data directories, because there is nothing
  * to roll back to.
+ *
+ * @param finaliseAfterMs how long all members must have run the release; 0: an operator finalises
  */
 export function finalAtMs(
   releases: readonly MemberReleaseInfo[],

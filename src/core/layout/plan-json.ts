@@ -62,6 +62,7 @@ function adjustmentOf(json: unknown): Adjustment | undefined {
 
 function sizesOf(json: unknown): PlanChange["sizes"] | undefined {
   if (json === undefined) return new Map();
+  // JSON that is not an object yields one entry without a name, which makes the result invalid.
   const entries = [...(fieldsOf(json) ?? [[]])].map(([name, raw]) => {
     const fields = fieldsOf(raw);
     const [n, r, w] = ["n", "r", "w"].map((size) => fields?.get(size));

@@ -92,9 +92,12 @@ export function planned(
   for (const id of leaving) {
     if (!members.some((member) => member.id === id)) throw memberNotFound(config, id);
   }
+  // `fullMembers` are those before the rebalance, `to` those after it, and `members` both. A new plan amends the target
+  // of a rebalance in progress.
   const others = (transfer?.to ?? fullMembers).filter(({ id }) => !leaving.has(id));
   const joining = change.join.map((member) => withKnownWeight(member, fullMembers));
   const to = adjusted(joined(others, joining), change.adjust, config);
+  // Only a previous replica needs the mark: a joining member is simply dropped, and one that is added again is alive.
   const dead = [...new Set([...(transfer?.dead ?? []), ...change.dead])]
     .filter((id) => fullMembers.some((member) => member.id === id) && !to.some((m) => m.id === id))
     .toSorted();
@@ -114,9 +117,10 @@ export function planned(
     [...buckets].every(([name, bucket]) => config.buckets.get(name) === bucket);
   if (isUnchanged) return config;
   if (!change.acceptsLoss) checkDataAtRisk(config, change.dead);
+  // Partitions that would move to a member that is down stay in place (`kept`), or the rebalance would wait for it.
   const sizes = [...new Set(buckets.values())].map(({ n, next }): SizeChange => [n, next?.n ?? n]);
-  const staying = unreachable.filter((id) => to.some((member) => member.id === id));
-  const kept = config.layout.keptFor(to, { unreachable: staying, sizes });
+  const stayingUnreachable = unreachable.filter((id) => to.some((member) => member.id === id));
+  const kept = config.layout.keptFor(to, { unreachable: stayingUnreachable, sizes });
   const next: Transfer = {
     stage: "planned",
     to,
@@ -149,6 +153,8 @@ export function advanced(
   if (transfer.stage === "planned") {
     return withLayout(config, fullMembers, { ...transfer, stage: "moving" });
   }
+  // The data directories of the members that leave are recorded, so that they are never readmitted with stale data.
+  // Their ids come from the peers' reports, and from the members' votes, each of which is bound to a directory.
   const left = fullMembers.filter(({ id }) => !transfer.to.some((member) => member.id === id));
   const votingDirectories = left.flatMap(({ id }) => config.voters?.get(id) ?? []);
   const buckets = mapBuckets(config.buckets, (bucket) => withFinalSizes(bucket, bucket.next));
@@ -261,6 +267,7 @@ function resized(
         `the bucket '${name}' keeps ${n} replicas, and there would be ${members === 1 ? "one member" : `${members} members`}: ${advice}`,
       );
     }
+    // An unchanged bucket must stay the same object, because `planned` detects a retry by identity.
     if (next === undefined) return before === undefined ? bucket : current;
     const isSame = before?.n === next.n && before.r === next.r && before.w === next.w;
     return isSame ? bucket : { ...current, next };

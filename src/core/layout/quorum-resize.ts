@@ -25,6 +25,7 @@ export function sizesAfter(name: BucketName, bucket: Bucket, wanted: WantedSizes
   const after = { n, r, w: wanted.w ?? (quorumsIntersect ? Math.max(w, n + 1 - r) : w) };
   const change = n - bucket.n;
   for (const size of ["r", "w"] as const) {
+    // The quorum may move in the direction of N, by at most as much as N does.
     const [least, most] =
       change < 0 ? [bucket[size] + change, bucket[size]] : [bucket[size], bucket[size] + change];
     const [from, to] = [Math.max(1, least), Math.min(n, most)];

@@ -53,21 +53,28 @@ export function movingReplicaSet(
   const n = Math.min(surviving.length, next.n);
   const extra = list.length - n;
   if (surviving.length < quorumMin(previous)) return { list, n, r: n, w: n, extra };
-  /** The quorum size out of `n` that, with the extra replicas added, satisfies both sides. */
+  /**
+   * The quorum size out of `n` that, with the extra replicas added, satisfies both sides. Each difference is minus the
+   * number of replicas that its side can do without, so the quorum omits no more than the stricter side allows.
+   */
   const sizeOf = (size: "r" | "w"): number =>
     n + Math.max(previous[size] - surviving.length, next[size] - next.n);
   return { list, n, r: sizeOf("r"), w: sizeOf("w"), extra };
 }
 
 /**
- * Whether a request with this quorum size needs the configuration lease, because its guarantee relies on intersecting
- * other quorums. Any smaller request is served wherever a replica is reachable.
+ * Whether a request with this quorum size needs the configuration lease, the node's proof that its configuration is
+ * current. It does if its guarantee relies on intersecting other quorums, which an outdated layout would break. Any
+ * smaller request is served wherever a replica is reachable.
  */
 export function dependsOnConfig(size: number, { n, r, w }: ReplicaSizes): boolean {
   return size + Math.max(r, w) > n;
 }
 
-/** The minimum replicas needed for reads and writes with the bucket's default R and W. */
+/**
+ * The minimum replicas needed for reads and writes with the bucket's default R and W. A write first queries replicas
+ * for the key's newest timestamp, which can need more than either (`queryQuorumMin`).
+ */
 export function quorumMin(sizes: ReplicaSizes): number {
   return Math.max(sizes.r, sizes.w, queryQuorumMin(sizes));
 }

@@ -22,7 +22,7 @@ interface IntroduceChange {
   readonly directory: string;
   /** This directory replaces the one that voted before; see {@link Voter}. */
   readonly claims?: boolean | undefined;
-  /** undefined: as before. */
+  /** undefined: the address has not changed. */
   readonly address: Address | undefined;
 }
 
@@ -102,6 +102,8 @@ export function changedVoters(config: ClusterConfig, change: VoterChange): Clust
   }
   const { claims, directory, id } = change;
   const known = voters.get(id);
+  // Only a member that neither joins nor leaves is enrolled. It votes with its new directory at once if it had no
+  // vote, if an operator has accepted data loss, or if it is the only voter. Otherwise it first loses its old vote.
   const hasNewDirectory =
     known !== directory && layout.isFullMember(id) && remainsMember(layout, id);
   if (hasNewDirectory && (known === undefined || claims === true || voters.size === 1)) {
@@ -150,6 +152,7 @@ export function nextToRetire(
 ): NodeId | undefined {
   const leaving = [...voters.keys()].filter((id) => !remainsMember(layout, id));
   const absent = leaving.find((id) => layout.isDead(id)) ?? leaving.find((id) => !isUp(id));
+  // Strictly more, because the voter that retires is among those that are up.
   const areEnough = [...voters.keys()].filter(isUp).length > majority(voters.size - 1);
   return absent ?? (areEnough ? leaving[0] : undefined);
 }

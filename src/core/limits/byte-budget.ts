@@ -38,6 +38,7 @@ export class ByteBudget {
    */
   enter(bytes: number, tenant?: Tenant): boolean {
     if (this.#queues.has(tenant)) return false;
+    // The caller's tenant counts too. It may pass waiting tenants only within its fair share.
     const tenants = this.#tenants + (this.#taken.heldBy(tenant) === 0 ? 1 : 0);
     const isAdmitted =
       (this.#queues.size === 0 && this.#fits({ bytes, tenant }, tenants)) ||
@@ -54,11 +55,12 @@ export class ByteBudget {
     return () => {
       if (!queue.delete(waiting)) return;
       if (queue.size === 0) this.#queues.delete(tenant);
-      // The next may need less.
+      // The waiter behind the cancelled one may need fewer bytes, and fit now.
       this.#admit();
     };
   }
 
+  /** Releases a reservation of `enter` or `wait`. */
   leave(bytes: number, tenant?: Tenant): void {
     this.#taken.add(tenant, -bytes);
     this.#admit();
@@ -84,6 +86,7 @@ export class ByteBudget {
       if (next === undefined) return;
       const { bytes, tenant, onAdmit } = next;
       const queue = this.#queues.get(tenant);
+      // Deleting and setting again moves the tenant to the end of the map.
       this.#queues.delete(tenant);
       if (queue?.delete(next) === true && queue.size > 0) this.#queues.set(tenant, queue);
       this.#taken.add(tenant, bytes);
@@ -91,6 +94,7 @@ export class ByteBudget {
     }
   }
 
+  /** The first waiter of a tenant within its share, or else of the tenant that holds the least, if it fits. */
   #next(): Waiting | undefined {
     const taken = this.#taken;
     const limit = { max: this.#bytesMax, tenants: this.#tenants };

@@ -67,8 +67,11 @@ export interface DiskShortfall {
 interface DiskMeasurement {
   readonly freeBytes: number;
   readonly totalBytes: number;
+  /** The free space that the storage needs for its compactions, with a margin. */
   readonly headroomBytes?: number;
+  /** The free space without which the storage cannot reclaim deleted data: "a compaction" in the constants above. */
   readonly compactionBytes?: number;
+  /** Inodes. */
   readonly freeFiles: number;
   readonly totalFiles: number;
 }
@@ -91,6 +94,7 @@ interface DiskMeasurement {
  * writes resume only well above the watermark, so that the node does not flap.
  */
 export class FreeSpace {
+  /** The watermark that the operator has set; undefined: it is derived from the disk. */
   readonly #bytesMin: number | undefined;
   #disk: DiskMeasurement = {
     freeBytes: Infinity,
@@ -132,13 +136,17 @@ export class FreeSpace {
     if (write === "upkeep") return this.#freeRatio >= LAST_FRACTION;
     if (write === "delete")
       return this.#freeRatio >= DELETE_FRACTION && this.#overdraftBytes <= this.#overdraftBytesMax;
+    // Repairs and leases remain.
     const { min, max } = REPAIR_FRACTION;
     const { compactionBytes = 0, freeBytes } = this.#disk;
     const keptBytes = Math.min(compactionBytes * REPAIR_COMPACTIONS, this.#watermarkBytes * max);
     return this.#freeRatio >= min && (keptBytes === 0 || freeBytes >= keptBytes);
   }
 
-  /** The most that the next batch may write in large records, whatever their class. */
+  /**
+   * The most that the next batch may write in large records, whatever their class. `admits` ignores the size of a
+   * write, which suffices only for small records such as tombstones.
+   */
   get largeBytesMax(): number {
     if (this.#watermarkBytes === 0) return Infinity;
     const { compactionBytes = 0, freeBytes } = this.#disk;
@@ -154,6 +162,7 @@ export class FreeSpace {
     return this.#disk.freeBytes >= this.#reopenBytes && this.#filesRatio >= RESUME_FACTOR;
   }
 
+  /** Records that the storage was reopened after it had run out of space. */
   reopened(): void {
     this.#reopenedAtBytes = this.hasFreeSpace ? 0 : this.#disk.freeBytes;
   }
@@ -175,7 +184,10 @@ export class FreeSpace {
     return Math.max(0, this.#watermarkBytes * RESUME_FACTOR - this.#disk.freeBytes);
   }
 
-  /** This much garbage must be compacted, because deletes are about to stop. The overdraft leaves at least as much. */
+  /**
+   * The amount of garbage that is worth a compaction even if it frees little, because deletes are about to stop;
+   * Infinity if they are not. Deletes that use up the overdraft leave at least this much.
+   */
   get urgentGarbageBytes(): number {
     return this.#isBelowDeleteFloor ? this.#overdraftBytesMax / (2 * BYTES_ON_DISK) : Infinity;
   }
@@ -191,8 +203,9 @@ export class FreeSpace {
   }
 
   /**
-   * LevelDB repeats the failed compaction as soon as it is open, so that must fit. Each reopening costs a new actor id,
-   * so if the disk fills again, the next one waits for more space than the last one had.
+   * LevelDB repeats the failed compaction as soon as it is open, so that must fit. Each reopening costs a new actor id
+   * (the node's name in version vectors), so if the disk fills again, the next one waits for more space than the last
+   * one had.
    */
   get #reopenBytes(): number {
     const neededBytes = Math.max(

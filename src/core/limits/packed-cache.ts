@@ -16,7 +16,7 @@ interface Link {
   newer: Link | undefined;
 }
 
-/** Consecutive entries, each as: state | size of the entry, 4 | length of the id, 2 | id | value */
+/** Consecutive entries, each as (sizes in bytes): state, 1 | size of the entry, 4 | length of the id, 2 | id | value */
 interface Segment extends Link {
   readonly kind: "segment";
   readonly number: number;
@@ -39,7 +39,7 @@ const SEGMENT_BYTES_MAX = 64 * 1024;
 /** A larger entry is kept as an object. In a cache below 1 MiB, that limit is lower. */
 export const PACKED_BYTES_MAX: number = SEGMENT_BYTES_MAX / 8;
 const HEADER_BYTES = 7;
-/** The states of a packed entry. `USED`: it was looked up since it was written. */
+/** The states of a packed entry. `USED`: it was looked up since it was written. `TAKEN`: `take` has removed it. */
 const [STORED, USED, TAKEN] = [0, 1, 2];
 /** The heap memory of an id in the index, besides its characters, and that of a large entry's objects. */
 const [INDEX_BYTES, LARGE_ENTRY_BYTES] = [64, 400];
@@ -119,6 +119,7 @@ export class PackedCache<T> {
       const writer = this.#allocate(id, size);
       const at = writer.length;
       writer.u8(STORED);
+      // The size is patched in below, because `sizeOf` is only an upper bound.
       writer.u32(0);
       writer.u16(id.length);
       writer.text(id);
@@ -156,6 +157,7 @@ export class PackedCache<T> {
     return segment;
   }
 
+  /** Decodes the entry, and overwrites its state with `state`. */
   #read(address: number, id: string, state: number): T | undefined {
     const { source } = this.#segmentAt(address).writer;
     const at = address % SEGMENT_BYTES_MAX;
@@ -226,9 +228,10 @@ export class PackedCache<T> {
 
   #evictSegment(segment: Segment, mayCopy: boolean): void {
     const { source, length } = segment.writer;
-    // Overwrites of a few keys must not push out the others that happen to lie between them.
+    // A mostly dead segment is compacted instead: its unused entries are copied too. Otherwise overwrites of a few keys
+    // would push out the others that happen to lie between them.
     const keepsAll = segment.live <= segment.entries / 4;
-    // Once the segment is freed, a new one may get its number.
+    // Stop at the last live entry. That frees the segment, and a new one may then get its number and its addresses.
     for (let at = 0; at < length && segment.live > 0; at += u32At(source, at + 1)) {
       const header = new ByteReader(source, at + HEADER_BYTES - 2);
       const id = header.text(header.u16());

@@ -42,7 +42,8 @@ export class RecentTimes {
       this.count > 0 && share > 0 && share <= 1,
       "a quantile needs a duration and a share in (0, 1]",
     );
-    // An insertion sort that keeps only the durations from the quantile upwards, shortest first.
+    // An insertion sort that keeps only the durations from the quantile upwards, shortest first. Most durations then
+    // cost one comparison, instead of a sort of the whole window. -1 is below every duration, and marks a free slot.
     const longest = new Float64Array(this.count - Math.ceil(share * this.count) + 1).fill(-1);
     for (const ms of this.#times) {
       if (ms <= (longest[0] ?? 0)) continue;

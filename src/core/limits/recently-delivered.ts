@@ -10,6 +10,7 @@ export class RecentlyDelivered {
   /** Records the state delivered for a key. @returns whether it differs from the previous one */
   add(key: string, state: string): boolean {
     const isNew = this.#states.get(key) !== state;
+    // Deleting first moves the key to the end of the map, so that the least recently delivered one is evicted.
     this.#states.delete(key);
     this.#states.set(key, state);
     const [oldest] = this.#states.keys();

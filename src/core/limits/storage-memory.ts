@@ -9,7 +9,10 @@ interface StorageMemory {
   readonly keyFilterBytes: number;
 }
 
-/** Divides `--storage-memory-bytes`. An eighth is left for the indexes of open tables. */
+/**
+ * Divides `--storage-memory-bytes`. The write buffer counts twice, which leaves an eighth for the indexes of open
+ * tables.
+ */
 export function divideStorageMemory(bytes: number): StorageMemory {
   const sixteenth = Math.floor(bytes / 16);
   return {

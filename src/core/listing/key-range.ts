@@ -11,6 +11,7 @@ import { recordKeyIn, type PlacedBucket } from "../record-key.ts";
 
 // The keys that a listing covers, in three forms: as the client selects them (`KeySelection`), as what remains for the
 // next page (`KeyRange`), and as the storage keys between which a replica scans one partition (`boundsIn`).
+// A storage key, or address, is the client's key after its partition and bucket.
 
 /** Keys of one bucket. "After", "before" and "through" always refer to the order in which they are listed. */
 export interface KeyRange extends PlacedBucket {
@@ -44,7 +45,11 @@ export function orderOf({ reverse }: Pick<KeyRange, "reverse">): KeyOrder {
   return reverse === true ? descending : compareBytes;
 }
 
-/** @param last the last key that earlier pages have examined */
+/**
+ * The range for the next page. Both bounds of a `KeyRange` are exclusive and follow the direction of the listing.
+ *
+ * @param last the last key that earlier pages have examined
+ */
 export function remainingRange(
   { bucket, partitionSegments }: PlacedBucket,
   selection: KeySelection,
@@ -58,7 +63,12 @@ export function remainingRange(
   return { bucket, partitionSegments, prefix, after: isResumed ? last : first, before, reverse };
 }
 
-/** @returns undefined unless all selected keys have the same partition key */
+/**
+ * In a bucket with `partitionSegments`, only that many leading segments of a key, its partition key, decide its
+ * partition. A listing within one partition key therefore reads one partition.
+ *
+ * @returns undefined unless all selected keys have the same partition key
+ */
 export function partitionKeyOfSelection(
   { prefix, start, end }: KeySelection,
   partitionSegments: number | undefined,
@@ -112,6 +122,7 @@ export function boundsIn(
   through?: Key,
 ): { readonly after: Uint8Array; readonly before: Uint8Array; readonly reverse: boolean } {
   const { prefix, reverse = false } = range;
+  // `through` is inclusive, so the exclusive bound is the next possible key in the direction of the listing.
   const beyond = through && (reverse ? keyBelow(through) : concatBytes([through, NEXT_KEY]));
   const before = beyond ?? range.before;
   const [low, high] = reverse ? [before, range.after] : [range.after, before];
@@ -141,7 +152,7 @@ export function justBelow(begin: Uint8Array, prefixBytes: number = begin.length)
 /** Above every address that begins with `begin`, and below whatever comes after them. */
 function justAbove(begin: Uint8Array): Uint8Array {
   let length = begin.length;
-  // Stops at the byte after the bucket name at the latest.
+  // Drop trailing 0xff bytes, and increment the last byte. The byte that ends the bucket name is never 0xff.
   while (begin[length - 1] === 0xff) length -= 1;
   const above = copyBytes(begin.subarray(0, length));
   above[length - 1] = (above[length - 1] ?? 0) + 1;

@@ -57,6 +57,7 @@ export class LiveKeys<T> {
    */
   fit(share: number): void {
     const expected = share * this.#keysMax;
+    // The count is roughly Poisson-distributed, so its standard deviation is the square root of its mean.
     const expectedMax = Math.ceil(expected + SPREAD * Math.sqrt(expected) + 2);
     if (this.#live.length <= SLACK * expectedMax) return;
     this.#truncate(expectedMax);
@@ -66,11 +67,11 @@ export class LiveKeys<T> {
   page(sizeOf: (entry: PageEntry<T>) => number, bytesMax: number): OrderedPage<T> {
     this.#sort();
     let bytes = 0;
-    const fitting = this.#live.findIndex((entry, at) => {
+    const firstTooLarge = this.#live.findIndex((entry, at) => {
       bytes += sizeOf(entry);
       return at > 0 && bytes > bytesMax;
     });
-    this.#truncate(Math.min(this.#keysMax, fitting < 0 ? Infinity : fitting));
+    this.#truncate(Math.min(this.#keysMax, firstTooLarge < 0 ? Infinity : firstTooLarge));
     return { entries: this.#live, ended: this.#through === undefined, through: this.#through };
   }
 
@@ -88,5 +89,5 @@ export class LiveKeys<T> {
 
 /** How many standard deviations above their expected number of keys the partitions so far may have. */
 const SPREAD = 3;
-/** Sorting costs more than reading a few keys too many. */
+/** `fit` tolerates this factor above its limit, because sorting costs more than reading a few keys too many. */
 const SLACK = 1.2;

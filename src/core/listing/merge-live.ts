@@ -14,7 +14,7 @@ interface MergedLive<T> extends MergedPages<T> {
  * - A key that no replica lists is deleted, expired or unknown on each. Merging adds no versions and expiry is
  *   permanent, so the merged record is not live either and need not be fetched.
  * - A key that all replicas list comes with all of their records.
- * - Any other key is doubtful, and its records are then requested from a quorum.
+ * - Any other key is disputed, and its records are then requested from a quorum.
  *
  * The pages may end at different keys; only keys covered by all of them count.
  */
@@ -33,7 +33,7 @@ export function mergeLive<T>(
   return { entries: upTo(entries, end, order), through: end, disputed: requested };
 }
 
-/** Resolves the doubtful keys with a quorum's records for them, which replace the older ones from the listing. */
+/** Resolves the disputed keys with a quorum's records for them, which replace the older ones from the listing. */
 export function resolveDisputed<T>(
   { entries, through, disputed }: MergedLive<T>,
   lookedUp: MergedPages<T>,

@@ -36,6 +36,10 @@ const LATE_MS = 5_000;
 
 interface Request {
   readonly sentAt: number;
+  /**
+   * What it may queue behind on a healthy peer: earlier requests for its `key`, or large values on the `disk`. Its
+   * response time then says little about the peer, and is not sampled.
+   */
   readonly waitsFor: QueueingCause | undefined;
 }
 
@@ -107,6 +111,7 @@ export class FailureDetector {
   /** The request was never sent, so no response is due. */
   recordNotSent(id: number): void {
     const sentAt = this.#pending.take(id)?.sentAt;
+    // Undo the silence only if this request began it. One that an abandoned request began still counts.
     if (this.#pending.size === 0 && this.#silentSince === sentAt) this.#silentSince = undefined;
   }
 
@@ -115,6 +120,7 @@ export class FailureDetector {
     if (request === undefined) return;
     this.#silentSince = this.#pending.size > 0 ? now : undefined;
     if (this.#silent) {
+      // The peer's stall has ended. Requests that it delayed must not make the peer `late`, or skew the samples.
       this.#silent = false;
       this.#assessedSince = now;
       return;

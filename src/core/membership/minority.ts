@@ -27,6 +27,8 @@ export function isInMinority(
   const reached = isMember ? seen + 1 : seen;
   const lost = reachabilities.filter((reachability) => reachability === "lost").length;
   if (lost <= reached) return false;
+  // Assume the worst partition of each bucket: all unreached members are among its N replicas. A write also needs
+  // `queryQuorumMin` replicas, for the query of the key's newest timestamp.
   const unreached = reachabilities.length - seen;
   for (const { n, r, w } of buckets) {
     if (n - unreached < Math.max(r, w, queryQuorumMin({ n, r, w }))) return true;

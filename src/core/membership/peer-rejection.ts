@@ -6,6 +6,10 @@ import { refusalKindOf } from "./refusal-kind.ts";
 
 // Whether a node accepts a connection with an authenticated peer. It rejects a peer that was removed from the cluster,
 // belongs to another cluster, or runs too old a release. Each reason is a sentence for operators, which both sides log.
+//
+// Each side sends its node info in the handshake: its release, the id of its data directory, the directory ids that it
+// remembers for the other side, and its cluster identity. That is a random id, which a cluster gets when its first
+// upgrade is finalised.
 
 /** What a node knows when it receives a peer's node info. */
 interface LocalNode extends Pick<NodeInfo, "directoryId" | "remembered"> {
@@ -26,7 +30,8 @@ export function removalOf(
   { peer, nodeInfo }: { readonly peer: NodeId; readonly nodeInfo: NodeInfo | undefined },
 ): string | undefined {
   const directory = nodeInfo?.directoryId;
-  // The data directory of a member that is still leaving is already listed as removed.
+  // A peer is rejected if it was declared dead, or if its data directory is listed as removed. The exception is a
+  // member that is still leaving, whose directory may already be listed.
   const isDirectoryRemoved = directory !== undefined && removedDirectories?.has(directory) === true;
   if (!layout.isDead(peer) && (!isDirectoryRemoved || layout.isFullMember(peer))) return undefined;
   return `'${peer}' was removed from the cluster: to add it again, start it with an empty directory`;

@@ -4,6 +4,7 @@ import type { RecordKey } from "../record-key.ts";
 
 /** Each key hashes to a slot. A segment is a range of slots, so trees of different sizes can be compared. */
 export const SLOT_COUNT = 4_096;
+/** The sizes that a tree can have, in leaves. Each leaf covers one segment. */
 const SEGMENT_COUNTS = [1, 256, SLOT_COUNT];
 /** A tree grows to the next size when its segments average more keys than this. */
 const SEGMENT_KEYS_MAX = 256;
@@ -43,6 +44,7 @@ export class MerkleTree {
     return tree;
   }
 
+  /** Layout, with sizes in bytes: number of leaves, 2 | number of keys, 4 | each leaf, 4 */
   encode(writer: ByteWriter): void {
     writer.u16(this.segmentCount);
     writer.u32(this.keys);
@@ -53,7 +55,10 @@ export class MerkleTree {
     return this.#leaves.length;
   }
 
-  /** Whether the segment index lists its keys. The keys of a tree with one segment are found by a range scan. */
+  /**
+   * Whether its keys are in the segment index, which lists keys by slot on disk (`segment-index.ts`). The keys of a
+   * tree with one segment are found by a range scan.
+   */
   get isIndexed(): boolean {
     return this.segmentCount > 1;
   }
@@ -71,7 +76,7 @@ export class MerkleTree {
     const at = this.#leafOf(slot);
     this.#leaves[at] = (this.#leaves[at] ?? 0) ^ delta;
     this.root ^= delta;
-    // A wrong tree may see the removal of a key that it never counted.
+    // A tree that is out of step with its records may see the removal of a key that it never counted.
     this.keys = Math.max(0, this.keys + addedKeys);
   }
 

@@ -12,7 +12,11 @@ export const NO_HASH = 0;
 
 /**
  * What a record contributes to its Merkle tree, as a signed 32-bit integer. It is stored and compared between nodes, so
- * it must never change. A register's promise is left out, because replicas with the same value may differ in it.
+ * it must never change.
+ *
+ * A `strong` record is a Paxos register, whose accepted ballot identifies its value. Its promised ballot is left out,
+ * because replicas with the same value may differ in it. Any other record is identified by the CRC at its end. If its
+ * value is stored separately, the metadata has that CRC, so the hash is the same without reading the value.
  */
 export function recordHash(key: RecordKey, stored: KvRecord | MetadataRecord | undefined): number {
   if (stored === undefined) return NO_HASH;
@@ -34,5 +38,6 @@ export function changedAt(record: KvRecord): HlcTimestamp {
  * {@link NO_HASH}.
  */
 function combine(a: number, b: number): number {
+  // `| 0` makes it signed, and `|| 1` replaces 0.
   return mix32(a ^ b) | 0 || 1;
 }

@@ -30,6 +30,8 @@ interface Range {
 export function indexKey(key: RecordKey, slot: number): Uint8Array {
   const slotAt = bucketNameEnd(key) + 1;
   const bytes = allocateBytes(key.length + SLOT_BYTES);
+  // A record key has the same layout without the slot. Copy it shifted, which puts the client's key in place, and then
+  // write the part before the slot again.
   bytes.set(key, SLOT_BYTES);
   bytes[0] = KIND_INDEX;
   for (let at = 1; at < slotAt; at++) bytes[at] = key[at] ?? 0;

@@ -10,6 +10,13 @@ import { readPartitionSegments } from "./list.ts";
 // The `log` request, with which the coordinator of a change feed reads one member's change log, and its response. Each
 // member numbers its log entries by itself, so a position is valid only for one data directory. See
 // docs/design/009-changes.md.
+//
+// The layouts, with sizes in bytes. Texts (bucket, directory) and other variable fields follow their length.
+//
+//     request   bucket | prefix | since, 8 | fence, 8 | entriesMax, 2 | flags, 1 | [partitionSegments, 1] |
+//               position kind, 1 | [directory | number, 8]
+//     response  clock, 8 | clusterWatermark, 8 | directory | page kind, 1 | [through, 8] | bitmap of `counts` | entries
+//     entry     number, 8 | key | metadata kind, 1 | [metadata]
 
 /** A position in the change log of one data directory. */
 export interface LogPosition {
@@ -56,21 +63,25 @@ export interface LogResponse {
   readonly through: number | undefined;
   /** The log currently has no further entries. */
   readonly ended: boolean;
-  /** The partitions for which the member is in sync and this page is complete. */
+  /** The partitions for which this response counts towards a quorum: the member is in sync, and the page complete. */
   readonly counts: ReadonlySet<number>;
   /** In the order of their numbers, each key once. */
   readonly entries: readonly LogEntry[];
 }
 
+/** By their codes on the wire. */
 const POSITION_KINDS = ["known", "end", "none"] as const;
 const BITMAP_BYTES = PARTITION_COUNT / 8;
+// The request's flags.
 const WITH_METADATA = 1;
 /** Requires the feature `partition-keys`. */
 const HAS_SEGMENTS = 2;
 const WITHOUT_MIRRORED = 4;
+// The kinds of an entry's metadata.
 const RECORD = 0x33;
 const ABSENT = 0x55;
 const UNKNOWN = 0x66;
+// The kinds of page. `LOST`: the log does not reach back to the requested position, so `through` is omitted.
 const LOST = 0x0f;
 const CONTINUES = 0x33;
 const ENDED = 0x55;
@@ -90,6 +101,7 @@ export function encodeLogRequest(writer: ByteWriter, request: LogRequest): void 
       (partitionSegments === undefined ? 0 : HAS_SEGMENTS),
   );
   if (partitionSegments !== undefined) writer.u8(partitionSegments);
+  // The codes are indices into `POSITION_KINDS`.
   if (typeof position !== "object") return writer.u8(position === "end" ? 1 : 2);
   writer.u8(0);
   writer.shortText(position.directory);

@@ -32,6 +32,8 @@ export type ConfigResponse =
   | { readonly kind: "vote"; readonly vote: ConfigVote }
   | { readonly kind: "failed"; readonly error: KvError };
 
+// The first byte of a response. 1 and 2 are the failures that all responses share (`response.ts`), which mean that the
+// request was not served. `FAILED` means that it was, and carries the error for the operator.
 const CONFIG = 3;
 const FAILED = 5;
 const VOTE = 6;

@@ -48,12 +48,17 @@ export interface ConfigVote {
   readonly accepted?: AcceptedConfig | undefined;
   /** Its current configuration, if that has the proposed version or a later one. */
   readonly decided?: unknown;
-  /** For each member: the time since this voter last renewed that member's lease on the previous configuration. */
+  /**
+   * In response to `take`, for each member: the time since this voter last renewed that member's lease on the previous
+   * configuration. A member serves only while it has a lease, so the proposer can compute when one that missed the
+   * decision has stopped.
+   */
   readonly quietMs?: Readonly<Record<string, number>> | undefined;
   /** The same for the coordinator-only nodes that have not yet shown that they use the current configuration. */
   readonly coordinatorsQuietMs?: number | undefined;
 }
 
+/** Orders ballots by round, then by node, then by run. */
 export function isLater(a: ConfigBallot, b: ConfigBallot): boolean {
   if (a.round !== b.round) return a.round > b.round;
   return a.by === b.by ? a.run > b.run : a.by > b.by;

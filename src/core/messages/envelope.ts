@@ -18,7 +18,10 @@ export interface Envelope {
   readonly remainingMs: number;
   /** The sender's span, if the request is sampled. */
   readonly trace?: TraceContext | undefined;
-  /** Which bucket removals the sender knows of. Set once the configuration has `removals`. */
+  /**
+   * Which bucket removals the sender knows of, so that a delayed request for a removed bucket is not applied to a new
+   * one of the same name. Removals are numbered. Set once the configuration has `removals`.
+   */
   readonly stamp?: RemovalStamp | undefined;
 }
 
@@ -26,7 +29,7 @@ export interface Envelope {
 const TRACED = 0x7e;
 /** The same, with a `tracestate` and its 16-bit length after the span id. */
 const TRACED_WITH_STATE = 0x7d;
-/** Followed by a `RemovalStamp`. */
+/** Followed by a `RemovalStamp`: version, 4 | released, 4 | drained, 4 */
 const STAMPED = 0x7b;
 export const ENVELOPE_TAGS: readonly number[] = [TRACED, TRACED_WITH_STATE, STAMPED];
 
@@ -37,7 +40,10 @@ const STAMP_BYTES = 1 + 12;
 /** Including the request's tag. */
 export const ENVELOPE_BYTES_MAX = TRACE_BYTES_MAX + STAMP_BYTES + 1 + 12;
 
-/** @param drained as in `RemovalStamp`; it may be omitted for a request that carries no record */
+/**
+ * @param drained all of the sender's running operations began after the removals up to this number; it may be omitted
+ *   for a request that carries no record
+ */
 export function envelopeOf(
   { layout, removals, version }: ClusterConfig,
   remainingMs: number,

@@ -12,6 +12,7 @@ import { isNodeId, type NodeId } from "../ids.ts";
 export interface DirectoryState {
   /** 16 random hex digits, generated when the directory is created. */
   readonly directoryId: string;
+  /** Increases with every start of the node. It is unrelated to the layout's epoch. */
   readonly startEpoch: number;
   /** Batches that the directory has committed and synced. */
   readonly position: number;
@@ -40,15 +41,15 @@ export interface WatermarkState {
    */
   readonly fence: HlcTimestamp;
   /**
-   * The scrub found all replicas equal up to this timestamp, in the partitions of which this node is the first
-   * replica.
+   * The scrub (the full comparison of replicas) found all replicas equal up to this timestamp, in the partitions of
+   * which this node is the first replica.
    */
   readonly compared: HlcTimestamp;
   /** The local GC watermark: up to here, the node's disk has everything that any replica has, or a newer version. */
   readonly local: HlcTimestamp;
   /** The highest write fence that the node has seen from any node, in any run. */
   readonly highestFence: HlcTimestamp;
-  /** Only a watermark above this applies to `siblings` records; undefined until the upgrade is finalised. Follows `now`. */
+  /** Only a watermark above this applies to `siblings` records; undefined until the upgrade is finalised. */
   readonly siblingsAbove?: HlcTimestamp | undefined;
 }
 
@@ -74,7 +75,7 @@ export interface HeartbeatResponse {
   readonly readOnly: boolean;
   /** The node still has partitions to copy or drop in the current stage of a rebalance. */
   readonly transferring: boolean;
-  /** Its data directory votes in place of the one listed in the cluster configuration. */
+  /** After `--accept-data-loss`: its data directory votes on configurations in place of the lost one. */
   readonly claims?: boolean | undefined;
   /** This configuration is in effect: no node uses an earlier one any more. */
   readonly isConfigInEffect?: boolean | undefined;
@@ -151,6 +152,13 @@ function decodeRemembered(reader: ByteReader): RememberedDirectory {
   return { ...directory, succeeded };
 }
 
+/**
+ * The layout, with sizes in bytes. The optional fields have no flags: the decoder reads them as long as bytes remain,
+ * so each can be sent only with all before it.
+ *
+ *     directory, 20 | configVersion, 4 | wallMs, 8 | flags, 1 | fence, compared, local, highestFence, 8 each |
+ *     [drain | [now, 8 | [siblingsAbove, 8]]]
+ */
 export function encodeHeartbeatResponse(writer: ByteWriter, response: HeartbeatResponse): void {
   encodeDirectory(writer, response.directory);
   writer.u32(response.configVersion);

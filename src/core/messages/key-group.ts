@@ -12,10 +12,15 @@ import { PACKED_BYTES_MAX } from "../limits/packed-cache.ts";
 // The fields that many requests between nodes share: a record key, a received record, a timestamp query. Also the
 // encoding of a group, a request for several keys at once, which batches and shared Paxos rounds send.
 
+/** The first phase of a write, as in ABD: it asks for the key's newest timestamp, and whether this is a retry. */
 export interface TimestampQuery {
   readonly key: RecordKey;
+  /** The hash of the write id, the client's idempotency key. */
   readonly idHash: WriteIdHash;
-  /** Needs the feature `attempts`. The queries of a group have it either all or none. */
+  /**
+   * Announces this attempt, so that concurrent attempts of the same write find each other. Needs the feature
+   * `attempts`. Either all queries of a group have it or none, because the request's tag says whether it is present.
+   */
   readonly attempt?: QueryingAttempt | undefined;
 }
 
@@ -23,7 +28,7 @@ export interface TimestampQuery {
 export interface GroupWrite {
   readonly writes: readonly { readonly key: RecordKey; readonly record: KvRecord }[];
   readonly durability: Durability;
-  /** As in `ReplicaWrite`. Requires the feature `mirrors`. */
+  /** The records come from the other site of a mirror. Requires the feature `mirrors`. */
   readonly isMirrored?: boolean | undefined;
 }
 
@@ -81,7 +86,8 @@ export function decodeGroupWrites(reader: ByteReader): GroupWrite["writes"] {
 }
 
 /**
- * The record cache copies a small record, but keeps a large one as it is. That must not pin the entire message.
+ * Parses a record within a message. The record cache copies a small record, but keeps a large one as it is. So a large
+ * one is copied here: a view would keep the entire message in memory.
  *
  * @throws DecodeError
  */

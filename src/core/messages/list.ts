@@ -11,6 +11,14 @@ import { recordOf, type KvRecord } from "../version/record.ts";
 
 // The `list` request, with which the coordinator of a listing reads a range of keys from one replica, and the page that the
 // replica returns. Keys are placed by hash, so a range spans many partitions, and the request names those to search.
+//
+// The layouts, with sizes in bytes. Variable fields follow their length, and an empty `after` means none.
+//
+//     request   bucket | prefix | after | entriesMax, 2 | flags, 1 | [before] | [partitionSegments, 1] |
+//               bitmap of partitions | [aliveAt, 8, or the keys, as the request's tag says]
+//     response  clock, 8 | [scanned, 4] | page kind, 1 | [through] | each entry: key, record, [valueBytes, 4]
+//
+// The response does not mark `scanned` and `valueBytes`. The decoder knows from the request whether to expect them.
 
 /** Requests a replica's records for a key range in some of its partitions. */
 export interface ListRequest {
@@ -50,6 +58,7 @@ const PAGE_CONTINUES = 0x33;
 const PAGE_ENDS = 0x55;
 /** The listing continues after the key that follows this byte. */
 const PAGE_CONTINUES_AFTER = 0x66;
+// The request's flags. All eight bits are taken.
 const WITH_RECENT = 1;
 const WITH_SIZES = 2;
 const WITH_VALUES = 4;
@@ -139,6 +148,7 @@ export function decodeList(reader: ByteReader, selection: ListSelection): ListRe
   if (aliveAt !== undefined) return Object.assign(request, { aliveAt });
   if (keys === undefined) return request;
   if (keys.length !== entriesMax) throw new DecodeError("wrong number of keys");
+  // Only for its check: it throws if a key is outside the range or the partitions.
   for (const key of keys) addressIn({ range, partitions: new Set(partitions) }, key);
   return { ...request, keys };
 }

@@ -23,6 +23,10 @@ import { encodeSiblings } from "../version/siblings/siblings-record.ts";
 //     format | header length, 4 | its CRC-32, 4 | header: JSON | number of records, 4 | each: key, length, record
 
 const FORMAT = 1;
+/** The format, the header's length and CRC, and the number of records. */
+const FIXED_BYTES = 13;
+/** The two length fields before a record's key and its bytes. */
+const LENGTHS_BYTES = 6;
 const KINDS: readonly SiteRequest["kind"][] = ["state", "changes", "drain", "scan", "buckets"];
 
 export function encodeSiteRequest(request: SiteRequest): Uint8Array {
@@ -65,10 +69,10 @@ export function encodeSiteResponse(
 ): Uint8Array {
   const header = utf8(JSON.stringify(rest));
   const size = records.reduce(
-    (sum, { key, record }) => sum + 6 + key.length + record.bytes.length,
+    (sum, { key, record }) => sum + LENGTHS_BYTES + key.length + record.bytes.length,
     0,
   );
-  const writer = new ByteWriter(13 + header.length + size);
+  const writer = new ByteWriter(FIXED_BYTES + header.length + size);
   writer.u8(FORMAT);
   writer.u32(header.length);
   writer.u32(crc32(header));
@@ -98,6 +102,7 @@ function portableBytes(
   if (record.mode !== "siblings") return record.bytes;
   const isPrunable = record.prunedUpTo !== undefined;
   if (record.retried === NO_RETRIES && !isPrunable) return record.bytes;
+  // The other site knows neither field, so both are dropped. Otherwise only `prunedUpTo` needs to be reset.
   if (prunes !== true) return encodeSiblings(key, record.entries, record.recent).bytes;
   if (!isPrunable) return record.bytes;
   return encodeSiblings(key, record.entries, record.recent, record.retried, NO_TIMESTAMP).bytes;

@@ -148,7 +148,10 @@ interface Row<Q, R> {
   /** Writes the body. A request without one omits this. */
   readonly encode?: (writer: ByteWriter, request: Q) => void;
   readonly response: ResponseCodec<Q, R>;
-  /** The buckets whose records the request reads or writes, for `node/peers/removal-fence.ts`. */
+  /**
+   * The buckets whose records the request reads or writes. With them, `node/peers/removal-fence.ts` keeps a request for
+   * a removed bucket away from a new one of the same name.
+   */
   readonly buckets: "none" | "any" | ((request: Q) => readonly BucketName[]);
   /** The response is evidence of what the replica stores or lacks, so a replica that may have lost data withholds it. */
   readonly isQuery?: true;
@@ -215,6 +218,7 @@ const REQUESTS = {
     buckets: bucketOfKey,
     isQuery: true,
   }),
+  /** Like `read`, but returns only a digest by which records are compared. */
   digest: row<Request<"digest", Keyed>, DigestResponse>({
     tag: 0x0f,
     encode: (writer, { key }) => encodeKey(writer, key),
@@ -223,6 +227,7 @@ const REQUESTS = {
     buckets: bucketOfKey,
     isQuery: true,
   }),
+  /** The first phase of a write: the key's newest timestamp, and whether the write was already applied. */
   timestamp: rowWithVariants<
     Request<"timestamp", TimestampQuery>,
     TimestampQueryResponse,
@@ -267,6 +272,7 @@ const REQUESTS = {
     buckets: bucketOfKey,
     waitsFor: diskIfLarge,
   }),
+  /** `promise` (prepare) and `accept` are the two Paxos phases of a `strong` key. */
   promise: rowWithVariants<Request<"promise", PromiseRequest>, Vote, WritePurpose>({
     tags: PROMISE_TAGS,
     variantOf: ({ purpose }) => purpose,
@@ -284,7 +290,7 @@ const REQUESTS = {
     buckets: bucketOfKey,
     waitsFor: diskIfLarge,
   }),
-  /** Hands a whole write to the replica that sequences the key. */
+  /** Hands a whole write to the key's sequencer, the replica that orders the writes of a `siblings` or `strong` key. */
   forward: row<Request<"forward", { readonly forward: SequencerRequest }>, SequencerResponse>({
     tag: 0x18,
     encode: (writer, { forward }) => encodeForward(writer, forward),
@@ -442,7 +448,7 @@ const REQUESTS = {
     buckets: "any",
     isQuery: true,
   }),
-  /** A step of a tree exchange. */
+  /** A step of a tree exchange, the comparison of two members' Merkle trees. */
   tree: row<Request<"tree", { readonly tree: TreeRequest }>, TreeResponse>({
     tag: 0x59,
     encode: (writer, { tree }) => encodeTreeRequest(writer, tree),
@@ -474,7 +480,7 @@ const REQUESTS = {
     isServedInAnyEpoch: true,
   }),
 
-  // Only from coordinator-only nodes.
+  // Only from coordinator-only nodes, which serve clients but store no data.
 
   "coordinator-heartbeat": row<
     Request<"coordinator-heartbeat", { readonly heartbeat: CoordinatorHeartbeatMessage }>,
@@ -648,6 +654,7 @@ function decodersByTag(): readonly (Decoder | undefined)[] {
   return byTag;
 }
 
+/** Its length field, the kind and the partition, the bucket name with the byte that ends it, and the client's key. */
 const RECORD_KEY_BYTES_MAX = 2 + 3 + 64 + KEY_BYTES_MAX;
 
 /** The largest payload in a cluster with this limit on value size. */

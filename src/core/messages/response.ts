@@ -33,6 +33,14 @@ import { encodeSized } from "./key-group.ts";
 // The encoding of the responses to the requests in `request.ts`. The first byte is a status. `RESPONSE_REFUSED` (the
 // request was not executed) and `RESPONSE_UNKNOWN` (it may have been) are followed by a reason, and mean the same in
 // every response. What any other status means depends on the request, so the requester chooses the decoder.
+//
+// Votes, sequencer results and configuration responses define further statuses in their own files. The layouts that are
+// defined here, with sizes in bytes:
+//
+//     failure          status | index of the reason in `REFUSALS` or `UNKNOWN_REASONS`, 1
+//     read             OK or ABSENT | clock, 8 | [record]
+//     digest           OK | clock, 8 | digest
+//     timestamp query  [WITH_REPORT | report] OK or ABSENT | newest, 8 | [timestamp, 8 | content hash, 4] | [seen]
 
 /** A replica's record of a key, and its clock for checking expiry. */
 export interface ReadResponse {
@@ -55,7 +63,10 @@ export interface TimestampQueryResponse {
   readonly seen?: CausalContext | undefined;
   /** `lww` buckets only, and only from the coordinator's own replica: other replicas do not send it. */
   readonly recent?: RecentWrites | undefined;
-  /** Set if the query named its attempt. `newest` is then at least the rival's timestamp. */
+  /**
+   * What the replica knows of other attempts of the same write, if the query announced its own. `newest` is then at
+   * least `rival`, the highest timestamp that another attempt has announced.
+   */
   readonly report?: AttemptReport | undefined;
 }
 
@@ -207,6 +218,7 @@ export function decodeTimestampQueryResponse(
 }
 
 function decodeAttemptReport(reader: ByteReader): AttemptReport {
+  // The status `RESPONSE_WITH_REPORT`, at which the caller has only peeked.
   reader.skip(1);
   const knownMs = reader.varint();
   return { knownMs, rival: reader.varint() as HlcTimestamp, hasAllAttempts: reader.u8() !== 0 };

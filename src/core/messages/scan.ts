@@ -8,6 +8,11 @@ import { recordOf, type KvRecord } from "../version/record.ts";
 // The `scan` request, with which a node copies a partition from a peer page by page, in a resync or a rebalance, and its
 // response. The node reads from several replicas, which mostly have the same records. So it sends the digest of the page
 // that it got from the first as a hint, and the others respond `same` instead of repeating the page.
+//
+//     request   partition and flags, 2 bytes | after | [bucket] | [hint: through, digest]
+//     response  [SOURCE_BUSY] PAGE_SAME, or PAGE_CONTINUES or PAGE_ENDS and each entry's key and record
+//
+// Variable fields follow their length. An empty key or digest means none.
 
 /** Requests the records of one partition in key order, starting after the key `after`. */
 export interface ScanRequest {

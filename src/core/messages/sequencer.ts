@@ -51,7 +51,7 @@ export interface SequencerRequest {
   readonly update?: Update | undefined;
   /**
    * Selects the current layout of the message, which every supported release sends. The original layout is still
-   * decoded: it has the TTL in whole seconds, no update and no step.
+   * decoded: it has the TTL in whole seconds, no update and no step. The name is from `effects` in the response.
    */
   readonly withEffects?: boolean;
   /**
@@ -61,9 +61,9 @@ export interface SequencerRequest {
   readonly sentAfter?: number | undefined;
   /** Only with `sentAfter`: an earlier attempt may have been applied. */
   readonly isRetry?: boolean | undefined;
-  /** With the feature `growth-checks`: the bucket has reached its quota. */
+  /** With the feature `growth-checks`: the bucket has reached its quota, so the write fails if the key would grow. */
   readonly mustNotGrow?: boolean | undefined;
-  /** With the feature `transactions`. The content and the update are then only staged. */
+  /** A step of a transaction; needs the feature `transactions`. The content and the update are then only staged. */
   readonly step?: Step | undefined;
 }
 
@@ -72,6 +72,7 @@ export type SequencerResponse =
   | {
       readonly kind: "written";
       readonly timestamp: HlcTimestamp;
+      /** The number of replicas that acknowledged the write. */
       readonly acked: number;
       /** What the client has seen by now. It includes this write if a causal context can express that. */
       readonly context: CausalContext;
@@ -80,7 +81,10 @@ export type SequencerResponse =
   /** The condition failed. `record` is the key's state, as a linearizable read would return it. */
   | { readonly kind: "unmet"; readonly acked: number; readonly record: StrongRecord | undefined }
   | { readonly kind: "step"; readonly result: StepResult }
-  /** A transaction holds the key, and nothing was written. Only the sequencer itself learns the intent. */
+  /**
+   * A transaction holds the key, and nothing was written. `intent` is that transaction's lock, and is unrelated to
+   * {@link SequencerIntent}. It is not sent, so only the sequencer itself has it.
+   */
   | { readonly kind: "locked"; readonly intent: Intent | undefined }
   | { readonly kind: "failed"; readonly error: KvError };
 
@@ -94,7 +98,7 @@ const FLAG_ASYNC = 16;
 const FLAG_CONTEXT = 32;
 const FLAG_CONDITION = 64;
 const FLAG_EFFECTS = 128;
-/** These share a byte with W, because the first byte of flags is full. */
+/** These three share a byte with W, because the first byte of flags is full. That leaves five bits for W. */
 const FLAG_SENT_AFTER = 128;
 const FLAG_RETRY = 64;
 const FLAG_MUST_NOT_GROW = 32;
@@ -107,6 +111,7 @@ const CONDITIONS: Readonly<Record<Exclude<SequencerIntent, "write">, Condition>>
   repair: REPAIR,
 };
 
+// The first byte of a response. 1 and 2 are the failures that all responses share (`response.ts`).
 const RESULT_WRITTEN = 3;
 const RESULT_FAILED = 5;
 const RESULT_UNMET = 6;
@@ -116,9 +121,13 @@ const RESULT_LOCKED = 12;
 const STEP_MARK = 0xffff;
 
 /**
- * Appends what follows the key: flags, W, send time, write id, content headers, ttl, context, condition, update, value, and a
- * CRC-32 of the key and all of these. The checksum is needed because the value is not yet part of a record,
- * which has its own. Earlier releases cannot mistake an update for a delete: they reject bytes after a delete's condition.
+ * Appends what follows the key. Sizes are in bytes, and a flag announces each optional field except the step:
+ *
+ *     flags, 1 | W and more flags, 1 | [sentAfter, 8] | write id | [content type] | [content encoding] | [TTL, 8] |
+ *     [context] | [condition] | [step] | [update] | [value] | CRC-32 of the key and all of these
+ *
+ * The checksum is needed because the value is not yet part of a record, which has its own. Earlier releases cannot
+ * mistake an update for a delete: they reject bytes after a delete's condition.
  */
 export function encodeSequencerRequest(writer: ByteWriter, request: SequencerRequest): void {
   const { intent, content, ttlSeconds, context } = request;
@@ -265,6 +274,7 @@ function writeStep(writer: ByteWriter, step: Step): void {
 
 function readStep(reader: ByteReader): Step | undefined {
   const { at, source } = reader;
+  // Peek for `STEP_MARK`. Without it, these two bytes are the length of the update.
   if (source[at] !== 0xff || source[at + 1] !== 0xff) return undefined;
   reader.skip(2);
   return parseJson(reader.bytes(reader.u32())) as Step;

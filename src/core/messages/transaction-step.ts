@@ -6,6 +6,8 @@ import type { Intent, KeyText } from "../version/strong/intent.ts";
 // The steps that a transaction's coordinator sends to the proposers of its keys. A transaction locks each key by placing an
 // intent, which holds the staged write, in the key's register. One key is the primary: the transaction commits at the moment
 // when the intent on that key is marked as committed. Then the other intents are released. See docs/design/019-transactions.md.
+//
+// A key's register is its Paxos state, and its proposer is the replica that runs Paxos for it.
 
 /**
  * One atomic change of a register on behalf of a transaction. It travels as JSON in a `SequencerRequest`, which also has
@@ -18,12 +20,12 @@ export interface LockStep {
   readonly kind: "lock";
   /** The intent's id. On the primary key it is only the start of the id, which the proposer completes. */
   readonly id: string;
-  /** undefined on the primary key. */
+  /** The transaction's primary key; undefined in the step on that key itself. */
   readonly primary?: KeyText | undefined;
   readonly condition?: Condition | undefined;
   /** Whether to stage the request's put, delete or increment. */
   readonly writes: boolean;
-  /** Whether to look for earlier attempts of the transaction in this key's write history. */
+  /** Set on one written key, the anchor. Its write history is searched for earlier attempts of the transaction. */
   readonly isAnchor: boolean;
   /** The hash of the whole transaction. */
   readonly contentHash: number;
@@ -56,7 +58,7 @@ export interface ForgetStep {
   readonly id: string;
 }
 
-/** Changes nothing. */
+/** Changes nothing, and only reads the key's intent. */
 export interface QueryStep {
   readonly kind: "query";
 }
@@ -64,7 +66,10 @@ export interface QueryStep {
 /** Looks for earlier attempts of a transaction whose check has failed. */
 export interface RejectStep {
   readonly kind: "reject";
-  /** If set, and there is none, the write id is listed with this hash, so that no delayed attempt can commit. */
+  /**
+   * If this is set and no earlier attempt is found, the write id is added to the key's write history with this hash, so
+   * that no delayed attempt can commit.
+   */
   readonly contentHash?: number | undefined;
 }
 
@@ -91,10 +96,19 @@ export interface StepResult {
   /** true proves that this step changed the register. After false, an earlier copy of it may have. */
   readonly isApplied: boolean;
   readonly rejection?: Rejection | undefined;
-  /** What the write history says about the transaction's write id, if the step looked it up. */
+  /**
+   * What the write history says about the transaction's write id, if the step looked it up: the earlier attempt that
+   * was applied, or `absent`. `in-doubt`: one was stored, but perhaps in an abandoned proposal. `forgotten`: the
+   * history does not reach back far enough.
+   */
   readonly earlier?: KnownWrite | "absent" | "in-doubt" | "forgotten" | undefined;
 }
 
+/**
+ * Whether a request waits if another transaction's intent is on its key, instead of returning at once.
+ *
+ * @param step undefined for a request outside a transaction
+ */
 export function waitsForIntents(step: Step | undefined): boolean {
   if (step?.kind === "lock") return step.waitsSinceMs !== undefined;
   return step === undefined || step.kind === "reject";

@@ -30,7 +30,7 @@ export type TreeRequest =
   | { readonly kind: "buckets"; readonly partition: number }
   | ({ readonly kind: "leaves" } & TreeId)
   | TreeKeysRequest
-  /** The receiver has missed more writes than the sender has hints for, and should start a round. */
+  /** The receiver has missed more writes than the sender has hints for, and should start an exchange itself. */
   | { readonly kind: "behind" };
 
 export interface TreeEntry {
@@ -57,6 +57,7 @@ export type TreeResponse =
 
 export type TreeResponseTo<R extends TreeRequest> = Extract<TreeResponse, { kind: R["kind"] }>;
 
+/** By their codes on the wire. A response has no such code: it has the kind of its request. */
 const KINDS = ["partitions", "buckets", "leaves", "keys", "behind"] as const;
 
 export function encodeTreeRequest(writer: ByteWriter, request: TreeRequest): void {
@@ -103,6 +104,7 @@ export function encodeTreeResponse(
     case "behind":
       return;
     case "partitions":
+      // A partition whose hash is 0 is not in the map, so 0 on the wire is free to mean unavailable.
       for (const [partition, hash = 0] of value.hashes) {
         writer.u8(partition);
         writer.u32(hash >>> 0);
@@ -135,6 +137,7 @@ export function decodeTreeResponse<R extends TreeRequest>(
   return { kind: "ok", value };
 }
 
+/** Hashes are signed in memory and unsigned on the wire, hence `| 0` here and `>>> 0` in the encoder. */
 function decodeBody(reader: ByteReader, kind: TreeRequest["kind"]): TreeResponse {
   const all = <const T>(decode: () => T): readonly T[] => {
     const items: T[] = [];

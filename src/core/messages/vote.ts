@@ -13,7 +13,16 @@ import type { WriteIdHash } from "../version/write-identity.ts";
 import { decodeKey, encodeKey, ID_HASH_BYTES, receivedRecord } from "./key-group.ts";
 
 // The messages of CASPaxos between the proposer of a `strong` key and the key's replicas (the acceptors). The prepare
-// request is called `promise`, after what it asks for.
+// request is called `promise`, after what it asks for. A key's Paxos state is its register.
+//
+// The layouts, with sizes in bytes. A record extends to the end of its message.
+//
+//     promise   key | ballot | [write id hashes, 8 each | [0x01 if they are those of increments]]
+//     accept    key | record
+//     granted   [history] VOTE_GRANTED, or VOTE_GRANTED_WITH_LEASE and leaseLeftMs, 8 | [record]
+//     outbid    VOTE_OUTBID | the promised ballot
+//     history   VOTE_WITH_HISTORY | knownMs, varint | count, varint | for each write id: state, 1 |
+//               [timestamp, 8 | content hash, 4 | [counter, varint]]
 
 export type VoteRequest =
   | ({ readonly kind: "promise" } & PromiseRequest)
@@ -22,7 +31,10 @@ export type VoteRequest =
 export interface PromiseRequest {
   readonly key: RecordKey;
   readonly ballot: Ballot;
-  /** The write ids that the acceptor is to look up; at least one. Needs the feature `attempts`. */
+  /**
+   * The write ids (idempotency keys) that the acceptor is to look up in its history, so that a retry is not applied
+   * twice; at least one. Needs the feature `attempts`.
+   */
   readonly idHashes?: readonly WriteIdHash[] | undefined;
   /** Only with `idHashes`: they are those of increments. On the wire, one byte follows them. */
   readonly areIncrements?: boolean | undefined;
@@ -41,24 +53,30 @@ export type Vote =
   | {
       readonly kind: "granted";
       readonly record: StrongRecord | undefined;
-      /** An upper bound on the rest of the record's lease. Every node that can read a lease can read this too. */
+      /**
+       * If the value is a lease (a client's lock with a TTL): an upper bound on the time that it has left. It needs no
+       * feature check, because every release that can read a lease can read this too.
+       */
       readonly leaseLeftMs?: number | undefined;
       /** Set if the prepare request had write ids. */
       readonly history?: HistoryReport | undefined;
     }
-  /** The replica has promised this higher ballot to another proposal. */
+  /** The proposal is preempted: the replica has promised this higher ballot to another one. */
   | { readonly kind: "outbid"; readonly promised: Ballot };
 
+// The first byte of a response. 1 and 2 are the failures that all responses share (`response.ts`). Higher values that
+// are not listed here are free, but earlier releases reject them.
 const VOTE_GRANTED = 3;
-const VOTE_PREEMPTED = 5;
+const VOTE_OUTBID = 5;
 const VOTE_GRANTED_WITH_LEASE = 6;
 /** A `HistoryReport` follows, and then the granted vote. */
 const VOTE_WITH_HISTORY = 9;
 
+// The state of a write id in a history. `WRITE_STORED`: accepted here, but perhaps in a proposal that was abandoned.
 const WRITE_ABSENT = 0;
 const WRITE_STORED = 1;
 const WRITE_DECIDED = 2;
-/** Added to the last two: the magnitude of an increment's result follows. */
+/** Flags on `WRITE_STORED` and `WRITE_DECIDED`: the magnitude of an increment's result follows, and its sign. */
 const HAS_COUNTER = 4;
 const IS_NEGATIVE = 8;
 
@@ -78,6 +96,7 @@ export function decodePromise(
   const ballot = readBallot(reader);
   if (reader.ended) return { kind: "promise", key, ballot, purpose };
   const rest = reader.rest();
+  // The hashes have no count. One byte more than a whole number of them is the flag `areIncrements`.
   const areIncrements = rest.length > ID_HASH_BYTES && rest.length % ID_HASH_BYTES === 1;
   const ids = new ByteReader(rest, 0, rest.length - Number(areIncrements));
   const idHashes: WriteIdHash[] = [];
@@ -105,7 +124,7 @@ export function decodeAccept(
 
 export function encodeVote(writer: ByteWriter, vote: Vote): void {
   if (vote.kind === "outbid") {
-    writer.u8(VOTE_PREEMPTED);
+    writer.u8(VOTE_OUTBID);
     return writeBallot(writer, vote.promised);
   }
   if (vote.history !== undefined) encodeHistory(writer, vote.history);
@@ -146,13 +165,14 @@ export function decodeVote(
     const record = lastRegister(reader, key);
     return { kind: "ok", value: { kind: "granted", record, leaseLeftMs, history } };
   }
-  if (kind !== VOTE_PREEMPTED) return decodeFailure(reader, kind);
+  if (kind !== VOTE_OUTBID) return decodeFailure(reader, kind);
   const promised = readBallot(reader);
   reader.finish();
   return { kind: "ok", value: { kind: "outbid", promised } };
 }
 
 function decodeHistory(reader: ByteReader): HistoryReport {
+  // `VOTE_WITH_HISTORY`, at which the caller has only peeked.
   reader.skip(1);
   const knownMs = reader.varint();
   const writes: (PastWrite | undefined)[] = [];

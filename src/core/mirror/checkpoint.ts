@@ -16,6 +16,7 @@ import type { Handover, Mirror } from "./mirror.ts";
  */
 export interface Checkpoint {
   readonly mirrorId: string;
+  /** The mirror's epoch, which every promotion and reseed (a new copy) raises. Progress is valid only within it. */
   readonly epoch: number;
   /** Counts the updates. */
   readonly sequence: number;
@@ -56,8 +57,9 @@ export interface Drained {
   /** The revisions of the promotion at both sites. */
   readonly revision: number;
   readonly peerRevision: number;
-  /** For the fields of `Mirror` with these names. */
+  /** Where the old source will start in this site's change feed. This field and those below are copied to `Mirror`. */
   readonly startCursor: string;
+  /** After the promotion, client writes get timestamps above this. */
   readonly timestampFloor: HlcTimestamp;
   readonly peerIdentity?: string | undefined;
   readonly handover?: Handover | undefined;
@@ -105,7 +107,10 @@ export function newestCheckpoint(
   return { ...newest, mark, storedMark, peerMark };
 }
 
-/** Whether the site of the first checkpoint has lost a mark that the site of the second one has seen from it. */
+/**
+ * Whether the site of the first checkpoint has lost a mark that the site of the second one has seen from it. A site
+ * shows only marks that a majority has stored, so it must have been restored from older disks.
+ */
 export function isRolledBack(
   { mirrorId, mark = -1 }: Checkpoint,
   { peerMark }: Checkpoint,

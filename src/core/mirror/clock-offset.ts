@@ -23,7 +23,8 @@ export function certainlyExceeds({ offsetMs, errorMs }: SiteOffset, limitMs: num
 /** The offset at the last contact, if it is certainly too large. */
 export function excessiveOffsetMs(status: MirrorStatus): number | undefined {
   const { clockOffsetMs: offsetMs, clockOffsetErrorMs, role } = status;
-  // In a two-way mirror, even a small offset decides which write wins.
+  // If the error is unknown, a two-way mirror assumes none and risks a false alarm, because there even a small offset
+  // decides which write wins.
   const errorMs = clockOffsetErrorMs ?? (role === "two-way" ? 0 : UNKNOWN_ERROR_MS);
   if (offsetMs === null || !certainlyExceeds({ offsetMs, errorMs }, SITE_OFFSET_MS_MAX))
     return undefined;

@@ -10,9 +10,10 @@ import { isExpired, type Version } from "../version/version.ts";
 import type { KeyedRecord } from "./site-messages.ts";
 import type { CollectedDeletes } from "./mirror.ts";
 
-// Compares the records of a mirror's two sites key by key. `kv mirror verify` reports the differences, and a reseed
-// saves them before it deletes one site's copy. In a two-way mirror, the site that keeps its copy first takes over the
-// other's changes (`reconcile`).
+// Compares the records of a mirror's two sites key by key. The sites are two clusters that replicate a bucket, and the
+// other one is the peer. `kv mirror verify` reports the differences. A reseed, which replaces one site's copy with the
+// other's, saves them first. In a two-way mirror, both sites accept writes, so before a reseed the site that keeps its
+// copy takes over the other's changes (`reconcile`).
 
 export interface RecordPair {
   readonly key: RecordKey;
@@ -65,9 +66,10 @@ function isSameWrite(a: Version, b: Version): boolean {
 }
 
 interface ReconcileLimits {
+  /** Which values each site once had. If it lacks such a value, it has deleted it and collected the tombstone. */
   readonly local: CollectedDeletes;
   readonly peer: CollectedDeletes;
-  /** This site's write fence. */
+  /** This site's write fence: its replicas reject writes up to this timestamp. */
   readonly fence: HlcTimestamp;
 }
 
@@ -77,7 +79,8 @@ interface ReconcileLimits {
  * - the peer's value or tombstone if it is newer, or if this site lacks the key and has not deleted it;
  * - a tombstone if the peer lacks the key because it has deleted it.
  *
- * An `lww` record gets the lowest timestamp that the write fence allows, so that a concurrent client write still wins.
+ * An `lww` record keeps the peer's timestamp if it can. Otherwise, like a new tombstone, it gets the lowest one above
+ * both the write fence and the local record, so that a concurrent client write still wins. Siblings are simply merged.
  *
  * @returns undefined if there is nothing to write
  */
@@ -107,5 +110,6 @@ function wasDeleted(
   { timestamp, actor }: Version,
   { upTo, directories }: CollectedDeletes,
 ): boolean {
+  // An actor id begins with the id of the data directory of the node that wrote the version.
   return timestamp <= upTo || directories.some((directory) => actor.startsWith(directory));
 }

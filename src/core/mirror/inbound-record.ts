@@ -25,6 +25,7 @@ import type { InboundFence } from "./mirror.ts";
 // late write if the peer sends it in response to a request that was made after this site had found no trace of it. This
 // file finds such versions, and `coordinator/mirror/record-writer.ts` has them requested again.
 
+/** `start` is the fence when this site began to receive. Nothing up to it counts as a late write. */
 interface InboundLimits extends Pick<InboundFence, "start" | "fence"> {
   /** Up to which this site prunes the bucket's version vectors. */
   readonly pruneUpTo: HlcTimestamp | undefined;
@@ -69,6 +70,7 @@ export function filterInbound(
   if (record.mode === "siblings")
     return filterSiblings(key, record, local?.mode === "siblings" ? local : undefined, inbound);
   if (record.timestamp > inbound.fence) return { record, unknown: [] };
+  // Up to the fence, a tombstone or an expired value is of no use to a site that has no record of the key.
   const isNewer =
     local === undefined ? !hasNoValue(record, inbound.fence) : record.timestamp > local.timestamp;
   return isNewer && record.timestamp > inbound.start
@@ -92,21 +94,24 @@ function filterSiblings(
   );
   const discardsLocal = (entries: readonly ActorEntry[]): boolean =>
     local?.siblings.some((value) => isDiscarded(value, entries)) === true;
+  // An old record is dropped unless it brings a value that may be a late write, or supersedes a local one.
   if (record.lastWriteAt <= fence && unknown.length === 0 && !discardsLocal(record.entries))
     return NOTHING;
+  // The other missing values are known to be superseded or dead, and are left out so that they do not come back.
   const omitted = missing.filter((value) => !unknown.includes(value));
   const remaining = withOmitted(key, record, omitted);
   // A late write's version vector entry may be old enough to prune. Keep it if it discards a local value, which would
   // otherwise survive the merge.
   if (remaining.prunedUpTo === undefined || discardsLocal(prunedEntries(remaining, pruneUpTo)))
     return { record: remaining, unknown };
-  // Version vectors are normally pruned by client writes. A target has none, so it prunes here.
+  // Version vectors are normally pruned by client writes. A read-only site has none, so it prunes here.
   return {
     record: withChanges(key, remaining, { prunedUpTo: pruneUpTo ?? remaining.prunedUpTo }),
     unknown,
   };
 }
 
+/** The version vector entries that pruning would remove: those whose values were all superseded by `pruneUpTo`. */
 function prunedEntries(
   { entries }: SiblingsRecord,
   pruneUpTo: HlcTimestamp = NO_TIMESTAMP,
@@ -114,6 +119,7 @@ function prunedEntries(
   return entries.filter(({ supersededAt }) => (supersededAt ?? Infinity) <= pruneUpTo);
 }
 
+/** Whether this version vector says that the version is superseded. */
 function isDiscarded({ actor, timestamp }: Dot, entries: readonly ActorEntry[]): boolean {
   return entries.some((entry) => entry.actor === actor && timestamp <= entry.discarded);
 }

@@ -7,7 +7,7 @@ import { isExpired } from "../version/version.ts";
 
 // A mirror replicates one bucket asynchronously between two independent clusters, the sites. The other site is the
 // peer. In a one-way mirror the source accepts writes and the target is read-only; in a two-way mirror both accept
-// writes.
+// writes. A promotion makes the target the source. A reseed replaces one site's copy with a new one from its peer.
 //
 // This file has the state that each site stores for a mirror, its half, and what that state means for the rest of the
 // node: whether the bucket can be read and written, and which of its tombstones can be collected. `transitions.ts` has
@@ -64,7 +64,7 @@ export interface CollectedDeletes {
 export interface Handover {
   /** The epoch that the promotion began. */
   readonly epoch: number;
-  /** As in the feed's cursors. */
+  /** The configuration version that enabled that feed, as in its cursors. */
   readonly since: number;
   /** The old source had collected no tombstone above this timestamp. */
   readonly collectedUpTo: HlcTimestamp;
@@ -95,7 +95,7 @@ export interface Mirror {
   /** The peer has every tombstone up to this timestamp. */
   readonly peerFence: HlcTimestamp;
   readonly isPaused: boolean;
-  /** This site has stopped keeping tombstones for the peer. */
+  /** This site has stopped keeping tombstones for the peer. No records flow until one of the sites is reseeded. */
   readonly isDetached: boolean;
   /** This site, or its peer, was restored from older data directories, and has not been reseeded or promoted since. */
   readonly isRestored?: boolean | undefined;
@@ -109,7 +109,7 @@ export interface Mirror {
   readonly startCursor?: string | undefined;
   /** Two-way only: any value up to this timestamp that the peer has, it has copied from this site. */
   readonly seededUpTo?: HlcTimestamp | undefined;
-  /** Set while joining after a reseed. */
+  /** Set while joining after a reseed, and so only if this site still has an old copy. */
   readonly collected?: CollectedDeletes | undefined;
   /** While clearing: the old copy is still intact, because its records may be in flight. */
   readonly keepsOldCopy?: boolean | undefined;
@@ -224,6 +224,7 @@ export function checkReadable({ mirrors }: MirrorConfig, bucket: BucketName): vo
   const mirror = mirrors?.get(bucket);
   if (mirror === undefined) return;
   const { phase, collected, peerUrls } = mirror;
+  // A site that joins for a reseed (`collected` is set) can still serve its old copy. One that joins anew has none.
   if (
     phase !== "clearing" &&
     phase !== "copying" &&

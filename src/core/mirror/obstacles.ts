@@ -17,7 +17,13 @@ export function isOrigin(local: Mirror, peer: Mirror): boolean {
   return local.peerId === peer.id || (local.peerSite !== undefined && local.peerSite === peer.site);
 }
 
-/** Why the two states keep records from flowing until an operator acts. */
+/**
+ * Why the two states keep records from flowing until an operator acts. Each site's state has a random `id`, and names
+ * the one that it is paired with in `peerId`. The first obstacle that applies is reported.
+ *
+ * @param peer undefined if the peer's state is not known
+ * @returns undefined if no operator is needed
+ */
 export function obstacleOf(
   bucket: string,
   local: Mirror,
@@ -26,6 +32,7 @@ export function obstacleOf(
   const restore = restoreProblem(bucket, local, peer);
   if (restore !== undefined) return restore;
   if (peer?.id === local.id) return "the peer's address is this cluster's own";
+  // Neither state names the other. If the peer knows this site, the mirror was added again here.
   if (peer !== undefined && peer.peerId !== local.id && !isOrigin(local, peer))
     return isOrigin(peer, local)
       ? readdedText(bucket, peer, "there")
@@ -33,6 +40,7 @@ export function obstacleOf(
   const reseed = reseedAdvice(bucket);
   if (local.phase === "diverged")
     return `this site may have writes that the peer lacks; ${reseed} here to save them and follow the peer, or 'kv mirror rm ${bucket} --yes' to continue without it`;
+  // A join, by this site or by the peer, completes by itself unless the source is paired with a third site.
   if (local.phase === "joining" && peer?.id === local.peerId)
     return peer !== undefined && isPairedElsewhere(peer, local)
       ? pairedElsewhereText(bucket, peer)
@@ -45,6 +53,7 @@ export function obstacleOf(
     return `${site} has discarded tombstones that the other one lacks; ${reseed} ${where}`;
   }
   if (peer === undefined) return undefined;
+  // If one of the two ids does not match by now, only one side of the pairing has changed.
   if (local.peerId !== peer.id) return readdedText(bucket, local, "here");
   if (peer.peerId !== local.id)
     return `the peer's mirror no longer follows this site; its peer is ${peer.peerUrls.join(", ")}. To continue without it, run 'kv mirror rm ${bucket} --yes' here, which keeps the keys`;
@@ -68,6 +77,8 @@ export function unrelatedPeerText(bucket: string, local: Mirror): string {
   const [rm, add] = [`'kv mirror rm ${bucket} --yes'`, `kv mirror add ${bucket}`];
   if (local.peerId === undefined)
     return `the peer's mirror was not added from this site, so the peer may have the only copy of its keys. Check the address; then run ${rm} and '${add} --from URLS${twoWay}' at the site that lacks the data (${LOST_SITE_DOC})`;
+  // A read-only site must first become writable: by a promotion if it is a one-way site with a complete copy, and
+  // otherwise by adding the mirror again.
   const hasCopy = local.role === "source" || local.completeUpToMs !== undefined;
   const here =
     local.role !== "two-way" && local.phase !== "joining" && hasCopy

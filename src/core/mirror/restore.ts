@@ -22,6 +22,7 @@ export function canCatchUp(
     return false;
   // The source ignores revisions that it has already seen, so a target whose revision went back could not continue.
   if (local.revision < peer.mirror.peerRevision || peer.mirror.role !== "source") return false;
+  // The source keeps every tombstone above `peerFence` for this site, and this site has everything up to `watermark`.
   if (watermark >= peer.mirror.peerFence) return true;
   // A pause can outlast any time limit.
   if (local.isPaused || peer.mirror.isPaused) return false;
@@ -43,6 +44,7 @@ export function markRestored(local: Mirror, peer: SiteState): Mirror {
   return enterPhase({ ...local, revision }, "diverged", {
     isRestored: true,
     peerRevision: 0,
+    // For the status: up to when the peer's copy of this site's writes is complete.
     ...(local.role === "source" && {
       completeUpToMs:
         peer.checkpoint.complete?.senderMs ?? peer.mirror.handoverMs ?? peer.mirror.completeUpToMs,

@@ -18,7 +18,10 @@ export interface SiteRequest {
    */
   readonly kind: "state" | "changes" | "drain" | "scan" | "buckets";
   readonly after?: string | undefined;
-  /** The requesting site may store prunable and marked `siblings` records. Releases up to 0.7.0 have neither. */
+  /**
+   * The requesting site can store `siblings` records with a prunable version vector, or with the marks of retried
+   * writes. Releases up to 0.7.0 have neither.
+   */
   readonly prunes?: boolean | undefined;
 }
 
@@ -34,6 +37,7 @@ export interface KeyedRecord {
   readonly record: KvRecord;
 }
 
+/** What a site reports about itself. `mirror` is its own state, and `checkpoint` how far it has received. */
 export interface SiteState {
   readonly mirror: Mirror;
   readonly properties: BucketProperties;
@@ -41,9 +45,9 @@ export interface SiteState {
   /** At least the site's clock, its write fence and the bucket's timestamp floor. */
   readonly timestamp: HlcTimestamp;
   readonly checkpoint: Checkpoint;
-  /** The last failure of the site's worker. */
+  /** The last failure of the site's worker, the member that runs the mirror. */
   readonly problem?: string | undefined;
-  /** The site's last poll reached the half to which it is pinned. Releases up to 0.7.0 omit it. */
+  /** The site's last poll reached the mirror that it is paired with. Releases up to 0.7.0 omit it. */
   readonly reachesPeer?: boolean | undefined;
 }
 

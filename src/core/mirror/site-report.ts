@@ -21,6 +21,7 @@ type SiteConfig = MirrorConfig &
     readonly finalisation?: { readonly identity: string } | undefined;
   };
 
+/** One site's state of a mirror, as far as clients need it. `epoch` grows with every promotion and reseed. */
 export type MirrorHalf = Pick<Mirror, "id" | "peerId" | "peerSite" | "role" | "epoch"> & {
   readonly writable: boolean;
 };
@@ -57,6 +58,7 @@ export function siteReport(config: SiteConfig, bucket: BucketName, name: string)
   return { cluster, site: siteOf(config, bucket), local: hasMirrors && config.buckets.has(bucket) };
 }
 
+/** The value of {@link MIRROR_HEADER}: the bucket, the mirror's id, and the lowest acceptable epoch. */
 export function mirrorCondition(bucket: string, half: MirrorHalf | undefined): string {
   return `${bucket} ${half?.id ?? ANY_MIRROR} ${half?.epoch ?? 0}`;
 }

@@ -3,6 +3,9 @@ import type { PropertyDifference } from "./properties.ts";
 
 // The JSON types of the operator's API for mirrors, which replicate a bucket between two clusters (this site and its
 // peer): the status, and the actions of `kv mirror`.
+//
+// Each site stores its own half of a mirror. A promotion makes the read-only target the source. A reseed replaces one
+// site's copy with its peer's. Both raise the epoch. A site is detached once it stops keeping tombstones for its peer.
 
 /** One site's view of a mirror. It is the JSON of `/v1/mirrors/{bucket}`. */
 export interface MirrorStatus {

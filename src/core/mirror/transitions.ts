@@ -27,7 +27,16 @@ import type { SiteState } from "./site-messages.ts";
 // Each change of phase raises `revision`, and a reaction stores the peer's revision that caused it in `peerRevision`.
 // So a delayed response cannot complete a promotion that was cancelled and started again.
 
-/** What a site must do about its peer's state. */
+/**
+ * What a site must do about its peer's state:
+ *
+ * - `accept`: the peer is joining, so start a new epoch with it.
+ * - `clear`: the peer has accepted this site, so delete the old copy.
+ * - `demote`: the target is being promoted, so stop accepting writes.
+ * - `cancel-demotion`: the target has left the promotion that this site responded to, so accept writes again.
+ * - `follow`: the target has completed its promotion, so become its target.
+ * - `diverge`: the peer began a later epoch without this site, so become read-only until a reseed.
+ */
 type Reaction = "accept" | "clear" | "demote" | "cancel-demotion" | "follow" | "diverge";
 
 /** @returns undefined if the peer is not paired with this site, or its state requires nothing */
@@ -49,6 +58,8 @@ export function reactionTo(local: Mirror, peer: Mirror): Reaction | undefined {
     return isHandover ? "follow" : "diverge";
   }
   if (peer.epoch < local.epoch || local.role !== "source") return undefined;
+  // This is the source, in the peer's epoch. The peer's state is newer than the one that started a demotion, and has
+  // no new epoch, so that promotion did not complete.
   if (local.phase === "demoting") return "cancel-demotion";
   return peer.phase === "promoting" && canReplicate(local, peer) ? "demote" : undefined;
 }
@@ -63,8 +74,8 @@ export function canReplicate(sender: Mirror, receiver: Mirror): boolean {
 }
 
 /**
- * Enters a phase, and raises the revision. It also restarts the wait for the inbound fence to settle, so that only an
- * scrub pass that begins in the new phase counts.
+ * Enters a phase, and raises the revision. It also restarts the wait for the inbound fence to settle, so that only a
+ * scrub (a comparison of all replicas) that begins in the new phase counts.
  */
 export function enterPhase(
   mirror: Mirror,
@@ -105,7 +116,8 @@ function newEpoch(
 }
 
 /**
- * The inbound fence with which a site that already has data begins to receive. It starts at the site's current
+ * The inbound fence with which a site that already has data begins to receive. The site drops mirrored records up to
+ * `start`, which could otherwise resurrect keys whose tombstones it has collected. `start` is the site's current
  * timestamp, which its GC watermark has not reached. The peer then writes only above that (`floorAbove`).
  */
 function inboundFrom({ inbound }: Mirror, timestamp: HlcTimestamp): InboundFence {
@@ -121,6 +133,8 @@ export function highest(...timestamps: readonly (number | undefined)[]): HlcTime
  * The timestamp above which this site's clients must write. If the peer receives from this site, that is the start of
  * its inbound fence, or it would drop the writes. In a `strong` bucket it is also above the peer's timestamps, because
  * they serve as fencing tokens, which must keep growing.
+ *
+ * @param ceiling no record that this site has received has a higher timestamp
  */
 function floorAbove(
   local: Mirror,
@@ -138,6 +152,7 @@ function floorAbove(
 
 /** Accepts a joining peer in a new epoch. From now on, this site keeps its tombstones until the peer has them. */
 export function acceptPeer(local: Mirror, peer: SiteState, timestamp: HlcTimestamp): Mirror {
+  // `collected` is set if the peer joins for a reseed. It had a copy before, and may have granted locks on it.
   const mayHaveIssuedTokens =
     peer.properties.mode === "strong" && peer.mirror.collected !== undefined;
   return enterPhase(local, "active", {

@@ -13,14 +13,17 @@ import { leastOf, type Weighted } from "./fair-shares.ts";
  */
 export class Deadlines {
   readonly #zoneOf: readonly (Zone | undefined)[];
+  /** The deadline of each member. */
   readonly #ofMembers: readonly number[];
   /** All members, the earliest deadline first. */
   readonly #members: readonly number[];
+  /** For each zone, the deadlines for its first, second and further members. */
   readonly #ofZones = new Map<Zone | undefined, readonly number[]>();
 
-  /** @param shares by n - 1, then by member */
+  /** @param shares `shares[n - 1][member]` is the number of partitions that the member should own with n replicas */
   constructor(members: readonly Weighted[], shares: readonly (readonly number[])[]) {
     this.#zoneOf = members.map(({ zone }) => zone);
+    /** The lowest n at which the share that `of` selects is at least this many partitions. */
     const firstWith = (partitions: number, of: (share: readonly number[]) => number): number =>
       1 + shares.findIndex((share) => leastOf(of(share)) >= partitions);
     this.#ofMembers = members.map((_, member) =>
@@ -44,6 +47,7 @@ export class Deadlines {
    * The candidates for the next position whose deadlines cannot wait.
    *
    * @param candidates members of the zones that the order uses least
+   * @param order the partition's preference list so far
    */
   pressing(candidates: readonly number[], order: readonly number[]): readonly number[] {
     const taken = new Set(order);
@@ -59,6 +63,7 @@ export class Deadlines {
   #ofPressingZones(candidates: readonly number[], order: readonly number[]): readonly number[] {
     const zones = [...new Set(candidates.map((member) => this.#zoneOf[member]))];
     if (zones.length === 1) return candidates;
+    // The order uses all of the candidates' zones equally often, so the first stands for all.
     const uses = order.filter((member) => this.#zoneOf[member] === zones[0]).length;
     const deadline = (zone: Zone | undefined): number =>
       this.#ofZones.get(zone)?.[uses] ?? Infinity;
@@ -76,9 +81,11 @@ export class Deadlines {
 
 /**
  * The first deadline that has as many deadlines up to it as there are positions left before it. Each of those positions
- * must then meet one of them.
+ * must then meet one of them. With one position filled and the deadlines [3, 3, 5], that is 3: positions 2 and 3 must
+ * go to the first two. Infinity if there is no such deadline.
  *
  * @param deadlines in ascending order
+ * @param filled the number of positions that are taken
  */
 function latestPressing(deadlines: readonly number[], filled: number): number {
   return deadlines.find((deadline, index) => index + 1 >= deadline - filled) ?? Infinity;

@@ -30,6 +30,7 @@ export function fairShares(members: readonly Weighted[], n: number): readonly nu
     const most = PARTITION_COUNT * Math.min(rounds + 1, zone.length);
     return Math.min(Math.max(partitionsOf(zone, perUnit), least), most);
   };
+  // First divide all replicas among the zones, and then each zone's share among its members.
   const perUnit = bisect(PARTITION_COUNT * n, (it) =>
     sum([...zones.values()].map((zone) => zoneShare(zone, it))),
   );

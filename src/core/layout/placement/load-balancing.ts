@@ -22,12 +22,15 @@ interface Step {
  * Reassigns positions until every member's load is within its bounds, or no reassignment helps. Each one moves a unit
  * of load from a member above its bound to one below it, through as few others as possible (augmenting paths, as in
  * Hopcroft–Karp matching), so the total load limits the number of reassignments.
+ *
+ * It changes `chosen` in the places, and updates `loads` to match.
  */
 export function balanceLoad(
   places: readonly Place[],
   loads: number[],
   { least, most }: { readonly least: readonly number[]; readonly most: readonly number[] },
 ): void {
+  // The first pass relieves members above their maximum, and the second fills up those below their minimum.
   for (const bound of [most, least]) {
     const surplus = loads.map((load, member) => load - (bound[member] ?? 0));
     for (;;) {
@@ -91,6 +94,7 @@ function cheapestSteps(
   places: readonly Place[],
   { from, isSeen }: { readonly from: readonly number[]; readonly isSeen: readonly boolean[] },
 ): readonly Step[] {
+  // The cheapest step to each member so far. No step beats -Infinity, which excludes the visited members.
   const extraCosts = isSeen.map((it) => (it ? -Infinity : Infinity));
   const steps: (Step | undefined)[] = isSeen.map(() => undefined);
   const sources = new Set(from);

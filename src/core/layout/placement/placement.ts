@@ -29,6 +29,7 @@ interface Placeable extends Weighted {
 export function placeMembers(members: readonly Placeable[]): readonly (readonly number[])[] {
   assert(members.length > 0, "a layout has members");
   const isWeighted = hasWeights(members);
+  /** `shares[n - 1][member]` is the number of partitions that the member should own with n replicas. */
   const shares = members.map((_, index) =>
     isWeighted
       ? fairShares(members, index + 1)
@@ -36,6 +37,7 @@ export function placeMembers(members: readonly Placeable[]): readonly (readonly 
   );
   const deadlines = isWeighted ? new Deadlines(members, shares) : undefined;
   const orders = Array.from({ length: PARTITION_COUNT }, (): number[] => []);
+  /** By partition and member. The cost is the rendezvous score inverted, so the lowest wins. */
   const costs = orders.map((_, partition) =>
     members.map(({ id, weight = 1 }) => {
       const hash = hash32(utf8(`${partition}/${id}`));
@@ -45,6 +47,7 @@ export function placeMembers(members: readonly Placeable[]): readonly (readonly 
   /** By member, the index of the first one in the same zone. */
   const zones = members.map(({ zone }) => members.findIndex((other) => other.zone === zone));
   const loads = members.map(() => 0);
+  // Each round fills the next position of every partition's order.
   for (const share of shares) {
     const most = share.map(mostOf);
     const places = orders.map((order, partition): Place => {
@@ -113,6 +116,7 @@ function minusLog(x: number): number {
   let rest = x;
   let halvings = 0;
   for (; rest < 0.5; halvings++) rest *= 2;
+  // With `rest` in [0.5, 1), the series −ln(rest) = 2 (s + s³/3 + s⁵/5 + …) converges quickly.
   const s = (1 - rest) / (1 + rest);
   const q = s * s;
   return halvings * Math.LN2 + 2 * s * (1 + q * (1 / 3 + q * (1 / 5 + q * (1 / 7 + q / 9))));
