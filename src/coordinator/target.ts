@@ -67,6 +67,7 @@ export function bucketFor(config: ClusterConfig, request: BucketRequest): Bucket
   const properties = propertiesOf(config, request.bucket);
   checkReadable(config, request.bucket);
   checkModeCompatibility(request.bucket, properties.mode, request);
+  // New operations are refused until the upgrade that brought them is finalised, when no older node can be left.
   const feature = request.update && KEY_OPERATIONS[request.update.kind].update.feature;
   if (feature !== undefined && !isFinal(config, FEATURES[feature].since)) {
     throw notFinal("touches and increments are available", feature);
@@ -96,6 +97,7 @@ export function quorumOf(
   { properties, replicas }: Pick<Target, "properties" | "replicas">,
 ): number {
   if (choice === undefined) return replicas[name];
+  // A number is validated against the bucket's N, and then capped at the N that applies to this partition now.
   const size = quorumSize(name, choice, properties.n);
   return typeof choice === "number"
     ? Math.min(size, replicas.n)

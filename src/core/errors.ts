@@ -123,16 +123,19 @@ export interface ErrorData {
   readonly reason?: ErrorReason;
   readonly outcome?: Outcome;
   readonly writeId?: string;
+  /** How many replicas the quorum needed, and how many acknowledged. */
   readonly needed?: number;
   readonly acked?: number;
   /** The timestamp of an attempt whose outcome is unknown. Used by sessions and checkers; clients do not need it. */
   readonly stamp?: number;
   readonly retryAfterMs?: number;
+  /** The `Allow` header of `method-not-allowed`. */
   readonly allow?: string;
   /** Use status 504 instead of the code's own, because the operation timed out rather than being rejected. */
   readonly atDeadline?: boolean;
+  /** With `key-not-found`: a tombstone was found. */
   readonly deleted?: boolean;
-  /** Dots of the siblings that the rejected write does not supersede. */
+  /** The dots (actor and timestamp) of the siblings that the rejected write does not supersede. */
   readonly siblings?: readonly string[];
   /** The position, from 0, of the transaction's operation whose check or increment failed. */
   readonly index?: number;

@@ -8,7 +8,10 @@ export type NodeId = string & { readonly __brand: "NodeId" };
 export type ClusterId = string & { readonly __brand: "ClusterId" };
 export type Zone = string & { readonly __brand: "Zone" };
 export type BucketName = string & { readonly __brand: "BucketName" };
-/** A writer's identity: a data directory's random 64-bit id and its start epoch, as 24 hex digits. */
+/**
+ * The identity under which a node creates versions, as 24 hex digits: its data directory's random 64-bit id, and a
+ * 32-bit start epoch that tells the directory's successive actors apart.
+ */
 export type ActorId = string & { readonly __brand: "ActorId" };
 /** The idempotency key of one logical write, the same on every attempt. */
 export type WriteId = string & { readonly __brand: "WriteId" };

@@ -26,7 +26,7 @@ export function sequenceEach(
   clock: Clock,
   onResponse: OnGroupResponse<SequencerResponse>,
 ): void {
-  /** By the index of their request. */
+  /** The callbacks of the writes that have not responded yet, by the index of their request. */
   const unfinished: (OnResponse<SequencerResponse> | undefined)[] = [];
   const timer = clock.after((deadline - clock.now()) * RESPONSE_TIME_SHARE, () => {
     for (const onKey of unfinished.splice(0)) onKey?.({ kind: "unknown", reason: "deadline" });
@@ -36,6 +36,7 @@ export function sequenceEach(
     (request, onKey) => {
       const at = unfinished.push(onKey) - 1;
       const onEnd: OnResponse<SequencerResponse> = (response) => {
+        // The timer has responded for this write already.
         if (unfinished[at] === undefined) return;
         unfinished[at] = undefined;
         onKey(response);

@@ -18,15 +18,18 @@ const WAIT_MS_MAX = 200;
  *
  * - A pause (`start`, `end`) holds back new writes and transactions in all `strong` buckets for at most a second, so
  *   that a backup can find a state in which no transaction is half applied.
- * - Closing a bucket (`close`) holds back only the locks and commits of transactions, in that bucket.
+ * - Closing a bucket (`close`) holds back only the locks and commits of transactions, in that bucket. It
+ *   precedes the bucket's removal, which must not delete the commit record of an unfinished transaction.
  *
  * The sequencer's `operationsMax` limits the number of waiting writes.
  */
 export class WritePause {
   readonly #clock: Clock;
   readonly #clusterConfig: () => ClusterConfig;
+  /** `generation` tells a closed bucket from a later one of the same name, which must be open. */
   readonly #closed = new Map<BucketName, { until: Instant; generation: number | undefined }>();
   readonly #waiters = new Set<() => void>();
+  /** The start and the end of the latest pause. */
   #since = 0;
   #until = 0;
 
@@ -68,13 +71,18 @@ export class WritePause {
         this.#waiters.delete(wake);
         resolve();
       };
+      // A quarter of the request's remaining time at most, so that the coordinator has time to ask again.
       const waitMs = Math.min(leftMs, WAIT_MS_MAX, (endsAt - now) / 4);
       const timer = this.#clock.after(Math.ceil(waitMs), wake);
       this.#waiters.add(wake);
     });
   }
 
-  /** Only a transaction's first lock waits. One that holds a key must be able to finish, in whatever bucket. */
+  /**
+   * Until when the pause holds the request back; 0 if it does not. Of a transaction's steps, only the first lock waits:
+   * the one on its primary key, which names no other `primary`. A transaction that holds a key must be able to finish,
+   * in whatever bucket.
+   */
   #pausedUntil({ intent, key, step, ttlSeconds }: SequencerRequest): Instant {
     if (step !== undefined)
       return step.kind === "lock" && step.primary === undefined ? this.#until : 0;
@@ -84,6 +92,7 @@ export class WritePause {
     return Math.min(this.#until, this.#since + ttlMs * TTL_SHARE_MAX);
   }
 
+  /** Until when the request's bucket is closed to it; 0 if it is not. Also drops the closures that have ended. */
   #closedUntil({ key, step }: SequencerRequest, now: Instant): Instant {
     for (const [name, { until, generation }] of this.#closed) {
       if (until <= now || generation !== generationOf(this.#clusterConfig(), name))

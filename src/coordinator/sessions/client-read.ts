@@ -53,6 +53,8 @@ export function readFrom(
   for (const { node, response } of replies) quorum.add(node, response);
   const action = quorum.verdict() === "met" ? quorum.finalAction() : undefined;
   if (action?.kind !== "respond") return undefined;
+  // `extra` counts the replicas beyond N while a rebalance moves the partition. The quorum includes them, but the
+  // counts reported to the client do not.
   const acked = quorum.acked - extra;
   const found = { record: action.record, needed: r, acked, holders: acked, clock: quorum.clock };
   return resultOf(found, { target, session: undefined, contextOf }, modules);

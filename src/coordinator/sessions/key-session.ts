@@ -49,15 +49,19 @@ export class KeySession {
       Math.max(this.#session.replicasToRead(this.#key), majority(this.#n)),
       this.#n,
     );
+    // Without a remembered version, R replicas cannot be enough, so start with the quorum.
     let r = this.#session.knowsVersionOf(this.#key) ? plan.r : Math.max(plan.r, quorum);
     for (;;) {
       // Repair before returning, or the session's later reads would have to make up for every stale replica.
       const found = await read({ ...plan, r, readRepair: "blocking" }, modules);
       const { record } = found;
+      // A quorum falls short only if replicas have lost what the session saw; then ask one more, up to all N. A missing
+      // record counts as a tombstone at the GC watermark, because it may have been collected.
       const isEnough =
         r >= quorum &&
         !this.#session.hasSeenNewer(this.#key, record, modules.highestWatermark(plan.key));
       if (isEnough || r >= this.#n || this.#session.hasSeen(this.#key, record)) {
+        // Expiry is judged by this clock, which must not go back within a session.
         const { clock } = this.#session.state;
         return clock > found.clock ? { ...found, clock } : found;
       }
@@ -92,6 +96,7 @@ export class KeySession {
     return this.#tokens.tokenOf(this.#session);
   }
 
+  /** The token remembers N − `acked`, the replicas that may lack the write, so that a read asks more than that. */
   tokenAfterWrite(version: VersionIdentity, acked: number): string {
     return this.#tokens.tokenOf(this.#session.afterWrite(this.#key, version, this.#n - acked));
   }

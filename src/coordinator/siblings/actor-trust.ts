@@ -41,6 +41,7 @@ export class ActorTrust {
   }
 
   async #restore(): Promise<void> {
+    // The flag is cleared first, so that a loss reported during the renewal causes another one.
     while (this.#mayLackVersions) {
       this.#mayLackVersions = false;
       try {

@@ -42,7 +42,11 @@ export class SettledVersions {
   /** By key, this sequencer's last acknowledged record. It saves a repair when a queried replica merely lags. */
   readonly #acknowledged = new Map<string, CausalContext>();
 
-  /** Whether the versions in the context must be settled with `settle` before the write may supersede them. */
+  /**
+   * Whether the versions in the context must be settled with `settle` before the write may supersede them. A version is
+   * known to be settled if every replica that responded to the timestamp query has it, or if this sequencer has had it
+   * acknowledged. With R + W ≤ N, retries have no guarantee, so nothing is settled.
+   */
   lacks(plan: SequencerPlan, context: CausalContext, query: QueryQuorum): boolean {
     if (!hasOverlap(plan) || query.isSeenByAll(context)) return false;
     const acknowledged = this.#acknowledged.get(plan.keyId) ?? NOTHING_SEEN;
@@ -53,13 +57,17 @@ export class SettledVersions {
   noteStored(plan: SequencerPlan, { before, record, wasRepaired }: StoredVersion): void {
     const isBusy = before !== undefined && record.timestamp - before.timestamp <= BUSY_GAP;
     if (!isBusy && !wasRepaired) return;
+    // An acknowledgement settles the record only if W is a majority.
     if (2 * plan.w <= replicaCount(plan)) return;
     if (this.#acknowledged.size >= KEYS_MAX) this.#acknowledged.clear();
     this.#acknowledged.set(plan.keyId, record.context);
   }
 }
 
-/** The part of a context that may not be settled. All replicas have had the rest, and may have pruned it since. */
+/**
+ * The part of a context above the GC watermark, which may not be settled. All replicas have had the rest, and may have
+ * pruned it since.
+ */
 export function above(watermark: HlcTimestamp, context: CausalContext): CausalContext {
   if (watermark === NO_TIMESTAMP) return context;
   return filterContext(context, (_, timestamp) => timestamp > watermark);
@@ -94,6 +102,12 @@ export async function settle(
   return plan.context;
 }
 
+/**
+ * Reads the key from `plan.r` replicas with blocking read repair.
+ *
+ * @param failure what the error says if the read fails
+ * @returns the context of the record that was found
+ */
 async function repaired(
   plan: SequencerPlan,
   failure: string,
@@ -102,7 +116,7 @@ async function repaired(
   try {
     const { record } = await quorumRead(
       { ...plan, readRepair: "blocking" },
-      // At worst, this writes a collected tombstone back.
+      // Without GC watermarks, every difference is repaired. At worst, this writes a collected tombstone back.
       { ...modules, clusterWatermark: () => NO_TIMESTAMP, highestWatermark: () => NO_TIMESTAMP },
     );
     return record?.mode === "siblings" ? record.context : NOTHING_SEEN;
@@ -112,6 +126,7 @@ async function repaired(
   }
 }
 
+/** N. `extra` counts the replicas beyond N while a rebalance moves the partition. */
 function replicaCount({ preferenceList, extra }: SequencerPlan): number {
   return preferenceList.length - extra;
 }

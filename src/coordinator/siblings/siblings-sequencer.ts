@@ -88,6 +88,7 @@ export class SiblingsSequencer {
       if (localWrite === undefined) unlock();
       else {
         void localWrite.then((response) => {
+          // Other replicas may now have a version that the local disk lacks, so the next write needs a new actor.
           if (response.kind !== "ok") this.#trust.lose();
           unlock();
         });
@@ -95,6 +96,7 @@ export class SiblingsSequencer {
     }
   }
 
+  /** @param watchLocalWrite is given the local replica's response as a promise, once the record is sent to it */
   async #write(
     plan: SequencerPlan,
     watchLocalWrite: (response: Promise<ReplicaResponse<"applied">>) => void,
@@ -102,21 +104,27 @@ export class SiblingsSequencer {
     const modules = this.#modules;
     const { blindWrites, siblingsMax } = plan.properties;
     const order = queryOrder(modules.replicas, plan.preferenceList);
+    // The replicas note this attempt when it queries them, so that a retry of the same write can find it.
     const attempt = announcedAttempt(plan, modules.timestamps.reading(), modules);
     let query = await this.#queries.query(plan, order, attempt);
     // A blind write has no causal context. If the bucket lets it overwrite, it supersedes all that the query found.
     const isBlind = plan.context === undefined && blindWrites === "overwrite";
     let context = plan.context ?? (isBlind ? query.seen : NOTHING_SEEN);
+    // A write may supersede only settled versions, which a quorum has stored (`SettledVersions`). Those up to the GC
+    // watermark `stable` are settled. `witnesses` are replicas that already know the write id: with any of them, this
+    // attempt supersedes nothing, and only confirms the earlier one.
     const stable = bucketWatermark(plan.mirror, modules.highestWatermark());
     const isUnsettled =
       query.witnesses.length === 0 && this.#settled.lacks(plan, above(stable, context), query);
     if (isUnsettled) {
       context = await settle(plan, stable, modules);
-      // A blind write's context may cover a write that followed the acknowledgement of another attempt.
+      // A blind write's context now comes from that read, and may cover a write that followed the acknowledgement of
+      // another attempt. So look the write id up again.
       if (isBlind) query = await queryTimestamp(plan, order, attempt, modules);
     }
     const { witnesses } = query;
     if (witnesses.length > 0) {
+      // Until it writes, a sequencer has only half of the timeout, so that the coordinator can try another replica.
       plan.deadline.extend();
       const known = await confirmKnown(plan, order, { witnesses, attempt }, modules);
       return { ...known, context: plan.context ?? NOTHING_SEEN };
@@ -141,6 +149,7 @@ export class SiblingsSequencer {
       own: assigned.timestamp,
       newest: highestTimestamp(query.newest, before, context),
     });
+    // Version vectors drop their entries up to `pruneUpTo`, so no new version may be that old.
     if (pruneUpTo !== undefined && timestamp <= pruneUpTo)
       throw notSequenced(plan, "was delayed until the write fence had passed the write");
     const version = versionOf(plan, {
@@ -149,7 +158,8 @@ export class SiblingsSequencer {
       actor: modules.timestamps.actor,
     });
     const recent = recentOf(timestamp, plan.identity);
-    // The marks of retried writes cross a mirror, so they stay until both sites have them.
+    // The record marks which attempt of a retried write counts, and drops those marks up to this watermark. They are
+    // mirrored with the record, so they stay until both sites have them.
     const watermark = prunableUpTo(plan.mirror, modules.highestWatermark());
     const write = { version, context, recent, clock, watermark, pruneUpTo };
     const record = successor(plan.key, before, write);
@@ -159,6 +169,8 @@ export class SiblingsSequencer {
     plan.deadline.extend();
     const acked = await replicate(plan, order, written, modules);
     this.#settled.noteStored(plan, { before, record, wasRepaired: isUnsettled });
+    // Another attempt of this write may still be running (`hasRival`: one has queried a replica). Before the
+    // acknowledgement, make sure that its version cannot outlive this one.
     if (attempt !== undefined && (plan.isRetry === true || query.hasRival))
       await fenceAttempts(
         plan,
@@ -203,6 +215,7 @@ async function readLocalRecord(
   { replicas }: WriteModules,
 ): Promise<SiblingsRecord | undefined> {
   const { deadline, key } = plan;
+  // A cache hit responds synchronously, and then needs no race against the deadline.
   let cached: ReplicaResponse<ReadResponse> | undefined;
   const read = new Promise<ReplicaResponse<ReadResponse>>((resolve) => {
     replicas.of(replicas.self).read(key, deadline.at, (response) => resolve((cached = response)));

@@ -57,6 +57,7 @@ export function dropExpired(
   { clusterWatermark, replicas }: Pick<ReadModules, "clusterWatermark" | "replicas">,
 ): Promise<unknown> {
   const watermark = clusterWatermark(key);
+  // Expiry is judged by the cluster's GC watermark, not by a clock, so that all replicas agree on it.
   const left = hasNoValue(record, watermark)
     ? withoutValues(key, record, watermark)
     : withoutExpired(key, record, watermark);

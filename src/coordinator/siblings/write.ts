@@ -24,6 +24,7 @@ export async function write(
 ): Promise<WriteResult> {
   const session = KeySession.of(operation.request, operation.target, modules);
   const plan = FORWARDING.planOf(operation, modules);
+  // A replica that has already refused to sequence this write (`refusedBy`) is tried last.
   const order = afterRefusal(FORWARDING.orderOf(plan, modules), operation.request.refusedBy);
   const forwarded = await forward(plan, order, modules);
   return resultOf(operation, forwarded, modules, session);

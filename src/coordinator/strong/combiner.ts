@@ -8,10 +8,14 @@ import type { Proposer } from "./proposer.ts";
 import { WriteBatch } from "./write-batch.ts";
 import { StepBatch } from "./step-batch.ts";
 
-/** Limit on the operations in one proposal. It is well below the increments' window, so that retries are recognised. */
+/**
+ * Limit on the operations in one proposal. A counter remembers the write ids of its last 1,024 increments. This is well
+ * below that, so that retries are still recognised.
+ */
 const COMBINED_MAX = 256;
 /**
- * Limit on puts, deletes and touches. A register lists 16 writes, so these 8 outlast another proposer's full proposal.
+ * Limit on the puts, deletes and touches in one proposal. A register lists the ids of its last 16 writes. With 8, a
+ * preempted proposal still finds its ids there after a full proposal of another node.
  */
 const COMBINED_WRITES_MAX = RECENT_MAX / 2;
 /** A write joins a leader only if their deadlines differ by at most this share of its remaining time. */
@@ -32,6 +36,7 @@ interface Joined {
 interface Group {
   readonly leader: SequencerPlan;
   readonly joined: Joined[];
+  /** How many operations of the group, including the leader, are not reads. */
   writes: number;
 }
 
@@ -42,6 +47,10 @@ interface Group {
  *
  * Only the leader responds to those that joined it, even if their deadline passes. An operation that timed out by
  * itself could be reported as not applied, and be proposed all the same.
+ *
+ * An operation arrives with its deadline halved (`Deadline.halve`), so that the coordinator has time to try another
+ * replica if this one is stuck. One that joins a group gets its full time back (`extend`), and is halved again whenever
+ * it has to wait or propose by itself.
  */
 export class Combiner {
   readonly #modules: CombinerModules;
@@ -55,6 +64,8 @@ export class Combiner {
 
   sequence(plan: SequencerPlan): Promise<SequencerResponse> {
     const isIncrementing = isIncrement(plan);
+    // Repairs and the steps of transactions are never combined. Nor is a conditional increment: its response reports
+    // the register, which other increments in the proposal would change.
     if (
       plan.intent === "repair" ||
       plan.step !== undefined ||

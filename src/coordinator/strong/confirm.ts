@@ -8,7 +8,7 @@ import type { RegisterPlan } from "./query-register.ts";
 import type { ProtocolModules } from "../protocol.ts";
 
 interface ConfirmPlan extends RegisterPlan {
-  /** false: more replicas than the bucket's W have to agree. */
+  /** true, the default: the proposer uses the bucket's W. false: it uses `w`, which is higher. */
   readonly usesBucketW?: boolean;
 }
 
@@ -31,6 +31,8 @@ export async function confirmRegister(
   modules: ProtocolModules,
   intent: Exclude<SequencerIntent, "write"> = "read",
 ): Promise<RegisterRead> {
+  // The read travels as a forwarded write without content. The proposer responds as it does to a failed condition: with
+  // `unmet` and the register's record.
   const noContent = { content: undefined, ttlSeconds: undefined };
   const identity = writeIdentity({ writeId: modules.generateWriteId(), ...noContent });
   const replicas = proposingOrder(modules.replicas, preferenceList);

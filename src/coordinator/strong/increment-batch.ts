@@ -32,6 +32,10 @@ export interface IncrementPlan extends SequencerPlan {
 
 type Register = Pick<Prepared, "registerValue" | "history" | "intent" | "window">;
 
+/**
+ * `counted`: this round applies the increment. `known`: an earlier attempt or round did. `unmet`: its condition failed.
+ * `locked`: a transaction holds the key. `value` is the counter after the increment.
+ */
 type Outcome =
   | { readonly kind: "counted" | "known"; readonly timestamp: HlcTimestamp; readonly value: number }
   | { readonly kind: "unmet" }
@@ -50,9 +54,13 @@ interface Member extends BatchMember {
 
 /** The counter as one member of a batch finds it. */
 interface Counter {
+  /** The write ids and results of the latest increments, which the register stores beside the value. */
   readonly window: IncrementWindow;
+  /** Looks up the ids that have left the window; undefined until an upgrade makes the replicas keep them. */
   readonly history: Register["history"] | undefined;
+  /** The ids of the key's latest writes other than increments. */
   readonly recent: RecentWrites;
+  /** The key's version before the batch; undefined if it is absent, deleted or expired. */
   readonly live: Version | undefined;
   readonly locked: ReturnType<typeof lockedOutcome>;
   value: number | undefined;
@@ -67,6 +75,7 @@ interface Counter {
  */
 export class IncrementBatch implements OperationBatch {
   readonly purpose = "client";
+  /** The members whose ids the prepare phase looks up; undefined while write histories keep no increments. */
   readonly increments: readonly IncrementPlan[] | undefined;
   readonly #members: readonly Member[];
   readonly #modules: BatchModules;
@@ -158,6 +167,7 @@ export class IncrementBatch implements OperationBatch {
   }
 
   failures(error: KvError): readonly SequencerResponse[] {
+    // This errs on the safe side: if any member may have been applied, all report an unknown outcome.
     const isUnknown = this.#members.some(({ unknownSince }) => unknownSince !== undefined);
     const outcome = isUnknown ? "unknown" : "not-applied";
     return this.#members.map((member) => failureOf(member, error, outcome));
@@ -190,11 +200,13 @@ function evaluate(
   member: Member,
   { window, history, recent, live, locked, value }: Counter,
 ): Outcome | { readonly kind: "new"; readonly value: number } {
+  // The id belongs to a write that was not an increment.
   if (findRecent(recent, member.identity.idHash) !== undefined) return { kind: "reused" };
   const verdict = lookUp(window, member, history && (() => history(member.plan)));
   if (verdict.kind !== "new") return verdict;
   if (locked !== undefined) return locked;
   if (!isMet(member.plan.condition, live)) return UNMET;
+  // `mustNotGrow`: the bucket has reached its quota.
   if (member.plan.mustNotGrow === true && !addsNothing(member.plan, live))
     return { kind: "bucket-full" };
   const sum = sumOf(value, member.increment);
@@ -207,5 +219,6 @@ function setOutcome(member: Member, outcome: Outcome, current: Version | undefin
   // The key may have been touched or created again since a known increment.
   const isOutdated = outcome.kind === "known" && outcome.timestamp !== current?.timestamp;
   member.expiresAt = isOutdated ? undefined : current?.expiresAt;
+  // If the proposal fails after all, this member must not be reported as not applied.
   if (outcome.kind === "known") markUnknown(member, outcome.timestamp);
 }

@@ -26,6 +26,7 @@ export function incrementError(
   expiresAt: number | undefined,
 ): KvError {
   const { writeId } = identity;
+  // `overflow`, `above-max` or `below-min`.
   if ("value" in rejection) {
     const { kind, value } = rejection;
     const data = { writeId, value, ...(expiresAt !== undefined && { expiresAt }) };
@@ -55,6 +56,8 @@ export function incrementError(
     const detail = `this key has reached its limit on increments that were applied by retries; ${NEW_ID_ADVICE}`;
     return new KvError("increment-unknown", detail, { writeId });
   }
+  // Only `evicted` is left: the counter no longer remembers enough write ids to rule out an earlier attempt.
+  // `unmarked`: the client chose the id but did not say whether this is a retry, and saying so may be enough.
   if (update.attempt === "unmarked") {
     const detail =
       "this counter's replicas cannot recognise every retry at the moment, so KV-Write-Id needs KV-Attempt: send 'KV-Attempt: 1' with a first attempt, and 2 with a retry";

@@ -17,8 +17,9 @@ export function mirroredRegister(
   fence: () => HlcTimestamp,
   limits: () => WindowLimits,
 ): OperationBatch {
-  // The other site's window may be flagged as backed by write histories. If this cluster keeps none yet, its proposers
-  // would rely on that flag after a promotion.
+  // A counter's window lists the write ids of its latest increments. A flag in it says that the replicas' write
+  // histories have the older ones. If this cluster keeps no such histories yet, the flag is cleared, or its proposers
+  // would rely on it after a promotion has made this site writable.
   const window = received && (limits().hasHistory === true ? received : withoutHistory(received));
   const apply = (prepared: Prepared): Applied | undefined => {
     const fencedUpTo = fence();

@@ -10,7 +10,11 @@ import type { WritePlan } from "../rounds/replicate.ts";
 // Decides the content and the kind of lease of a `strong` key's next version, where they depend on the current one.
 // `core/version/strong/lease.ts` explains the kinds: `plain` is an ordinary TTL, and the other two may be locks.
 
-/** The kind of lease that a write asks for, should it have a TTL. */
+/**
+ * The kind of lease that a write asks for, should it have a TTL. A conditional write is `requested` as a lock by a
+ * flag, or by the `; lease=` label that the client's locks add to the content type. Any other conditional write may be
+ * a lock too, which is `inferred`.
+ */
 export function leaseKindFor(
   condition: Condition | undefined,
   content: Content | undefined,
@@ -36,6 +40,7 @@ export function effectivePlan(plan: ForwardPlan, live: Version | undefined): Wri
     throw new KvError("internal", `the proposer cannot run this ${plan.update.kind}`);
   }
   plan.update.kind satisfies "touch";
+  // A touch keeps a lock a lock. Its TTL is its own, never the bucket's default.
   const leasing = leaseKind === "plain" ? plan.leasing : leaseKind;
   return { ...plan, content: live.content, bucketTtlSeconds: undefined, leasing };
 }

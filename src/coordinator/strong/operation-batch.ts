@@ -13,14 +13,17 @@ import type { Intent } from "../../core/version/strong/intent.ts";
 import type { WindowLimits } from "../../core/version/strong/increment-window.ts";
 
 export interface BatchModules extends Pick<WriteModules, "clock" | "telemetry" | "timestamps"> {
-  /** The limits of a counter's write-id window. Its `agedUpTo` also limits the age of recent writes and ballots. */
+  /**
+   * The limits of a counter's window, the list of its latest increments' write ids. Their `agedUpTo`, the timestamp up
+   * to which no attempt is expected any more, also limits the age of recent writes and ballots.
+   */
   readonly windowLimits: () => WindowLimits;
 }
 
 /** The register's next state. */
 export interface Applied {
   readonly registerValue: LwwRecord | undefined;
-  /** Absent if the intent stays as it is. */
+  /** A transaction's lock or commit record on the key. Absent: it stays as it is. `none`: it is removed. */
   readonly intent?: Intent | "none";
   /** Set if increments were applied. */
   readonly window?: Uint8Array;
@@ -73,7 +76,10 @@ export interface BatchMember {
   unknownSince: HlcTimestamp | undefined;
 }
 
-/** A later round may start from an older version, and so assign a lower timestamp. */
+/**
+ * Records that the member may have been applied under this timestamp. It keeps the lowest: a later round may start from
+ * an older version, and so assign a lower timestamp.
+ */
 export function markUnknown(member: BatchMember, timestamp: HlcTimestamp): void {
   if (member.unknownSince === undefined || timestamp < member.unknownSince)
     member.unknownSince = timestamp;

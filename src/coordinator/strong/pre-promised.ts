@@ -57,24 +57,30 @@ export class PrePromisedBallots {
     this.#modules = modules;
   }
 
-  /** Removes and returns the key's ballot. The caller must hold the key's lock. */
+  /**
+   * Removes and returns the key's ballot. The caller must hold the key's lock.
+   *
+   * @returns undefined if there is none or it is unsafe to use, so that the proposal needs a prepare phase
+   */
   take({ configVersion, keyId, mirror }: KeyPlan): PrePromised | undefined {
     if (configVersion !== this.#configVersion) this.#cache.clear();
     this.#configVersion = configVersion;
     const last = this.#cache.take(keyId);
     if (last === undefined) return undefined;
     const { clock, timestamps, windowLimits } = this.#modules;
-    // `leaseEndsAt` is late by the delay of the promises that it came from. An inferred lease may be a one-time token,
-    // which must not be prolonged, so a prepare phase asks the replicas' timers again.
+    // The cached end of the value's TTL, `leaseEndsAt`, is late by the delay of the promises that it came from. That is
+    // safe for a lock. But an `inferred` lease, the TTL of a conditional write that did not ask for a lock, may be a
+    // one-time token, which must not be prolonged. So a prepare phase asks the replicas' timers again.
     const expiring = versionWithTtl(last.record);
     const isPastExpiry = expiring?.expiresAt !== undefined && expiring.expiresAt <= clock.wallMs();
     if (isPastExpiry && kindOfLease(expiring.lease) === "inferred") return undefined;
     const promisedAt = timestampOfBallot(last.record.promised);
-    // Acceptors reject a ballot at or below their write fence.
+    // Acceptors reject a ballot at or below their write fence, the timestamp up to which they refuse clients.
     if (promisedAt <= windowLimits().agedUpTo) return undefined;
     const isOld = (timestamp: HlcTimestamp): boolean =>
       msOfTimestamp(timestamps.reading()) - msOfTimestamp(timestamp) > AGE_MS_MAX;
     const { intent } = last.record;
+    // The three cases of `AGE_MS_MAX`: a value with a TTL, a mirrored bucket, and a transaction's old lock (intent).
     const mayStoreOldVersion =
       (expiring ?? mirror) !== undefined || (intent && isOld(intent.timestamp));
     return mayStoreOldVersion === true && isOld(promisedAt) ? undefined : last;
@@ -98,6 +104,11 @@ export class PrePromisedBallots {
   }
 }
 
+/**
+ * An entry's bytes in the cache:
+ *
+ *     leaseEndsAt, 8 (NaN: none) | proposerSince, 8 | is preempted, 1 | preemptedBy, only if so | record
+ */
 const PACKING: Packing<PrePromised> = {
   sizeOf: ({ record }) => 2 * 8 + 1 + BALLOT_BYTES + record.bytes.length,
   write(writer, { record, leaseEndsAt = Number.NaN, proposerSince, preemptedBy }) {

@@ -20,9 +20,11 @@ export interface Prepared {
   readonly registerValue: LwwRecord | undefined;
   /** A counter's encoded window of recent increments. */
   readonly window: Uint8Array | undefined;
+  /** A transaction's lock or commit record on the key. */
   readonly intent: Intent | undefined;
   /**
-   * By when the lease in `registerValue` ends, by this node's `awakeNow`; undefined if it has none, or that is unknown.
+   * By when the lease (the TTL) in `registerValue` ends, by this node's monotonic clock without suspends (`awakeNow`);
+   * undefined if it has none, or that is unknown.
    */
   readonly leaseEndsAt: number | undefined;
   /** A majority has accepted `registerValue` under one ballot. */
@@ -37,9 +39,11 @@ export interface Prepared {
 }
 
 /**
- * The timestamp of a new version. It is above those of all earlier versions, whatever the clocks say. It is also
- * at least the ballot's, which is above the write fence. So it exceeds the versions that were garbage-collected, and is
- * never mistaken for one that had expired by the GC watermark.
+ * The timestamp of a new version. It is above those of all earlier versions, whatever the clocks say. It is also at
+ * least the ballot's, which is above the write fence, up to which replicas reject client writes. So it exceeds the
+ * versions that were garbage-collected, and is never mistaken for one that had expired by the GC watermark.
+ *
+ * @param own a timestamp from this node's clock
  */
 export function nextTimestamp(
   { ballot, registerValue }: Prepared,
@@ -50,6 +54,7 @@ export function nextTimestamp(
     registerValue === undefined
       ? 0
       : Math.max(registerValue.timestamp, newestListed(registerValue.recent));
+  // Minus 1, because the result is above `newest` and may equal the ballot's timestamp.
   const newest = Math.max(stored, timestampOfBallot(ballot) - 1) as HlcTimestamp;
   return timestampAfter({ own, newest });
 }
@@ -72,7 +77,7 @@ export function lockedOutcome({
   return locksKey(intent) ? { kind: "locked", intent } : undefined;
 }
 
-/** The tombstone that replaces an expired value. */
+/** The tombstone that replaces an expired value. It derives from the value alone, so all proposers make the same. */
 export function expiryOf(key: RecordKey, { version, recent }: LwwRecord): LwwRecord {
   assert(version.expiresAt !== undefined, "only a version with a TTL expires");
   const { actor, writeId } = version;

@@ -66,6 +66,10 @@ export interface Decided {
  * responds only when a majority has accepted that. Nor may it end an exclusive lease early, or two clients would hold
  * the lock. So the time left comes from the acceptors' monotonic timers, and is counted from when their promises
  * arrived (`leaseEndsAt`): a delay can only make the lease end later.
+ *
+ * Besides the value, a register holds the ids of its last 16 writes (`recent`), those of a counter's latest increments
+ * (`window`), and a transaction's lock or commit record (`intent`). An id that is evicted from either list moves to
+ * each replica's write history, where the prepare phase looks for it to recognise a retry.
  */
 export class Proposal {
   /** The plan of one member of the batch, for the key, the replicas and the deadline. */
@@ -103,6 +107,7 @@ export class Proposal {
     const { clock, highestWatermark, timestamps } = this.#modules;
     this.#assigned = await assignTimestamp(this.#plan, timestamps);
     const { timestamp: own } = this.#assigned;
+    // The new ballot must exceed the one that was promised with the last proposal, and any that preempted this one.
     const prePromised = last?.record.promised ?? NO_BALLOT;
     const newest = timestampOfBallot(
       prePromised > this.#preemptedBy ? prePromised : this.#preemptedBy,
@@ -111,7 +116,8 @@ export class Proposal {
     const ballot = ballotOf({ timestamp, actor: timestamps.actor });
     const { key, mirror } = this.#plan;
     const { preparePurpose: purpose = this.#batch.purpose, writes = [], increments } = this.#batch;
-    // The acceptors look up these write ids in their write histories.
+    // The acceptors look up these write ids in their write histories. A write without a send time is left out, because
+    // nothing says how far back a history would have to reach.
     const lookedUp =
       increments ?? (writes.every(hasSendTime) ? writes : writes.filter(hasSendTime));
     const areIncrements = increments !== undefined;
@@ -131,9 +137,11 @@ export class Proposal {
     const window = found?.window;
     const hasEvicted = isFull(recent) || evictedUpToOf(window) > NO_TIMESTAMP;
     const now = clock.now();
+    // No other proposer has changed the register since this node's last decided proposal.
     const isOwnProposal = last !== undefined && found?.accepted === last.record.accepted;
     const prepared = {
       ballot,
+      // A value that had expired by the GC watermark becomes its tombstone, unless a transaction has locked it.
       registerValue: locksKey(found?.intent)
         ? found.registerValue
         : withoutCollectable(
@@ -148,6 +156,8 @@ export class Proposal {
       history: areIncrements
         ? reportedIncrements(lookedUp, quorum.histories, { window, clock })
         : reportedHistory(lookedUp, quorum.histories, { recent, clock }),
+      // Since when only this node has evicted write ids: as before, if the last proposal was its own; from now, if
+      // another proposer may have evicted some; since ever, if none was evicted yet.
       proposerSince: isOwnProposal
         ? last.proposerSince
         : hasEvicted
@@ -156,7 +166,8 @@ export class Proposal {
     };
     if (!hasEvicted) return prepared;
     // The history of a replica that has just resynced is too short to rule out an earlier attempt. That of a replica
-    // which has yet to respond may be long enough.
+    // which has yet to respond may be long enough. Late promises still grow `quorum.histories`, which
+    // `prepared.history` reads on each call.
     const needsMoreHistories = (): boolean =>
       quorum.histories.length < this.#plan.preferenceList.length &&
       lookedUp.some((write) => prepared.history(write).kind === "forgotten");
@@ -187,6 +198,7 @@ export class Proposal {
     if (!prepared.isDecided && mayEvict) {
       const confirmation = this.#acceptOf(prepared.ballot, prepared);
       if ((await this.#vote(confirmation)) === undefined) return undefined;
+      // Accepting has also promised the next ballot, so no second prepare phase is needed.
       return this.decide({ ...prepared, ballot: confirmation.record.promised, isDecided: true });
     }
     const { expired, live } = this.#currentIn(prepared);
@@ -207,12 +219,14 @@ export class Proposal {
     const intent = applied?.intent === "none" ? undefined : (applied?.intent ?? prepared.intent);
     const leaseEndsAt = leaseEndOf(next, prepared, awakeNow(clock));
     if (buggify("pause-before-write")) await sleep(clock, BUGGIFY_PAUSE_MS);
+    // Before its first accept, a proposal has only half of the timeout, so that another replica can be tried.
     deadline.extend();
     const request = this.#acceptOf(prepared.ballot, { registerValue: next, window, intent });
     const votes = await this.#vote(request);
     if (votes === undefined) return undefined;
     const { record } = request;
-    // The local replica may lag behind, and the next proposal relies on the local history.
+    // Add the evicted ids to the local write history now. The next proposal relies on it, and the local replica may not
+    // have stored this record yet.
     evictedWrites.noteEvicted(key, recent, record.recent);
     if (prepared.window !== undefined && window !== undefined)
       evictedWrites.noteEvictedIncrements(key, prepared.window, window);
@@ -229,6 +243,7 @@ export class Proposal {
     return { kind: "accept", key, record, purpose: this.#batch.purpose };
   }
 
+  /** The error with which the proposer gives up after this many rounds. */
   preemptedAgain(rounds: number): KvError {
     return this.#failure(
       0,
@@ -268,6 +283,7 @@ export class Proposal {
   /** @returns the quorum; undefined if preempted */
   async #vote(request: VoteRequest): Promise<VoteQuorum | undefined> {
     const { deadline, extra, preferenceList } = this.#plan;
+    // `extra` counts the replicas beyond N while a rebalance moves the partition.
     const w = this.#plan.w + extra;
     const quorum = new VoteQuorum({ replicas: preferenceList, needed: w });
     const bytes = request.kind === "accept" ? request.record.bytes.length : 0;

@@ -60,6 +60,8 @@ export class Proposer {
       // A replica that has promised a higher ballot to another proposer would reject the pre-promised one. In that
       // case, start with a prepare phase above that ballot.
       let prepared = last?.preemptedBy === NO_BALLOT ? this.#preparedOf(last, batch) : undefined;
+      // A batch that writes nothing, such as a read or a failed condition, needs no proposal if a majority still has
+      // the last one. The ballot then stays unused, and can serve the next batch.
       if (prepared !== undefined && last !== undefined && proposal.changesNothing(prepared)) {
         if (await isStillDecided(last.record, plan, modules)) {
           this.#prePromised.putBack(plan, last);
@@ -95,6 +97,8 @@ export class Proposer {
   ): Prepared | undefined {
     const { clock, evictedWrites, windowLimits } = this.#modules;
     const { record, leaseEndsAt, proposerSince } = last;
+    // A register lists only its latest write ids. Once that list is full, a retry's id may have been evicted, and
+    // without a prepare phase only this node's own write history can say so.
     const [members, historyOf] = increments
       ? [increments, localIncrementHistory]
       : [writes, localHistory];

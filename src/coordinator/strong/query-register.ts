@@ -42,8 +42,12 @@ export async function queryRegister(
       deadline,
       send: (replica, onResponse, span) => {
         sent += 1;
+        // `classify` reports a replica that disagrees as failed, which makes the round query another one.
         const handleResponse = (response: ReplicaResponse<ReadResponse | DigestResponse>): void =>
           onResponse(quorum.classify(response));
+        // Only the first replica sends the record, and the rest of the quorum a digest. A further replica is queried
+        // when one fails, lags or disagrees. It sends the record too, because the first one's may be missing or
+        // outvoted.
         if (sent === 1 || sent > needed) replica.read(key, deadline.at, handleResponse, span);
         else replica.digest(key, deadline.at, handleResponse, span);
       },

@@ -33,6 +33,7 @@ export async function read(
   const { key, preferenceList, extra, replicas } = target;
   const plan = { key, preferenceList, extra, w: replicas.w, deadline };
   let found = await readRegister(plan, target, modules);
+  // An intent is a transaction's lock on the key, with the version that it has staged.
   const intent = asRegister(found.record)?.intent;
   const limits = { until: deadline.endsAt, span: deadline.span };
   // Two reads are enough. An intent that the second one finds belongs to a later transaction, and was placed during
@@ -110,6 +111,7 @@ async function readRegister(
         { needed, acked: responded },
       );
     }
+    // Enough replicas responded, but they disagree.
     if (end !== "met") continue;
     if (needsProposal(quorum, target, modules.timestamps)) break;
     const { record, acked } = quorum.decided;
@@ -118,7 +120,10 @@ async function readRegister(
   return confirmRegister(plan, modules);
 }
 
-/** Whether a proposal must confirm the value although a majority agrees on it. */
+/**
+ * Whether a proposal must confirm the value although a majority agrees on it. Expiry is a write, so the read-only copy
+ * of a mirrored bucket leaves it to its source.
+ */
 function needsProposal(
   quorum: RegisterQuorum,
   { mirror }: Target,
@@ -127,7 +132,10 @@ function needsProposal(
   return !isUncontested(quorum) || (isWritable(mirror) && mayHaveExpired(quorum, timestamps));
 }
 
-/** Whether no other proposal can still replace the decided one as if it had never existed. */
+/**
+ * Whether no other proposal can still replace the decided one as if it had never existed. One may be in flight if the
+ * replicas have promised any ballot but the one that came with the accepted proposal.
+ */
 function isUncontested({ decided }: RegisterQuorum): boolean {
   const register = asRegister(decided.record);
   return register === undefined || register.isEmpty || register.isUncontested;

@@ -76,6 +76,7 @@ function fromReports(
 ): RegisterHistory {
   return (plan) => {
     const at = lookedUp.indexOf(plan);
+    // Not looked up: a read, or a write without a send time, for which no history can be conclusive.
     if (at < 0) return ABSENT;
     // If a write is newer than the list's oldest entry but not on the list, it was never evicted. The replica has it
     // from an abandoned proposal, and it does not count.
@@ -84,6 +85,7 @@ function fromReports(
       .filter(({ timestamp }) => timestamp < evictedBelow);
     const write = evicted.find(({ isDecided }) => isDecided);
     if (write !== undefined) return { kind: "applied", write };
+    // A replica has the write, but cannot say that its proposal was decided.
     if (evicted.length > 0 || mayPredatePromotion(plan, clock)) return { kind: "in-doubt" };
     const neededMs = lookBackMs(plan, clock);
     const conclusive = reports.filter(({ knownMs }) => knownMs >= neededMs);
@@ -103,6 +105,7 @@ export function localHistory(
   local: {
     readonly evictedWrites: EvictedWrites;
     readonly clock: WallAndNow;
+    /** The write fence: replicas reject client writes up to this timestamp. */
     readonly fence: HlcTimestamp;
   },
 ): RegisterHistory | undefined {
@@ -156,8 +159,9 @@ function isRetriedIncrement({ update }: ForwardPlan): boolean {
 }
 
 /**
- * Whether a mirror's old source may have applied an earlier attempt. A mirror sends only the latest state of a key, so
- * the replicas here have never seen the ids that the source evicted between two pulls.
+ * Whether a mirror's old source may have applied an earlier attempt, before a promotion made this site writable. A
+ * mirror sends only the latest state of a key, so the replicas here have never seen the ids that the source evicted
+ * between two pulls.
  */
 function mayPredatePromotion(plan: ForwardPlan, clock: WallAndNow): boolean {
   const promotedAtMs = plan.mirror?.promotedAtMs;

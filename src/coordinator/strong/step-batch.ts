@@ -70,7 +70,9 @@ interface Effect extends Pick<StepResult, "earlier" | "rejection"> {
  */
 export class StepBatch implements OperationBatch {
   readonly preparePurpose: WritePurpose;
+  /** The step's plan, if the prepare phase must look its write id up in the replicas' write histories. */
   readonly writes: readonly ForwardPlan[];
+  /** Whether the step may add the transaction's write id to the key's recent writes. */
   readonly listsWrite: boolean;
   readonly #plan: ForwardPlan;
   readonly #step: Step;
@@ -78,13 +80,15 @@ export class StepBatch implements OperationBatch {
   readonly #modules: BatchModules;
   /** The effect in the latest round. */
   #effect: Effect = {};
+  /** Set once a replica may have accepted a change. For a step, only that it is set matters, not its value. */
   #unknownSince: HlcTimestamp | undefined;
 
   constructor(plan: ForwardPlan, step: Step, modules: BatchModules) {
     this.#plan = plan;
     this.#step = step;
     this.#modules = modules;
-    // A nearly full disk or a mirror's state may refuse a new intent, but not the end of one.
+    // A nearly full disk or a mirror's state may refuse a new intent, but not the end of one. They refuse the
+    // purpose `client`. Deletes and locks (`reserveWriteOf`) may use the disk's reserve, so they prepare as `repair`.
     this.#stagesWrite = step.kind === "lock" && step.writes;
     this.preparePurpose =
       this.#stagesWrite && reserveWriteOf(plan) === undefined ? "client" : "repair";
@@ -122,6 +126,7 @@ export class StepBatch implements OperationBatch {
   responses({ intent }: StrongRecord): readonly SequencerResponse[] {
     const { change, earlier, error, isBlocked, rejection } = this.#effect;
     if (error !== undefined) return [{ kind: "failed", error }];
+    // `locked` makes the step wait and run again. A step that only tries reports the other intent as its result.
     if (isBlocked === true && waitsForIntents(this.#step)) return [{ kind: "locked", intent }];
     const isApplied = change !== undefined;
     return [
@@ -156,6 +161,7 @@ export class StepBatch implements OperationBatch {
 
   #lock(step: LockStep, prepared: Prepared, live: Version | undefined): Effect {
     const { ballot, registerValue, intent } = prepared;
+    // If the intent is this attempt's own, the step is a repetition. An id on the primary key has a suffix (see below).
     if (intent !== undefined) return { isBlocked: !intent.id.startsWith(step.id) };
     // Only the anchor, one written key of the transaction, looks the write id up in the write history. The other keys
     // check their recent writes, which costs nothing and may show that the id was used for something else.
@@ -167,6 +173,7 @@ export class StepBatch implements OperationBatch {
     if (earlier !== undefined && earlier !== "absent") return { earlier };
     const rejection = this.#rejectionOf(step, live);
     if (rejection !== undefined) return { earlier, rejection };
+    // `mustNotGrow`: the bucket has reached its quota.
     if (this.#plan.mustNotGrow === true && !addsNothing(this.#plan, live))
       return { error: growthError() };
     const { primary, writes, configVersion, contentHash } = step;
@@ -267,6 +274,7 @@ export class StepBatch implements OperationBatch {
     // The intent may be that of an earlier attempt.
     if (locksKey(prepared.intent)) return { isBlocked: true };
     const earlier = this.#earlierAttemptIn(prepared);
+    // The coordinator sends a `contentHash` only if it wants the rejection recorded, which it does for a retry.
     if (earlier !== "absent" || contentHash === undefined) return { earlier };
     const change = ({ timestamp }: AssignedTimestamp): Applied => {
       const { idHash, writeId } = this.#plan.identity;

@@ -19,7 +19,9 @@ async function repair(
   { key, preferenceList, extra, r, w, deadline }: WriteBackPlan,
   modules: ProtocolModules,
 ): Promise<KvRecord | undefined> {
-  // Between two stages of a change of N, only the proposer knows the size of a majority.
+  // A repair may ask for more replicas than a majority (`r` above `w`). Otherwise, and while a rebalance adds `extra`
+  // replicas, the proposer takes W from its own configuration: between two stages of a change of N, only it knows the
+  // size of a majority.
   const usesBucketW = r <= w || extra > 0;
   const plan = { key, preferenceList, extra, w: Math.max(r, w), usesBucketW, deadline };
   const { record } = await confirmRegister(plan, modules, "repair");

@@ -42,6 +42,7 @@ export class VoteRounds {
 
   async runAlone({ request, preferenceList, quorum, deadline }: KeyVote): Promise<KeyResult> {
     const modules = this.#modules;
+    // Fault injection in simulations: the proposal reaches a single acceptor. In production `buggify` returns false.
     const reachesOneReplica =
       request.kind === "accept" && modules.buggify("write-reaches-one-replica");
     let sendsLeft = reachesOneReplica ? 1 : Infinity;
@@ -71,7 +72,8 @@ export class VoteRounds {
 }
 
 /**
- * This also sees the votes that arrive after a key has ended: a late preemption invalidates its pre-promised ballot.
+ * Passes each vote of a shared response to its key's quorum. This also sees the votes that arrive after a key's phase
+ * has ended: a late preemption invalidates the ballot with which its next proposal would skip the prepare phase.
  */
 function classified(keys: readonly KeyVote[], votes: GroupResponse<Vote>): GroupResponse<Vote> {
   if (votes.kind !== "ok") return votes;

@@ -34,6 +34,10 @@ import {
 } from "./operation-batch.ts";
 import type { Intent } from "../../core/version/strong/intent.ts";
 
+/**
+ * `written`: this round applies the write. `known`: an earlier attempt or round did. `unmet`: its condition failed, or
+ * a touch found no value. `locked`: a transaction holds the key.
+ */
 type Outcome =
   | {
       readonly kind: "written" | "known";
@@ -66,6 +70,7 @@ export class WriteBatch implements OperationBatch {
 
   constructor(plans: readonly Member["plan"][], modules: BatchModules) {
     this.writes = plans.filter(({ intent }) => intent === "write");
+    // Deletes and locks may use the reserve of a nearly full disk, which refuses `client` but accepts `repair`.
     const mayUseReserve = this.writes.every((plan) => reserveWriteOf(plan) !== undefined);
     this.preparePurpose = mayUseReserve ? "repair" : "client";
     this.purpose = this.preparePurpose;
@@ -81,6 +86,7 @@ export class WriteBatch implements OperationBatch {
         (locked !== undefined || !wouldWrite(plan, live)) &&
         findEarlierAttempt(prepared, plan) === undefined,
     );
+    // Without a transaction's lock the outcome stays undefined, which `responses` reports as `unmet`.
     if (isUnchanged) for (const member of this.#members) member.outcome = locked;
     return isUnchanged;
   }
@@ -137,6 +143,7 @@ export class WriteBatch implements OperationBatch {
 
   responses(decided: StrongRecord, acked: number): readonly SequencerResponse[] {
     return this.#members.map(({ plan, outcome }) => {
+      // A read gets the register in the form of a failed condition.
       if (plan.intent !== "write") return { kind: "unmet", record: decided, acked };
       if (outcome === undefined || outcome.kind === "unmet") {
         const found = outcome === undefined ? decided.registerValue : outcome.found;
@@ -197,6 +204,7 @@ function knownOutcome(member: Member, known: KnownWrite, live: Version | undefin
     return { kind: "failed", error: new KvError("write-id-reused", detail, { writeId }) };
   }
   const { timestamp } = known;
+  // If the proposal fails after all, this member must not be reported as not applied.
   markUnknown(member, timestamp);
   const effects: WriteEffects =
     live?.timestamp === timestamp

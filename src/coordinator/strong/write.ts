@@ -29,6 +29,7 @@ export async function write(
 ): Promise<WriteResult> {
   const session = KeySession.of(operation.request, operation.target, modules);
   const requested = forwardPlanOf(operation, modules);
+  // A replica that has already refused to propose this write (`refusedBy`) is tried last.
   const order = afterRefusal(FORWARDING.orderOf(requested, modules), operation.request.refusedBy);
   const decided = await forward(requested, order, modules);
   return writeResultOf(operation, requested, decided, session);
@@ -42,8 +43,10 @@ export const FORWARDING: Forwarding = {
 
 function forwardPlanOf(operation: WriteOperation, modules: ProtocolModules): ForwardPlan {
   const { request } = operation;
+  // A write that waits for the key acquires a lock, so its TTL is an exclusive lease, which must never end early.
   const lease = request.wait !== undefined || request.lease === true;
   const condition = request.condition && { ...request.condition, lease };
+  // An `If-Match` that no version can satisfy writes nothing. It runs as a repair, which a nearly full disk accepts.
   const intent = isRepair(condition) ? "repair" : "write";
   // No object spread here: on Node 20, it took a tenth of the coordinator's time.
   return Object.assign(writePlanOf(operation, modules), {
@@ -84,6 +87,7 @@ function writeResultOf(
     counter: effects?.counter,
     context: undefined,
     fencingToken: version.timestamp,
+    // `WaitingWrites` replaces the 0 with the real wait. It is unknown if an earlier attempt was applied.
     waitedMs: isWaiting && effects?.earlier === undefined ? 0 : undefined,
     session: session?.token,
     quorum: { needed: w, acked, epoch: target.epoch },

@@ -70,6 +70,7 @@ export type AttemptEnd =
   /** Another node has ended it. That node may also have completed it, which the next attempt learns from the anchor. */
   | { readonly kind: "lost" };
 
+/** What the anchor knows of the write id: the earlier write, `absent`, or why it cannot tell. */
 export type Earlier = NonNullable<StepResult["earlier"]>;
 
 /** One attempt to lock the keys of a transaction and to commit it. A request may make several. */
@@ -81,7 +82,10 @@ export class Attempt {
   /** How long others wait for its intents before they abort it. */
   readonly #patienceMs: number;
   readonly #primary: Participant;
-  /** Only the start of the id, until the primary is locked. */
+  /**
+   * The id of its intents. Until the primary is locked this is only a prefix, which the primary's proposer completes
+   * with its ballot, so that the same id is never placed twice.
+   */
   #id: string;
   /** The keys that may have an intent of this attempt. */
   readonly #possiblyLocked = new Set<Participant>();
@@ -119,6 +123,7 @@ export class Attempt {
       const end = await this.#lockAll(order);
       if (end !== undefined) return end;
       await whileLocked?.();
+      // Fault injection in simulations: a slow coordinator.
       if (buggify("pause-before-commit"))
         await sleep(clock, Math.max(0, (this.#plan.locksUntil - clock.now()) * 0.9));
       return await this.#commit();
@@ -137,6 +142,9 @@ export class Attempt {
     let left = this.#plan.participants.slice(1);
     if (order === "parallel" && left.length > 1) {
       const ends = await awaitAll(left.map((participant) => this.#lock(participant, "try")));
+      // An undefined end is a locked key, and `conflict` a busy one. `repeated` wins over a rejection, which the
+      // earlier attempt's own writes may have caused. `isFirst` is read again, because the anchor may have responded
+      // last.
       const end = ends.find((one) => one?.kind === "repeated") ?? firstRejection(ends);
       if (end !== undefined)
         return end.kind === "rejected" ? { ...end, isFirst: this.#isFirstAttempt } : end;
@@ -153,7 +161,10 @@ export class Attempt {
     return undefined;
   }
 
-  /** @returns undefined if the key is locked now */
+  /**
+   * @param mode what to do if another transaction holds the key: `wait` for it, or end in a `conflict` at once (`try`)
+   * @returns undefined if the key is locked now
+   */
   async #lock(participant: Participant, mode: "try" | "wait"): Promise<AttemptEnd | undefined> {
     const { anchor, beganAtMs, configVersion, contentHash, locksUntil, span, until } = this.#plan;
     const { index, key, condition, write } = participant;
@@ -198,6 +209,7 @@ export class Attempt {
     const step = { kind: "commit", id, timestamp, secondaries } as const;
     const { intent, isApplied } = await runStep({ key, step }, plan, this.#modules);
     const record = commitRecordOf(id, intent);
+    // A commit without written secondaries leaves no commit record, so `isApplied` is then the only proof of it.
     if (record === undefined && !isApplied) {
       await this.#release(others);
       return { kind: "lost" };

@@ -8,7 +8,10 @@ import { awaitAll, isUndecided } from "../intents/resolve.ts";
 import { runStep, type StepModules } from "../intents/steps.ts";
 import type { ProtocolModules } from "../protocol.ts";
 
-/** How long others wait for a first attempt: half of the default timeout, so that they outlast a failed coordinator. */
+/**
+ * How long others wait for a first attempt's locks before they abort it: half of the default timeout, so that they
+ * outlast a failed coordinator.
+ */
 const PATIENCE_MS = 1_000;
 
 export interface Committed {
@@ -50,6 +53,8 @@ export async function runTransaction(
       if (end.kind === "repeated") return await earlierOutcome(end.earlier, plan, modules);
       if (end.kind === "rejected") return await reject(end, plan, modules);
       modules.telemetry.metrics.transactionRestarts.with(end.kind).add();
+      // `conflict`: locking in parallel met a busy key, so lock one by one. `lost`: a waiter has aborted the attempt as
+      // too slow, so ask the waiters for more patience.
       order = end.kind === "conflict" ? "sequential" : "parallel";
       if (end.kind === "lost") patienceMs = PATIENCE_MS_MAX;
       if (modules.clock.now() >= plan.locksUntil) {
@@ -62,12 +67,16 @@ export async function runTransaction(
   }
 }
 
+/** After a commit step was sent, no failure proves that nothing was written. */
 function asUnknown(error: unknown): unknown {
   if (!hasCode(error, "write-unavailable")) return inDoubt(error);
   return new KvError("write-unknown", error.message, {}, { cause: error });
 }
 
-/** A step with an unknown outcome has at most placed an intent, which cannot commit by itself. */
+/**
+ * Before any commit step, a step with an unknown outcome has at most placed an intent (a lock), which cannot commit by
+ * itself.
+ */
 function asNotApplied(error: unknown): unknown {
   if (!(error instanceof KvError) || error.outcome !== "unknown") return error;
   if (error.code === "internal" || error instanceof EarlierAttemptError) return error;
@@ -98,7 +107,10 @@ async function reject(
 ): Promise<Committed> {
   const { anchor } = plan;
   const isRetry = anchor?.write?.isRetry === true;
+  // `isFirst`: the attempt has reached the anchor already, which knew of no earlier one.
   if (anchor?.write !== undefined && (isRetry || !isFirst)) {
+    // The anchor stores only a hash per write id, so the rejection is encoded as an offset from the transaction's hash.
+    // 0 stands for a commit. `earlierOutcome` decodes it.
     const code = 1 + index * REJECTION_REASONS.length + REJECTION_REASONS.indexOf(rejection.reason);
     const contentHash = isRetry ? (plan.contentHash + code) >>> 0 : undefined;
     const write = { ...anchor.write, content: undefined, update: undefined };
@@ -118,6 +130,7 @@ async function earlierOutcome(
   plan: TransactionPlan,
   modules: StepModules,
 ): Promise<Committed> {
+  // `in-doubt`: a replica has the id, perhaps from an abandoned proposal. `forgotten`: the histories are too short.
   if (typeof earlier === "string") {
     const detail =
       "the replicas cannot tell whether another attempt of this transaction has committed, so this one has not; read its keys to find out";
@@ -148,6 +161,7 @@ async function finishEarlierCommit(plan: TransactionPlan, modules: StepModules):
     await awaitAll(
       written.map(async ({ key }) => {
         const { intent } = await runStep({ key, step: { kind: "query" } }, plan, modules);
+        // Called for its effect: it applies a staged write whose transaction has committed.
         if (mayHideWrite(intent)) await isUndecided(key, intent, plan, modules);
       }),
     );

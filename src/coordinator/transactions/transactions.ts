@@ -73,14 +73,19 @@ export class Transactions {
   async transact(request: TransactionRequest): Promise<TransactionResult> {
     const { admission, clock, clusterConfig, quotas, writeBudget } = this.#modules;
     const { operations, user } = request;
+    // The outcome to report if the request is refused before it runs. A retry's earlier attempt may have committed.
     const refused = request.attempt === 1 ? "not-applied" : "unknown";
     const writeId = request.writeId ?? this.#modules.generateWriteId();
     const sentAfter = request.sentAfter ?? clock.now();
     await this.#awaitConfig(operations, refused, admission.endOf(clock.now(), request.timeoutMs));
     const size = checkWrites(place(operations, clusterConfig()), clusterConfig(), refused);
     const writes = operations.flatMap((one) => writeRequestOf(one, request) ?? []);
+    // A delayed request may be meant for a removed bucket of the same name. If it could be that old, wait until
+    // `checkNotDelayed` below can tell.
     for (const write of writes) await this.#modules.reusedNames.settled(write);
+    // `admitted` is `writes`, in the same order, as the quotas let them pass: with `mustNotGrow` in a full bucket.
     const run = async (admitted: readonly WriteRequest[], timeoutMs: number | undefined) => {
+      // Again, because the configuration may have changed while the request was queued.
       const placed = place(operations, clusterConfig());
       const pending = admitted.values();
       const stepWrites = placed.map(({ write }): StepWrite | undefined => {
@@ -94,6 +99,8 @@ export class Transactions {
       });
       return this.#run(placed, stepWrites, { ...request, timeoutMs, refused });
     };
+    // Three gates, each of which passes on the time that is left: the buckets' quotas, the limit on the keys of running
+    // transactions, and the memory for values being written.
     const { timestamp, isRepeated } = await quotas
       .transaction(writes, request.timeoutMs, (admitted, afterQuotaMs) =>
         this.#queue.run({ size: operations.length, timeoutMs: afterQuotaMs, refused, user }, (ms) =>
@@ -127,6 +134,7 @@ export class Transactions {
     last = await this.#readAll(request, until);
     if (checkedKeys.every(({ index }) => isSameVersion(before[index], last[index]))) return last;
     const refused = "not-applied";
+    // The third read runs inside a transaction that locks the keys and writes nothing.
     const waits = {
       size: checkedKeys.length,
       timeoutMs: until - clock.now(),
@@ -156,9 +164,9 @@ export class Transactions {
     let bytes = 0;
     for (const [at, first] of (await run(items)).entries()) {
       // A busy replica may refuse some of many keys. Repeating them all together would meet the same limit.
-      const isRepeated =
+      const shouldRetry =
         first.kind === "failed" && first.error.retry !== "no" && clock.now() < until;
-      const [result = first] = isRepeated ? await run(items.slice(at, at + 1)) : [];
+      const [result = first] = shouldRetry ? await run(items.slice(at, at + 1)) : [];
       if (result.kind === "failed" && result.error.code !== "batch-too-large") throw result.error;
       bytes += result.kind === "read" ? sizeOf(result.result) : Infinity;
       if (result.kind !== "read" || bytes > RESPONSE_BYTES_MAX) {
@@ -170,6 +178,7 @@ export class Transactions {
     return results;
   }
 
+  /** Waits until this node has the current cluster configuration, and the lease that lets it act on it. */
   async #awaitConfig(keys: readonly KeyAddress[], refused: Outcome, until: Instant): Promise<void> {
     const { admission } = this.#modules;
     for (const bucket of new Set(keys.map((one) => one.bucket))) {
@@ -213,7 +222,8 @@ export class Transactions {
         condition,
         write: writes[index],
       }));
-    // N may change between two attempts, but they must choose the same anchor.
+    // The anchor is the written key that remembers the write id, to recognise retries. All attempts must choose the
+    // same one, so the choice ignores N, which may change between them.
     const [anchor] = participants
       .filter(({ write }) => write !== undefined)
       .toSorted((a, b) => compareBytes(a.key, b.key));
@@ -265,7 +275,7 @@ function checkWrites(
 ): number {
   let total = 0;
   for (const { bucket, index, target, write } of placed) {
-    // A mirror would change a key that is only checked, too, whatever intent it has.
+    // Also for a key that is only checked: in a read-only mirror, the source's writes would ignore the key's lock.
     checkWritable(config, bucket, refused);
     const bytes = write?.kind === "put" ? write.content.value.length : 0;
     const bytesMax = Math.min(target.properties.valueBytesMax, VALUE_BYTES_MAX);

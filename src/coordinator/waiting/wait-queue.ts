@@ -76,6 +76,7 @@ export class WaitQueue {
 
   /** Gives the next waiter its turn if the key is free, and otherwise sets a timer for the value's expiry. */
   advance({ timestamp, holder }: KeyState): void {
+    // A turn for this very state is still running.
     if (holder === undefined && this.#turn?.timestamp === timestamp) return;
     const { clock, refresh } = this.#modules;
     this.#timer?.cancel();
@@ -103,6 +104,7 @@ export class WaitQueue {
     this.#modules.refresh();
   }
 
+  /** Ends the waiter's request, but keeps its place for a while, in case it asks again. */
   #respond(writeId: WriteId, response: Parameters<OnResponse<"applied">>[0]): void {
     const waiter = this.#waiters.get(writeId);
     waiter?.timer.cancel();

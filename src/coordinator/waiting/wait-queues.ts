@@ -30,7 +30,10 @@ export interface WaitQueuesModules {
 interface Entry {
   readonly key: RecordKey;
   readonly queue: WaitQueue;
-  /** The local record is read once at a time. `stale`: it may have changed since that read began. */
+  /**
+   * One read of the local record runs at a time. `none`: no read is due. `current`: one is running. `stale`: one is
+   * scheduled, or the record may have changed since the running one began, so that another must follow.
+   */
   read: "none" | "current" | "stale";
 }
 
@@ -49,6 +52,7 @@ export class WaitQueues {
     this.#modules = modules;
   }
 
+  /** Queues a waiter, whose response `applied` is its turn to write; or, for `pass`, gives an unused turn back. */
   handle(request: TurnRequest, deadline: Instant, onResponse: OnResponse<"applied">): void {
     const { key, writeId, action } = request;
     if (this.#isClosed) return onResponse({ kind: "refused", reason: "stopping" });
@@ -110,6 +114,7 @@ export class WaitQueues {
     const { clock, replicas } = this.#modules;
     const { key, queue } = entry;
     if (queue.size === 0) return;
+    // `not-minted` means that this node cannot sequence the key's writes. The coordinators then try another replica.
     if (!this.#owns(key)) return queue.refuseAll({ kind: "refused", reason: "not-minted" });
     entry.read = "current";
     replicas.of(replicas.self).read(key, clock.now() + READ_TIMEOUT_MS, (response) => {

@@ -92,12 +92,14 @@ export class WaitingWrites {
         const timeoutMs = Math.min(leftMs, admission.timeoutMs(undefined));
         // Also without a turn, because only a majority can say that the condition failed.
         const written = await write({ ...request, timeoutMs });
+        // No `waitedMs` means that an earlier attempt was applied, so this wait says nothing about the lease.
         return written.waitedMs === undefined ? written : { ...written, waitedMs };
       } catch (error) {
         if (!isStillHeld(error)) {
           if (typeof turn === "object") turn.pass();
           throw error;
         }
+        // The key still has a value. Queue again if there is time; if no replica would queue the write, poll.
         if (turn === "expired" || clock.now() >= until) throw error;
       }
       if (turn === "refused") await sleep(clock, Math.min(TURN_MS, until - clock.now()));
@@ -150,6 +152,7 @@ export class WaitingWrites {
       const timer = clock.after(until - clock.now(), giveUp);
       this.#waits.add(giveUp);
       sequencer.turn({ ...waiter, action: "wait" }, until, (response) => {
+        // A turn that arrives after this node has given up is passed on to the next waiter.
         if (response.kind !== "ok") finish(response.reason);
         else if (this.#waits.has(giveUp)) finish({ pass });
         else pass();

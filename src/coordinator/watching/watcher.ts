@@ -57,6 +57,7 @@ export class Watcher {
     const properties = clusterConfig().buckets.get(request.bucket);
     const key = recordKey(request.bucket, request.key, properties?.partitionSegments);
     const { r = "", session = "" } = request;
+    // Watches share a read only if they agree on all that can change its result.
     const readId = `${r} ${session} ${latin1Text(key)}`;
     // Use the default timeout, because the clients that share the read may have different timeouts.
     const read = (): Promise<ReadResult> =>
@@ -121,6 +122,8 @@ class SharedReads<T> {
   }
 
   async #afterCurrent(id: string, begin: () => Promise<T>): Promise<T> {
+    // The running read may have begun before the caller's change. Even without one, this `await` lets `read` register
+    // the promise before it is deleted here.
     await this.#inFlight.get(id);
     this.#next.delete(id);
     const reading = begin();

@@ -175,6 +175,7 @@ function userOf(name: string, about: unknown): User {
 }
 
 function bucketsOf(name: string, buckets: unknown): ReadonlySet<BucketName> {
+  // The empty string is no bucket name, so anything but a list fails the check.
   const names: readonly string[] = Array.isArray(buckets) ? buckets.map(String) : [""];
   if (names.every(isBucketName)) return new Set(names);
   throw invalid(`the buckets of '${name}' must be a list of bucket names`);

@@ -75,8 +75,10 @@ export interface HistoryReport {
 
 /**
  * The age up to which an attempt can be checked at all. The tombstone and the write id of an older write may have been
- * garbage-collected. The write fence is always older than `RECENT_MS`, although it seems younger to a clock that was
- * set back.
+ * garbage-collected.
+ *
+ * @param fence the write fence, the timestamp up to which replicas reject client writes. It is always older than
+ * `RECENT_MS`, for which write ids are kept, although it seems younger to a clock that was set back.
  */
 export function attemptAgeMsMax(wallMs: number, fence: HlcTimestamp): number {
   return Math.max(RECENT_MS, wallMs - msOfTimestamp(fence));

@@ -21,11 +21,14 @@ interface TableEntry {
 }
 
 const CAPACITY_MIN = 256;
-/** The fields of an entry in `#words`. `LINK` is the distance to the previous entry of its hash bucket, or 0. */
+/**
+ * The offsets of an entry's fields in `#words`, and their number, `WORDS`. `LINK` is the distance to the previous entry
+ * of its hash bucket, or 0.
+ */
 const [HIGH, LOW, TAG, FLAG, LINK, WORDS] = [0, 1, 2, 3, 4, 5];
-/** The fields of an entry in `#times`. */
+/** The offsets of an entry's fields in `#times`, and their number, `TIMES`. */
 const [TIMESTAMP, ADDED_AT, COUNTER, TIMES] = [0, 1, 2, 3];
-/** The bits of `FLAG`. */
+/** The bits of `FLAG`. `IS_SET` is the entry's `flag`. `IS_NEGATIVE` is the counter's sign, which a varint lacks. */
 const [IS_SET, HAS_COUNTER, IS_NEGATIVE] = [1, 2, 4];
 const NO_ENTRIES: readonly TableEntry[] = [];
 
@@ -48,7 +51,10 @@ export class WriteIdTable {
   #end: number;
   #droppedUpTo = Number.NEGATIVE_INFINITY;
 
-  /** @param limits `entriesMax` is a power of two */
+  /**
+   * @param limits `entriesMax` is a power of two
+   * @param first the number of the first entry, for a table that continues one on disk
+   */
   constructor(limits: { readonly entriesMax: number; readonly ageMsMax: number }, first = 0) {
     this.#limits = limits;
     this.#first = first;
@@ -151,6 +157,7 @@ export class WriteIdTable {
     for (let number = this.#first; number < this.#end; number++) {
       const from = number & (before - 1);
       const to = this.#slotOf(number);
+      // `LINK` is not copied: the hash buckets change with the capacity.
       for (let field = 0; field < LINK; field++)
         this.#words[to * WORDS + field] = words[from * WORDS + field] ?? 0;
       for (let field = 0; field < TIMES; field++)

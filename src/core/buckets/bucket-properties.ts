@@ -163,6 +163,7 @@ function parseProperty(name: PropertyName, value: unknown): unknown {
   const { json, parse } = PROPERTIES[name];
   const text = textOf(value, json);
   if (text === undefined) {
+    // Only the defaults of `n`, `r` and `w` depend on the cluster, so any size will do here and in `isLeftOut`.
     const isOptional = PROPERTIES[name].default({ members: 1, n: 1 }) === undefined;
     const type = `${json === "text" ? "string" : json}${isOptional ? " or null" : ""}`;
     throw invalid(`${name} must be a ${type}, not ${JSON.stringify(value ?? null).slice(0, 80)}`);

@@ -15,8 +15,10 @@ export function hasLeadingSlash(key: Uint8Array): boolean {
  * key has one name less than its user expects: none with one segment, and `/user` for `/user/42/cart` with two.
  */
 export class LeadingSlashes {
+  /** The keys added, without repetitions of the first one. */
   #count = 0;
   #firstLength = 0;
+  /** Their longest common prefix. */
   #common: Uint8Array = Uint8Array.of(SLASH);
 
   /** @param key has a leading slash */
@@ -32,6 +34,7 @@ export class LeadingSlashes {
 
   /** @returns undefined unless the keys so far show that all such keys have one partition key */
   warning(bucket: string, partitionSegments: number | undefined): string | undefined {
+    // With too few keys, only the slash is certain to be common. That is enough if the partition key has one segment.
     const common = this.#count < SAMPLE_MIN ? Uint8Array.of(SLASH) : this.#common;
     const shared = partitionKeyOfPrefix(common, partitionSegments);
     if (shared === undefined) return undefined;

@@ -62,7 +62,13 @@ export function isCurrentFor(config: BucketNames, name: BucketName, drained: num
   return (generationOf(config, name) ?? Infinity) <= drained;
 }
 
-/** Numbers the removals of a changed configuration, and gives its new buckets their generation. */
+/**
+ * Numbers the removals of a changed configuration, and gives its new buckets their generation. All names that this
+ * change removes share the next number. A name that was reserved before and is free now joins `recent`.
+ *
+ * @param after the changed configuration, whose `removals` do not reflect its new and removed buckets yet
+ * @param wallMs the creation time of new buckets
+ */
 export function numberedRemovals(
   before: BucketNames,
   after: BucketNames,

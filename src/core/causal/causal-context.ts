@@ -62,7 +62,10 @@ export function encodeContext(context: CausalContext): Uint8Array {
   return writer.written();
 }
 
-/** A few actors write nearly all records. Reusing their strings saves decoding them, and hashing them for each Map. */
+/**
+ * A direct-mapped cache from an actor's 12 bytes, as three words, to its id. A few actors write nearly all records.
+ * Reusing their strings saves decoding them, and hashing them for each Map.
+ */
 const recentActors: { readonly words: readonly [number, number, number]; readonly id: ActorId }[] =
   [];
 const RECENT_ACTOR_SLOTS = 256;

@@ -55,6 +55,7 @@ const FORMAT_WITH_IDENTITY = 2;
 const DIRECTORY_BYTES = 8;
 /** Two of 128 members share a hash in one of 3 × 10^10 clusters. */
 const MEMBER_HASH_BYTES = 6;
+/** The bits of the flags byte. */
 const IN_SNAPSHOT = 1;
 const HAS_COPY = 2;
 
@@ -66,6 +67,9 @@ const HAS_COPY = 2;
  *     during a snapshot: its fence, 8 | bytes that the last key shares with the prefix, 2 | length, 2 | rest of the key
  *     of each member: hash of its id, 6 | directory, 8 | log position, 8
  *     CRC-32, 4
+ *
+ * `directory` is the id of the member's data directory, in whose log the position counts. The format without identity,
+ * written until the upgrade is finalised, omits the identity and the shared length, and has each member's id as text.
  */
 export function cursorText({ feed, clusterConfig }: CursorScope, cursor: ChangeCursor): string {
   const { since, fence, members, snapshot } = cursor;
@@ -139,6 +143,7 @@ export function directoriesOfCursor(text: string): readonly string[] {
   if (
     bytes === undefined ||
     (!hasIdentity && bytes[0] !== FORMAT_WITHOUT_IDENTITY) ||
+    // Any flag means a snapshot.
     bytes[1] !== 0
   )
     return [];
@@ -185,7 +190,7 @@ function decode({ feed, clusterConfig, members }: CursorScope, bytes: Uint8Array
   return { since, fence, members: new Map(known), snapshot };
 }
 
-/** By member id, or by its hash in a bound cursor. */
+/** By member id, or by its hash in a cursor with a cluster identity. */
 function positionsIn(
   reader: ByteReader,
   { hasIdentity }: { readonly hasIdentity: boolean },
@@ -200,6 +205,7 @@ function positionsIn(
 }
 
 function checkIdentity({ finalisation }: CursorScope["clusterConfig"], identity: string): void {
+  // A cluster gets its identity with its first finalisation of a release. Until then there is nothing to compare.
   if (finalisation === undefined || finalisation.identity === identity) return;
   throw cursorTooOld(
     `another cluster issued the cursor (identity ${identity}; this cluster is ${finalisation.identity})`,
@@ -214,6 +220,7 @@ function checkDirectories(
   { removedDirectories, voters }: CursorScope["clusterConfig"],
   positions: readonly LogPosition[],
 ): void {
+  // `voters` maps each member to its data directory. A configuration without it records no directories to compare.
   if (voters === undefined) return;
   const current = new Set(voters.values());
   if (

@@ -30,7 +30,10 @@ export function membersNeeded({ n, r, w, extra }: ReplicaSet): number {
   return Math.max(r, n - w + 1) + extra;
 }
 
-/** The number of replicas that must have a version for every later read to see it. */
+/**
+ * The number of replicas that must have a version for every later read to see it: N − R + 1 to overlap every read
+ * quorum, and no fewer than a write or a read needs.
+ */
 export function holdersNeeded({ n, r, w, extra }: ReplicaSet): number {
   return Math.max(w, r, n - r + 1) + extra;
 }

@@ -21,15 +21,17 @@ export function peerIdentityOf(local: Mirror, cursor: string | undefined): strin
 }
 
 /**
- * What the target records about the source's feed when it has received the source's last write.
+ * What the target records about the source's feed when it has received the source's last write. `since` identifies that
+ * feed. The promotion raises the mirror's epoch, so the handover belongs to the next one.
  *
- * @param checkpoint the target's, at the end of the logs of the read-only source
+ * @param checkpoint the target's progress in the source's feed, at the end of the logs of the read-only source
  */
 export function handoverFrom(source: SiteState, checkpoint: Checkpoint): Handover | undefined {
   const since = sinceOfCursor(withoutPartition(checkpoint.cursor));
   if (since === undefined) return undefined;
   const keptMs = 1_000 * source.properties.deletesKeptSeconds;
   const kept = timestampOfMs(Math.max(0, source.wallMs - keptMs));
+  // The source keeps a tombstone until the target has it (`watermark`), and for at least `deletesKeptSeconds`.
   const collectedUpTo = Math.min(checkpoint.watermark, kept) as HlcTimestamp;
   return { epoch: checkpoint.epoch + 1, since, collectedUpTo };
 }
@@ -57,8 +59,11 @@ export function handedOverCursor(
   if (handover === undefined || handover.epoch !== mirror?.epoch) return undefined;
   if (!finalisation || identity === undefined || identityOfCursor(text) !== identity)
     return undefined;
+  // Parse it as the old source would, under that cluster's identity.
   const clusterConfig = { finalisation: { ...finalisation, identity } };
   const cursor = parseCursor({ ...scope, clusterConfig }, text);
+  // The fence is the timestamp up to which the subscriber has all changes. In an initial snapshot it has no older data,
+  // so only the deletes since the start of that snapshot matter.
   const { fence } = cursor.snapshot?.hasCopy === false ? cursor.snapshot : cursor;
   return cursor.since === handover.since && fence >= handover.collectedUpTo ? cursor : undefined;
 }

@@ -18,6 +18,7 @@ const UNIT_NAMES = "B, kB, MB, GB, TB, KiB, MiB, GiB or TiB";
 export function byteSize({ min, max }: Limits): (text: string) => number {
   return (text) => {
     const [, amount, unit = ""] = /^(\d+(?:\.\d+)?)(?: ?([A-Za-z]+))?$/.exec(text) ?? [];
+    // No unit is the entry "", which is `B` with the `B` omitted.
     const factor = UNITS.get(unit);
     if (factor === undefined) {
       throw invalid(`${excerpt(text)} has an unknown unit: use ${UNIT_NAMES} (case matters)`);

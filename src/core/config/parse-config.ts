@@ -63,10 +63,11 @@ export function parseConfig(sources: {
   if (values.get("role") === "coordinator") {
     // A deployment may turn workers off for all of its nodes at once.
     const isOff = (name: OptionName): boolean => name === "workers" && values.get(name) === 0;
-    const input = UNUSED_BY_COORDINATORS.find(
+    const unused = UNUSED_BY_COORDINATORS.find(
       (name) => !isOff(name) && layers.some(({ texts }) => texts.has(name)),
     );
-    if (input !== undefined) throw new KvError("option-invalid", unusedOption(input));
+    if (unused !== undefined) throw new KvError("option-invalid", unusedOption(unused));
+    // Placeholders for the two required options that a coordinator-only node does not need.
     values.set("id", values.get("id") ?? parseNodeId("coordinator"));
     values.set("data", "");
   }
@@ -77,8 +78,10 @@ export function parseConfig(sources: {
   }
   const config = Object.fromEntries(values) as unknown as Config;
   checkRelations(config);
+  // The rest protects the peer port, which a coordinator-only node does not have.
   if (config.role === "coordinator") return config;
   const hasNoSecret = config.secret === undefined && config.secretFile === undefined;
+  // `--secret-former none` still admits peers without a secret, while a cluster introduces one.
   if (hasNoSecret || config.secretFormer === NO_SECRET) {
     const why = hasNoSecret ? "no secret is set" : `${flagOf("secretFormer")} ${NO_SECRET} is set`;
     checkWithoutSecret(config, why, (name) => {
@@ -129,6 +132,7 @@ function unusedOption(name: OptionName): string {
 
 function checkRelations(config: Config): void {
   const isNamed = config.peers.some((peer) => peer.id === config.id);
+  // `--peers` lists the members, so it must name a member, and must not name a coordinator-only node.
   if (isNamed !== (config.role === "member")) {
     const does = isNamed ? "names" : "does not name";
     const why = isNamed ? ", which is not a member" : "";
@@ -156,7 +160,7 @@ function checkRelations(config: Config): void {
 }
 
 function checkSecrets(config: Config): void {
-  const input = (["secret", "secretFormer"] as const).map((name) => {
+  const [current, previous] = (["secret", "secretFormer"] as const).map((name) => {
     const file = `${name}File` as const;
     if (config[name] !== undefined && config[file] !== undefined) {
       throw new KvError(
@@ -166,7 +170,7 @@ function checkSecrets(config: Config): void {
     }
     return config[name] ?? config[file];
   });
-  if (input[0] === undefined && input[1] !== undefined) {
+  if (current === undefined && previous !== undefined) {
     const detail = `a previous secret (${flagOf("secretFormer")}) needs a current one (${flagOf("secret")})`;
     throw new KvError("option-invalid", detail);
   }

@@ -12,9 +12,10 @@ const AUTO_MIN = 2;
 const MiB = 1024 * 1024;
 /** The heap of one process, without its peer queues. */
 const HEAP_BYTES = 160 * MiB;
-/** A smaller cluster is likely to grow to this. */
+/** Memory for peer queues is reserved for at least this many members, because a smaller cluster is likely to grow. */
 const MEMBERS_MIN = 3;
 
+/** How much of the member's id goes into a worker's, so that it fits the 31 characters of a node id with its suffix. */
 const NAME_LENGTH_MAX = 20;
 /** No other coordinator-only node has such an id, because theirs end with "-" and six digits. */
 const WORKER_ID = /-w[0-9a-f]{8}$/;
@@ -50,7 +51,7 @@ export function autoWorkers({ cores, memoryBytes }: Resources, options: MemoryOp
   return count < AUTO_MIN ? 0 : count;
 }
 
-/** @param run eight random hexadecimal digits, so that a worker never inherits the lease of an earlier one */
+/** @param run eight random hexadecimal digits, so that a worker never inherits an earlier one's configuration lease */
 export function workerId(member: NodeId, run: string): NodeId {
   return parseNodeId(`${member.slice(0, NAME_LENGTH_MAX)}-w${run}`);
 }

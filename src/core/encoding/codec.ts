@@ -153,6 +153,7 @@ export function hexWordAt(text: string, at: number): number {
 /** The value of a hexadecimal digit in either case. */
 function digitAt(text: string, at: number): number {
   const code = text.charCodeAt(at);
+  // The low four bits are 0 to 9 for digits, and 1 to 6 for letters. Only letters have bit 6, which adds the 9.
   return (code & 0xf) + (code >> 6) * 9;
 }
 

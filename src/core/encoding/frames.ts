@@ -15,6 +15,7 @@ export interface Frame {
   readonly payload: Uint8Array;
 }
 
+/** The offset of the bytes that the length and the CRC-32 cover: the correlation and the payload. */
 const CHECKED_AT = 8;
 const CORRELATION_BYTES = 4;
 
@@ -25,6 +26,7 @@ export function appendFrame(
   encode: (writer: ByteWriter) => void,
 ): void {
   const start = writer.length;
+  // Placeholders for the length and the CRC-32.
   writer.u32(0);
   writer.u32(0);
   writer.u32(correlation);

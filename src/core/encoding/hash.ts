@@ -30,6 +30,7 @@ export function crc32(bytes: Uint8Array, seed = 0, start = 0, end: number = byte
   }
   let crc = ~seed;
   let at = start;
+  // Slicing-by-4: one lookup in each of the four tables consumes four bytes.
   for (; at + 4 <= end; at += 4) {
     crc ^= u32LittleEndian(bytes, at);
     crc =
@@ -49,6 +50,7 @@ export function crc32OfText(text: string): number {
   for (let at = 0; at < text.length; at++) {
     const code = text.charCodeAt(at);
     if (code > LATIN1_MAX) return crc32OfAnyText(text);
+    // In UTF-8, a code from 0x80 to 0xff is two bytes: 110000xx 10xxxxxx.
     if (code > ASCII_MAX) crc = crcEntry((crc ^ (0xc0 | (code >> 6))) & 0xff) ^ (crc >>> 8);
     const last = code > ASCII_MAX ? 0x80 | (code & 0x3f) : code;
     crc = crcEntry((crc ^ last) & 0xff) ^ (crc >>> 8);

@@ -18,7 +18,7 @@ import { dotText, type Dot } from "../version/dot.ts";
 export interface Explanation {
   /** In the order of the preference list. */
   readonly replicas: readonly ReplicaFacts[];
-  /** The versions in the merge of all responses, which are the newest known. */
+  /** The versions in the merge of all responses, which are the newest known. A dot is an actor and a timestamp. */
   readonly newest: readonly Dot[];
   /** For R from 1 to N, or the one R of a strong bucket; undefined: there are too many replicas. */
   readonly reads: readonly ReadForecast[] | undefined;
