@@ -17,8 +17,9 @@ import { partitionOf } from "./partition.ts";
  *     'r' | partition, 2 bytes big-endian | bucket | partitionSegments, or 0x00 | key
  *
  * Each partition is therefore one contiguous range, each bucket is one within it, and listing is in key order.
- * Bucket names never contain such a low byte, so no address is a prefix of another bucket's. An address says how it was
- * placed, so its partition can be verified without the cluster configuration.
+ * The byte after the bucket is at most 8, and no name contains such a low byte. So it ends the name, and no address is
+ * a prefix of another bucket's. It also says how the key was placed (see {@link PlacedBucket}), so the partition can be
+ * verified without the cluster configuration.
  */
 export type RecordKey = Uint8Array & { readonly __brand: "RecordKey" };
 
@@ -31,7 +32,10 @@ const CONTINUES_NAME = mayFollow("a");
 /** A bucket's name, and how it places its keys. */
 export interface PlacedBucket {
   readonly bucket: BucketName;
-  /** The bucket property of that name. */
+  /**
+   * If set, only this many leading `/`-separated segments of a key, its partition key, decide its partition. Otherwise
+   * the whole key does.
+   */
   readonly partitionSegments?: number | undefined;
 }
 
@@ -75,12 +79,14 @@ function addressOf(bucket: BucketName, key: Uint8Array, partitionSegments = 0): 
   return bytes;
 }
 
+/** Sets the partition in `bytes` itself, and returns them. */
 function inPartition(bytes: Uint8Array, partition: number): Uint8Array {
   bytes[PARTITION_OFFSET] = partition >> 8;
   bytes[PARTITION_OFFSET + 1] = partition & 0xff;
   return bytes;
 }
 
+/** Hashes the address from its bucket to the end of its partition key, or to its own end if it has none. */
 function hashedPartition(bytes: Uint8Array, nameEnd: number): number {
   const end = segmentsEnd(bytes, nameEnd + 1, bytes[nameEnd] ?? 0);
   return partitionOf(hash32(bytes, 0, BUCKET_OFFSET, end));
@@ -131,14 +137,14 @@ export function parseRecordKey(bytes: Uint8Array): RecordKey | undefined {
   if (end <= BUCKET_OFFSET) return undefined;
   const keyBytes = bytes.length - 1 - end;
   if (keyBytes < 1 || keyBytes > KEY_BYTES_MAX) return undefined;
-  if (!namesBucket(bytes, end)) return undefined;
+  if (!hasValidBucketName(bytes, end)) return undefined;
   const partition = hashedPartition(bytes, end);
   const stated = partitionOfRecordKey(bytes as RecordKey);
   return stated === partition ? (bytes as RecordKey) : undefined;
 }
 
 /** Validates the bytes in place, because decoding them to a string would cost more than all other checks together. */
-function namesBucket(bytes: Uint8Array, end: number): boolean {
+function hasValidBucketName(bytes: Uint8Array, end: number): boolean {
   if (end - BUCKET_OFFSET > BUCKET_NAME_LENGTH_MAX) return false;
   for (let at = BUCKET_OFFSET; at < end; at++) {
     const allowed = at === BUCKET_OFFSET ? BEGINS_NAME : CONTINUES_NAME;

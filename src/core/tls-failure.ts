@@ -14,6 +14,7 @@ export function tlsFailureOf(error: Error): TlsFailure | undefined {
   if (/^ERR_O?SSL_/.test(code)) {
     // The message of such an error names threads and lines of C code.
     const reason = "reason" in error ? String(error.reason) : error.message;
+    // `ERR_OSSL_` comes from OpenSSL's key and certificate routines, and `ERR_SSL_` from the TLS protocol.
     if (code.startsWith("ERR_OSSL_")) return { kind: "own", detail: reason };
     return { kind: "protocol", detail: `no TLS connection: ${reason}` };
   }

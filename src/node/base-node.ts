@@ -98,9 +98,11 @@ export abstract class BaseNode {
     const { changes, cluster, environment, purger } = this.#parts;
     const send = (leftMs: number | undefined): Promise<ClusterConfig> => {
       const isOfBucket = change.kind === "put" || change.kind === "remove";
+      // `stamped` ties the change to the bucket that has the name now. A delayed change then cannot hit a later one.
       const sent = isOfBucket ? stamped(change, this.clusterConfig, this.clock.wallMs()) : change;
       return changes.change(sent, leftMs);
     };
+    // This put may create the bucket.
     if (change.kind === "put" && change.expect !== "present") {
       const modules = { ...environment, purger, transport: cluster.membership.transport };
       return createWhenReleased(send, { name: change.name, timeoutMs }, modules);
@@ -123,8 +125,11 @@ export abstract class BaseNode {
   async sourcesChecked(): Promise<void> {
     if (this.clusterConfig.mirrors === undefined) return;
     const { guards, sourceCheck } = this.#parts.cluster;
-    // A mirror's source polls the other site before it accepts writes, and polls again when this node gets its first lease.
-    // So wait for the lease first, or the first clients would have to wait for that second poll.
+    // A mirror replicates a bucket to another site. Before this node accepts writes as its source, it polls whether
+    // that site was promoted meanwhile. It polls again when it gets its first configuration lease (a majority's
+    // confirmation that its configuration is current), so wait for that first, or clients would wait for that poll.
+    // A guard returns undefined if there is nothing to wait for. Its timeout is ignored, because each request is
+    // checked again; "not-applied" is only the outcome that the error would report.
     const until = this.clock.now() + CONFIRMATION_MS_MAX;
     await guards.awaitLease("not-applied", until)?.catch(() => {});
     await guards.caughtUp("not-applied", until)?.catch(() => {});

@@ -85,7 +85,9 @@ export interface ClusterParts {
   readonly client: ConfigClient;
   readonly configManager: ConfigManager;
   readonly reports: Reports;
+  /** Tracks which layouts and bucket removals the operations in flight know of. */
   readonly running: RunningOperations;
+  /** Holds back requests to a mirrored bucket until this node has checked that the other site was not promoted. */
   readonly sourceCheck: SourceCheck;
   /** The checks that a request must pass before this node coordinates it. */
   readonly guards: Pick<
@@ -102,6 +104,7 @@ interface ClusterRole {
   readonly includesSelf: (clusterConfig: ClusterConfig) => boolean;
   /** Where the configuration is persisted. */
   readonly store: Pick<Store, "hadConfig" | "putClusterConfig">;
+  /** The identity with which this node votes on cluster configurations: that of its data directory. */
   readonly voter: () => Voter;
 }
 
@@ -130,6 +133,7 @@ export function createClusterParts(
     telemetry,
   });
   const reports = new Reports({ self, clock, coordinators, clusterConfig, membership });
+  // Recognises a delayed request that may have been meant for a removed bucket of the same name.
   const reusedNames = new ReusedNames(clusterConfig(), clock);
   configManager.watch(() => reusedNames.onConfig(clusterConfig()));
   const { configLease } = membership;
@@ -137,6 +141,8 @@ export function createClusterParts(
   configManager.watch(() => sourceCheck.wake());
   const guards: ClusterParts["guards"] = {
     reusedNames,
+    // Waits for the newest configuration and then, if the request (`wanted`) is given, for its bucket's source check.
+    // Each returns undefined if it need not wait, so the usual request creates no promise.
     caughtUp: (outcome, until, wanted) => {
       const configWait = configManager.caughtUp(outcome, until);
       if (wanted === undefined) return configWait;

@@ -57,6 +57,8 @@ export class Coordination {
       ...modules,
       clusterWatermark: (key, mode) => {
         const { clusterWatermark: all, siblingsLimit } = tombstoneGc;
+        // A watermark from before the upgrade that brought their garbage collection does not apply to `siblings`
+        // records. In a mirrored bucket it may be lower still, because the other site may yet send older versions.
         const watermark = mode === "siblings" ? siblingsLimit.applied(all) : all;
         return bucketWatermark(key && mirrorOfKey(clusterConfig(), key), watermark);
       },

@@ -39,6 +39,7 @@ import { mirrorModulesOf } from "./mirroring.ts";
 
 const NO_VOTE = { directory: undefined, claims: false } as const;
 const ID_SUFFIX_BYTES = 3;
+/** How much of the configured name {@link ephemeralNodeId} keeps before its random suffix. */
 const NAME_LENGTH_MAX = 24;
 
 type CoordinatorNodeOptions = CoordinationOptions & MembershipOptions & HedgingOptions;
@@ -121,7 +122,8 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
       refusalOfPeer: (peer, nodeInfo) => refusalOf(self, clusterConfig(), { peer, nodeInfo }),
       onConnected: (peer) => {
         membership.connected(peer);
-        // Members send no heartbeats to this node, because it has no data directory that they could check.
+        // Members send no heartbeats to this node, because it has no data directory that they could check. A member
+        // counts towards quorums only after it has sent one, so the connection stands in for that.
         membership.recordRequest(peer);
         heartbeats.beat(peer);
       },
@@ -223,7 +225,10 @@ function createHeartbeats(
   });
 }
 
-/** The actor is used in this run only, so its timestamp lease need not be persisted. */
+/**
+ * A member persists an upper bound on its timestamps (its timestamp lease), so that it never repeats one under the same
+ * actor, its identity as a writer. This node takes a random actor for each run, and so persists nothing.
+ */
 function openEphemeralTimestamps(
   { clockOffsetMaxMs }: CoordinatorNodeOptions,
   { clock, rng }: Environment,
@@ -248,6 +253,7 @@ function nodeInfoOf({ finalisation, layout }: ClusterConfig, to: NodeId): NodeIn
   return {
     release: VERSION,
     features: Object.keys(FEATURES),
+    // No earlier release has used a data directory of this node, since it has none.
     since: 0,
     identity: finalisation?.identity,
     established: layout.isEstablished(to),

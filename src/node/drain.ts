@@ -24,8 +24,8 @@ export interface DrainModules {
 
 /**
  * The first step of a graceful shutdown: lets the client requests in flight finish. The node already reports the state
- * `draining`, and keeps serving for `noticeMs`, so that load balancers notice before it stops listening. Finishes within noticeMs + timeoutMs, regardless of what
- * clients and peers do.
+ * `draining`, and keeps serving for `noticeMs`, so that load balancers notice before it stops listening. Finishes
+ * within noticeMs + timeoutMs, regardless of what clients and peers do.
  * @returns whether all requests finished before the timeout.
  */
 export async function drain(options: DrainOptions, modules: DrainModules): Promise<boolean> {

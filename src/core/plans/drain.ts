@@ -32,6 +32,8 @@ export interface DrainState {
 }
 
 /**
+ * `epoch` is the number of the current layout, and `version` that of the current cluster configuration.
+ *
  * @param state undefined if the member does not respond
  * @returns undefined if neither the member nor a coordinator-only node that it serves uses a layout before `epoch`
  */

@@ -19,6 +19,7 @@ interface RequestedChanges {
  * @returns undefined if no rebalance is in progress
  */
 export function requestedBy({ buckets, layout }: ClusterConfig): RequestedChanges | undefined {
+  // `fullMembers` are the members before the rebalance, and `transfer.to` those after it.
   const { fullMembers, transfer } = layout;
   if (transfer === undefined) return undefined;
   const { dead = [], to } = transfer;

@@ -50,6 +50,7 @@ export function writeObstacle(
   const { down, unread } = conditions.absent;
   return (
     shortage("write", w, replicas, unwritable(conditions)) ??
+    // A write first asks replicas for the key's newest timestamp, which needs them to serve reads.
     shortage("query", queryQuorumMin({ ...replicas, w }), replicas, [down, unread]) ??
     leaseObstacle(w, replicas, conditions)
   );
@@ -73,6 +74,10 @@ function shortage(
   return available < needed ? { kind, needed, available } : undefined;
 }
 
+/**
+ * A quorum that relies on intersecting others needs the configuration lease: a majority's recent confirmation that the
+ * coordinator's cluster configuration is current. A smaller quorum is served without it.
+ */
 function leaseObstacle(
   size: number,
   replicas: ReplicaSet,

@@ -53,6 +53,7 @@ export class QueryQuorum {
     this.#hasWaitedLong = true;
   }
 
+  /** Waits for `needed` responses until they are impossible or long overdue. From then on, `least` are enough. */
   verdict(): Verdict {
     const verdict = this.#tally.verdict();
     if (verdict === "met" || (verdict === "pending" && !this.#hasWaitedLong)) return verdict;

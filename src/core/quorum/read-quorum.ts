@@ -53,7 +53,7 @@ export class ReadQuorum {
   readonly #key: RecordKey;
   readonly #tally: Tally;
   readonly #clusterWatermark: HlcTimestamp;
-  /** The cluster GC watermark if it applies to `siblings` records. */
+  /** The cluster GC watermark, or `NO_TIMESTAMP` while it is too old to prove anything about `siblings` records. */
   readonly #siblingsWatermark: HlcTimestamp;
   readonly #records: ReplicaRecord[] = [];
   readonly #known: Known[] = [];
@@ -143,7 +143,7 @@ export class ReadQuorum {
       record === undefined || isCollectable(record, watermark);
     if (this.#known.every(isAbsentOrCollectable)) return { kind: "respond", record: merged };
     const digest = digestOf(merged);
-    const holders = this.#records.filter((records) => records.digest === digest);
+    const holders = this.#records.filter((replica) => replica.digest === digest);
     return {
       kind: "write-back",
       record: merged,

@@ -30,7 +30,10 @@ export class RegisterQuorum {
     this.#tally = new Tally(size);
   }
 
-  /** A replica outside the largest group counts as failed, so that the round queries another one. */
+  /**
+   * Adds the response to its group; call this once, before `add`. A replica outside the largest group counts as failed,
+   * so that the round queries another one. It has refused nothing: the reason `outbid` is only borrowed.
+   */
   classify(
     response: ReplicaResponse<ReadResponse | DigestResponse>,
   ): ReplicaResponse<ReadResponse | DigestResponse> {
@@ -57,6 +60,7 @@ export class RegisterQuorum {
   verdict(): Verdict {
     const { needed, outstanding } = this.#tally;
     const size = this.#largest?.size ?? 0;
+    // A majority that has sent only digests gives the read no record to return.
     if (size >= needed) return this.#largest?.found === undefined ? "unreachable" : "met";
     const { responded } = this;
     if (responded + outstanding < needed) return "unreachable";

@@ -13,6 +13,7 @@ export class SequencerQuorum {
   #response: ReplicaResponse<SequencerResponse> | undefined;
   #refusal: KvError | undefined;
 
+  /** Records that the write was sent. */
   send(): void {
     this.#isSent = true;
   }
@@ -21,6 +22,7 @@ export class SequencerQuorum {
   classify(response: ReplicaResponse<SequencerResponse>): ReplicaResponse<SequencerResponse> {
     if (response.kind !== "ok" || response.value.kind !== "failed") return response;
     const { error } = response.value;
+    // `retry: "after"` marks an error as temporary. `not-minted` means "could not sequence the write".
     if (error.retry !== "after" || error.outcome !== "not-applied") return response;
     this.#refusal = error;
     return { kind: "refused", reason: "not-minted" };
@@ -35,6 +37,7 @@ export class SequencerQuorum {
     return this.#response.kind === "ok" ? "met" : "unreachable";
   }
 
+  /** The replica's result, which may be an error; undefined if it rejected the write or has not responded. */
   get end(): SequencerResponse | undefined {
     return this.#response?.kind === "ok" ? this.#response.value : undefined;
   }

@@ -46,6 +46,7 @@ export class Tally {
   add(node: NodeId, kind: ReplicaResponse<unknown>["kind"]): void {
     const at = this.#outstanding.indexOf(node);
     assert(at >= 0, "only the replicas respond, and each of them once");
+    // Removes the node by moving the last one into its place.
     const last = this.#outstanding.pop() ?? node;
     if (last !== node) this.#outstanding[at] = last;
     this.#responded += 1;

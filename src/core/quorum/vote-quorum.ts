@@ -21,7 +21,10 @@ export class VoteQuorum extends WriteQuorum {
   readonly #histories: HistoryReport[] = [];
   #isUnanimous = true;
 
-  /** Call this before `add`. A replica that has promised a higher ballot counts as rejecting. */
+  /**
+   * Call this before `add`. A replica that has promised a higher ballot has preempted this one, and counts as
+   * rejecting, with the reason `outbid`.
+   */
   classify(response: ReplicaResponse<Vote>): ReplicaResponse<Vote> {
     if (response.kind !== "ok") return response;
     if (response.value.kind === "granted") {
@@ -40,6 +43,7 @@ export class VoteQuorum extends WriteQuorum {
     super.add(node, response);
     if (response.kind !== "ok" || response.value.kind !== "granted") return;
     const { record, leaseLeftMs: leftMs } = response.value;
+    // Only a promise comes with a record; the vote on an accept has none.
     if (record === undefined) return;
     this.#isUnanimous &&= this.#newest === undefined || this.#newest.accepted === record.accepted;
     if (leftMs !== undefined) this.#leases.push({ id: record.version?.lease?.id, leftMs });

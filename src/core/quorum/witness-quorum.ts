@@ -20,9 +20,11 @@ export class WitnessQuorum {
 
   add(node: NodeId, response: ReplicaResponse<TimestampQueryResponse>): void {
     const { known, report } = response.kind === "ok" ? response.value : {};
+    // `known` is the replica's entry for this write id, and `report` what it knows of the other attempts.
     if (known === undefined || report === undefined) return this.#tally.add(node, "refused");
     this.#tally.add(node, "ok");
     this.#highest = Math.max(this.#highest, report.rival, known.timestamp) as HlcTimestamp;
+    // A replica that may have forgotten attempts, as after a restart, cannot rule a rival out.
     this.#mayHaveRival ||= report.rival > NO_TIMESTAMP || !report.hasAllAttempts;
   }
 

@@ -33,6 +33,7 @@ export function updatedHistory(
 ): RememberedDirectory {
   if (known === undefined) return directory;
   if (known.directoryId !== directory.directoryId) {
+    // `succeeded` lists the ids of the directories that this one has replaced.
     if (!resynchronising) return { ...directory, succeeded: idsOf(known) };
     const isUnchanged = directory.position === 0 || known.position === SUPERSEDED;
     return isUnchanged ? known : { ...known, position: SUPERSEDED };
@@ -84,5 +85,6 @@ export function contradicts(
   // Runs this old are no longer recorded, so compare with the oldest that is.
   if (oldest !== undefined && startEpoch < oldest.epoch) return position > oldest.position;
   const run = local.runs.find(({ epoch }) => epoch === startEpoch);
+  // An unlisted epoch is a run that this copy of the directory never had.
   return run === undefined || position > run.position;
 }

@@ -91,6 +91,7 @@ function sourcesPerBucket({
     if (!replicas.includes(node)) return [];
     const sources = layout.sources(partition, bucket);
     const others = sources.filter((other) => other !== node);
+    // N − W + 1: any this many replicas include one that has each acknowledged write.
     const coveringCount = recoveryQuorum(bucket);
     // So many replicas were declared dead that the rest cannot cover every write. The operator has accepted that.
     if (sources.length < coveringCount) return [{ others, needed: others.length }];

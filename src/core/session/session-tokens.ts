@@ -17,7 +17,7 @@ const SEEN_BYTES = FINGERPRINT_BYTES + 8 + 4 + 2;
  *
  *     clock, 8 | stale replicas, 2 | of each key seen: fingerprint, 8 | timestamp, 8 | writer, 4 | stale replicas, 2
  *
- * At most 1,024 characters.
+ * Numbers are sizes in bytes, and `session.ts` explains the fields. A token has at most 1,024 characters.
  */
 export class SessionTokens {
   readonly #seal: Seal;
@@ -70,7 +70,14 @@ export class SessionTokens {
     }
   }
 
-  /** The session of a token from a mirror's peer, if it may continue here. @throws DecodeError */
+  /**
+   * The session of a token from a mirror's peer (the other cluster that replicates a bucket), so that a session
+   * survives a failover. This cluster cannot verify that signature, so `Session.handedOver` drops the token's
+   * timestamps.
+   *
+   * @returns undefined if the token must be verified as one of this cluster
+   * @throws DecodeError
+   */
   #handedOver(token: string, mirror: Mirror | undefined): Session | undefined {
     const config = this.#clusterConfig?.();
     const claimed = config?.mirrors && unverified(token);

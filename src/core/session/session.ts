@@ -83,6 +83,7 @@ export class Session {
     return (this.#find(key)?.timestamp ?? NO_TIMESTAMP) !== NO_TIMESTAMP;
   }
 
+  /** Whether this is the very `lww` version that the session saw last of the key. */
   hasSeen(key: Fingerprint, record: KvRecord | undefined): boolean {
     const seen = this.#find(key);
     if (seen === undefined || record?.mode !== "lww" || record.timestamp !== seen.timestamp)
@@ -114,6 +115,7 @@ export class Session {
     const known = this.#find(key);
     if (known !== undefined && known.timestamp > timestamp) return this;
     const isSame = known?.timestamp === timestamp && known.writer === writer;
+    // Replicas do not lose a version, so for the same one the lower of the two bounds holds.
     return this.#withSeen({
       key,
       staleReplicas: isSame ? Math.min(staleReplicas, known.staleReplicas) : staleReplicas,

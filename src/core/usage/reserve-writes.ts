@@ -21,11 +21,15 @@ export interface RequestedWrite {
   readonly ttlSeconds: number | undefined;
 }
 
-/** Classifies a request at its coordinator. @returns undefined for an ordinary write */
+/**
+ * Classifies a request at its coordinator.
+ * @returns the kind of write that may use the reserved space; undefined for an ordinary write
+ */
 export function reserveWriteOf(request: RequestedWrite): ReserveWrite | undefined {
   const { content, update, condition, ttlSeconds } = request;
   if (content === undefined) return update === undefined ? "delete" : undefined;
   if (condition === undefined || ttlSeconds === undefined) return undefined;
+  // A lease is small if it is within the size limit of writes that wait for a lock.
   if (content.value.length > WAITING_VALUE_BYTES_MAX) return undefined;
   const isExclusive = condition.lease === true && fitsExclusiveLease(ttlSeconds);
   return isExclusive || isLabelled(content.contentType) ? "lease" : undefined;
@@ -33,12 +37,14 @@ export function reserveWriteOf(request: RequestedWrite): ReserveWrite | undefine
 
 /** Classifies a record by its last write, so that replicas need no flag from the coordinator. */
 export function reserveWriteIn(record: KvRecord): ReserveWrite | undefined {
+  // A transaction has locked the key and staged its next version, so that version is the write.
   if (record.mode === "strong" && record.intent?.kind === "pending" && record.intent.staged)
     return record.intent.staged.isDeleted ? "delete" : undefined;
   const values = record.versions.filter(({ content }) => content !== undefined);
   if (record.mode === "strong" && values.some(isLease))
     return values.every(isSmall) ? "lease" : undefined;
-  // A delete that leaves other siblings adds no version, and shows only in the recent writes.
+  // A delete that leaves other siblings adds no version, and shows only in the record's list of recent writes. A record
+  // without values is a delete in any mode.
   const lastWrite = record.mode === "siblings" ? newestListed(record.recent) : NO_TIMESTAMP;
   return values.every(({ timestamp }) => timestamp < lastWrite) ? "delete" : undefined;
 }

@@ -23,7 +23,7 @@ import { encodeSiblings } from "./siblings/siblings-record.ts";
 import type { Version } from "./version.ts";
 import { withoutStaged } from "./strong/intent.ts";
 
-/** The first byte of a metadata entry, distinct from that of records and unconfirmed records. */
+/** The first byte of a metadata entry, distinct from that of records (1, 2) and unconfirmed records (0xff). */
 const MARK = 0xfe;
 /** Mark, size, checksum. */
 const HEAD_BYTES = 1 + 4 + CHECKSUM_BYTES;
@@ -161,6 +161,7 @@ export function withoutValue(version: Version): Version {
 
 /** The total size of a record's values, including expired siblings. The values themselves are not needed. */
 export function valueBytesOf({ hasValues, record, recordBytes }: MetadataRecord): number {
+  // The stored metadata differs from the full record only in its empty values.
   if (!hasValues) return recordBytes - record.bytes.length;
   return record.versions.reduce((sum, { content }) => sum + (content?.value.length ?? 0), 0);
 }

@@ -92,6 +92,7 @@ export function appended(
   entry: RecentWrites,
   agedUpTo: HlcTimestamp,
 ): RecentWrites {
+  // An entry is too old only if it is both RECENT_MS older than the new one and not above `agedUpTo`.
   const oldest = Math.min(oldestKept(entry), agedUpTo + 1);
   let end = Math.min(recent.length, (RECENT_MAX - 1) * RECENT_ENTRY_BYTES);
   while (end > 0 && timestampAt(recent, end - RECENT_ENTRY_BYTES) < oldest)
@@ -104,6 +105,7 @@ export function appended(
 
 /**
  * An entry that belongs to no write. It only makes later writes of an `lww` key take a higher timestamp than this one.
+ * A retry adds it for the timestamp that a delayed attempt may still use, so that this attempt cannot beat them.
  */
 export function placeholderEntry(timestamp: HlcTimestamp): RecentWrites {
   return recentOf(timestamp, { idHash: NO_ID_HASH, contentHash: 0 });
@@ -202,9 +204,11 @@ export function hasEvicted(recent: RecentWrites, timestamp: HlcTimestamp): boole
  */
 function isOneWriteAfter(a: RecentWrites, b: RecentWrites): boolean {
   const older = a.length - RECENT_ENTRY_BYTES;
+  // `b` must be as long as the older part of `a`. It may be longer if `a` is full, and so has evicted `b`'s oldest.
   if (older < 0 || (b.length !== older && a.length !== RECENT_MAX * RECENT_ENTRY_BYTES))
     return false;
   if (b.length < older) return false;
+  // A single entry is compared in place, without views.
   if (older === RECENT_ENTRY_BYTES) return compareEntries(a, RECENT_ENTRY_BYTES, b, 0) === 0;
   return equalBytes(a.subarray(RECENT_ENTRY_BYTES), b.subarray(0, older));
 }
@@ -244,6 +248,7 @@ function compareEntries(a: RecentWrites, i: number, b: RecentWrites, j: number):
   return 0;
 }
 
+/** Keeps the newest RECENT_MAX entries of those within RECENT_MS of the newest. */
 function trimmed(sorted: RecentWrites): RecentWrites {
   if (sorted.length === 0) return EMPTY_BYTES;
   const oldest = oldestKept(sorted);

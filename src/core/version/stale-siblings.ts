@@ -97,6 +97,8 @@ export function corrected(
   const stale = local.siblings.filter(
     (sibling) => sibling.timestamp <= watermark && includesDot(correction.stale, sibling),
   );
+  // Whether our entry discarded their value by a write of the old disk: one that is known to be no newer than the
+  // watermark, or that left a stale version newer than the value.
   const isUndone = (value: Sibling, { discarded, supersededAt }: ActorEntry): boolean =>
     value.timestamp <= discarded &&
     discarded <= watermark &&
@@ -110,6 +112,7 @@ export function corrected(
       // The merge has discarded the values, and then pruned the entry that did so.
       if (theirs.siblings.length > 0) added.push(theirs);
     } else if (theirs.siblings.some((value) => isUndone(value, ours))) {
+      // A merge keeps the higher `discarded`, so ours is reset to let their values back in.
       entries.set(ours.actor, { ...ours, discarded: NO_TIMESTAMP, supersededAt: undefined });
       added.push(theirs);
     } else if (theirs.discarded > ours.discarded) added.push(theirs);

@@ -6,12 +6,15 @@ import type { Lease, Version } from "./version.ts";
 // Numbers are sizes in bytes, and a field with `?` is there only if its flag is set.
 //
 //     expiry, 8? | lease, 17? | write id | content type? | content encoding?
+//
+// The last three are texts, each after a byte with its length. The flags 16, 64 and 128 are unassigned.
 
 export const FLAG_TOMBSTONE = 1;
 const FLAG_CONTENT_TYPE = 2;
 const FLAG_CONTENT_ENCODING = 4;
 export const FLAG_EXPIRY = 8;
 const FLAG_LEASE = 32;
+/** The flags of record format 1. */
 export const FLAGS_WITHOUT_EXPIRY = FLAG_TOMBSTONE | FLAG_CONTENT_TYPE | FLAG_CONTENT_ENCODING;
 export const FLAGS_KNOWN = FLAGS_WITHOUT_EXPIRY | FLAG_EXPIRY | FLAG_LEASE;
 const LEASE_ID_BYTES = 8;
@@ -43,6 +46,7 @@ export function fieldsBytes({ content, expiresAt, lease, writeId }: Version): nu
     (expiresAt === undefined ? 0 : 8) +
     (lease === undefined ? 0 : LEASE_BYTES) +
     (1 + writeId.length) +
+    // An absent text has no length byte either, hence the -1.
     (1 + (content?.contentType?.length ?? -1)) +
     (1 + (content?.contentEncoding?.length ?? -1))
   );

@@ -29,7 +29,7 @@ interface Write {
   readonly update?: Update | undefined;
 }
 
-/** The seeds of the most common puts, by content type. */
+/** Precomputed results of {@link seedOf} for the most common puts, by content type. */
 const PUT_SEEDS: ReadonlyMap<string | undefined, number> = new Map(
   [undefined, "application/octet-stream", "application/json", "text/plain; charset=utf-8"].map(
     (contentType) => [contentType, hashOfFields(["put", contentType, undefined, undefined])],

@@ -71,6 +71,7 @@ export class Pacer {
 
   /** Pauses after a step. By default, the step is all that the worker has done since its last pause. */
   async pace(units = 0, tookMs = this.#worker.clock.now() - this.#worker.resumedAt): Promise<void> {
+    // Refills only up to the step's start, so that the bucket's capacity does not cut off what accrued during the step.
     this.#refill(this.#worker.clock.now() - tookMs);
     this.#bucket.take(units);
     await this.#worker.pause(Math.max(this.#pauseAfter(tookMs), this.#checkDebtMs()));
@@ -113,6 +114,7 @@ export class Pacer {
   /** How long to pause for the bucket's debt. It is not positive if there is no debt or no rate limit. */
   #checkDebtMs(): number {
     this.#refill(this.#worker.clock.now());
+    // Without a rate limit the quotient can be NaN, which `|| 0` replaces.
     return Math.min(Math.ceil((-1_000 * this.#bucket.tokens) / this.perSecond), RATE_POLL_MS) || 0;
   }
 

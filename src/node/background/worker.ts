@@ -103,10 +103,12 @@ export class Worker {
     } catch (error) {
       if (onError === undefined) throw error;
       onError(error);
+      // The retry delay is spent inside the run, where `wake` cannot shorten it. The next run follows at once.
       if (retryMs !== undefined) delayMs = 0;
       await this.pause(retryMs ?? 0);
     }
     const now = this.clock.now();
+    // A `wake` during the run may have asked for an earlier one.
     delayMs = Math.min(delayMs, this.#nextAt - now);
     this.#isRunning = false;
     this.#nextAt = now + delayMs;

@@ -54,6 +54,7 @@ export class Expiries {
     await this.#logExpired();
     // A bucket that had values before its change feed was enabled needs their expiry times indexed. One per call.
     const unindexed = [...changeLog.buckets].find(([, { knowsExpiries }]) => !knowsExpiries);
+    // None of its expiries has been logged yet, so they are logged up to time 0.
     if (unindexed === undefined || !(await this.#index(unindexed[0], 0))) return;
     const write = changeLog.update(unindexed[0], { knowsExpiries: true });
     if (write !== undefined) await commits.put({ kind: "local", writes: [write] });
@@ -84,6 +85,7 @@ export class Expiries {
       const nowMs = clock.wallMs();
       const { entries, ended } = await storage.scan(expiriesUntil(nowMs), PAGE);
       if (entries.length === 0) return;
+      // A key can have several entries that are due. The map leaves one of each.
       const keys = [
         ...new Map(
           entries.flatMap(({ key }) => {

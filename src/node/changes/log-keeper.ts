@@ -71,7 +71,8 @@ export class LogKeeper extends Worker {
   }
 
   /**
-   * Records that a partition was copied. The copy must not be used before this resolves.
+   * Records that a partition was copied here. Copied records may have no log entries, so the log must know up to which
+   * timestamp it is incomplete. The copy must not be used before this resolves.
    * @throws StorageError
    */
   async onCopied(partition: number): Promise<void> {
@@ -95,6 +96,7 @@ export class LogKeeper extends Worker {
   async #makeReady(): Promise<void> {
     const { changeLog, commits } = this.#modules;
     for (const name of changeLog.buckets.keys()) {
+      // An empty update returns the log's current state, to be stored.
       const write = changeLog.isReady(name) ? undefined : changeLog.update(name, {});
       if (write === undefined) continue;
       await commits.put({ kind: "local", writes: [write] });
@@ -123,6 +125,7 @@ export class LogKeeper extends Worker {
         ...PAGE,
         entriesMax: EMPTY_CHECK_ENTRIES_MAX,
       });
+      // An entry that a mirror must not send back has its checksum computed over `mirroredName`, so both are tried.
       const loggedKeys = entries.flatMap(
         ({ key, value }) =>
           parseChangeValue(key, value) ?? parseChangeValue(mirroredName(key), value) ?? [],
@@ -130,6 +133,7 @@ export class LogKeeper extends Worker {
       const isFullyLogged =
         ended && (await hasOnlyKeys(storage, bucket, new Set(loggedKeys.map(latin1Text))));
       if (!isFullyLogged) continue;
+      // `stamp` is the highest timestamp of any change before the log began. Here there was none.
       const write = changeLog.update(bucket, { stamp: NO_TIMESTAMP, knowsExpiries: true });
       if (write !== undefined) await commits.put({ kind: "local", writes: [write] });
     }
@@ -152,6 +156,7 @@ export class LogKeeper extends Worker {
       const [first] = entries;
       const bucket = first && parseChangeKey(first.key)?.bucket;
       if (first === undefined || bucket === undefined || this.isStopped) return;
+      // `from` is the first entry to keep. A bucket without a change feed keeps none.
       const from = changeLog.buckets.get(bucket)?.from ?? Infinity;
       const old = entries.filter(({ key }) => {
         const entry = parseChangeKey(key);

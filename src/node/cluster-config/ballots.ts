@@ -84,6 +84,8 @@ export class Ballots {
       const clusterConfig = readClusterConfig(request.document, configManager.current.layout);
       await configManager.adopt(clusterConfig);
       const granted = configManager.current.version >= clusterConfig.version;
+      // The two quiet times say how long ago this voter last renewed a lease on the previous configuration, for each
+      // member and for the coordinator-only nodes. The proposer computes from them when those leases have expired.
       const { quietMs } = coordinators;
       return this.#response({
         granted,
@@ -97,17 +99,20 @@ export class Ballots {
     }
     // This member lacks the previous version, whose voters decide this one. The next heartbeat will announce it.
     if (version < request.version - 1) return this.#response({ granted: false });
-    // Until peers have had time to report a rollback, the data directory may be missing earlier promises.
+    // Until peers have had time to report a rollback, the data directory may be missing earlier promises. One
+    // that awaits a new id is known to have lost data, but its vote would still count under the old id.
     if (!resync.hasWaitedForPeers || store.directory.isAwaitingNewId)
       return this.#response({ granted: false });
     const entry = this.#state?.version === request.version ? this.#state : undefined;
     const { ballot } = request;
+    // A promise needs a ballot above the promised one. An accept may also have that ballot itself.
     const isPreempted =
       entry !== undefined &&
       (request.ask === "promise"
         ? !isLater(ballot, entry.promised)
         : isLater(entry.promised, ballot));
     if (isPreempted) return this.#response({ granted: false, promised: entry.promised });
+    // `upkeep` is the node's own metadata, which may use the disk's reserve.
     if (!store.space.admits("upkeep")) {
       throw new KvError(
         "change-unknown",
@@ -117,6 +122,7 @@ export class Ballots {
     const accepted =
       request.ask === "accept" ? { ballot, document: request.document } : entry?.accepted;
     const next = { version: request.version, promised: ballot, ...(accepted && { accepted }) };
+    // A tracked write is one whose loss peers can detect.
     await store.putTracked({ key: BALLOT_KEY, value: encodeMeta(BALLOT_KEY, next) });
     this.#state = next;
     if (accepted !== undefined) reportAccepted(next, this.#modules);
@@ -125,6 +131,7 @@ export class Ballots {
 
   #response(fields: Omit<ConfigVote, "claims" | "directory" | "version">): ConfigVote {
     const { configManager, store } = this.#modules;
+    // `claims`: an operator has accepted a data loss, so this directory votes in place of the listed one.
     const { claims, state } = store.directory;
     return {
       directory: state.directoryId,

@@ -68,8 +68,8 @@ interface BucketPurgerModules {
  *    released the name. Once it knows of the removal, `admits` refuses records of buckets that are not in its
  *    configuration. And each deletion checks at its commit that the name has not been reused meanwhile.
  *
- * A salvage can keep new records while it loses the configuration that describes them, so it suspends both kinds of
- * purge. See docs/design/002-buckets.md.
+ * A salvage (copying what is intact out of a corrupt database) can keep new records while it loses the configuration
+ * that describes them, so it suspends both kinds of purge. See docs/design/002-buckets.md.
  */
 export class BucketPurger extends Worker {
   readonly #modules: BucketPurgerModules;
@@ -100,12 +100,14 @@ export class BucketPurger extends Worker {
 
   get state(): PurgeState {
     const { clusterConfig, running } = this.#modules;
+    // `drainedRemovals` is the last removal that all running operations know of. An older operation may still write.
     const upTo = Math.min(this.#purgedUpTo, running.drainedRemovals);
     if (this.#failure !== undefined)
       return { upTo, activity: `cannot delete its keys (${this.#failure})` };
     const last = clusterConfig().removals?.last ?? 0;
     if (this.#purgedUpTo < last)
       return { upTo, activity: "is still deleting the keys of removed buckets" };
+    // The activity is shown only for a removal above `upTo`. If this node knows of none, it has missed that removal.
     const activity =
       upTo < last ? "is finishing earlier requests" : "has not received the removal yet";
     return { upTo, activity };
@@ -162,8 +164,11 @@ export class BucketPurger extends Worker {
     this.#failure = undefined;
   }
 
-  /** @param isDue checked at each commit, because a member that restarts may still be here when the name is reused */
+  /**
+   * @param canPurge checked at each commit, because a member that restarts may still be here when the name is reused
+   */
   async #purge(name: BucketName, canPurge: () => boolean): Promise<void> {
+    // The concurrent loops share this iterator, so each partition is purged by one of them.
     const partitions = Array.from(
       { length: PARTITION_COUNT },
       (_, partition) => partition,
@@ -194,6 +199,7 @@ export class BucketPurger extends Worker {
         () => Promise.all(keys.map((key) => this.#purgeKey(key, canPurge))),
         () => ({ units: keys.length, weight: 1 }),
       );
+      // If a key must be tried again, `after` stays, and the same page is scanned again.
       if (purged.includes(false)) await this.pause(OVERLOADED_PAUSE_MS);
       else if (page.ended) return;
       else after = last;

@@ -42,6 +42,7 @@ export class ChangeRecovery extends Worker {
 
   async #check(): Promise<void> {
     const { changes, clock, configManager } = this.#modules;
+    // A configuration without `voters` is not changed by Paxos yet, so there is no round to recover.
     const isMissing = configManager.isMissingNewest && configManager.current.voters !== undefined;
     this.#missingSince = isMissing ? (this.#missingSince ?? clock.now()) : undefined;
     if (this.#missingSince === undefined || clock.now() - this.#missingSince < WAIT_MS_MAX) return;

@@ -25,6 +25,7 @@ const JOINING_MS_MAX = 1_000;
 const NEW_CLUSTER_MS_MAX = 5_000;
 const POLL_MS = 50;
 
+/** `change-unknown`: the change may still take effect. With the other two, nothing was changed. */
 type FailureCode = "members-missing" | "change-unknown" | "upgrade-incomplete";
 
 interface ConfigChangesModules {
@@ -44,7 +45,8 @@ interface ConfigChangesModules {
  * The entry point for changes of the cluster configuration (buckets and members), which it runs one at a time. Normally
  * it only queues them for {@link MajorityChanges}, which decides each by Paxos.
  *
- * Paxos needs voters, and a cluster gets those in the change that first finalises it. For that change, and in a cluster
+ * Paxos needs voters, the members that the configuration lists as acceptors. A cluster gets those in the change that
+ * first finalises it, which means that it commits to the formats of its release. For that change, and in a cluster
  * that was last finalised before release 0.3.0, this class runs a simpler protocol that needs every member. One member,
  * the sequencer, orders all changes. It reads the configuration of every other member, applies the change to the
  * newest, and succeeds when all have stored the result. So two different configurations are never acknowledged with the
@@ -86,6 +88,7 @@ export class ConfigChanges {
    */
   get #isNewCluster(): boolean {
     const { configManager, releases } = this.#modules;
+    // `release` is undefined until the member has connected. `since` is 0 if no earlier release has used its data.
     const mayBeNew = ({ release, since }: MemberReleaseInfo): boolean =>
       release === undefined || since === 0;
     return configManager.current.finalisation === undefined && releases().every(mayBeNew);
@@ -132,6 +135,7 @@ export class ConfigChanges {
     const { configManager, isResponding, self } = this.#modules;
     const { layout, voters } = configManager.current;
     if (voters === undefined) return this.#sequencer === self;
+    // The first responsive member that the current rebalance, if any, does not remove.
     const to = layout.transfer?.to ?? layout.fullMembers;
     const staying = layout.fullMembers.filter(({ id }) => to.some((member) => member.id === id));
     return staying.find(({ id }) => id === self || isResponding(id))?.id === self;
@@ -164,6 +168,7 @@ export class ConfigChanges {
       const detail = `${this.#sequencer} now orders configuration changes, not ${this.#modules.self}; retry the change`;
       throw new KvError("members-missing", detail);
     }
+    // With `toTake`, a member that has no disk space for the result refuses now, before any member has stored it.
     const responses = await this.#queryOthers({ ask: "get", toTake: true }, deadline);
     throwIfFailed(responses, "members-missing");
     const known = [...responses.values()].flatMap((response) =>
@@ -228,7 +233,10 @@ export class ConfigChanges {
     }
   }
 
-  /** @returns the responses of all full members, and the configurations that the other members returned in time. */
+  /**
+   * @returns the responses of all full members, and the configurations that the others (joining, or just left) returned
+   * in time
+   */
   async #queryOthers(
     query: ConfigQuery,
     deadline: Instant,
@@ -261,8 +269,8 @@ function confirmationOf(
   next: string,
   response: ReplicaResponse<ClusterConfig>,
 ): ReplicaResponse<ClusterConfig> {
-  const isStored = response.kind !== "ok" || clusterConfigText(response.value) === next;
-  return isStored ? response : { kind: "unknown", reason: "damaged-answer" };
+  const isFailureOrMatch = response.kind !== "ok" || clusterConfigText(response.value) === next;
+  return isFailureOrMatch ? response : { kind: "unknown", reason: "damaged-answer" };
 }
 
 /**

@@ -67,6 +67,7 @@ export class ConfigClient {
     query: ConfigRequest,
     deadline: Instant,
   ): Promise<ReplicaResponse<Exclude<ConfigResponse, { readonly kind: "failed" }>>> {
+    // The peer protocol calls the cluster configuration the "document".
     const request = { kind: "document", question: query } as const;
     const requested = { peer: member, request, deadline };
     const response = await requestPeer(requested, this.#modules);

@@ -32,8 +32,8 @@ interface ConfigManagerModules {
  * Holds the cluster configuration that this node uses. A newer one takes effect only after it is on this node's disk.
  * From the moment a peer announces a newer one until it is stored, the node coordinates no requests.
  *
- * A node that finds no configuration on its disk, or only a salvaged one, may have lost changes that it acknowledged.
- * It must then get the version from one member that knows the newest configuration.
+ * A node that finds no configuration on its disk, or only one salvaged from a corrupt database, may have lost changes
+ * that it acknowledged. It must then get the version from one member that knows the newest configuration.
  */
 export class ConfigManager {
   /** Runs before a newer configuration is stored. If it fails, the current one stays. */
@@ -132,6 +132,7 @@ export class ConfigManager {
       void this.#catchUp(peer);
     } else if (this.#awaitedPeers.size > 0) {
       // One member that knows the newest configuration is enough. If none knows it, there has never been a change.
+      // A peer that does not know reports version 0 (see `announcedVersion`).
       if (version > 0) this.#awaitedPeers.clear();
       else this.#awaitedPeers.delete(peer);
       if (this.#awaitedPeers.size === 0) this.#onConfirmedNewest();
@@ -189,12 +190,14 @@ export class ConfigManager {
 
   async #store(clusterConfig: ClusterConfig): Promise<void> {
     if (clusterConfig.version <= this.current.version) return;
+    // `canSucceed`: it keeps this cluster's identity, and does not undo the finalisation of an upgrade.
     if (!canSucceed(clusterConfig, this.current)) {
       throw new KvError(
         "change-unknown",
         "this member belongs to a different cluster, which is already finalised",
       );
     }
+    // `prepare` purges old records under reused bucket names, which needs the configuration's list of removals.
     if (clusterConfig.removals !== undefined) await this.prepare?.(clusterConfig);
     await this.#modules.store.putClusterConfig(clusterConfigWrite(clusterConfig), clusterConfig);
     this.#modules.current.set(clusterConfig);

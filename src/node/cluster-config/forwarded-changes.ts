@@ -27,6 +27,7 @@ export class ForwardedChanges {
   async change(change: ConfigChange, timeoutMs: number = CHANGE_MS_MAX): Promise<ClusterConfig> {
     const { client, clock, configManager, membership } = this.#modules;
     const { members } = configManager.current.layout;
+    // `prompt` is the highest level of liveness: the member is likely to respond immediately.
     const member = members.find(({ id }) => membership.isAtLeast(id, "prompt"));
     if (member === undefined) {
       throw new KvError(

@@ -70,10 +70,11 @@ interface Votes {
  * change as version 9.
  *
  * Invariant 2: a version is proposed only when the one before it is in effect, which means that every node has it or
- * has lost its configuration lease. So nodes that coordinate requests are at most one version apart. Safe changes rely
- * on that. With N=3, going from R=1, W=3 over R=2, W=3 to R=2, W=2 is safe step by step. But a partitioned node that
- * still read with R=1 would miss writes that others acknowledge with W=2. The stages of a rebalance work in the same
- * way. A change also returns only once its own version is in effect.
+ * has lost its configuration lease, a majority's recent confirmation that its configuration is current. So nodes that
+ * coordinate requests are at most one version apart. Safe changes rely on that. With N=3, going from R=1, W=3 over R=2,
+ * W=3 to R=2, W=2 is safe step by step. But a partitioned node that still read with R=1 would miss writes that others
+ * acknowledge with W=2. The stages of a rebalance work in the same way. A change also returns only once its own version
+ * is in effect.
  *
  * See docs/design/002-buckets.md.
  */
@@ -111,6 +112,7 @@ export class MajorityChanges {
         accepted === undefined
           ? changedConfig(base, change, this.#unreachable(base))
           : readClusterConfig(accepted.document, base.layout);
+      // The change has no effect, or has been made already.
       if (next === base) return base;
       attempt.mayBeDecided ||= accepted === undefined;
       if (!(await this.#accept(base, next, { ballot, attempt }))) continue;
@@ -198,7 +200,7 @@ export class MajorityChanges {
     deadline: Instant,
   ): Promise<ReadonlyMap<NodeId, ConfigVote>> {
     const request = { ask: "take", document: clusterConfigJson(next) } as const;
-    // The configuration is decided, whether or not this node can store it.
+    // The configuration is decided, whether or not this node can store it. `voteErrorText` rethrows only bugs.
     await this.#modules.configManager.adopt(next).catch(voteErrorText);
     const members = [...base.layout.members, ...next.layout.members].map(({ id }) => id);
     const { responses } = await this.#queryMembers([...new Set(members)], next, {
@@ -269,10 +271,12 @@ export class MajorityChanges {
     const { voters = new Map<NodeId, string>(), layout } = clusterConfig;
     const absent = layout.members.filter(({ id }) => !responses.has(id));
     const votes = [...responses].filter(([id, vote]) => isVoter(clusterConfig, id, vote));
+    // Coordinator-only nodes hold leases too. A voter reports `coordinatorsQuietMs` if one may have an earlier lease.
     const hasNoCoordinators = votes.every(
       ([, { coordinatorsQuietMs }]) => coordinatorsQuietMs === undefined,
     );
     if (absent.length === 0 && hasNoCoordinators) return 0;
+    // This version introduced voters. A member that has missed it uses no lease, so no expiry stops it.
     if (clusterConfig.version === clusterConfig.votedSince) return Infinity;
     const needed = votesNeeded(voters, lostVoterCount(voters, responses));
     if (votes.length < needed) return Infinity;
@@ -298,6 +302,7 @@ export class MajorityChanges {
   #nextBallot(): ConfigBallot {
     const { self, store } = this.#modules;
     this.#round += 1;
+    // `#round` restarts with the process. The start epoch grows with each start, so no ballot is used twice.
     return { round: this.#round, run: store.directory.state.startEpoch, by: self };
   }
 
@@ -308,6 +313,7 @@ export class MajorityChanges {
     deadline: Instant,
   ): Promise<Votes> {
     const { layout, voters = new Map<NodeId, string>() } = clusterConfig;
+    // A sole member always has a vote, whatever `voters` lists.
     const requested =
       layout.members.length === 1 ? layout.members.map(({ id }) => id) : [...voters.keys()];
     return this.#queryMembers(requested, clusterConfig, { request, deadline });
@@ -346,6 +352,7 @@ export class MajorityChanges {
       const end = await Promise.race([all, sleep(clock, POLL_MS)]);
       const votes = tally();
       const isEnough = votes.granted >= votes.needed;
+      // The stragglers' time starts when the votes are first enough.
       if (isEnough && waitUntil === deadline)
         waitUntil = Math.min(deadline, clock.now() + stragglerMs);
       if (end === "all" || clock.now() >= waitUntil) return votes;
@@ -393,7 +400,11 @@ function failureOf({ mayBeDecided, failures }: Attempt): KvError {
   return new KvError(mayBeDecided ? "change-unknown" : "members-missing", failures);
 }
 
-/** The number of voters that responded with a different data directory than the one registered for their vote. */
+/**
+ * The number of voters that responded with a different data directory than the one registered for their vote. Such a
+ * voter never votes with the old one again, so fewer votes may be needed. A directory that `claims` the vote, because
+ * an operator has accepted the data loss, still votes.
+ */
 function lostVoterCount(
   voters: ReadonlyMap<NodeId, string>,
   responses: ReadonlyMap<NodeId, ConfigVote>,

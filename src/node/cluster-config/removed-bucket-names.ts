@@ -65,6 +65,7 @@ export class RemovedBucketNames extends Worker {
     const { removals } = clusterConfig();
     if (removals === undefined || removals.reserved.size === 0) return undefined;
     if (!changes.isSequencer) return POLL_MS_MAX;
+    // Removals are numbered, and each member reports up to which number it has purged. An unreachable one counts as 0.
     const upTo = Math.min(...(await queryMembers(this.#modules)).map((state) => state.upTo));
     if (upTo > removals.released && !this.isStopped)
       await changes.enqueue({ kind: "release-names", upTo }, clock.now() + CHANGE_MS_MAX);
@@ -94,6 +95,7 @@ export async function createWhenReleased(
     if (!hasCode(error, "bucket-removed") || clusterConfig().removals === undefined) throw error;
   }
   while (clusterConfig().removed.has(name) && clock.now() < until) await sleep(clock, POLL_MS_MIN);
+  // The number of the removal that still reserves the name; 0 if it has been released.
   const number = clusterConfig().removals?.reserved.get(name) ?? 0;
   const awaited =
     number === 0 ? [] : (await queryMembers(modules)).filter(({ upTo }) => upTo < number);

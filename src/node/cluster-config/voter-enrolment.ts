@@ -55,6 +55,7 @@ export class VoterEnrolment extends Worker {
     const { changes, configManager, isUp, self, store } = this.#modules;
     const { layout, votedSince, voters } = configManager.current;
     const { directory } = store;
+    // A cluster has no voters until it is first finalised. A directory that has lost data must get its new id first.
     if (voters === undefined || configManager.isBehind || directory.isAwaitingNewId)
       return undefined;
     const { claims, state } = directory;
@@ -64,6 +65,7 @@ export class VoterEnrolment extends Worker {
       return { kind: "introduce", id: self, directory: directoryId, claims, address: undefined };
     }
     if (!changes.isSequencer) return undefined;
+    // `votedSince` is the version that introduced voters. It stays set until `settle` records that all members have it.
     if (votedSince !== undefined) return { kind: "settle" };
     const id = nextToRetire(configManager.current, isUp);
     // A leaving voter that is up keeps its vote until the last stage of the rebalance begins; see `Transfers`.

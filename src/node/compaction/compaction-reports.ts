@@ -17,6 +17,7 @@ export async function collectCompaction(
 ): Promise<CompactionStatus> {
   const members = await queryMembers<MemberCompaction>(
     {
+      // `gc` is the peer protocol's name for a compaction request.
       request: { kind: "gc", action },
       timeoutMs,
       requires: { feature: "compaction", ability: "compact on request" },

@@ -45,6 +45,9 @@ interface LocalCompactionModules {
  * Runs `kv compact` on this member, to free disk space now. It has three phases: scrub until the cluster GC watermark
  * has reached the write fence, sweep the tombstones below the watermark, and compact LevelDB. These are the usual
  * background jobs, only sooner and faster, so it collects nothing that the rules of tombstone GC would keep.
+ *
+ * Members reject writes up to the write fence. A pass of the scrub, which compares all keys between replicas, then
+ * proves that every replica has all writes up to it. The watermark is the timestamp up to which that is proven.
  */
 export class LocalCompaction extends Worker {
   readonly #options: TombstoneGcOptions;
@@ -100,6 +103,7 @@ export class LocalCompaction extends Worker {
     } finally {
       scrub.isUrgent = false;
     }
+    // 0 disables tombstone GC.
     if (this.#options.forgetAfterMs > 0) await this.#collect();
     const obstacle = await this.#compact();
     if (obstacle !== undefined) this.#blockers.add(`the database was not compacted: ${obstacle}`);
@@ -129,6 +133,8 @@ export class LocalCompaction extends Worker {
       }
       unblockedAt = now;
       if (lowestWatermark >= target) break;
+      // This member's pass is complete, so it only waits for the others; `Math.min` keeps the first deadline. Otherwise
+      // it requests one pass after another, up to the limit.
       if (state.compared >= target) {
         deadline = Math.min(
           deadline,
@@ -159,6 +165,8 @@ export class LocalCompaction extends Worker {
     const { clock, tombstoneGc } = this.#modules;
     const agedAtMs = tombstoneGc.agedAtMs(deadSince);
     const cause = heldBy ?? (agedAtMs > clock.wallMs() ? "age" : "watermark");
+    // When the record can be collected: once it is old enough, or once its bucket's change feed lets it go. No time is
+    // known if it waits for a mirror or for the watermark.
     const atMs = {
       age: agedAtMs,
       changes: msOfTimestamp(deadSince) + heldForMs,

@@ -30,6 +30,7 @@ interface LocalConvergenceModules {
  */
 export class LocalConvergence {
   readonly #modules: LocalConvergenceModules;
+  /** The number of the round of Merkle-tree exchanges that serves the latest repair request; undefined without one. */
   #requestedRound: number | undefined;
   #repairedBeforeRequest = 0;
 

@@ -29,6 +29,10 @@ import { FORMAT, FORMAT_WITHOUT_RECENT, MODE_LWW } from "../record-format.ts";
  *     | content type? | content encoding? | recent: count, entries of 20 | value
  *     | CRC-32 of record key and everything before, 4
  *
+ * Sizes in bytes follow a comma; `format` and `mode` are one byte each, shown with their values. A field
+ * with `?` is present only if its flag is set. The recent writes are the key's latest write ids, by which a retry is
+ * recognised.
+ *
  * Format 1 had neither expiry nor recent writes; it is still read.
  *
  * The checksum covers the record key, so a record found under another key counts as corrupt too. The record has
@@ -166,6 +170,7 @@ export function decodeLww(bytes: Uint8Array, reader: ByteReader): LwwRecord {
   skipFields(reader, flags);
   const recentAt = hasRecent ? reader.at : 0;
   if (hasRecent) reader.skip(reader.u8() * RECENT_ENTRY_BYTES);
+  // The remaining bytes are the value, so a tombstone must have none.
   if (flags & FLAG_TOMBSTONE) reader.finish();
   return new LwwRecord(bytes, timestamp, recentAt);
 }
@@ -175,6 +180,7 @@ export function isTombstone(bytes: Uint8Array): boolean {
   return bytes[0] === FORMAT && bytes[1] === MODE_LWW && bytes[FLAGS_OFFSET] === FLAG_TOMBSTONE;
 }
 
+/** Flags, timestamp and actor, which identify the version, and then the checksum, which stands for the rest. */
 function lwwDigest(record: LwwRecord): string {
   const { bytes } = record;
   const reader = new ByteReader(bytes, FLAGS_OFFSET);

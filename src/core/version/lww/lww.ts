@@ -27,7 +27,8 @@ function compareVersions(a: LwwRecord, b: LwwRecord): number {
   if (xDead !== yDead) return xDead ? 1 : -1;
   if (x.actor !== y.actor) return x.actor < y.actor ? -1 : 1;
   if (x.writeId !== y.writeId) return x.writeId < y.writeId ? -1 : 1;
-  // Two contents under one dot and write id mean a bug elsewhere, but replicas must still converge.
+  // Two contents under one timestamp, actor and write id mean a bug elsewhere, but replicas must still converge.
+  // If neither expires, the difference is NaN, which `|| 0` makes a tie.
   const byExpiry = (x.expiresAt ?? Infinity) - (y.expiresAt ?? Infinity) || 0;
   return byExpiry === 0 ? compareContents(x.content, y.content) : byExpiry;
 }

@@ -113,6 +113,7 @@ export function decodeRetried(reader: ByteReader): RetriedWrites {
   return { collectedUpTo, marks };
 }
 
+/** Newest first. Ties are broken too, so that all replicas encode the same marks as the same bytes. */
 function compareMarks(a: Mark, b: Mark): number {
   const [x, y] = [a.actor + a.idHash, b.actor + b.idHash];
   return b.timestamp - a.timestamp || Number(x < y) - Number(x > y);

@@ -33,6 +33,8 @@ export interface ActorEntry {
 }
 
 const TIMESTAMP_BYTES = 8;
+/** Format, mode, and the counts of recent writes and of actors. */
+const FIXED_BYTES = 1 + 1 + 1 + 2;
 
 /**
  * The record of a key in a `siblings` bucket: a dotted version vector set (Almeida, Baquero and Gonçalves,
@@ -44,6 +46,9 @@ const TIMESTAMP_BYTES = 8;
  *     | for each, ascending: actor, 12 | discarded, 8 | siblings, 2 | siblings, timestamps ascending
  *       | in modes 6 and 7, if it has no siblings: superseded at, 8
  *     | CRC-32 of record key and everything before, 4
+ *
+ * Sizes in bytes follow a comma; `format` and `mode` are one byte each, shown with their values. The mode
+ * says which of two optional parts are present: `retried` and `prunedUpTo`.
  */
 export class SiblingsRecord {
   readonly kind = "record";
@@ -51,6 +56,7 @@ export class SiblingsRecord {
   readonly bytes: Uint8Array;
   readonly recent: RecentWrites;
   readonly entries: readonly ActorEntry[];
+  /** Marks of retried writes, by which the duplicate versions of their other attempts are discarded. */
   readonly retried: RetriedWrites;
   /**
    * A GC watermark of this cluster. Entries that were superseded by then are left out, also from every merge with this
@@ -140,7 +146,7 @@ export function encodeSiblings(
   );
   if (!isSorted) ordered.sort((a, b) => (a.actor < b.actor ? -1 : 1));
   const writer = new ByteWriter(
-    (prunedUpTo === undefined ? 5 : 5 + TIMESTAMP_BYTES) +
+    (prunedUpTo === undefined ? FIXED_BYTES : FIXED_BYTES + TIMESTAMP_BYTES) +
       recent.length +
       CHECKSUM_BYTES +
       ordered.reduce((sum, it) => sum + sizeOf(it), 0),
@@ -210,6 +216,7 @@ function pruned(
   recent: RecentWrites,
   watermark: HlcTimestamp,
 ): readonly ActorEntry[] {
+  // Above the watermark, so that such an entry is never pruned at once.
   const lastWriteAt = Math.max(lastWriteOf(entries, recent), watermark + 1) as HlcTimestamp;
   const kept: ActorEntry[] = [];
   for (const { actor, discarded, siblings, supersededAt = lastWriteAt } of entries) {
@@ -244,6 +251,7 @@ function sizeOf({ siblings, supersededAt }: ActorEntry): number {
   return CONTEXT_ENTRY_BYTES + 2 + siblings.reduce((sum, { bytes }) => sum + bytes.length, 0);
 }
 
+/** A reader for what lies between the format and mode bytes and the checksum. */
 function bodyOf(bytes: Uint8Array): ByteReader {
   const reader = new ByteReader(bytes, 0, bytes.length - CHECKSUM_BYTES);
   reader.skip(2);

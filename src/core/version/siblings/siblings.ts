@@ -30,7 +30,9 @@ import {
  * the other side's versions that are newer than the newest local one would not be commutative, and would lose
  * acknowledged versions.
  *
- * With pruning, the order of merges can decide whether a redundant entry remains. It never decides which versions do.
+ * Pruning removes an entry without versions once the GC watermark (`prunedUpTo`) has passed its `supersededAt`, the
+ * time at which it lost the last one. The order of merges can then decide whether a redundant entry remains. It never
+ * decides which versions do.
  */
 export function mergeSiblings(
   key: RecordKey,
@@ -83,6 +85,7 @@ function covers(superset: SiblingsRecord, part: SiblingsRecord): boolean {
       let existing = entries[at];
       while (existing !== undefined && existing.actor < entry.actor) existing = entries[++at];
       if (existing?.actor === entry.actor) return coversEntry(existing, entry);
+      // An entry that `superset` lacks is covered only if the merge would prune it.
       return entry.supersededAt !== undefined && entry.supersededAt <= (prunedUpTo ?? NO_TIMESTAMP);
     }) &&
     mergeRecent(superset.recent, part.recent) === superset.recent &&
@@ -93,6 +96,7 @@ function covers(superset: SiblingsRecord, part: SiblingsRecord): boolean {
 function coversEntry(superset: ActorEntry, part: ActorEntry): boolean {
   return (
     superset.discarded >= part.discarded &&
+    // In a prunable record, only an entry that still has versions lacks `supersededAt`.
     (superset.supersededAt ?? Infinity) >= (part.supersededAt ?? NO_TIMESTAMP) &&
     part.siblings.every(
       ({ timestamp, bytes }) =>
@@ -236,14 +240,15 @@ export function mergeEntries(
 function mergeEntry(a: ActorEntry, b: ActorEntry): ActorEntry {
   const discarded = a.discarded > b.discarded ? a.discarded : b.discarded;
   const siblings = union(a.siblings, b.siblings).filter(({ timestamp }) => timestamp > discarded);
-  // A context that discards further versions has no `supersededAt`. The entry then gets that of the write.
-  const isSuperseded =
+  // A context that discards further versions has no `supersededAt`. The entry is then left without one, and
+  // `encodeSiblings` gives it the timestamp of the record's last write.
+  const isNewlyDiscarded =
     a.discarded !== b.discarded && (a.discarded > b.discarded ? a : b).supersededAt === undefined;
   return {
     actor: a.actor,
     discarded,
     supersededAt:
-      isSuperseded || siblings.length > 0 ? undefined : later(a.supersededAt, b.supersededAt),
+      isNewlyDiscarded || siblings.length > 0 ? undefined : later(a.supersededAt, b.supersededAt),
     siblings,
   };
 }
@@ -254,7 +259,8 @@ function union(a: readonly Sibling[], b: readonly Sibling[]): readonly Sibling[]
   const byTimestamp = new Map<HlcTimestamp, Sibling>();
   for (const sibling of [...a, ...b]) {
     const other = byTimestamp.get(sibling.timestamp);
-    // Two contents under one dot mean a bug elsewhere, but replicas must still converge.
+    // A dead version that has lost its value has the greater bytes, and wins. Any other difference under one dot means
+    // a bug elsewhere, but replicas must still converge.
     if (other === undefined || compareBytes(sibling.bytes, other.bytes) > 0) {
       byTimestamp.set(sibling.timestamp, sibling);
     }

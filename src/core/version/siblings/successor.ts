@@ -92,6 +92,7 @@ export function successor(
       siblings: survivors(before, write).map(dotText),
     });
   const count = record.siblings.length;
+  // A delete is exempt from the limits below, so that a key that has reached them can still be emptied.
   if (content === undefined) return record;
   if (count > VERSIONS_MAX) {
     throw refuse(
@@ -142,6 +143,7 @@ export function contextAfterWrite(
   return isAlone && knowsOlder ? joinContexts(seen, new Map([[actor, timestamp]])) : seen;
 }
 
+/** The context without the actors that a read of the record would not report. */
 function reportedPart(context: CausalContext, record: SiblingsRecord): CausalContext {
   if (context.size === 0) return context;
   const reported = clientContext(record);

@@ -59,7 +59,10 @@ export function isRuledOut(condition: Condition | undefined, recent: RecentWrite
   );
 }
 
-/** Whether a write with `wait` failed only because the key has a value, so that it may wait again under its id. */
+/**
+ * Whether a write with `wait` failed only because the key has a value, so that it may wait again under its id. With the
+ * reason `superseded`, an earlier attempt was applied and has since been replaced, so the id is used up.
+ */
 export function isStillHeld(error: unknown): error is KvError {
   return (
     error instanceof KvError &&

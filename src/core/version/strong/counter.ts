@@ -9,6 +9,9 @@ import type { Increment } from "../update.ts";
 
 // Counters are `strong` values in decimal text. This file has their arithmetic, and the rule by which a proposer
 // decides whether an increment has been applied before (docs/design/011-counters.md).
+//
+// Applied increments are remembered in two places. The window is part of the key's Paxos value, and lists the latest.
+// Each replica moves those that the window evicts into its own write history, for 10 minutes.
 
 /** A longer value is not parsed: the longest counter has 17 characters. */
 const VALUE_BYTES_MAX = 32;
@@ -84,13 +87,16 @@ export function lookUp(
   // may know already, and may have evicted the retry that overtook this attempt into the histories. This proposer must
   // then add nothing at all: it would encode the window without the flag that says so.
   if (window.reliesOnHistory) return { kind: "unverified" };
+  // Only a retry can have overtaken a first attempt, and without histories the window keeps what retries applied.
   if (attempt === "first") return { kind: "new" };
   if (!isCovered) return { kind: "evicted" };
+  // An entry that a retry applies is kept until it ages out, so the number of those is limited.
   // A caller that marks every call as a retry sends no `after`, and so cannot use up the room for real retries.
   const hasRoom = after === undefined ? window.acceptsRetries : window.hasRetryReserve;
   return { kind: attempt === "retry" && !hasRoom ? "retries-full" : "new" };
 }
 
+/** The verdict on an increment that the window may have evicted, from what the write histories say (`earlier`). */
 function lookUpEvicted(
   window: IncrementWindow,
   { identity, increment }: Omit<PendingIncrement, "unknownSince">,
@@ -106,6 +112,7 @@ function lookUpEvicted(
   // Only a retry can overtake a first attempt, and no retry was evicted without entering the histories.
   if (increment.attempt === "first")
     return { kind: earlier.kind === "absent" ? "new" : "unverified" };
+  // An earlier attempt may also date from before the histories were kept, so they must cover the time since `after`.
   const isRuledOut =
     earlier.kind === "absent" && window.isRememberedAfter(increment.after ?? NO_TIMESTAMP);
   return { kind: isRuledOut ? "new" : "evicted" };

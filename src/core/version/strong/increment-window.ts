@@ -7,6 +7,7 @@ import type { WriteIdentity, WriteIdHash } from "../write-identity.ts";
 export const INCREMENT_WINDOW_MAX = 1_024;
 
 const VARINT_BYTES_MAX = 8;
+/** Flags, hash of the write id, hash of the operands. */
 const ENTRY_FIXED_BYTES = 1 + 8 + 2;
 const ENTRY_BYTES_MAX = ENTRY_FIXED_BYTES + 2 * VARINT_BYTES_MAX;
 /** The latest increments, and as many bytes again for older ones that retries applied. */
@@ -34,7 +35,7 @@ export interface Entry extends Counted {
   /** The hash of the write id, as two numbers: decoding a thousand strings per proposal would be slow. */
   readonly idHigh: number;
   readonly idLow: number;
-  /** 16 bits of the content hash. */
+  /** 16 bits of the content hash, which covers `delta`, `min`, `max` and the TTL. It detects a reused write id. */
   readonly operands: number;
   /** A retry applied it, so its first attempt may still arrive. */
   readonly isRetry: boolean;
@@ -77,6 +78,7 @@ export class IncrementWindow {
   readonly #entries: Entry[] = [];
   /** The number of entries at the end that this proposal has added. */
   #added = 0;
+  /** The decoded window had `FLAG_HISTORY`. */
   #hadHistory = false;
   /** The write histories have every evicted increment with a later timestamp. */
   #gapUpTo = NO_TIMESTAMP;
@@ -171,22 +173,26 @@ export class IncrementWindow {
   encode(): Uint8Array {
     if (this.#entries.length === 0 && this.isComplete) return EMPTY_BYTES;
     const [entries, added] = [this.#entries, this.#added];
+    // Only a proposal that adds increments changes the window's `FLAG_HISTORY`, or evicts entries for room.
     const withHistory = added > 0 ? this.#limits.hasHistory === true : this.#hadHistory;
     const excess = added > 0 ? entries.length - this.#limits.entriesMax : 0;
     // An increment enters a history only through a replica that has stored it, so its own proposal keeps it.
     const evictable = withHistory ? Math.min(excess, entries.length - added) : excess;
+    // Without histories, a retry's entry must stay: its first attempt may still arrive, and would count again.
     const isPinned = ({ isRetry }: Entry): boolean => isRetry && !withHistory;
     const evicted = entries.slice(0, Math.max(0, evictable)).findLast((each) => !isPinned(each));
     const evictedUpTo = Math.max(this.#evictedUpTo, evicted?.timestamp ?? NO_TIMESTAMP);
     const writer = new ByteWriter(8 + (entries.length + 1) * ENTRY_BYTES_MAX);
     writer.u64(evictedUpTo);
     let previous: Entry | undefined;
+    // Some entries were evicted before the histories were kept. A gap entry says so until those have aged out.
     if (withHistory && !this.isRememberedAfter(NO_TIMESTAMP)) {
       previous = { ...GAP, timestamp: this.#gapUpTo };
       writeEntry(writer, previous, undefined, FLAG_HISTORY | FLAG_GAP);
     }
     for (const [at, entry] of entries.entries()) {
       if (entry.timestamp <= evictedUpTo && !isPinned(entry)) continue;
+      // Increments were added to a decided window, so all entries before them are decided.
       const isDecided = entry.isDecided || (added > 0 && at < entries.length - added);
       const flags = withHistory ? FLAG_HISTORY | (isDecided ? FLAG_DECIDED : 0) : 0;
       writeEntry(writer, entry, previous, flags);
@@ -199,8 +205,8 @@ export class IncrementWindow {
     this.#entries.push(entry);
     if (!entry.isRetry) return;
     this.#retries += 1;
-    const gap = entry.timestamp - this.#lastRetryAt;
-    this.#retryBytes += ENTRY_FIXED_BYTES + varintBytes(gap) + varintBytes(Math.abs(entry.value));
+    const delta = entry.timestamp - this.#lastRetryAt;
+    this.#retryBytes += ENTRY_FIXED_BYTES + varintBytes(delta) + varintBytes(Math.abs(entry.value));
     this.#lastRetryAt = entry.timestamp;
   }
 
@@ -260,6 +266,7 @@ export function operandsOf(contentHash: number): number {
   return contentHash & 0xff_ff;
 }
 
+/** Reads the flags of the first entry, which follow the 8 bytes of the newest evicted timestamp. */
 function hasHistory(window: Uint8Array): boolean {
   return ((window[8] ?? 0) & FLAG_HISTORY) !== 0;
 }

@@ -71,7 +71,10 @@ export function locksKey(intent: Intent | undefined): intent is PendingIntent {
   return intent?.kind === "pending";
 }
 
-/** Whether the transaction may have committed already, so that the register's version may be outdated. */
+/**
+ * Whether the transaction may have committed already, so that the register's version may be outdated. That is possible
+ * only on a secondary, because the commit replaces the primary's intent.
+ */
 export function mayHideWrite(intent: Intent | undefined): intent is PendingIntent {
   return intent?.kind === "pending" && intent.writes && intent.primary !== undefined;
 }
@@ -87,6 +90,9 @@ const KIND_COMMITTED = 3;
 /**
  *     kind | id | overdue at, 8 | configuration version, 4 | timestamp, 8 | count, and as many keys with their lengths
  *     | length, 4, and the staged record
+ *
+ * Numbers are sizes in bytes. The keys are a commit record's secondaries, or a secondary's one primary. The length is 0
+ * if nothing is staged.
  */
 export function writeIntent(writer: ByteWriter, intent: Intent): void {
   const isPending = intent.kind === "pending";

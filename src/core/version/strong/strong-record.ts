@@ -29,6 +29,8 @@ export const STRONG_OVERHEAD_BYTES = 2 + 2 * BALLOT_BYTES + WINDOW_LENGTH_BYTES 
  *
  *     format 2 | mode 3, 4 or 8 | promised, 20 | accepted, 20 | in modes 4 and 8: length, 2, and window
  *     | in mode 8: intent | value: a record of one version, or nothing | CRC-32 of record key and everything before, 4
+ *
+ * Sizes in bytes follow a comma; `format` and `mode` are one byte each, shown with their values.
  */
 export class StrongRecord {
   readonly kind = "record";
@@ -111,6 +113,7 @@ export function encodeStrong(key: RecordKey, state: RegisterState): StrongRecord
     "a value comes with an accepted ballot",
   );
   const mode = intent ? MODE_INTENT : window.length === 0 ? MODE_STRONG : MODE_COUNTER;
+  // `STRONG_OVERHEAD_BYTES` includes the window's length, which `MODE_STRONG` does not store.
   const extraBytes =
     mode === MODE_STRONG
       ? -WINDOW_LENGTH_BYTES
