@@ -55,6 +55,7 @@ export function mirrorModulesOf(
         ));
     if (response.kind !== "ok") return response;
     const { page } = response.value;
+    // `same` means "equal to the page whose digest you sent". The feed sends no digest, so that response is invalid.
     return page === "same"
       ? { kind: "unknown", reason: "damaged-answer" }
       : { kind: "ok", value: page };
@@ -100,6 +101,7 @@ export class Mirroring {
     this.member = new MirrorMember({
       ...environment,
       fence: () => ownership.tombstoneGc.highestFence,
+      // The clock's reading is left out while the clock is known to be wrong.
       timestamp: () =>
         highest(
           timestamps.lastAssigned,
@@ -164,7 +166,8 @@ export class Mirroring {
       const worker = known?.worker ?? new MirrorWorker(bucket, this.#options, this.#modules);
       this.#workers.set(bucket, { worker, mirror });
       if (known === undefined) worker.start();
-      // A site revokes no lease while it is read-only.
+      // While a site is read-only, it drops the timers of ended leases without revoking them. The new phase may be
+      // writable, so have the timers restored from the stored leases.
       this.#parts.store.leases.needsRestore = true;
       const { role, phase, epoch, isDetached } = mirror;
       telemetry.log.info(

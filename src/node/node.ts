@@ -246,7 +246,10 @@ export class Node extends BaseNode implements ServedNode {
     return this.#parts.control.usage.all(timeoutMs);
   }
 
-  /** Ends the configuration lease of a worker whose process has exited, on all members. */
+  /**
+   * Ends, on all members, the configuration lease of a worker process that has exited. To the members, a worker is a
+   * coordinator-only node, and a configuration change would otherwise wait for its lease to expire.
+   */
   release(worker: NodeId): Promise<void> {
     const { cluster, environment, persistent } = this.#parts;
     persistent.coordinators.recordRequest({ from: worker, configVersion: 0, isLeaving: true });
@@ -276,6 +279,8 @@ export class Node extends BaseNode implements ServedNode {
     await peering.close();
     await replica.close();
     await quotaCounter.close();
+    // A clean shutdown lets the next start keep this node's actor, its identity in version vectors. That is safe only
+    // if every version that the actor created is on this disk (`isTrusted`).
     await store.close(() => (sequencer.isTrusted ? timestamps.lastAssigned : undefined));
   }
 }
@@ -313,6 +318,7 @@ function createRequestParts(
     stored: store.stored,
     telemetry,
   });
+  // A rebalance is still copying partitions to this node.
   const isInbound = (): boolean => !ownership.inboundTransfers.isFullyInSync;
   const local = { clock, clusterConfig, isInbound, membership, replica, running };
   const replicas = new MemberReplicas(self, local);
@@ -325,7 +331,8 @@ function createRequestParts(
     clusterConfig,
     evictedWrites: store.history,
     hasAllPeerReports: () => resync.hasAllPeerReports,
-    // No register is collected before finalisation, and a proposer of 0.5.0 may write below the watermark.
+    // Records of `strong` buckets (registers) are garbage-collected only once the upgrade is finalised. Until then the
+    // watermark must not apply to them, because a proposer of release 0.5.0 may write below it.
     highestWatermark: () =>
       isFinal(clusterConfig(), FEATURES["register-gc"].since)
         ? tombstoneGc.highestWatermark
@@ -360,7 +367,10 @@ function createRequestParts(
   return { replica, replicas, sequencer, coordination, quotaCounter, hedging };
 }
 
-/** The coordinator reads `operationsMax` for each operation, so its limit follows the workers. */
+/**
+ * Makes `operationsMax` a getter. The coordinator reads it for each operation, so its limit changes with the share that
+ * the worker processes leave to it.
+ */
 function withShareOfOperations(options: NodeOptions): CoordinationOptions {
   const { ownOperationsMax } = options;
   if (ownOperationsMax === undefined) return options;
@@ -496,6 +506,7 @@ function memberStatusOf(
 ): MemberStatus {
   const { coordinators, ownership, store, timestamps } = persistent;
   const openedAt = clock.now();
+  // A timestamp that has never been set counts as being as old as this process.
   const ageMsOf = (timestamp: HlcTimestamp): number =>
     Math.round(
       timestamp === NO_TIMESTAMP

@@ -84,7 +84,11 @@ export class Ownership {
     this.copiers = parts.copiers;
   }
 
-  /** While the key is being copied here: the watermark up to which the other replicas have all its versions. */
+  /**
+   * While a resync or a rebalance copies partitions here: the watermark up to which the other replicas have all
+   * versions of the key. A local `siblings` value up to it that they lack was deleted and collected there. undefined if
+   * nothing is being copied.
+   */
   staleUpTo(key: RecordKey): HlcTimestamp | undefined {
     if (this.resync.isFullyInSync && this.inboundTransfers.isFullyInSync) return undefined;
     const { siblingsLimit, watermarkOfOthers } = this.tombstoneGc;
@@ -121,6 +125,7 @@ export class Ownership {
       peers: () => clusterConfig().layout.others(options.id),
       isSteady: () => membership.propagation.isSteady,
       isInSync: (peer) => membership.isInSync(peer),
+      // Changes with each layout and each resync, so that GC does not count a scrub pass from before the change.
       generation: () => `${clusterConfig().layout.epoch.number}.${resync.generation}`,
       isFullyInSync: () => resync.isFullyInSync && !configManager.isBehind,
       isFinal: (feature) => isFinal(clusterConfig(), FEATURES[feature].since),
@@ -137,8 +142,9 @@ export class Ownership {
       telemetry,
       inboundTransfers,
       beforeInSync: async (partition) => {
-        // The copied records do not say which write ids they have evicted.
+        // The write history recognises retries by their write ids. It is not copied, so it has a gap in this partition.
         modules.store.history.noteGap(partition);
+        // The copy lacks the Paxos promises of collected keys. The sources' write fence stands in for them.
         await tombstoneGc.adoptFence();
         return logKeeper.onCopied(partition);
       },
@@ -215,7 +221,10 @@ export class Ownership {
   }
 }
 
-/** This node's directory id, once every peer has reported and none knows a later state of it. Needs `sync-barriers`. */
+/**
+ * This node's data directory id, once every peer has reported and none knows a later state of it, so that it cannot be
+ * an old copy. undefined until then, and until the upgrade that added `sync-barriers` is finalised.
+ */
 function confirmedDirectory(
   { clusterConfig, store }: OwnershipModules,
   resync: Resync,

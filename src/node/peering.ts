@@ -132,7 +132,10 @@ export class Peering {
     };
   }
 
-  /** Reporting the configuration version extends the sender's lease, so it is reported only if `Coordinators` allows it. */
+  /**
+   * Responds to a coordinator-only node. A response that has the configuration version extends that node's
+   * configuration lease, so `Coordinators` must record the heartbeat and allow it. Version 0 extends nothing.
+   */
   #onCoordinatorHeartbeat(heartbeat: CoordinatorHeartbeatMessage): HeartbeatResponse {
     const { coordinators, reports } = this.#modules;
     const wantsReport = reports.wants(heartbeat.from);
@@ -159,13 +162,17 @@ export class Peering {
         readOnly: store.space.readOnly,
         transferring: ownership.isTransferring,
         isVersionWithheld: !this.#mayReportVersion && configManager.announcedVersion > 0,
+        // `voters` is set once configuration changes are decided by majority vote. This flag and `claims` apply only
+        // then.
         isConfigInEffect:
           clusterConfig().voters !== undefined && membership.propagation.checkInEffect(),
         lagging: coordinators.areLagging,
+        // After an accepted data loss, this data directory votes in place of the lost one.
         claims: clusterConfig().voters !== undefined && store.directory.claims,
         watermark: tombstoneGc.state,
         drain: ownership.epochDrain.report,
       }),
+      // What this node last saw of the peer's data directory. The peer compares it with its own, to detect data loss.
       remembered: (peer) => resync.remembered(peer),
       onHeartbeatResponse: (peer, response) => {
         ownership.onHeartbeatResponse(peer, response);
@@ -186,8 +193,10 @@ export class Peering {
   }
 
   /**
-   * Whether this node may report its configuration version. With majority voting, peers' leases depend on that report,
-   * so it is withheld until peers have had time to detect that this node has lost data.
+   * Whether this node may report its configuration version. Once changes are decided by majority vote (`voters`), a
+   * peer's configuration lease rests on a majority of these reports. A node that has lost data may have forgotten a
+   * newer version. So it withholds its report until peers have had time to detect a loss, and after a loss until its
+   * data directory has a new id.
    */
   get #mayReportVersion(): boolean {
     const { clusterConfig, ownership, store } = this.#modules;
@@ -208,6 +217,7 @@ export class Peering {
       onConnected: (peer) => {
         membership.connected(peer);
         this.#heartbeats.beat(peer);
+        // Either node may have missed writes while they were disconnected.
         maintenance.treeExchange.onMissed();
         maintenance.scrub.requestPass();
       },

@@ -12,8 +12,9 @@ export interface ResumableScanModules {
 }
 
 /**
- * Lets a long background scan of the database, such as the scrub, continue after a restart where it was. Its cursor is JSON, and is stored in the data directory, so it is
- * lost or rolled back together with the records. A scan whose cursor changes its shape needs a new name.
+ * Lets a long background scan of the database, such as the scrub, continue after a restart where it was. Its cursor is
+ * JSON, and is stored in the data directory, so it is lost or rolled back together with the records. A scan whose
+ * cursor changes its shape needs a new name.
  */
 export class ResumableScan<Cursor> {
   readonly #key: Uint8Array;
@@ -31,7 +32,7 @@ export class ResumableScan<Cursor> {
 
   /**
    * Runs the rest of the current pass, or a new one from `first`.
-   * @param step advances the cursor past the work that it has completed, and returns whether more is left
+   * @param step moves the cursor, in place, past the work that it has completed, and returns whether more is left
    * @param applies whether the cursor of an unfinished pass can still be used
    * @returns the final cursor; undefined if the worker was stopped
    */
@@ -73,6 +74,7 @@ export class ResumableScan<Cursor> {
     this.#cursor = cursor;
     if (cursor === undefined && this.#isStored === false) return;
     const value = cursor === undefined ? undefined : encodeMeta(this.#key, cursor);
+    // Set first, because a write that fails may still have reached the disk.
     this.#isStored = true;
     try {
       await this.#modules.commits.put({ kind: "local", writes: [{ key: this.#key, value }] });

@@ -50,6 +50,7 @@ export class ChangeQueue {
       });
       for (const { resolve } of group) resolve();
     } catch (error) {
+      // A status below 500 rejects the content of a change. Any other failure would affect each half too.
       if (group.length > 1 && error instanceof KvError && error.status < 500) {
         await this.#commit(group.slice(0, group.length >> 1));
         await this.#commit(group.slice(group.length >> 1));

@@ -30,8 +30,8 @@ import { siteOf } from "../../core/mirror/site-report.ts";
 import type { MirrorWorkerModules } from "./modules.ts";
 
 /**
- * A fence rises at most this many times per `forgetAfterMs`, because each step is a configuration change, which clears
- * the proposers' caches.
+ * The inbound fence and `peerFence` each rise at most this many times per `forgetAfterMs`, the retention time of
+ * tombstones. Each step is a configuration change, which clears the proposers' caches.
  */
 const FENCE_STEPS = 4;
 /** A long merge is interrupted this often, so that the worker polls the peer again. */
@@ -51,7 +51,9 @@ export class Controller {
   readonly #options: TombstoneGcOptions;
   readonly #modules: MirrorWorkerModules;
   readonly #fenceStep: number;
+  /** When this worker first saw that the bucket has all writes of its source, during a promotion. */
   #drainedSince: { readonly revision: number; readonly since: number } | undefined;
+  /** When the wait in `#clear` began. `id` names the mirror and its revision, so that a change restarts the wait. */
   #clearingSince: { readonly id: string; readonly since: number } | undefined;
   /** How far `#mergeFrom` has got. `id` names the revisions of both sites, so that a change restarts it. */
   #merge:
@@ -66,8 +68,9 @@ export class Controller {
   }
 
   /**
-   * The steps that the peer's state does not trigger. Mostly they advance the inbound fence, which lets this site
-   * collect the bucket's tombstones. That is a cycle of three changes:
+   * The steps that the peer's state does not trigger. Mostly they advance the inbound fence: the timestamp up to which
+   * this site has all of the peer's writes. It keeps a delayed record from resurrecting a deleted key, and so lets this
+   * site collect the bucket's tombstones. Advancing it is a cycle of three changes:
    *
    * 1. Raise `fence` to the checkpoint's watermark. Older records from the peer are no longer stored.
    * 2. Once every member knows that, set `settlesAt` above all of their write fences.
@@ -80,27 +83,31 @@ export class Controller {
     if (local.phase === "clearing") return this.#clear(local);
     if (this.#isPromotionStuck(local)) return enterPhase(local, "active");
     const { clusterConfig, clusterWatermark, localSite, member } = this.#modules;
-    // Release 0.7.0 adds a half without its site.
+    // `site` identifies this cluster and bucket. Release 0.7.0 adds a mirror without it, so it is filled in here.
     const site = siteOf(clusterConfig(), this.#bucket);
     if (local.site !== site && local.phase !== "removed") return { ...local, site };
     const { inbound } = local;
+    // This site receives nothing, so it has no fence to advance. A removed mirror stays until the watermark has passed
+    // its `timestampFloor`, because until then client writes must still be assigned timestamps above that floor.
     if (inbound === undefined)
       return local.phase === "removed" && clusterWatermark() >= local.timestampFloor
         ? undefined
         : local;
     const expectsRecords = isReceiving(local) || local.phase === "demoting";
+    // Step 1. A site that expects no more records skips it, runs steps 2 and 3 once more, and then drops the fence.
     if (expectsRecords && inbound.settled === inbound.fence) {
       const { watermark } = newestCheckpoint(local, [member.state(this.#bucket).checkpoint]);
       const isDue = watermark > inbound.fence + this.#fenceStep;
       return isDue ? { ...local, inbound: { ...inbound, fence: watermark } } : local;
     }
+    // Step 3.
     if (inbound.settlesAt !== undefined) {
       if (clusterWatermark() < inbound.settlesAt) return local;
       const settled = { ...inbound, settled: inbound.fence, settlesAt: undefined };
       return { ...local, inbound: expectsRecords ? settled : undefined };
     }
     try {
-      // The watermark can pass every current write fence only by a pass that begins after this barrier.
+      // Step 2. The watermark can pass every current write fence only by a pass that begins after this barrier.
       const { fence } = await localSite.barrier(this.#bucket, local);
       return { ...local, inbound: { ...inbound, settlesAt: highest(fence + 1) } };
     } catch (error) {
@@ -110,7 +117,18 @@ export class Controller {
     }
   }
 
-  /** The steps in response to the peer. @returns `local` if none is due */
+  /**
+   * The steps in response to the peer's state. `reactionTo` chooses one:
+   *
+   * - `accept`: the peer asks for a new copy, and this site agrees to send it.
+   * - `clear`: the peer has accepted this site, which must delete its old copy first.
+   * - `demote`: the peer has begun a planned promotion, so this source becomes read-only.
+   * - `cancel-demotion`: the peer has given that promotion up, so this source becomes writable again.
+   * - `follow`: the peer has completed the promotion, so this site becomes its target.
+   * - `diverge`: the peer has moved on without this site, which may have writes that the peer lacks.
+   *
+   * @returns `local` if none is due
+   */
   async react(local: Mirror, peer: SiteState): Promise<Mirror> {
     const { localSite } = this.#modules;
     const bucket = this.#bucket;
@@ -139,6 +157,7 @@ export class Controller {
         // The peer may have recorded its site later, or a member of release 0.7.0 may have moved only `peerId`.
         const { id, site = local.peerSite } = peer.mirror;
         if (id === local.peerId && site !== local.peerSite) return { ...local, peerSite: site };
+        // The peer has everything up to its watermark, so this site need not keep older tombstones for it.
         const { watermark } = peer.checkpoint;
         const isDue =
           arePaired(local, peer.mirror) && watermark > local.peerFence + this.#fenceStep;
@@ -147,11 +166,14 @@ export class Controller {
     }
   }
 
-  /** Whether the other buckets of the promotion keep this one from finishing. Its cancellation then ends theirs too. */
+  /**
+   * Several buckets can be promoted together, and then become writable in one change. This returns whether the other
+   * buckets keep this one from finishing. Its promotion is then cancelled, which ends theirs too.
+   */
   #isPromotionStuck({ promotion, revision }: Mirror): boolean {
     if (promotion === undefined) return false;
     const { clock, clusterConfig, member } = this.#modules;
-    // One has left the promotion, for example by force.
+    // One of the buckets has left the promotion, for example because an operator promoted it by force.
     if (promotedWith(clusterConfig(), this.#bucket).size < promotion.size) return true;
     if (member.state(this.#bucket).checkpoint?.drained?.revision !== revision) return false;
     if (this.#drainedSince?.revision !== revision)
@@ -170,6 +192,7 @@ export class Controller {
    */
   async #clear(local: Mirror): Promise<Mirror> {
     const { clock, localSite, peerSite } = this.#modules;
+    // The phase has two stages: the wait while `keepsOldCopy` is set (below), and then the purge.
     if (isPurging(local)) {
       return (await localSite.isEmpty(this.#bucket, local, "purge"))
         ? enterPhase(local, "copying")
@@ -202,13 +225,14 @@ export class Controller {
    * @returns whether the merge is complete, or none is needed
    */
   async #mergeFrom(local: Mirror, frozen: Mirror): Promise<boolean> {
+    // Set when the peer begins a reseed. It tells which of the keys that the peer lacks were deleted there.
     const { collected } = frozen;
     // Without a common epoch the changes are already merged, or there is no way to distinguish them from stale keys.
     if (local.role !== "two-way" || collected === undefined || !arePaired(local, frozen))
       return true;
     // A restored site's old values would undo the deletes whose tombstones this site has collected.
     if (frozen.isRestored === true) return true;
-    // A site whose last reseed did not finish has had no writes since that merge.
+    // Neither field is set at a site whose last reseed did not finish. It has had no writes since that reseed's merge.
     if (frozen.completeUpToMs === undefined && frozen.seededUpTo === undefined) return true;
     const { clock, localSite, peerSite, writer } = this.#modules;
     const bucket = this.#bucket;
@@ -237,6 +261,8 @@ export class Controller {
       // Siblings keep their timestamps, so they must pass the mirror's fence instead of the write fence.
       const origin = scanned.properties.mode === "siblings" ? "peer" : "local";
       await writer.write(records, { bucket, mirror: local, origin, page: received });
+      // The writer clears `isComplete` if it has left out a record that it can judge only in a fresh copy of the page
+      // (see `PeerPage`). So scan the same page again.
       if (!received.isComplete) continue;
       unknownSince.clear();
       if (page.next === undefined) return true;

@@ -75,14 +75,21 @@ export class LocalSite {
     return this.changeAll([{ name, expected, next, ...properties }]);
   }
 
-  /** Applies all of the updates or none, once the cluster is finalised at 0.8.0. @throws KvError as `change` */
+  /**
+   * Applies all of the updates or none. That needs the upgrade to 0.8.0 to be finalised; until then, each update is a
+   * configuration change of its own.
+   *
+   * @throws KvError as `change`
+   */
   async changeAll(updates: readonly MirrorUpdate[]): Promise<void> {
     const { clock, clusterConfig } = this.#modules;
     const changes = updates.map(({ expected, next, ...rest }) => {
+      // Record when a target becomes writable, and carry that time over into all later states.
       const isPromotion = expected?.role === "target" && !isWritable(expected) && isWritable(next);
       const promotedAtMs = isPromotion ? clock.wallMs() : expected?.promotedAtMs;
       const dated = next && promotedAtMs !== undefined ? { ...next, promotedAtMs } : next;
       const change = { kind: "mirror", ...rest, expected, next: dated } as const;
+      // The stamp names the bucket's generation, so a delayed change cannot apply to a later bucket of the same name.
       return stamped(change, clusterConfig(), clock.wallMs());
     });
     if (changes.length === 0) return;
@@ -136,8 +143,10 @@ export class LocalSite {
   }
 
   /**
-   * Which of the peer's values count as deleted here if this site lacks them, for the reseed of a two-way mirror. None
-   * do unless this site is detached, because it otherwise still has their tombstones.
+   * For the reseed of a two-way mirror, which must decide whether a key that only the peer has was deleted here or
+   * never arrived. Normally a delete leaves a tombstone that is kept for the peer, so the result is empty. A detached
+   * site has stopped keeping them. There, a missing value counts as deleted if this site once had it: it is no newer
+   * than `upTo`, or was written by one of this site's data `directories`.
    */
   collectedDeletes(
     bucket: BucketName,
@@ -147,18 +156,23 @@ export class LocalSite {
     if (!isDetached) return { upTo: NO_TIMESTAMP, directories: [] };
     const { clock, clusterConfig } = this.#modules;
     const { buckets, voters, removedDirectories = [] } = clusterConfig();
+    // The newest timestamp that this site may have received from the peer.
     const received = highest(
       seededUpTo,
       checkpoint.ceiling,
       timestampOfMs(checkpoint.complete?.senderMs ?? 0),
     );
-    // A newer value's tombstone would still be here.
+    // A value above the write fence, or within `deletesKeptSeconds`, would still have its tombstone here.
     const keptMs = 1_000 * (buckets.get(bucket)?.deletesKeptSeconds ?? 0);
     const upTo = highest(Math.min(received, fence, timestampOfMs(clock.wallMs() - keptMs)));
+    // `voters` maps each member to the id of its current data directory.
     return { upTo, directories: [...(voters?.values() ?? []), ...removedDirectories] };
   }
 
-  /** Sends the request to all members, and resolves with the first `needed` responses. */
+  /**
+   * Sends the request to all members, and resolves with the first `needed` responses. It rejects as soon as too few
+   * members are left to reach that number.
+   */
   #query(
     query: MemberRequest,
     needed: number,
@@ -188,7 +202,7 @@ export class LocalSite {
       const timer = clock.after(timeoutMs, () => {
         for (const node of pending) onResponse(node, { kind: "unknown", reason: "deadline" });
       });
-      // Scanning a bucket takes long, which must not make the member suspect.
+      // Scanning a bucket takes long, so the failure detector must ignore the wait.
       const isLongPoll = query.records !== undefined;
       const deadline = clock.now() + timeoutMs;
       for (const peer of pending) {

@@ -26,6 +26,7 @@ const IDLE_STORE_MS = 30_000;
 const REPORT_MS_MAX = 60_000;
 /** Another member takes over when the worker has not reported success for this long. */
 export const TAKEOVER_MS = 3_000;
+/** A purge deletes this many keys per batch, and starts no further batch after this time in one request. */
 const PURGE_KEYS_MAX = 500;
 const PURGE_MS_MAX = 3_000;
 
@@ -81,6 +82,7 @@ interface MirrorMemberModules {
   readonly timestamp: () => HlcTimestamp;
   /** No resync or rebalance is copying records to this member, and no message to a peer is overdue. */
   readonly isQuiescent: () => boolean;
+  /** A coordinator-only node may still hold a lease on an earlier cluster configuration. */
   readonly areCoordinatorsLagging: () => boolean;
   /** Ends the transactions that have locked keys of the bucket. @returns false if some remain */
   readonly drainIntents: (bucket: BucketName) => Promise<boolean>;
@@ -91,12 +93,16 @@ interface MirrorMemberModules {
 }
 
 interface BucketState {
+  /** The stored checkpoint has been read from the disk. */
   isLoaded: boolean;
-  /** The revision of the mirror in which this member last took a new actor. */
+  /** The revision of the mirror in which this member last took a new writer identity (`#renewActor`). */
   renewedIn?: number;
+  /** The last key that the running purge has deleted. */
   purgedThrough?: RecordKey | undefined;
   checkpoint?: Checkpoint | undefined;
+  /** The checkpoint that was last written to the disk, and when. */
   stored?: { readonly checkpoint: Checkpoint; readonly at: Instant };
+  /** The last report of each member that has run the mirror, oldest first. */
   readonly reports: Map<NodeId, { readonly report: WorkerReport; readonly at: Instant }>;
 }
 
@@ -126,6 +132,7 @@ export class MirrorMember {
     const { clock, fence, retainedBytes, timestamp } = this.#modules;
     const { checkpoint, reports } = this.#bucket(bucket);
     const recent = [...reports.values()].filter(({ at }) => clock.now() - at < REPORT_MS_MAX);
+    // Several members may be trying to run the mirror. Prefer the report of one that succeeds.
     const shown =
       recent.findLast(({ report }) => this.isWorking(bucket, report.node)) ?? recent.at(-1);
     return {
@@ -190,6 +197,7 @@ export class MirrorMember {
     const isDraining =
       records === "settled" && clusterConfig().mirrors?.get(bucket)?.phase === "demoting";
     if (isDraining && this.#modules.areCoordinatorsLagging()) return OUTDATED;
+    // The empty step waits for the commit in progress, which may have been admitted under an earlier configuration.
     if (barrier !== undefined) await store.commits.betweenCommits(async () => {});
     if (isDraining) {
       // A committed transaction may still apply its writes to a read-only bucket. End them all now, or one could appear
@@ -199,6 +207,7 @@ export class MirrorMember {
     }
     const state = this.#bucket(bucket);
     if (report !== undefined) {
+      // Deleted first, so that the map stays in order of arrival.
       state.reports.delete(report.node);
       state.reports.set(report.node, { report, at: clock.now() });
     }
@@ -230,6 +239,8 @@ export class MirrorMember {
     const { checkpoint, stored } = state;
     if (checkpoint?.mirrorId !== received.mirrorId || checkpoint.epoch !== received.epoch)
       return false;
+    // A change of one of these fields is written at once. The others, such as the lag and the clock offset, change even
+    // while the mirror is idle, and wait for `IDLE_STORE_MS`.
     const fields = ["mirrorId", "epoch", "cursor", "ceiling", "mark"] as const;
     const isSame =
       fields.every((name) => stored?.checkpoint[name] === checkpoint[name]) &&
@@ -306,6 +317,7 @@ export class MirrorMember {
     return found;
   }
 
+  /** The state of a bucket without a mirror is not kept, so that a late request cannot undo `drop`. */
   #bucket(bucket: BucketName): BucketState {
     const state = this.#buckets.get(bucket) ?? { isLoaded: false, reports: new Map() };
     if (this.#modules.clusterConfig().mirrors?.has(bucket) === true)

@@ -31,6 +31,7 @@ import { applyAction, applyPromotion, removeMirror } from "./operator-actions.ts
 const PAGES_MAX = 64;
 /** An operator's request is repeated if a worker changes the mirror at the same time. */
 const ATTEMPTS_MAX = 4;
+/** How long a request waits for this node's cluster configuration to be confirmed as current. */
 const LEASE_MS_MAX = 2_000;
 
 /**
@@ -52,7 +53,8 @@ export class MirrorService implements Mirrors {
   /** The status of each mirror as this member knows it, without a request. */
   latest(): readonly MirrorStatus[] {
     const { configLease, configManager, localSite } = this.#modules;
-    // The disk may be from before a promotion, so even the role is unknown.
+    // No majority has confirmed this node's configuration since it started. It may be from before a promotion, so even
+    // the role is unknown.
     if (!configLease.hasHeld) return [];
     const isConfirmed = configLease.holds && !configManager.isBehind;
     return this.#all().flatMap(([bucket, mirror]) => {
@@ -102,7 +104,8 @@ export class MirrorService implements Mirrors {
     const page = await this.#limit.run(bucket, () =>
       peerSite.compare(bucket, localSite.mirror(bucket), after),
     );
-    // So that the preview of a reseed fails as the reseed would.
+    // A reseed is refused if the peer is not the site that this one was paired with. This comparison is also the
+    // preview of a reseed, so its first page makes the same check.
     if (after === undefined && isWritable(page.peer))
       await checkOrigin(
         bucket,
@@ -133,18 +136,22 @@ export class MirrorService implements Mirrors {
       );
     }
     const mirror = localSite.mirror(bucket);
-    // The peer takes its timestamp floor and its recovery point from this node's clock.
+    // The peer relies on this node's clock: to choose the timestamps of its own writes, and to tell up to when its copy
+    // is complete.
     this.#modules.checkClock();
-    // A drain needs a barrier on all members. If that fails, the request is served as a normal one for changes, so
-    // replication continues while the promotion waits.
-    const all =
+    // In a planned promotion the peer drains this site: it reads every replica's log to its end. That needs a barrier
+    // on all members. If that fails, the request is served as a normal one for changes, so replication continues while
+    // the promotion waits.
+    const afterBarrier =
       request.kind === "drain"
         ? await this.#drainBarrier(bucket, mirror).catch(() => undefined)
         : undefined;
     const { checkpoint, report, timestamp } =
-      all ?? localSite.cached(bucket, mirror) ?? (await localSite.quorum(mirror, { bucket }));
+      afterBarrier ??
+      localSite.cached(bucket, mirror) ??
+      (await localSite.quorum(mirror, { bucket }));
     const wallMs = clock.wallMs();
-    let page = await this.#page(bucket, mirror, request, all !== undefined);
+    let page = await this.#page(bucket, mirror, request, afterBarrier !== undefined);
     const { id, revision } = localSite.mirror(bucket);
     // The response shows the earlier state of the mirror, so it must not carry records that were read in a later one.
     if (id !== mirror.id || revision !== mirror.revision) {
@@ -162,6 +169,7 @@ export class MirrorService implements Mirrors {
         timestamp,
         checkpoint: await this.#checkpointForPeer(bucket, checkpoint),
         problem,
+        // undefined if the worker's last poll has failed.
         reachesPeer: report?.peer && report.peer.id === mirror.peerId,
         ...page,
       },
@@ -230,6 +238,10 @@ export class MirrorService implements Mirrors {
     }
   }
 
+  /**
+   * Waits until this node has the newest cluster configuration, and a majority has confirmed that (the configuration
+   * lease). On timeout it throws an error with the outcome `not-applied`, because nothing has been changed yet.
+   */
   async #awaitConfig(): Promise<void> {
     const { awaitLease, caughtUp, clock } = this.#modules;
     const until = clock.now() + LEASE_MS_MAX;

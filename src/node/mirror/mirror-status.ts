@@ -24,7 +24,9 @@ export function statusOf(
   const { checkpoint, report, retainedBytes } = summary;
   const lagOf = (point: CompletePoint | undefined): number | null =>
     point === undefined ? null : Math.max(0, Math.round(wallMs - point.localMs)) / 1_000;
+  // The lag is that of the receiving site, which for a source is the peer.
   const complete = role === "source" ? checkpoint.peerComplete : checkpoint.complete;
+  // A pause or a detachment at either site stops replication, so the state considers both.
   const sites =
     report?.peer !== undefined && arePaired(mirror, report.peer) ? [mirror, report.peer] : [mirror];
   let state: MirrorStatus["state"] = phase === "removed" ? "waiting" : phase;
@@ -64,6 +66,7 @@ export function statusOf(
     worker: report?.node ?? null,
     ...(mirror.isPeerRestored === true && { restoredSite: "peer" }),
     ...(needsOperator(mirror) && { restoredSite: "local" }),
+    // The first that applies: a state that needs an operator, the worker's failure, its warning, the peer's failure.
     problem:
       obstacleOf(bucket, mirror, current?.peer) ??
       current?.problem ??

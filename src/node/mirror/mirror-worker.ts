@@ -18,6 +18,8 @@ import type { MirrorWorkerModules } from "./modules.ts";
 
 const TICK_MS = 500;
 const RETRY_MS = 1_000;
+/** The shortest pause that still goes through a timer. With 0, a loop would run again without yielding. */
+const SOON_MS = 1;
 /** How many members try to run a mirror while none succeeds. One may lack a route to the peer, or its token. */
 const CANDIDATES = 3;
 /** What a member retains for the peer while its disk is nearly full. Freeing less would not be worth a reseed. */
@@ -47,9 +49,11 @@ export class MirrorWorker {
   readonly #failures = new Map<Task, unknown>();
   #puller: Puller | undefined;
   #warning: string | undefined;
+  /** The peer's state at the last poll; undefined if that failed, or this member is not the worker. */
   #peer: SiteState | undefined;
   /** The revision of this site's mirror at the start of the last poll that has ended. */
   #polledRevision: number | undefined;
+  /** This member has fetched the checkpoint from a majority since it became the worker. */
   #hasCheckpoint = false;
   #loggedProblem: string | undefined;
 
@@ -91,7 +95,10 @@ export class MirrorWorker {
         this.#failures.delete(task);
         return pauseMs;
       } catch (error) {
-        if (hasCode(error, "mirror-refused", "mirror-not-found") && current() !== local) return 1;
+        // The mirror has changed during the step, as after a lost compare-and-set. That is no failure: use the new
+        // state.
+        if (hasCode(error, "mirror-refused", "mirror-not-found") && current() !== local)
+          return SOON_MS;
         this.#failures.set(task, error);
         if (!(error instanceof KvError) && !this.#isStopped)
           telemetry.log.error({ err: error }, "bug");
@@ -111,7 +118,9 @@ export class MirrorWorker {
     const first = crc32OfText(this.#bucket) % members.length;
     const order = [...members.slice(first), ...members.slice(0, first)].filter(isUp);
     const rank = order.indexOf(self);
+    // Only the members of rank 1 to `CANDIDATES` - 1 depend on the reports of others.
     if (rank <= 0 || rank >= CANDIDATES) return rank === 0;
+    // Just after the start, no report has had time to arrive.
     if (clock.now() - this.#startedAt < TAKEOVER_MS) return false;
     return !order.slice(0, rank).some((node) => member.isWorking(this.#bucket, node));
   }
@@ -139,7 +148,8 @@ export class MirrorWorker {
       this.#polledRevision = local.revision;
     }
     const state = this.#peer;
-    // Unlike the restore check, a divergence does not need every member.
+    // If the peer was promoted without this site, become read-only at once. The restore check is skipped then, because
+    // it can need every member. Otherwise, each step runs only if the earlier ones have changed nothing.
     const isReplaced = reactionTo(local, state.mirror) === "diverge";
     let next = isReplaced ? local : await this.#restoreCheck.react(local, state);
     if (next === local) next = await this.#controller.react(local, state);
@@ -147,7 +157,7 @@ export class MirrorWorker {
     return this.#change(local, next);
   }
 
-  /** Records the peer's clock offset, restore mark and progress in the checkpoint. */
+  /** Records in the checkpoint the peer's clock offset, its progress, and its mark (see `RestoreCheck`). */
   #notePeer(
     local: Mirror,
     { mirror, checkpoint: { complete, storedMark }, clockOffset, timestamp }: PeerResponse,
@@ -168,11 +178,13 @@ export class MirrorWorker {
   }
 
   async #pull(local: Mirror): Promise<number> {
+    // The puller is put back only after a successful step. So a failure or an interruption discards it, together with
+    // its prefetched page, and the next one resumes from the checkpoint.
     const previous = this.#puller;
     [this.#puller, this.#warning] = [undefined, previous?.warning];
     if (!isReceiving(local) || !this.#isWorker) return TICK_MS;
     if (this.#peer === undefined || !canReplicate(this.#peer.mirror, local)) return TICK_MS;
-    // Replicas accept mirrored registers as repairs, which may use the reserve of a full disk.
+    // Replicas accept mirrored `strong` records as repairs, even on a nearly full disk. So the worker must stop itself.
     if (this.#modules.isDiskLow())
       throw new KvError("no-space", `${this.#modules.self} has no disk space`);
     const puller =
@@ -209,7 +221,7 @@ export class MirrorWorker {
   async #change(local: Mirror, next: Mirror | undefined): Promise<number> {
     if (next === local || this.#isStopped) return TICK_MS;
     await this.#modules.localSite.change(this.#bucket, local, next);
-    return 1;
+    return SOON_MS;
   }
 
   async #report(local: Mirror): Promise<number> {

@@ -96,8 +96,8 @@ export class PeerSite {
   }
 
   /**
-   * Lists the peer's buckets. Proxies forward only the replication route of a bucket, so this uses the default
-   * bucket's.
+   * Lists the peer's buckets. The request is sent to the default bucket's replication route, because a reverse proxy in
+   * front of the peer may forward only such routes.
    */
   buckets(urls: readonly string[]): Promise<readonly PeerBucket[]> {
     return this.#send({ bucket: DEFAULT_BUCKET, urls }, { kind: "buckets" }, decodePeerBuckets);
@@ -112,6 +112,7 @@ export class PeerSite {
     if (mirrorLink === undefined)
       throw new KvError("mirror-peer-failed", "this node cannot connect to other sites");
     const timeoutMs = request.kind === "state" ? STATE_TIMEOUT_MS : PAGE_TIMEOUT_MS;
+    // Tells the peer that this site can store `siblings` records in the format that their garbage collection needs.
     const prunes = isFinal(clusterConfig(), FEATURES["siblings-gc"].since);
     const body = encodeSiteRequest({ ...request, prunes });
     const bytes = await mirrorLink.request(peer, body, timeoutMs);
@@ -142,6 +143,7 @@ export class PeerSite {
       feed.scan(bucket, after),
       scanned ?? this.scan(bucket, mirror, after),
     ]);
+    // The two pages end at different keys. Only the range up to the earlier end has been read at both sites.
     const [next] = [ours, theirs]
       .flatMap((page) => (page.next === undefined ? [] : [fromBase64url(page.next) as Key]))
       .toSorted(compareBytes);
@@ -153,6 +155,7 @@ export class PeerSite {
     const pairs = pairRecords(ours.records, theirs.records, next);
     const live = pairs.filter((pair) => countValues(pair, now) > 0);
     const differences = live.filter((pair) => !haveSameValues(pair, now));
+    // If the clocks are far apart, count the keys with a value that is still live by the slower one, but was ignored.
     const slower = timestampOfMs(Math.min(...clocks));
     const hidden = certainlyExceeds(theirs.clockOffset, SITE_OFFSET_MS_MAX)
       ? pairs.filter((pair) => countValues(pair, slower) > countValues(pair, now)).length

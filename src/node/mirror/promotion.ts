@@ -87,6 +87,7 @@ export async function forcePromotion(
       checkpoint,
       extrapolatedFloor(name, local, checkpoint, modules),
     );
+    // The old source's cluster identity, by which this site recognises the change feed cursors that it issued.
     const peerIdentity = peerIdentityOf(local, checkpoint.cursor);
     return { name, expected: local, next: { ...next, peerIdentity } };
   });
@@ -120,6 +121,7 @@ function needsPromotion(local: Mirror): boolean {
   if (local.role === "two-way")
     throw mirrorRefused("both sites of a two-way mirror already accept writes");
   if (isWritable(local)) return false;
+  // A read-only source, which is demoting or has diverged, has its own data. A target needs a finished first copy.
   const hasCopy = local.role === "source" || local.completeUpToMs !== undefined;
   if (hasCopy && local.phase !== "joining") return true;
   throw mirrorRefused(
@@ -200,5 +202,6 @@ export function extrapolatedFloor(
   // The members of each site may differ by the maximum offset.
   const sourceMs =
     clock.wallMs() + Math.max(0, checkpoint.timestampOffsetMs ?? 0) + 2 * clockOffsetMaxMs;
+  // No record that this site has received is above the checkpoint's ceiling.
   return highest(local.timestampFloor, checkpoint.ceiling, timestampOfMs(sourceMs));
 }

@@ -20,6 +20,8 @@ import { assert } from "../../core/assert.ts";
 const POLL_MS = 200;
 const IDLE_POLL_MS = 500;
 const IDLE_AFTER_MS = 10_000;
+/** The shortest pause that still goes through a timer. With 0, the next step runs without yielding. */
+const SOON_MS = 1;
 /** The checkpoint's ceiling is raised this far beyond a page's timestamps, so that most pages need not wait for it. */
 const CEILING_STEP = timestampOfMs(2_000);
 
@@ -42,6 +44,10 @@ interface PulledPage extends SiteResponse, PeerPage {
  *
  * A crash between any two steps only repeats the page. If step 3 came before step 2, the next worker would resume after
  * records that were never stored, and the peer would not send them again.
+ *
+ * The ceiling is an upper bound on the timestamps of all received records. After a forced promotion, this site writes
+ * to a `strong` bucket only above it, so that fencing tokens keep growing. It must therefore also cover a page that a
+ * crashed worker has stored only in part, which is why step 1 comes first.
  */
 export class Puller {
   /** Why the copy is not known to be complete, although changes are arriving. */
@@ -54,7 +60,9 @@ export class Puller {
   #prefetched: Promise<PulledPage> | undefined;
   /** Kept across the requests for one page, so that the writer can recognise late writes (see `PeerPage`). */
   readonly #unknownSince = new Map<string, Instant>();
+  /** The ceiling that this puller has stored on a majority. */
   #storedCeiling = NO_TIMESTAMP;
+  /** When the last page with records arrived, to detect an idle feed. */
   #receivedAt: number;
 
   constructor(bucket: BucketName, mirror: Mirror, modules: MirrorWorkerModules) {
@@ -81,6 +89,7 @@ export class Puller {
     this.#prefetched = undefined;
     const local = localSite.mirror(this.#bucket);
     if (!this.isFor(local)) return 0;
+    // The peer sends no changes now, for example because the mirror is paused.
     if (page.next === undefined || !canReplicate(page.mirror, local)) return POLL_MS;
     // A restored sender must not overwrite the later writes, and a restored receiver may have missed deletes.
     if (
@@ -90,6 +99,7 @@ export class Puller {
       this.warning = "replication waits until the sites have confirmed that neither was restored";
       return POLL_MS;
     }
+    // `end`: the page reaches the end of the feed. `missingMembers`: it reaches the end of the logs that are available.
     const hasMore = page.end === undefined && page.missingMembers === undefined;
     if (hasMore) {
       this.#prefetched = this.#request(page.next);
@@ -97,16 +107,19 @@ export class Puller {
       this.#prefetched.catch(() => {});
     }
     await this.#store(page);
-    // The writer has left out a record that may be a late write. A second request for the same page decides that.
+    // The writer clears `isComplete` if it has left out an old version of which this site has no trace. That is either
+    // a write that reached the peer late, or a value whose tombstone this site has collected since the page was read.
+    // If the peer still sends it in a page that is requested from now on, it is a late write. So request the same page
+    // again.
     if (!page.isComplete) {
       this.#prefetched = undefined;
-      return 1;
+      return SOON_MS;
     }
     this.#unknownSince.clear();
     const checkpoint = this.#advance(page);
     this.#position = checkpoint;
     if (page.records.length > 0) this.#receivedAt = begun;
-    if (hasMore) return page.records.length > 0 ? 0 : 1;
+    if (hasMore) return page.records.length > 0 ? 0 : SOON_MS;
     this.warning =
       page.missingMembers &&
       `replication continues, but writes that only the peer's ${page.missingMembers.join(", ")} stored are unavailable`;
@@ -146,7 +159,8 @@ export class Puller {
     const [bucket, mirror] = [this.#bucket, this.#mirror];
     const newest = records.reduce((max, { record }) => Math.max(max, record.timestamp), 0);
     if (newest > this.#storedCeiling) {
-      // A two-way reseed treats a missing value below the ceiling as deleted, so that ceiling must be exact.
+      // When a two-way mirror is reseeded, a value below the ceiling that this site lacks can count as deleted here
+      // (`LocalSite.collectedDeletes`). So its ceiling must not run ahead of what has arrived.
       const step = mirror.role === "two-way" ? 0 : CEILING_STEP;
       const checkpoint = member.updateCheckpoint(bucket, mirror, ({ ceiling }) => ({
         ceiling: highest(ceiling, newest + step),
@@ -174,6 +188,7 @@ export class Puller {
   async #onCaughtUp(page: PulledPage, checkpoint: Checkpoint): Promise<void> {
     const { feed, localSite, member } = this.#modules;
     const [bucket, mirror] = [this.#bucket, this.#mirror];
+    // This site has read all logs of a source that is already read-only, for this very attempt at the promotion.
     const isDrained =
       page.end?.isDrain === true &&
       page.mirror.phase === "demoting" &&
@@ -185,6 +200,7 @@ export class Puller {
     const local = localSite.mirror(bucket);
     if (!this.isFor(local)) return;
     if (isDrained) {
+      // `peerIdentity` and `handover` let subscribers of the old source's change feed move to this site.
       const drained = {
         ...drainResultOf(local, page, checkpoint.ceiling, cursor),
         peerIdentity: peerIdentityOf(local, checkpoint.cursor),
@@ -219,6 +235,7 @@ export class Puller {
       return next === undefined ? [] : [{ name, expected, next }];
     });
     if (updates.length === (this.#mirror.promotion?.size ?? 1)) return localSite.changeAll(updates);
+    // Other buckets are not ready. Send this checkpoint to the members, where the workers of those buckets will see it.
     await localSite.quorum(this.#mirror, { bucket: this.#bucket, checkpoint });
   }
 }

@@ -22,9 +22,11 @@ export async function freeze(
   const { localSite } = modules;
   if (isPurging(local)) throw mirrorRefused("a reseed is already in progress");
   const { mirror: source } = await writablePeer(bucket, local, modules);
+  // Refuses to replace this site's keys with those of an unrelated cluster or bucket at the same URLs.
   await checkOrigin(bucket, { local, peer: source }, modules);
   // Fail while the site is still writable if a member is down.
   await localSite.barrier(bucket, local);
+  // Already frozen against this peer. `diverged` is the read-only phase from which a reseed starts.
   if (local.phase === "diverged" && local.peerId === source.id) return;
   await localSite.change(bucket, local, markDiverged(local, source));
   await localSite.barrier(bucket, local);
@@ -43,6 +45,7 @@ export async function reseed(
     throw mirrorRefused(
       "the mirror has changed since it was frozen, so the saved differences may be incomplete; start again",
     );
+  // A two-way peer first merges this site's changes, and needs this to tell deleted keys from those that never arrived.
   const collected = localSite.collectedDeletes(
     bucket,
     local,

@@ -35,6 +35,7 @@ export class RestoreCheck {
 
   /** Compares the marks after a poll of the peer. @returns `local` unless a restore of either site must be recorded */
   async react(local: Mirror, peer: SiteState): Promise<Mirror> {
+    // First, record whether the peer says that it was restored, unless it has responded from an older configuration.
     const isPeer = peer.mirror.id === local.peerId;
     const isStale = isPeer && peer.mirror.revision < local.peerRevision;
     const isPeerRestored = isPeer && needsOperator(peer.mirror);
@@ -54,6 +55,8 @@ export class RestoreCheck {
     if (!isRolledBack(checkpoint, peer.checkpoint)) return local;
     // A salvage of a corrupt database drops the checkpoint, so having no mark at all does not prove a restore.
     if (checkpoint.mark !== undefined && local.isRestored !== true) {
+      // A target can simply resume from its old checkpoint if the source still has every tombstone that it lacks. Any
+      // other site becomes read-only until an operator acts, unless its copy is being deleted anyway.
       const catchesUp = canCatchUp(local, checkpoint, clusterConfig().buckets.get(bucket), peer);
       telemetry.log.warn({ bucket, catchesUp }, "this site runs on older data directories");
       if (!catchesUp && !isPurging(local)) return markRestored(local, peer);
@@ -68,6 +71,7 @@ export class RestoreCheck {
     const isEnabled = isFinal(this.#modules.clusterConfig(), FEATURES["restore-marks"].since);
     if (!isEnabled || mirror.id !== local.peerId) return;
     const { mark, storedMark, receivedRecords } = this.#checkpoint(local);
+    // Store the first mark, or finish a store that was interrupted.
     if (mark === undefined || mark !== storedMark) return this.#store(local, mark ?? 0);
     const progress = [local.revision, receivedRecords, peer.receivedRecords].join();
     const isEchoed = peer.peerMark?.id === local.id && peer.peerMark.mark === mark;

@@ -41,7 +41,9 @@ type Sites = Pick<MirrorModules, "localSite" | "peerSite">;
  */
 export class SourceCheck extends Worker {
   readonly #modules: SourceCheckModules;
+  /** The polls in progress. */
   readonly #pending = new Map<BucketName, Promise<unknown>>();
+  /** undefined until `open`, because the sites are created after this object. */
   #sites: Sites | undefined;
   #lastObserved = { at: -Infinity, wallMs: -Infinity };
   /** At the last observation, this node had its configuration lease and was not waiting for a missed configuration. */
@@ -87,6 +89,7 @@ export class SourceCheck extends Worker {
     const pending = this.#pending.get(bucket);
     if (pending === undefined) return undefined;
     return this.#within(until - this.clock.now(), pending).then((hasEnded) => {
+      // Check again, because a new poll may have begun meanwhile.
       if (hasEnded) return this.whenPassed({ op, bucket }, outcome, until);
       const detail = `this node is checking whether the mirror of '${bucket}' was promoted while it was away; retry`;
       throw new KvError("starting-or-draining", detail, { reason: "starting", outcome });
@@ -99,6 +102,7 @@ export class SourceCheck extends Worker {
     const [sites, before, wasConfirmed] = [this.#sites, this.#lastObserved, this.#isConfirmed];
     if (sites === undefined) return;
     this.#lastObserved = { at: clock.now(), wallMs: clock.wallMs() };
+    // `isBehind` only delays the confirmation. A node that keeps its lease through a configuration change was not away.
     this.#isConfirmed =
       configLease.holds &&
       configManager.hasClusterConfig &&
@@ -107,6 +111,7 @@ export class SourceCheck extends Worker {
       this.#lastObserved.at - before.at,
       this.#lastObserved.wallMs - before.wallMs,
     );
+    // Poll after a long gap, which includes the first call, and when the configuration has just become confirmed.
     if (gapMs < FROZEN_MS && (wasConfirmed || !this.#isConfirmed)) return;
     for (const [bucket, mirror] of clusterConfig().mirrors ?? []) {
       if (!isPairedSource(mirror)) continue;
@@ -131,17 +136,19 @@ export class SourceCheck extends Worker {
     };
     const until = this.clock.now() + this.#attemptMs;
     const poll = (url: string): Promise<SiteState> => peerSite.request(bucket, { peerUrls: [url] });
-    // The peer may have closed an idle connection while this node was frozen.
+    // Each URL gets two attempts, because the peer may have closed an idle connection while this node was frozen.
     const first = Promise.any(mirror.peerUrls.map((url) => poll(url).catch(() => poll(url))));
     if (!(await this.#within(this.#attemptMs, first))) return;
     const state = await first.catch(() => undefined);
     if (state === undefined) return;
-    // Once a node knows of the promotion, it never serves the bucket as its source again.
+    // Requests wait while this loop runs. If the peer was promoted, it retries without a time limit until this site is
+    // marked as diverged, because the node must never serve the bucket as its source again.
     for (let local = current(); local !== undefined; local = current()) {
       if (reactionTo(local, state.mirror) === "diverge")
         await localSite.change(bucket, local, markDiverged(local, state.mirror)).catch(() => {});
       else {
-        // The worker decides whether this site was restored, which needs every member.
+        // If the peer remembers a later state of this site, the site may have been restored from a backup. The mirror's
+        // worker decides that, which needs every member, so wait for it only until the time limit.
         const checkpoint = await localSite.checkpoint(bucket, local).catch(() => undefined);
         if (this.clock.now() >= until || !checkpoint || !isRolledBack(checkpoint, state.checkpoint))
           return;

@@ -19,6 +19,7 @@ const TIMEOUT_MS = 1_500;
 interface ClusterPauseModules
   extends PeerRequestModules, Pick<AdmissionModules, "awaitLease" | "caughtUp" | "checkClock"> {
   readonly self: NodeId;
+  /** Whether the failure detector expects the member to respond at once. */
   readonly isPrompt: (member: NodeId) => boolean;
   /** undefined on a coordinator-only node. */
   readonly member: PauseMember | undefined;
@@ -60,6 +61,7 @@ export class ClusterPause implements Pauses {
       throw new KvError("members-missing", detail);
     }
     const until = clock.now() + TIMEOUT_MS;
+    // The quorums were counted in `config`, so they hold only if that configuration is still the current one.
     await checkLease({ version: config.version, outcome: "not-applied", until }, this.#modules);
     // A read-only mirror target gets its writes from the other site, so the pause says nothing about its transactions.
     const writtenHere = strong.filter(([name]) => {
@@ -97,6 +99,7 @@ export class ClusterPause implements Pauses {
       }
       return await remove();
     } catch (error) {
+      // After any other failure the removal may still take effect, so the bucket stays closed until that times out.
       if (error instanceof KvError && error.outcome === "not-applied")
         await this.#query({ action: "reopen", bucket }, () => true);
       throw error;

@@ -55,6 +55,7 @@ export class PauseMember {
 
   async #apply({ action, bucket }: PauseRequest): Promise<DrainState> {
     const { clusterConfig, intents, isInSync, pause, telemetry } = this.#modules;
+    // Only `close` and `reopen` name a bucket. Closing it for 0 ms reopens it.
     if (bucket !== undefined) pause.close(bucket, action === "close" ? CLOSED_MS : 0);
     else if (action === "resume") pause.end();
     else if (pause.start())

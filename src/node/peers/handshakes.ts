@@ -36,6 +36,7 @@ export class Handshakes {
     this.#modules = modules;
   }
 
+  /** What this node tells the peer. `remembered` and `established` describe the peer, as this node knows it. */
   nodeInfoFor(peer: NodeId): NodeInfo {
     const { configManager, store } = this.#modules;
     const { directory } = store;
@@ -68,7 +69,10 @@ export class Handshakes {
     return this.#removalOf(peer, nodeInfo) ?? refusalOfPeer(host, { peer, nodeInfo });
   }
 
-  /** A member that has just left stays connected for a while, so that it learns that it has left. */
+  /**
+   * The reason to reject a peer that was removed from the cluster. A member that has just left is exempt while
+   * `Membership` still tracks it, so that it stays connected and learns that it has left.
+   */
   #removalOf(peer: NodeId, nodeInfo: NodeInfo | undefined): string | undefined {
     const { configManager, membership } = this.#modules;
     const { layout } = configManager.current;

@@ -65,10 +65,12 @@ export class MemberReplicas implements Replicas {
     return node === this.self || this.#modules.membership.canSequence(node);
   }
 
+  /** The replica with the lowest cost is queried first. */
   cost(node: NodeId, purpose: Purpose): number {
     const { isInbound, membership } = this.#modules;
     if (node !== this.self) return membership.cost(node, purpose);
-    // On the scale of `PeerRanking`, where a healthy peer costs 0.
+    // On the scale of `PeerRanking`, where a healthy peer costs 0. So the local replica comes first, unless it is still
+    // copying partitions and may need a read repair.
     return isInbound() ? 1 : -1;
   }
 }

@@ -98,15 +98,19 @@ export class PeerServer {
   ): Refusal | undefined {
     const config = this.#modules.clusterConfig();
     const { layout, voters } = config;
-    // The quorums of two layouts need not overlap if the nodes were started with different peer lists, or if one node
-    // has missed several changes of the layout.
+    // An epoch numbers a layout of the partitions. The quorums of two layouts need not overlap if the nodes were
+    // started with different peer lists (`areCompatible`), or if one node has missed several changes of the layout
+    // (`isFar`). The latter is possible only once changes are decided by a majority of `voters` instead of by all
+    // members. The requests with which such a node catches up are served in any epoch.
     const isFar = voters !== undefined && isFarFrom(epoch, layout.epoch);
     if (!areCompatible(epoch, layout.epoch) || (isFar && !isServedInAnyEpoch)) {
       return "epoch-mismatch";
     }
+    // The two nodes may mean different buckets by one name, because the bucket was removed and created again.
     if (isFencedByRemoval(config, stamp, request)) return "epoch-mismatch";
-    // A member reports what it remembers of this directory before it sends a query, and so reveals a loss in time. A
-    // coordinator-only node remembers nothing, and would take a lost record for an absent one.
+    // A query is a request whose response counts as evidence of what this replica stores. A member reports what it
+    // remembers of this directory before it sends one, and so reveals a loss in time. A coordinator-only node remembers
+    // nothing, and would take a lost record for an absent one.
     if (sender?.role === "coordinator" && isQuery && !this.#modules.isDirectoryVerified()) {
       return "resynchronising";
     }
@@ -116,6 +120,7 @@ export class PeerServer {
   #refuseUndecodable(error: DecodeError, send: SendResponse, sender: NodeInfo | undefined): void {
     const { clock, telemetry } = this.#modules;
     const isNewer = error instanceof NewerFormatError;
+    // `take` returns the number of warnings dropped since the last one, or undefined if this one is dropped too.
     const suppressed = isNewer ? this.#newerFormatLog.take(clock.now()) : undefined;
     if (suppressed !== undefined) {
       telemetry.log.warn(

@@ -145,6 +145,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     );
   }
 
+  /** Forwards a write of a `siblings` or `strong` key to the peer, which runs it as the key's sequencer. */
   sequence(
     request: SequencerRequest,
     deadline: Instant,
@@ -175,8 +176,9 @@ export class RemoteReplica implements PeerHandler, Sequencer {
   }
 
   /**
-   * Translates `sentAfter` to the sequencer's monotonic clock. Unlike an age, a reading of that clock lets the sequencer
-   * see how long the request has waited in the network or in its socket.
+   * Translates `sentAfter`, an instant at which the client had not yet sent this attempt, to the monotonic clock of the
+   * sequencer, the peer that will run the write. Unlike an age, a reading of that clock lets the sequencer see how long
+   * the request has waited in the network or in its socket.
    */
   #onPeerClock(request: SequencerRequest): SequencerRequest {
     if (request.sentAfter === undefined) return request;
@@ -209,6 +211,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     };
   }
 
+  /** Joins or polls the wait queue of a `strong` key, in which the clients that want a lock wait for their turn. */
   turn(turn: TurnRequest, deadline: Instant, onResponse: OnResponse<"applied">): void {
     this.#query({ kind: "turn", turn }, deadline, onResponse);
   }
@@ -239,6 +242,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     span?: Span,
   ): void {
     const peer = this.#modules.membership.nodeInfoOf(this.#node);
+    // `withWork` asks for the number of records scanned, which a peer of an earlier release would not understand.
     const withWork = request.withWork && isKnownTo(peer, "list-work");
     const list = { ...request, withWork };
     this.#query({ kind: "list", list }, deadline, onResponse, span);

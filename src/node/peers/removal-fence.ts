@@ -16,6 +16,9 @@ const NO_REMOVALS: RemovalStamp = { version: 0, released: 0, drained: 0 };
  *   one that it purges when it learns of the removal. The request's `released` is above the last removal that this node
  *   knows, so it is refused.
  *
+ * Removals are numbered from 1. A removal is released, and its name free again, once all members have deleted the
+ * records. A bucket's generation is the last released removal at its creation. `stamp` is what the sender knew of this.
+ *
  * These are rules 1 and 2 of "Removing a bucket" in docs/design/002-buckets.md.
  */
 export function isFencedByRemoval(
@@ -25,10 +28,12 @@ export function isFencedByRemoval(
 ): boolean {
   if (stamp === undefined && config.removals === undefined) return false;
   const { version, released, drained } = stamp ?? NO_REMOVALS;
+  // The sender may still run an operation that began before a removal whose name is free again.
   const isSenderStale = drained < (config.removals?.released ?? 0);
   if (version === config.version && !isSenderStale) return false;
   const { buckets } = specOf(request);
   if (buckets === "none") return false;
+  // The request does not name its buckets, so refuse it if either node may be behind on any of them.
   if (buckets === "any") return isSenderStale || version > config.version;
   const hasMissedRemoval = (config.removals?.last ?? 0) < released;
   return buckets(request).some((name) => hasMissedRemoval || !isCurrentFor(config, name, drained));

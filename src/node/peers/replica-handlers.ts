@@ -10,6 +10,7 @@ import { decodableBy, type Call, type RequestHandlers } from "./peer-server.ts";
 
 interface ReplicaHandlersModules {
   readonly clusterConfig: () => ClusterConfig;
+  /** Reports client writes whose timestamp is far ahead of this node's clock. They are stored all the same. */
   readonly futureTimestamps: FutureTimestamps;
   /** No replica has garbage-collected anything with a timestamp above this. */
   readonly highestWatermark: (mode: Mode) => HlcTimestamp;
@@ -83,7 +84,10 @@ export function replicaHandlers({
   } satisfies Partial<RequestHandlers>;
 }
 
-/** Responds to a request for several keys. As with a whole response, the sender must know each key's refusal. */
+/**
+ * Responds to a request for several keys. `PeerServer` replaces a refusal that the sender's release cannot decode, but
+ * only that of a whole response. This does the same for the refusal of each key.
+ */
 function groupResponder<T>({
   respond,
   sender,

@@ -15,12 +15,12 @@ const REPAIR_TIMEOUT_MS = 2_000;
 /** The pause after a failed attempt. It doubles with each failure. */
 const RETRY_MS = 500;
 const RETRY_MS_MAX = 60_000;
-/** A run may renew its actor this many times without delay, and after that once per `RENEWAL_EVERY_MS`. */
+/** A process may renew its actor this many times without delay, and after that once per `RENEWAL_EVERY_MS`. */
 const RENEWALS_AT_ONCE = 8;
 const RENEWAL_EVERY_MS = 1_200_000;
 
 interface DamageRepairModules {
-  /** The actor with which this node creates versions. */
+  /** This node's identity in the version vectors of `siblings` buckets. */
   readonly actor: () => ActorId;
   readonly clock: Clock;
   readonly commits: CommitQueue;
@@ -87,6 +87,7 @@ export class DamageRepair extends Worker {
 
   async #run(task: Task): Promise<void> {
     const { running } = this.#modules;
+    // Counts as a running operation, so that a rebalance waits for it before it deletes the partition here.
     const cohort = running.begin();
     const result = await this.#repair(task);
     running.end(cohort);
@@ -132,6 +133,7 @@ export class DamageRepair extends Worker {
   async #renewActor({ key, actor }: Task): Promise<boolean> {
     const { clock, clusterConfig, renewActor } = this.#modules;
     if (clusterConfig().buckets.get(bucketOfRecordKey(key))?.mode !== "siblings") return true;
+    // The actor has already been renewed since this corruption was found.
     if (this.#modules.actor() !== actor) return true;
     const now = clock.now();
     const isTooSoon =

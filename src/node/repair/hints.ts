@@ -26,6 +26,7 @@ const FAILED_ATTEMPTS_MAX = 30;
 
 /** The keys that one peer has missed. */
 interface Missed {
+  /** Record keys as Latin-1 text, so that the set compares them by value. */
   readonly keys: Set<string>;
   /** Consecutive attempts in which no key could be repaired although the peer was up. */
   failedAttempts: number;
@@ -106,6 +107,7 @@ export class Hints extends Worker {
         batch.push(latin1(text) as RecordKey);
       }
       left -= batch.length;
+      // Deleted before the repair, so that a write that is missed during it leaves a new hint.
       for (const key of batch) keys.delete(latin1Text(key));
       await this.#repairs.run(batch, {
         repair: (key) => repairOnLiveReplicas(key, this.#modules),

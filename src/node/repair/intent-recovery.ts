@@ -45,6 +45,8 @@ export class IntentRecovery extends Worker {
     const { intents } = store;
     if (!intents.isComplete) await this.#loadIndex();
     const begun = clock.now();
+    // During the grace period, this returns early only if no intent at all is left. After it, only the intents from
+    // before the call count. Their recovery is started once and not awaited, so that the time limit holds.
     let recovery: Promise<void> | undefined;
     while (intents.isComplete && !this.isStopped && clock.now() < begun + DRAIN_MS_MAX) {
       const isInGracePeriod = clock.now() < begun + DRAIN_GRACE_MS;
@@ -75,6 +77,7 @@ export class IntentRecovery extends Worker {
     });
   }
 
+  /** Loads the keys with an intent from their index on disk. If that fails, `intents.isComplete` stays false. */
   async #loadIndex(): Promise<void> {
     const { intents, storage } = this.#modules.store;
     try {
@@ -93,6 +96,7 @@ export class IntentRecovery extends Worker {
     const { clock, resolve, store } = this.#modules;
     const readAt = clock.now();
     const [found] = await store.stored.getMany([key]);
+    // The record cannot be read now. The key stays in the index for the next sweep.
     if (found?.kind !== "full") return 0;
     const { record } = found;
     if (record?.mode !== "strong" || record.intent === undefined) {

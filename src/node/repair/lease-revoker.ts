@@ -45,6 +45,7 @@ export class LeaseRevoker extends Worker {
     const { leases } = store;
     const { min, max } = SWEEP_INTERVAL_MS;
     if (leases.needsRestore && leases.hasCapacity && this.#hasStrongBucket()) {
+      // Cleared first, so that a request that arrives during the restore is not lost.
       leases.needsRestore = false;
       if (!(await this.#restoreTimers())) leases.needsRestore = true;
     }
@@ -84,6 +85,8 @@ export class LeaseRevoker extends Worker {
           if (version === undefined || kindOfLease(version.lease) !== "requested") stale.push(key);
           else if (!leases.restore(key, version)) return false;
         }
+        // The index lists only leases that were requested as exclusive. A rewrite removes the entry of any other
+        // record.
         await Promise.all(stale.map((key) => commits.maintain({ kind: "rewrite", key })));
       }
       return true;
@@ -101,9 +104,11 @@ export class LeaseRevoker extends Worker {
     const { clock, clusterConfig, repair, store } = this.#modules;
     const begun = awakeNow(clock);
     const isStrong = clusterConfig().buckets.get(bucketOfRecordKey(key))?.mode === "strong";
+    // A read-only site of a mirror cannot write the tombstone. It gets that from its source.
     const bytes =
       isStrong && isWritable(mirrorOfKey(clusterConfig(), key)) ? await repair(key, 1) : 0;
-    // A transaction postpones the expiry.
+    // Drop the timer once the lease has been over for `REPEAT_MS`; until then, each sweep returns the key again. A
+    // transaction's lock on the key postpones the expiry, so the timer stays while there is one.
     if (!store.intents.has(key)) store.leases.dismiss(key, begun - REPEAT_MS);
     return bytes;
   }

@@ -99,11 +99,15 @@ export class RecordPuller {
     // The write may have been in flight. A needless proposal would compete with the clients of a hot register.
     if ((await relation()) === "covered") return entry.recordBytes;
     const bytes = await repairOnLiveReplicas(entry.key, this.#modules);
+    // A read repair succeeds even if this replica was left out, so check that the newer record has arrived here.
     if (isEnded() || (await relation()) !== "newer") return bytes;
     throw new KvError("read-unconfirmed", "the repair reached only other replicas");
   }
 
-  /** A register changes only by a proposal, and a quarantined record is not repaired by a merge. */
+  /**
+   * Whether the record can be fetched with others, and merged. A record of a `strong` bucket changes only by a Paxos
+   * proposal, a large one does not fit into a group, and a quarantined (corrupt) one is not repaired by a merge.
+   */
   #isGroupable({ tree, entry }: Difference): boolean {
     const { clusterConfig, store } = this.#modules;
     if (clusterConfig().buckets.get(tree.bucket)?.mode === "strong") return false;
@@ -127,11 +131,13 @@ export class RecordPuller {
           replicas.of(peer).readMany(keys, deadline, resolve);
         },
       );
+      // A rebalance or a resync may have begun during the request.
       const isStillShared = [...new Set(group.map(({ tree }) => tree))].every(
         (tree) => reader.isShared(peer, tree) && this.#modules.isInSync(tree.partition),
       );
       if (response.kind !== "ok" || !isStillShared) return undefined;
-      // The tombstone of an older value may have been collected while the value was in flight.
+      // Resolves to whether the record was stored. `above` makes the commit refuse a value whose tombstone may have
+      // been collected while it was in flight.
       const merge = (key: RecordKey, i: number): Promise<boolean> =>
         new Promise((resolve) => {
           const read = response.value[i];
@@ -154,10 +160,12 @@ export class RecordPuller {
 }
 
 function relationOf(entry: TreeEntry, stored: StoredMetadata | undefined): Relation {
+  // The local record is unreadable.
   if (stored?.kind !== "full" && stored?.kind !== "metadata") return "different";
   const record = stored.kind === "full" ? stored.record : stored.metadata.record;
   const hash = recordHash(entry.key, stored.kind === "full" ? record : stored.metadata);
   if (hash === entry.hash) return "covered";
+  // This node has nothing. If the peer's record is an old tombstone or expired, this node has already collected it.
   if (record === undefined || hash === NO_HASH) return entry.isCollectable ? "covered" : "newer";
   if (entry.changedAt > changedAt(record)) return "newer";
   // An older `siblings` record may still have a concurrent version.

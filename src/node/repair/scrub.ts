@@ -63,8 +63,9 @@ const START: Position = { bucket: "", group: 0 };
 
 /** The progress that counts as evidence for the GC watermark. `SyncBarrier` explains why it survives restarts. */
 interface Evidence {
+  /** The layout and the members' data directories, from `SyncBarrier`. Evidence from another scope is discarded. */
   readonly scope: string;
-  /** The fence of the last complete pass. */
+  /** The fence of the last complete pass: a timestamp up to which all replicas rejected new writes when it began. */
   readonly compared: HlcTimestamp;
   /** Before `next`, the replicas of every key are equal up to `fence`. */
   readonly pass?: { readonly fence: HlcTimestamp; readonly next: Position };
@@ -128,6 +129,8 @@ export class Scrub extends Worker {
     });
     this.#modules = modules;
     this.#repairs = new Repairs(modules);
+    // `forgetAfterMs` is the retention time of tombstones. 0 turns their collection off, and gives the longest
+    // segments.
     this.#segmentMs = Math.min(
       Math.max(options.forgetAfterMs / 12 || Infinity, SEGMENT_MS.min),
       SEGMENT_MS.max,
@@ -166,23 +169,27 @@ export class Scrub extends Worker {
     const stored = await this.#evidence.load();
     const fence = await tombstoneGc.beginPass();
     const opening = barrier.open();
+    // There is no opening while a member is down or out of sync. That is not a failure of the segment.
     if (opening === undefined) this.#failures = 0;
     if (opening === undefined || this.#failures >= SEGMENT_ATTEMPTS_MAX) return undefined;
     const { scope } = opening;
     const known = stored?.scope === scope ? stored : { scope, compared: NO_TIMESTAMP };
+    // After a restart, `TombstoneGc` learns of the last complete pass from the stored evidence.
     tombstoneGc.onPassComplete(known.compared);
     const pass = known.pass ?? { fence, next: START };
+    // The write fences of some members are not known yet.
     if (pass.fence === NO_TIMESTAMP) return undefined;
     const next = await this.#compareSegment(pass.next);
     if (!this.#isComplete || this.isStopped || !(await barrier.close(opening, this))) {
-      // A pass that fits into one segment has already reached every key, so it needs no pass that only repairs.
+      // The segment does not count, and the stored position stays. Repeated failures lead to a pass that only repairs,
+      // unless the pass fits into one segment, and so has already reached every key.
       if (next !== undefined || known.pass !== undefined) this.#failures += 1;
       return next === undefined;
     }
     this.#failures = 0;
     if (next !== undefined) await this.#evidence.save({ ...known, pass: { ...pass, next } });
     else {
-      // A pass of one segment is cheaper to repeat than to store.
+      // A pass of one segment (no `known.pass`) is cheaper to repeat than to store, so it saves undefined.
       await this.#evidence.save(known.pass && { scope, compared: pass.fence });
       tombstoneGc.onPassComplete(pass.fence);
     }
@@ -221,7 +228,8 @@ export class Scrub extends Worker {
     const nextGroup = { bucket, group: at.group + 1 };
     const partition = group.partitions.find((one) => one >= from);
     if (partition === undefined) return nextGroup;
-    // Most buckets are small, so one page covers all their keys in these partitions.
+    // Most buckets are small, so try one page for all partitions of the group. If it does not reach the last key, start
+    // again, one partition at a time.
     if (at.partition === undefined)
       return (await this.#compare(group, undefined)) === undefined
         ? nextGroup
@@ -269,12 +277,12 @@ export class Scrub extends Worker {
       partitionSegments,
       replicas: nodes,
       partitions: partitions.filter(isFirst),
-      // A single replica cannot differ, but in these modes a repair is also what removes expired values.
+      // A single replica cannot differ, but in `siblings` and `strong` buckets a repair also removes expired values.
       responsesMin: nodes.length === 1 && mode !== "lww" ? 1 : 2,
     }));
   }
 
-  /** Compares the partitions one by one. */
+  /** Compares the partitions one by one, until `#comparePage` returns the position of the next group. */
   async #compareEachPartition(group: PartitionGroup): Promise<void> {
     let at: Position = { bucket: group.bucket, group: 0, partition: 0 };
     while (at.group === 0 && !this.isStopped) at = await this.#comparePage(group, at);
@@ -360,14 +368,17 @@ export class Scrub extends Worker {
     const clusterWatermark = bucketWatermark(mirror, tombstoneGc.clusterWatermark);
     if (first === undefined) return "different";
     if (!others.every(({ bytes }) => equalBytes(bytes, first.bytes))) return "different";
-    // A peer may learn of a watermark before this node. Repairing a register that it has collected would restart the
-    // register's retention with a new ballot.
+    // A peer may learn of a watermark before this node. Repairing a `strong` record (a register) that it has collected
+    // would restart the register's retention with a new ballot. So registers use the highest watermark that any replica
+    // may have.
     const highest = bucketWatermark(mirror, tombstoneGc.highestWatermark);
     const watermark = tombstoneGc.watermarkFor(
       first.mode,
       first.mode === "strong" ? highest : clusterWatermark,
     );
+    // Some replica lacks the key. That is a difference unless the record is old enough to have been collected there.
     if (others.length < replicas - 1 && !isCollectable(first, watermark)) return "different";
+    // All copies are equal. What remains is whether an expired value needs a repair, or garbage collection removes it.
     if (first.mode === "strong" && tombstoneGc.collectsRegisters) return "alike";
     // Without a change feed the sweep is about to delete the record, values and all.
     const hasChangeFeed = clusterConfig().buckets.get(bucket)?.changesSince !== undefined;

@@ -51,7 +51,7 @@ export interface Opening {
  *    member then takes a new directory id, which changes the scope. If this node's own disk is restored, the scrub's
  *    cursor goes back with it.
  *
- * Before finalisation members cannot be asked to flush, so the scope ends with any restart.
+ * Until the upgrade that added this is finalised, members cannot be asked to flush, so any restart changes the scope.
  */
 export class SyncBarrier {
   readonly #modules: SyncBarrierModules;
@@ -90,8 +90,9 @@ export class SyncBarrier {
     const { fence } = store.watermark;
     try {
       await store.commits.flush();
-      // Both writes advance the commit position past the unsynced batches, so peers can detect a rollback to before
-      // them. A fence that has risen since the last flush always needs a new position, because the scrub relies on it.
+      // Either empty write advances the commit position past the unsynced batches, so peers can detect a rollback to
+      // before them. `putTracked` advances it even if there were none. A write fence that has risen since the last
+      // flush needs that, because the scrub relies on the fence.
       await (fence === this.#trackedFence ? store.put() : store.putTracked());
     } catch (error) {
       if (error instanceof StorageError) return undefined;
@@ -105,6 +106,9 @@ export class SyncBarrier {
     return isFinal(this.#modules.clusterConfig(), FEATURES["sync-barriers"].since);
   }
 
+  /**
+   * @returns whether the member has flushed in the same run, and this node has stored the position of a peer's flush
+   */
   async #flushMember(member: NodeId, run: DirectoryState, worker: Worker): Promise<boolean> {
     const { clock, clusterConfig, membership, resync, self } = this.#modules;
     if (member === self) return (await this.flush()) !== undefined;
@@ -123,6 +127,7 @@ export class SyncBarrier {
   }
 }
 
+/** Identifies a run: `startEpoch` changes with each start of the member's process. */
 function idOf({ directoryId, startEpoch }: DirectoryState): string {
   return `${directoryId}.${startEpoch}`;
 }

@@ -54,7 +54,7 @@ export class TreeBuilder extends Worker {
     });
     this.#modules = modules;
     const pace = { clientLoad: modules.clientLoad, isUrgent: () => true };
-    // An overfull tree still finds every difference, and only compares more keys for it.
+    // Growing can wait for clients: an overfull tree still finds every difference, and only compares more keys for it.
     this.#pacers = {
       rebuild: new Pacer(this, pace),
       grow: new Pacer(this, { ...pace, canWait: true }),
@@ -88,6 +88,7 @@ export class TreeBuilder extends Worker {
     const begun = clock.now();
     for (const partition of trees.unbuilt) {
       if (this.isStopped || !space.admits("repair")) return false;
+      // `unbuilt` lists the partitions of both cases. A stale one has no trees.
       if (trees.of(partition) === undefined && !(await this.#rebuildWithBackoff(partition)))
         isComplete = false;
       const overfull = [...(trees.of(partition) ?? [])].filter(([, tree]) => tree.isOverfull);
@@ -150,6 +151,7 @@ export class TreeBuilder extends Worker {
       {
         partition,
         range,
+        // Commits maintain the index during the scan, so that it misses no concurrent write.
         indexes: bucket,
         segmentCountOf: () => fittingSegmentCount,
         isEnded: () => this.isStopped,
@@ -162,6 +164,7 @@ export class TreeBuilder extends Worker {
           ),
         onDone: (built) => {
           const current = store.trees.of(partition);
+          // The partition has become stale during the scan, and will be rebuilt.
           if (current === undefined) return;
           const others = [...current].filter(([name]) => name !== bucket);
           store.trees.install(partition, new Map([...others, ...built]));

@@ -48,6 +48,8 @@ export class TreeCheck extends Worker {
       await this.#check(cursor.partition).finally(() => {
         if (!this.isStopped) cursor.partition = (cursor.partition + 1) % PARTITION_COUNT;
       });
+      // The pass ends when the cursor wraps around to 0. A stopped one reports that more is left, so its cursor is
+      // saved.
       return this.isStopped || cursor.partition > 0;
     });
   }

@@ -15,6 +15,7 @@ const PARTITIONS_AT_ONCE = 4;
 /** The rough cost of one request, and of finding one key through the index, in keys read by a range scan. */
 const REQUEST_COST = 100;
 const LOOKUP_COST = 2;
+/** Each key hashes to one of `SLOT_COUNT` slots, and a segment is a range of them. This one is the entire tree. */
 const ALL_SLOTS: Segment = { first: 0, end: SLOT_COUNT };
 
 /**
@@ -65,11 +66,13 @@ export class TreeDescent {
     if (theirs === undefined) return false;
     const ours = reader.partitionHashes(this.#peer);
     const differing: number[] = [];
+    // The peer omits its empty partitions, which have nothing to pull. undefined: its trees are unavailable.
     for (const [partition, hash] of theirs.hashes) {
       if (hash === undefined || reader.treesOf(partition) === undefined) this.#isComplete = false;
       else if (hash !== ours.get(partition)) differing.push(partition);
     }
     onProgress(PARTITION_COUNT - differing.length);
+    // The concurrent loops share one iterator, so each partition is taken once.
     const queue = differing.values();
     const work = async (): Promise<void> => {
       for (const partition of queue) {
@@ -118,6 +121,7 @@ export class TreeDescent {
 
   /** @returns one segment of all slots if scanning the whole tree is cheaper; undefined if the request failed */
   async #differingSegments(tree: TreeId): Promise<readonly Segment[] | undefined> {
+    // A small tree has only one segment, so there are no leaves to compare.
     if (!this.#local(tree).isIndexed) return [ALL_SLOTS];
     const theirs = (await this.#request({ kind: "leaves", ...tree }))?.tree;
     if (theirs === undefined) return undefined;

@@ -24,7 +24,10 @@ const BUSY_MS_MAX = 600_000;
 const CATCHING_UP_KEYS = 1_000;
 /** Keys are repaired at up to this multiple of the scrub's rate. */
 const REPAIR_PACE = 100;
-/** A routine round lists keys at up to this multiple. After a sweep of tombstones it may have to list all of them. */
+/**
+ * A routine round lists keys at up to this multiple of the scrub's rate. After tombstones were collected, many trees
+ * differ, and it may have to list all keys.
+ */
 const ROUTINE_LIST_PACE = 10;
 /** Failures after which the peer may still serve other partitions. */
 const PARTITION_FAILURES: ReadonlySet<string> = new Set([
@@ -241,9 +244,11 @@ export class TreeExchange extends Worker {
 
   async #exchange(peer: NodeId, begunAtMs: number): Promise<PeerConvergence["result"]> {
     const { replicas, self, store } = this.#modules;
+    // A peer is prompt if the failure detector expects it to respond at once.
     if (!replicas.isPrompt(peer)) return "unreachable";
     const isGaining = this.#isGaining();
     this.#awaitsRebalance ||= isGaining;
+    // Once set, all remaining requests of the descent fail without being sent, which ends it quickly.
     let isAbandoned = false;
     const descent = new TreeDescent(peer, this.#knownDifferences.get(peer), {
       reader: this.#reader,
@@ -263,6 +268,7 @@ export class TreeExchange extends Worker {
       },
       throttled: (step) => this.#throttled(step),
       onListed: (keys) => {
+        // Listing counts towards the rate limit only in a routine round, when no write is known to be missing.
         if (!this.#isUrgent && this.#peersAhead.size === 0) this.#cost += keys / ROUTINE_LIST_PACE;
       },
       onProgress: (partitions) => void (this.#progress.done += partitions),
@@ -276,6 +282,7 @@ export class TreeExchange extends Worker {
     this.#modules.telemetry.metrics.antiEntropyKeys.with("different").add(differences.length);
     this.#cost += differences.length / REPAIR_PACE;
     const failed = await this.#puller.pull(peer, differences);
+    // A lower bound for the missed writes that were repaired: `failed` also counts keys that were not newer.
     const repaired = Math.max(0, differences.filter(({ isNewer }) => isNewer).length - failed);
     this.#repairedKeysTotal += repaired;
     this.#progress.repairedKeys += repaired;
@@ -312,7 +319,8 @@ export class TreeExchange extends Worker {
   #send<R extends TreeRequest>(peer: NodeId, tree: R): Promise<ReplicaResponse<TreeResponseTo<R>>> {
     const { clock, clusterConfig, transport } = this.#modules;
     const deadline = clock.now() + REQUEST_MS_MAX;
-    // Equal replicas need only the first request, which must not end the idle mode.
+    // A `probe` does not end the idle mode, in which an unused cluster sends fewer heartbeats. Equal replicas need only
+    // the first request, so their routine rounds leave the cluster idle.
     const method = tree.kind === "partitions" ? "probe" : "send";
     const response = requestPeer(
       { peer, request: { kind: "tree", tree }, deadline },

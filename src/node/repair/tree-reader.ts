@@ -123,6 +123,8 @@ export class TreeReader {
     }
     this.#pages += 1;
     try {
+      // Each key hashes to a slot, and a segment is a range of slots. A range scan finds the keys of an entire tree,
+      // but those of a smaller segment are scattered, and need the segment index.
       const isAll = segment.end - segment.first === SLOT_COUNT;
       return await (isAll ? this.#scan(request) : this.#lookUpAndVerify(request));
     } catch (error) {
@@ -152,6 +154,8 @@ export class TreeReader {
     if (expected === undefined) return UNAVAILABLE;
     const isInSegment = (update: KeyUpdate): boolean =>
       update.bucket === bucket && update.slot >= segment.first && update.slot < segment.end;
+    // The observer below sets these two flags if a commit changes the segment, or the trees are discarded, during the
+    // read.
     let isTouched = trees.inFlight(partition).some(isInSegment);
     let isValid = true;
     const observer = {

@@ -68,6 +68,7 @@ export class ValueCheck extends Worker {
         (await this.#nextMetadata(cursor));
       await this.#checkAll(keys);
       if (!this.isStopped) cursor.after = after;
+      // Whether more is left. A stopped pass says so too, so that its cursor is saved.
       return this.isStopped || after !== undefined;
     });
   }
@@ -76,6 +77,7 @@ export class ValueCheck extends Worker {
   async #nextValues(cursor: Cursor): Promise<Page | undefined> {
     const after = Uint8Array.of(...VALUE_RANGE.after, ...latin1(cursor.after ?? ""));
     const page = await this.#modules.storage.scanKeys({ ...VALUE_RANGE, after }, PAGE_KEYS);
+    // A value's storage key is the one-byte prefix `VALUE_RANGE.after`, followed by the record key.
     const keys = page.keys.flatMap((key) => parseRecordKey(key.subarray(1)) ?? []);
     if (page.damaged || keys.length < page.keys.length) return undefined;
     const last = page.ended ? undefined : keys.at(-1);

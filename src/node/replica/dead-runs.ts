@@ -29,7 +29,10 @@ interface Run extends Interval {
   /** No record in it is live at this timestamp or a later one. */
   readonly deadSince: HlcTimestamp;
   readonly records: number;
-  /** It covers the start of a listing, where a stack gets its new keys, so it is never merged with a longer run. */
+  /**
+   * It reaches from the start of a listing to at most its first record. Keys that are used as a stack are added there,
+   * and each push drops this run, so it is never merged with a longer one.
+   */
   readonly isEdge: boolean;
   /** The number of the last scan that added or skipped it. */
   usedBy: number;
@@ -50,11 +53,16 @@ export class DeadRuns implements WriteObserver {
   /** By partition: disjoint, in ascending order. */
   readonly #runs = new Map<number, Run[]>();
   readonly #scans = new Set<DeadScan>();
+  /** The batch that is being written now. */
   #batch: readonly WrittenRecord[] = [];
   #scanCount = 0;
   #bytes = 0;
 
-  /** Call this before reading any record of the range, and {@link end} afterwards. */
+  /**
+   * Call this before reading any record of the range, and {@link end} afterwards.
+   *
+   * @param aliveAt the timestamp at which the listing evaluates expiry
+   */
   begin(partition: number, range: ScanRange, aliveAt: HlcTimestamp): DeadScan {
     const scan = new DeadScan(this, { partition, range, aliveAt, number: ++this.#scanCount });
     for (const written of this.#batch) scan.overlap(written);
@@ -67,6 +75,7 @@ export class DeadRuns implements WriteObserver {
     this.#scans.delete(scan);
   }
 
+  /** Called before a batch reaches the storage. Applies the first rule, and notes the batch for the second. */
   beginWrite(batch: readonly WrittenRecord[]): void {
     this.#batch = batch;
     if (this.#bytes === 0 && this.#scans.size === 0) return;
@@ -95,7 +104,10 @@ export class DeadRuns implements WriteObserver {
     return this.#runs.get(partition) ?? [];
   }
 
-  /** Replaces the short runs that it overlaps, and those that the scan could not use. */
+  /**
+   * Adds a run in place of those that it overlaps, unless one of them is already worth skipping. It is joined with the
+   * runs that it touches, as far as their size allows.
+   */
   add(partition: number, run: Run, aliveAt: HlcTimestamp): void {
     const runs = this.#runs.get(partition) ?? [];
     let at = firstAbove(runs, run.low);
@@ -107,6 +119,7 @@ export class DeadRuns implements WriteObserver {
     const [before, after] = [runs[at - 1], runs[end]];
     const follows = before !== undefined && compareBytes(before.high, run.low) === 0;
     const precedes = after !== undefined && compareBytes(run.high, after.low) === 0;
+    // A short run is useful only where skipping it starts no extra scan: at the start of a listing, or next to another.
     if (run.records < RUN_RECORDS_MIN && !run.isEdge && !follows && !precedes) return;
     let merged = run;
     if (follows && canMerge(before, merged)) [merged, at] = [joined(before, merged), at - 1];
@@ -181,6 +194,8 @@ export class DeadScan {
   nextGap(): ScanRange | undefined {
     const { partition, aliveAt, number } = this.#facts;
     const reverse = this.#isReverse;
+    // In the direction of the scan, `near` is the bound at which it enters an interval, and `far` the one where it
+    // leaves.
     const [step, near, far] = reverse
       ? ([-1, "high", "low"] as const)
       : ([1, "low", "high"] as const);
@@ -194,6 +209,8 @@ export class DeadScan {
       const run = runs[at];
       if (run === undefined || !isBefore(this.#position, run[far])) continue;
       if (!isBefore(run[near], end)) break;
+      // A usable run that contains the position is skipped, however short. Otherwise the gap ends at the next run that
+      // is worth skipping, and includes any shorter ones before that.
       if (!isBefore(this.#position, run[near]) && run.deadSince <= aliveAt) {
         this.#position = run[far];
         this.#isAtStart = false;
@@ -211,7 +228,8 @@ export class DeadScan {
   /** Call this when all records of the gap have been reported. */
   endGap(): void {
     const gapEnd = this.#gapEnd;
-    // The space up to the next run joins it, but that at the end of the range is where a queue gets its new keys.
+    // The empty space up to the next run becomes part of a run, so that the two touch. The space at the end of the
+    // range is left out: a queue gets its new keys there, and each would drop the run.
     if (gapEnd === undefined) this.endRun();
     else this.#openRun();
     this.#last = undefined;
@@ -248,6 +266,7 @@ export class DeadScan {
     this.#cache.add(partition, { ...bounds, deadSince, records, isEdge, usedBy }, aliveAt);
   }
 
+  /** Notes a write that is concurrent with this scan, so that no run is added over its key. */
   overlap(written: WrittenRecord): void {
     if (partitionOfRecordKey(written.key) !== this.#facts.partition) return;
     if (!contains(this.#range, written.key) || !hasValue(written)) return;
@@ -265,6 +284,7 @@ export class DeadScan {
     return (this.#open ??= { from: this.#here(), isEdge, deadSince: NO_TIMESTAMP, records: 0 });
   }
 
+  /** The position just past the last reported key. It is computed only on demand, because that can allocate. */
   #here(): Uint8Array {
     if (this.#last !== undefined)
       this.#position = this.#isReverse ? this.#last : successor(this.#last);
@@ -317,6 +337,7 @@ function firstAbove(runs: readonly Run[], key: Uint8Array): number {
   return low;
 }
 
+/** The lowest key above this one. */
 function successor(key: Uint8Array): Uint8Array {
   return concatBytes([key, ZERO]);
 }

@@ -50,7 +50,7 @@ export class KeyFinder {
     const { partitions, keysMax } = query;
     const order = orderOf(query.range);
     const share = keysMax / partitions.length;
-    // Keys are spread over the partitions by hash, so few partitions have many more than their share.
+    // Keys are spread over the partitions by hash, so few partitions exceed their share by three standard deviations.
     const runKeys = Math.ceil(share + 3 * Math.sqrt(share)) + 2;
     const runs = new Map<number, Run>(
       partitions.map((partition) => [partition, { partition, entries: [], ended: false }]),
@@ -84,7 +84,8 @@ export class KeyFinder {
       const read = await Promise.all(
         some.map(async (run) => {
           const after = run.entries.at(-1)?.key ?? range.after;
-          // One partition key may fill the page, so the run that ends the page doubles.
+          // In a bucket with partition keys, consecutive keys share a partition, which may fill the page alone. So the
+          // run that ends the page (`open` is sorted by last key) doubles with each read.
           const doubles = range.partitionSegments !== undefined && run === open[0];
           const page = await this.#storage.scanKeys(
             boundsIn({ ...range, after }, run.partition),

@@ -49,6 +49,7 @@ interface ListQueue {
 }
 
 interface PageLimits {
+  /** Whether to keep each record's list of recent write ids, which only the scrub compares. */
   readonly withRecent: boolean;
   readonly withSizes: boolean | undefined;
   readonly until: Instant;
@@ -120,6 +121,7 @@ export class Lister {
     return this.#scans.running + this.#rangeReads.running === 0;
   }
 
+  /** A range read lists the keys under one partition key, which all lie in one partition. */
   #queueOf({ range, partitions }: ListRequest): ListQueue {
     return range.partitionSegments !== undefined && partitions.length === 1
       ? this.#rangeReads
@@ -145,6 +147,7 @@ export class Lister {
       const before = this.#quarantined(request);
       const page = await this.#pageFor(request, deadline);
       if ("kind" in page) return page;
+      // The last key that the page covers; undefined if it covers the rest of the range.
       const end = page.ended ? undefined : (page.through ?? page.entries.at(-1)?.key);
       // A key that was repaired meanwhile may have been scanned while it was still missing.
       const mayLackKey = [...before, ...this.#quarantined(request)].some(
@@ -174,6 +177,7 @@ export class Lister {
       withValues,
     } = request;
     const refusal = (): Failure | undefined => this.#refusal(deadline);
+    // The request names its keys, so there is nothing to search for.
     if (keys !== undefined) {
       const found = {
         keys: keys.map((key) => recordKey(range.bucket, key, range.partitionSegments)),
@@ -186,6 +190,7 @@ export class Lister {
         refusal,
       });
     }
+    // Without `aliveAt`, the timestamp at which keys must be live, the caller wants deleted and expired keys too.
     if (aliveAt === undefined) return this.#findThenRead(request, deadline);
     if (!this.#bucketsWithLargeRecords.has(range.bucket)) {
       const valueBytesMax = withValues === true ? keysMax * LISTED_RECORD_BYTES_MAX : 0;
@@ -210,6 +215,7 @@ export class Lister {
     const areSmall = entries.length > 0 && !isHeavy(recordBytes, entries.length);
     if (areSmall) this.#bucketsWithLargeRecords.delete(range.bucket);
     const live = entries.filter(({ value }) => isLive(value, aliveAt));
+    // `through` includes the dead keys that were filtered out, so that the next page starts after them.
     return { entries: live, ended, through: entries.at(-1)?.key, scanned: entries.length };
   }
 
@@ -221,7 +227,8 @@ export class Lister {
     const refusal = (): Failure | undefined => this.#refusal(deadline);
     const begun = clock.now();
     let { after } = range;
-    // Terminates because each iteration starts after the keys of the previous one.
+    // Repeats only if all keys that were found have been garbage-collected before their records were read. It
+    // terminates because each iteration starts after the keys of the previous one.
     for (;;) {
       const requested = { range: { ...range, after }, partitions, keysMax, refusal };
       const found = await this.#finder.find(requested);

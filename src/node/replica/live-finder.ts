@@ -51,9 +51,11 @@ const FEW_RECORDS = 16;
 const SMALL_BYTES = 1_024;
 
 interface LiveKeyQuery extends KeyQuery {
+  /** The timestamp at which expiry is evaluated. */
   readonly aliveAt: HlcTimestamp;
   readonly withSizes?: boolean | undefined;
   readonly withValues?: boolean | undefined;
+  /** The listed keys will be read next, so their small records are added to the record cache. */
   readonly warmsCache?: boolean | undefined;
   readonly deadline: Instant;
   readonly responseBytesMax: number;
@@ -110,10 +112,11 @@ export class LiveFinder {
    */
   async find(query: LiveKeyQuery): Promise<ListPage | Failure | "heavy"> {
     const { range, partitions, responseBytesMax, refusal } = query;
-    // With partition keys, one partition says nothing about the keys of the others.
+    // In a bucket with partition keys, consecutive keys share a partition, so one says nothing about the others.
     const isUniform = range.partitionSegments === undefined;
     const keys = new LiveKeys<KvRecord>(query, orderOf(range));
     const cost = new PageCost(this.#modules.clock, query.deadline);
+    // The batches of partitions start at one and double, so that most are read when the end of the page is known.
     let done = 0;
     for (
       let count = 1;
@@ -124,7 +127,7 @@ export class LiveFinder {
       if (failure !== undefined) return failure;
       const some = partitions.slice(done, done + count);
       const { through } = keys;
-      // Most listings end with their first page.
+      // Most listings end with their first page, so only later pages read ahead.
       const readsAhead = range.after !== undefined && cost.isSparse;
       const runs = await Promise.all(
         some.map((partition) => this.#readPartition({ partition, through, readsAhead }, query)),
@@ -136,6 +139,7 @@ export class LiveFinder {
       }
       if (cost.isHeavy) return "heavy";
       done += some.length;
+      // Move the end of the page to an earlier key if it is on course to have too many keys, or to cost too much.
       const share = done / partitions.length;
       keys.fit(isUniform ? share : 1);
       const end = cost.isOverBudget(share) ? cost.halfway() : undefined;
@@ -154,6 +158,7 @@ export class LiveFinder {
     const share =
       isSpread && through === undefined ? PAGE_RECORDS_MAX / partitions.length : Infinity;
     const recordsMax = Math.min(Math.ceil(share), RUN_RECORDS_MAX);
+    // One of the first partitions, which are read before the end of the page is known.
     const isFirst = share !== Infinity;
     const fairShare = Math.max(
       FIRST_RECORDS_MIN,
@@ -172,6 +177,7 @@ export class LiveFinder {
         const least = isFirst ? Math.max(liveMax, FIRST_RECORDS_MIN) : keysMax;
         const wanted = isSpread && !isFirst ? recordsMax : Math.max(least, GROWTH * entries.length);
         const entriesMax = Math.min(wanted, recordsMax - entries.length);
+        // Taken before the read. The cache accepts a record only if its ticket shows that no write has come since.
         const tickets = query.warmsCache === true ? this.#modules.cache.tickets() : undefined;
         const ahead = isSpread ? await this.#fromReadAhead(scan, gap, query) : undefined;
         const page =
@@ -183,6 +189,8 @@ export class LiveFinder {
         if ("kind" in found) return found;
         live.push(...found);
         entries.push(...page.entries);
+        // A scan that has neither ended nor returned all the entries asked for has hit its byte limit, which ends the
+        // run.
         if (page.ended) dead.endGap();
         else if (page.entries.length < entriesMax)
           return { live, entries, reach: keyOf(entries.at(-1)) };
@@ -225,6 +233,7 @@ export class LiveFinder {
       const record = stored.kind === "metadata" ? stored.record : await this.#readAgain(address);
       if (record !== undefined && record.kind !== "record") return record;
       if (record === undefined || !isLive(record, aliveAt)) {
+        // An expired value is known to be dead only from `aliveAt` on. A tombstone is dead at any time.
         const isExpired = record !== undefined && isLive(record, NO_TIMESTAMP);
         dead.passDead(key, isExpired ? aliveAt : NO_TIMESTAMP);
         continue;
@@ -286,7 +295,10 @@ class PageCost {
     return this.#sample.length <= FEW_RECORDS && this.#bytes <= SMALL_BYTES * this.#records;
   }
 
-  /** @param done the number of partitions that have been read */
+  /**
+   * How many partitions to scan concurrently: more if most have been empty so far.
+   * @param done the number of partitions that have been read
+   */
   scansMax(done: number): number {
     return 2 * this.#records < done ? EMPTY_SCANS_MAX : SCANS_MAX;
   }
@@ -304,7 +316,7 @@ class PageCost {
     return Math.max(ms / this.#msMax, this.#bytes / PAGE_BYTES) > share + this.#margin;
   }
 
-  /** The key up to which the remaining partitions cost half as much. */
+  /** The key up to which the remaining partitions cost half as much. Each call also widens the budget's margin. */
   halfway(): Key | undefined {
     this.#margin += BUDGET_MARGIN;
     return keyOf(this.#sample[(this.#sample.length - 1) >> 1]);

@@ -61,6 +61,7 @@ export class LogReader {
     const { changeLog, clock, telemetry } = this.#modules;
     const logged = changeLog.buckets.get(request.bucket);
     const isReady = changeLog.isReady(request.bucket);
+    // `since` is the configuration version that enabled the bucket's feed. Another value means another log.
     if (!isReady || logged?.since !== request.since) return OTHER_CONFIG;
     if (clock.now() > deadline) return { kind: "refused", reason: "expired" };
     try {
@@ -75,8 +76,10 @@ export class LogReader {
     const { changeLog, clockReading, directory, clusterWatermark } = this.#modules;
     const { directoryId } = directory.state;
     // Computed before reading, so that a partition copied meanwhile counts only from the next page.
-    const counts = this.#coveredPartitions(request);
+    const covered = this.#coveredPartitions(request);
     const begin = this.#startNumber(request, logged);
+    // A new subscriber takes its `fence` from the reported watermark. So that is raised to cover the records that were
+    // copied here without a log entry, or their partitions would not count for the subscriber (`#coveredPartitions`).
     const copied = Array.from({ length: PARTITION_COUNT }, (_, at) =>
       changeLog.copiedTo(at, request.bucket),
     );
@@ -86,7 +89,7 @@ export class LogReader {
         ...copied,
       ) as HlcTimestamp,
       directory: directoryId,
-      counts,
+      counts: covered,
     };
     if (begin === undefined) {
       return { ...common, clock: clockReading(), through: undefined, ended: false, entries: [] };
@@ -104,14 +107,14 @@ export class LogReader {
    */
   #coveredPartitions({ bucket, fence, position }: LogRequest): ReadonlySet<number> {
     const { changeLog, isInSync } = this.#modules;
-    const counts = new Set<number>();
+    const covered = new Set<number>();
     for (let partition = 0; partition < PARTITION_COUNT; partition++) {
       if (!isInSync(partition)) continue;
       // A subscriber that starts at the end gets the existing keys from a snapshot, not from the log.
       if (position === "end" || changeLog.copiedTo(partition, bucket) <= fence)
-        counts.add(partition);
+        covered.add(partition);
     }
-    return counts;
+    return covered;
   }
 
   /**
@@ -146,6 +149,8 @@ export class LogReader {
         if (entries.size >= entriesMax)
           return { through, ended: false, entries: [...entries.values()] };
         const number = parseChangeKey(name)?.number;
+        // The checksum of an entry that came from a mirror's other site is computed over `mirroredName`. So an entry
+        // that parses under its plain storage key is a local change.
         const local = parseChangeValue(name, value);
         const key = local ?? parseChangeValue(mirroredName(name), value);
         if (number === undefined || key === undefined) throw new Error(DAMAGED);
@@ -174,6 +179,7 @@ export class LogReader {
         bytes +=
           name.key.length + (typeof recordMetadata === "object" ? recordMetadata.bytes.length : 0);
         if (bytes > RESPONSE_BYTES_MAX && entries.length > 0) {
+          // The page ends just before the entry that does not fit.
           return { through: name.number - 1, ended: false, entries };
         }
         entries.push({ ...name, metadata: recordMetadata });

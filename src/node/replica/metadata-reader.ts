@@ -72,6 +72,7 @@ export class MetadataReader {
       this.#metadataCache.add(metadata, tickets[i] ?? 0);
       return metadata;
     });
+    // Fill the cache misses, in order, with the results of the read.
     const rest = read.values();
     return known.map((metadata) => metadata ?? rest.next().value ?? "nothing");
   }

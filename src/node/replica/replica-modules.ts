@@ -18,11 +18,13 @@ export interface ReplicaModules extends StoreRecords {
   readonly isInSync: (partition: number) => boolean;
   /** While the key is being copied here: the watermark up to which the other replicas have all its versions. */
   readonly staleUpTo: (key: RecordKey) => HlcTimestamp | undefined;
-  /** The buckets that have lost writes which no other replica can supply. */
+  /** The buckets that have lost writes which no other replica can supply. The replica refuses to read them. */
   readonly soleCopies: { readonly refusesAny: boolean; refuses(bucket: BucketName): boolean };
   /** Called for each key that is read, written or voted on. */
   readonly onRequest: () => void;
+  /** The write history: the write ids that no longer fit into their records, by which retries are still recognised. */
   readonly history: EvictedWrites;
+  /** The monotonic timers that measure the TTLs of values in `strong` buckets. */
   readonly leases: LeaseTimers;
   readonly directory: Pick<Directory, "state">;
   /** The cluster GC watermark. All replicas store the same up to this timestamp. */

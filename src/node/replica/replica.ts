@@ -135,10 +135,13 @@ export class Replica implements PeerHandler {
     const { key, idHash, attempt } = query;
     const { history } = this.#modules;
     const fence = this.#modules.fence();
+    // The highest timestamp that another attempt of the same write has announced. That attempt may still arrive.
     const rival = this.#attempts.rivalOf(query);
+    // A record lists its recent writes by write id. `history` has those that no longer fit.
     const recent = record?.recent;
     const stored = Math.max(record?.timestamp ?? NO_TIMESTAMP, newestListed(recent ?? EMPTY_BYTES));
     const newest = Math.max(stored, fence, rival) as HlcTimestamp;
+    // Set if this replica has already applied the write.
     const known = recent && (findRecent(recent, idHash) ?? history.find(key, idHash));
     if (known === undefined) this.#attempts.noteAbove(query, newest);
     const report = attempt && {
@@ -146,6 +149,7 @@ export class Replica implements PeerHandler {
       rival,
       hasAllAttempts: this.#attempts.isComplete,
     };
+    // A `siblings` write needs the versions that this replica has seen, and an `lww` write the recent writes.
     const seen = record?.mode === "siblings" ? record.context : undefined;
     return { newest, known, seen, recent: seen === undefined ? recent : undefined, report };
   }
@@ -169,7 +173,10 @@ export class Replica implements PeerHandler {
     this.#modules.commits.write(queued, deadline, onResponse, span);
   }
 
-  /** The read queue combines the keys into one storage read. Values that are stored separately are not read. */
+  /**
+   * The read queue combines the keys into one storage read, so only the first is traced. A record that is large, or no
+   * longer fits into the response, is returned as a digest.
+   */
   readMany(
     keys: readonly RecordKey[],
     deadline: Instant,
@@ -258,7 +265,7 @@ export class Replica implements PeerHandler {
     const withinLimit = (vote: Vote): Vote => {
       if (vote.kind !== "granted" || vote.record === undefined) return vote;
       const { bytes, promised } = vote.record;
-      // The record does not fit into the response. The proposer retries after a preemption.
+      // The record does not fit into the response. Report a preemption (`outbid`), after which the proposer retries.
       if (bytes.length > bytesLeft) return { kind: "outbid", promised };
       bytesLeft -= bytes.length;
       return vote;
@@ -316,8 +323,9 @@ export class Replica implements PeerHandler {
     this.#lister.page(request, deadline, (response) => {
       if (!areInSync()) return onResponse(RESYNCHRONISING);
       if (response.kind !== "ok") return onResponse(response);
-      // A lease is listed until it is revoked, which needs a timer. One that 0.6.0 stored or a salvage kept is not in the
-      // lease index, and so has none yet.
+      // A lease that was requested as exclusive is listed until `LeaseRevoker` replaces it with a tombstone, which
+      // needs a timer. Timers are normally restored from the lease index, but that lacks the leases that release 0.6.0
+      // stored, or that the salvage of a corrupt database kept. So start their timers here.
       for (const { key, value } of response.value.entries) {
         const version = versionWithTtl(value);
         if (version === undefined || kindOfLease(version.lease) !== "requested") continue;
@@ -357,6 +365,7 @@ export class Replica implements PeerHandler {
     const partition = partitionOfRecordKey(key);
     if (!isInSync(partition)) return onResponse(RESYNCHRONISING);
     let vote: Vote | undefined;
+    // The commit queue calls this with the stored record, and stores the result. The vote is sent only after that.
     const next = (stored: KvRecord | undefined): KvRecord | undefined => {
       const register = asRegister(stored);
       const granted = timestampOfBallot(ballot) > fence() ? decide(register) : undefined;
@@ -379,6 +388,7 @@ export class Replica implements PeerHandler {
     );
   }
 
+  /** @param record the stored register in phase 1; undefined in phase 2, whose response needs none */
   #granted(
     key: RecordKey,
     record: StrongRecord | undefined,
@@ -404,7 +414,10 @@ export class Replica implements PeerHandler {
     return { knownMs: history.knownMs(key, record, fence()), writes };
   }
 
-  /** The same for increments. This replica may lag behind, and still list one that the others have evicted. */
+  /**
+   * As `#historyOf`, for a counter, whose record lists its last increments in a window. This replica may lag behind,
+   * and still list an increment that the others have evicted.
+   */
   #incrementsOf(key: RecordKey, record: StrongRecord, ids: readonly WriteIdHash[]): HistoryReport {
     const { fence, history } = this.#modules;
     const limits = { entriesMax: Infinity, agedUpTo: NO_TIMESTAMP };
@@ -424,7 +437,11 @@ export class Replica implements PeerHandler {
     return { digest, clock: this.#clockFor(key, record) };
   }
 
-  /** The clock reading to report with a record. Once its lease has ended, that is no earlier than its expiry. */
+  /**
+   * The clock reading to report with a record, against which the coordinator checks expiry. A lease ends by a monotonic
+   * timer, possibly before the wall clock says so. The reading is then raised to the expiry, so that the value counts
+   * as expired.
+   */
   #clockFor(key: RecordKey, record: KvRecord | undefined): HlcTimestamp {
     const { clockReading, leases } = this.#modules;
     const version = versionWithTtl(record);
@@ -433,6 +450,7 @@ export class Replica implements PeerHandler {
     return Math.max(clockReading(), timestampOfMs(version.expiresAt)) as HlcTimestamp;
   }
 
+  /** Whether the key's bucket has lost writes that no other replica can supply. `refusesAny` saves parsing the key. */
   #hasLostData(key: RecordKey): boolean {
     const { soleCopies } = this.#modules;
     return soleCopies.refusesAny && soleCopies.refuses(bucketOfRecordKey(key));
@@ -451,6 +469,9 @@ export class Replica implements PeerHandler {
   }
 }
 
+/**
+ * The refusal of a ballot, `outbid`, with the ballot to exceed: the promised one, or the last that the fence rejects.
+ */
 function preemption(register: StrongRecord | undefined, fence: HlcTimestamp): Vote {
   const [promised, fenced] = [register?.promised ?? NO_BALLOT, lastBallotAt(fence)];
   return { kind: "outbid", promised: promised > fenced ? promised : fenced };

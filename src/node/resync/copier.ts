@@ -55,6 +55,7 @@ export interface MissingPartitions {
   readonly isFullyInSync: boolean;
   /** True if a rebalance moves them to this node; false if its data directory has lost them. */
   readonly areInbound: boolean;
+  /** Set once an operator has accepted that some writes are lost. `survivors` have been up ever since. */
   readonly acceptedLoss?: AcceptedLoss | undefined;
   /** Called when the partition has been copied from enough other replicas within `generation`. */
   copied(partition: number, generation: number): Promise<void>;
@@ -115,9 +116,9 @@ export class Copier extends Worker {
   readonly #modules: CopierModules;
   readonly #pages: PageCopier;
   /** Why the last attempt to copy from each peer failed. */
-  readonly #blockers = new Map<NodeId, string>();
+  readonly #blockerReasons = new Map<NodeId, string>();
   /** For each partition that was copied from too few sources: the peers that block it, and since when. */
-  readonly #incomplete = new Map<number, ReadonlyMap<NodeId, Instant>>();
+  readonly #blockedSince = new Map<number, ReadonlyMap<NodeId, Instant>>();
   /** Completions are serialised, because each rewrites the stored list of remaining partitions. */
   readonly #completions = new SerialQueue();
   /** undefined while nothing is being copied. */
@@ -132,7 +133,7 @@ export class Copier extends Worker {
 
   /** The peers that block the copy, with the reason. */
   get blockers(): ReadonlyMap<NodeId, string> {
-    return this.#blockers;
+    return this.#blockerReasons;
   }
 
   /** undefined while nothing is being copied. */
@@ -163,22 +164,23 @@ export class Copier extends Worker {
     let lastLogged = "";
     let isLossAccepted = false;
     while (!this.isStopped && missingPartitions.checkToCopy().length > 0) {
+      // Each new generation starts afresh, and a resync first waits for the writes in flight (see the class comment).
       if (delayedGeneration !== missingPartitions.generation) {
         delayedGeneration = missingPartitions.generation;
-        this.#incomplete.clear();
+        this.#blockedSince.clear();
         this.#progress = undefined;
         if (!missingPartitions.areInbound) await this.pause(this.#options.requestTimeoutMaxMs);
         continue;
       }
       this.#progress ??= new CopyProgress(this.#modules.clock.now());
-      this.#blockers.clear();
+      this.#blockerReasons.clear();
       isLossAccepted = missingPartitions.acceptedLoss !== undefined;
       const before = missingPartitions.checkToCopy().length;
       const left = missingPartitions.checkToCopy().values();
       await Promise.all(Array.from({ length: PARTITIONS_AT_ONCE }, () => this.#copyEach(left)));
       if (this.isStopped) return;
       const madeProgress = missingPartitions.checkToCopy().length < before;
-      const waitsFor = [...this.#blockers].map((blocker) => blocker.join(" "));
+      const waitsFor = [...this.#blockerReasons].map((blocker) => blocker.join(" "));
       if (!madeProgress && waitsFor.join() !== lastLogged) {
         lastLogged = waitsFor.join();
         telemetry.log.warn({ for: waitsFor }, "copying partitions is blocked");
@@ -244,38 +246,45 @@ export class Copier extends Worker {
     const { partition } = copy;
     const copied = new Set<NodeId>();
     const sources = sourcesOf(copy);
-    const blockers = this.#incomplete.get(partition);
-    const skippable = this.#unreachableTooLong(copy.clusterConfig, blockers);
-    const failed = new Map<NodeId, Instant>();
+    // The sources on which earlier attempts at this partition failed, each with the time of its first failure.
+    const earlierFailures = this.#blockedSince.get(partition);
+    const skippable = this.#unreachableTooLong(copy.clusterConfig, earlierFailures);
+    // The same for this attempt.
+    const failedSince = new Map<NodeId, Instant>();
     // If an earlier attempt failed on some sources, those go first. While they keep failing, the attempt ends early,
     // instead of reading the healthy sources again in every pass.
-    const rank = (peer: NodeId): number => (blockers?.has(peer) === true ? 0 : 1);
+    const rank = (peer: NodeId): number => (earlierFailures?.has(peer) === true ? 0 : 1);
     const untried = sources.toSorted((a, b) => rank(a) - rank(b));
     while (untried.length > 0 && !areEnough(copied, copy, skippable)) {
-      if (blockers !== undefined && !areEnough(without(failed, sources), copy, skippable)) break;
-      // The fewest sources that would be enough are read together; a blocker is tried alone.
+      // Give up a repeated attempt as soon as the sources that have not failed can no longer be enough.
+      if (
+        earlierFailures !== undefined &&
+        !areEnough(without(failedSince, sources), copy, skippable)
+      )
+        break;
+      // The fewest sources that would be enough are read together; one that failed earlier is tried alone.
       const last = untried.findIndex(
         (peer, i) =>
           rank(peer) === 0 ||
           areEnough(new Set([...copied, ...untried.slice(0, i + 1)]), copy, skippable),
       );
       const peers = untried.splice(0, last < 0 ? untried.length : last + 1);
-      const failures = await this.#copyFrom(peers, partition, localOnly);
-      for (const peer of peers) if (!failures.has(peer)) copied.add(peer);
-      for (const [peer, reason] of failures) {
-        this.#blockers.set(peer, reason);
-        failed.set(peer, blockers?.get(peer) ?? clock.now());
+      const reasons = await this.#copyFrom(peers, partition, localOnly);
+      for (const peer of peers) if (!reasons.has(peer)) copied.add(peer);
+      for (const [peer, reason] of reasons) {
+        this.#blockerReasons.set(peer, reason);
+        failedSince.set(peer, earlierFailures?.get(peer) ?? clock.now());
       }
       if (this.isStopped) return undefined;
     }
     if (!areEnough(copied, copy, skippable)) {
-      this.#incomplete.set(
+      this.#blockedSince.set(
         partition,
-        new Map([...(blockers ?? []), ...failed].filter(([peer]) => !copied.has(peer))),
+        new Map([...(earlierFailures ?? []), ...failedSince].filter(([peer]) => !copied.has(peer))),
       );
       // All live sources were copied, so only dead members may have had the rest. An operator must accept the loss.
-      const dead = failed.size === 0 ? copy.clusterConfig.layout.transfer?.dead : undefined;
-      for (const peer of dead ?? []) this.#blockers.set(peer, "declared dead");
+      const dead = failedSince.size === 0 ? copy.clusterConfig.layout.transfer?.dead : undefined;
+      for (const peer of dead ?? []) this.#blockerReasons.set(peer, "declared dead");
       return undefined;
     }
     return copied;
@@ -302,7 +311,7 @@ export class Copier extends Worker {
     const sources = sourcesOf(copy).filter((peer) => !isLost(peer));
     const down = sources.filter((peer) => !isResponding(peer));
     if (down.length > 0 && !areEnough(new Set(sources.filter(isResponding)), copy)) {
-      for (const peer of down) this.#blockers.set(peer, "unreachable");
+      for (const peer of down) this.#blockerReasons.set(peer, "unreachable");
       return undefined;
     }
     // Read before the copy: a later watermark may cover records that the source received only after its scan.
@@ -311,13 +320,14 @@ export class Copier extends Worker {
     if (this.isStopped) return undefined;
     const copied = without(failures, sources);
     if (areEnough(copied, copy)) return copied;
+    // The in-sync sources are not enough, so also take what the sources with gaps can still read.
     for (const peer of failures.keys()) watermarks.delete(peer);
     for (const [peer, reason] of failures) {
       const blocker = HAS_GAPS.has(reason)
         ? await this.#copyPartial(peer, copy, watermarks)
         : reason;
       if (blocker === undefined) continue;
-      this.#blockers.set(peer, blocker);
+      this.#blockerReasons.set(peer, blocker);
       return undefined;
     }
     return copied;
@@ -346,6 +356,7 @@ export class Copier extends Worker {
         through: undefined,
         expected: undefined,
         isPartial: true,
+        // Leave out records that an in-sync source may have deleted and collected, or they would be resurrected.
         isWanted: (entry) =>
           !mayBeCollected(
             clusterConfig,
@@ -370,18 +381,21 @@ export class Copier extends Worker {
   /** The peers that have been blocking the copy for too long to be merely restarting. */
   #unreachableTooLong(
     { voters }: ClusterConfig,
-    blockers: ReadonlyMap<NodeId, Instant> = new Map(),
+    blockedSince: ReadonlyMap<NodeId, Instant> = new Map(),
   ): ReadonlySet<NodeId> {
-    // Until the configuration has voters, a rebalance needs every member anyway, so skipping one would gain nothing.
+    // `voters` is set once configuration changes are decided by majority vote. Until then each step of a rebalance
+    // needs every member, so skipping one here would gain nothing.
     if (voters === undefined) return new Set();
     const before = this.#modules.clock.now() - RESTART_MS_MAX;
-    return new Set([...blockers].flatMap(([peer, since]) => (since <= before ? [peer] : [])));
+    return new Set([...blockedSince].flatMap(([peer, since]) => (since <= before ? [peer] : [])));
   }
 
   /** The buckets to copy in this partition; undefined stands for all of them in one scan. */
   #bucketsToCopy(partition: number): readonly (BucketName | undefined)[] {
     const { clusterConfig, missingPartitions } = this.#modules;
     const { buckets, layout, voters } = clusterConfig();
+    // A resync needs every bucket. And until majority voting is enabled (`voters`), a source may still run release
+    // 0.2.0, which cannot scan a single bucket.
     if (!missingPartitions.areInbound || voters === undefined) return [undefined];
     const gained = [...buckets].flatMap(([name, bucket]) =>
       layout.gaining(partition, bucket).includes(this.#options.id) ? [name] : [],
@@ -425,6 +439,8 @@ export class Copier extends Worker {
     // Terminates because keys only increase, and a page either has a key or ends the range.
     for (let next = cursors.next; next !== undefined; next = cursors.next) {
       const { source: peer, after } = next;
+      // If another source has already supplied these keys, send the digest of the previous page. A source whose page is
+      // the same then responds without the records.
       const expected = next.isBehind ? previous : undefined;
       const response = await this.#pages.copy({
         ...range,
@@ -442,6 +458,8 @@ export class Copier extends Worker {
       const through = ended ? undefined : entries.at(-1)?.key;
       this.#progress?.advance(range.partition, { source: peer, bytes }, clock.now());
       const page = { ...range, after, through, entries };
+      // Untrusted: the source lacks a local key and is itself out of sync, so it may have lost the key instead of
+      // collected it.
       const isTrusted = await (localOnly?.comparePage(page, {
         peer,
         watermark: watermarks.get(peer),
