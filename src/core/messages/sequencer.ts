@@ -98,10 +98,14 @@ const FLAG_ASYNC = 16;
 const FLAG_CONTEXT = 32;
 const FLAG_CONDITION = 64;
 const FLAG_EFFECTS = 128;
-/** These three share a byte with W, because the first byte of flags is full. That leaves five bits for W. */
-const FLAG_SENT_AFTER = 128;
-const FLAG_RETRY = 64;
-const FLAG_MUST_NOT_GROW = 32;
+/**
+ * Marks a second byte of flags, which precedes W. W never has this bit, so without these flags the message is the same
+ * as in 0.7.0.
+ */
+const MORE_FLAGS = 128;
+const MORE_SENT_AFTER = 1;
+const MORE_RETRY = 2;
+const MORE_MUST_NOT_GROW = 4;
 /** Keeps `sentAfter` positive: a client may have sent its request before the sequencer started. */
 const SENT_AFTER_BIAS_MS = 2 ** 48;
 
@@ -123,8 +127,8 @@ const STEP_MARK = 0xffff;
 /**
  * Appends what follows the key. Sizes are in bytes, and a flag announces each optional field except the step:
  *
- *     flags, 1 | W and more flags, 1 | [sentAfter, 8] | write id | [content type] | [content encoding] | [TTL, 8] |
- *     [context] | [condition] | [step] | [update] | [value] | CRC-32 of the key and all of these
+ *     flags, 1 | [more flags, 1] | W, 1 | [sentAfter, 8] | write id | [content type] | [content encoding] |
+ *     [TTL, 8] | [context] | [condition] | [step] | [update] | [value] | CRC-32 of the key and all of these
  *
  * The checksum is needed because the value is not yet part of a record, which has its own. Earlier releases cannot
  * mistake an update for a delete: they reject bytes after a delete's condition.
@@ -146,12 +150,13 @@ export function encodeSequencerRequest(writer: ByteWriter, request: SequencerReq
       (withEffects ? FLAG_EFFECTS : 0),
   );
   const { sentAfter } = request;
-  const w = request.w | (request.mustNotGrow === true ? FLAG_MUST_NOT_GROW : 0);
-  if (sentAfter === undefined) writer.u8(w);
-  else {
-    writer.u8(w | FLAG_SENT_AFTER | (request.isRetry === true ? FLAG_RETRY : 0));
-    writer.u64(Math.floor(sentAfter) + SENT_AFTER_BIAS_MS);
-  }
+  const more =
+    (sentAfter === undefined ? 0 : MORE_SENT_AFTER) |
+    (sentAfter !== undefined && request.isRetry === true ? MORE_RETRY : 0) |
+    (request.mustNotGrow === true ? MORE_MUST_NOT_GROW : 0);
+  if (more !== 0) writer.u8(MORE_FLAGS | more);
+  writer.u8(request.w);
+  if (sentAfter !== undefined) writer.u64(Math.floor(sentAfter) + SENT_AFTER_BIAS_MS);
   writer.shortText(request.identity.writeId);
   if (content?.contentType !== undefined) writer.shortText(content.contentType);
   if (content?.contentEncoding !== undefined) writer.shortText(content.contentEncoding);
@@ -169,9 +174,10 @@ export function decodeSequencerRequest(bytes: Uint8Array, key: RecordKey): Seque
   if (!hasValidChecksum(key, bytes)) throw new DecodeError("corrupt sequencer request");
   const reader = new ByteReader(bytes, 0, bytes.length - CHECKSUM_BYTES);
   const flags = reader.u8();
-  const flaggedW = reader.u8();
-  const w = flaggedW & ~(FLAG_SENT_AFTER | FLAG_RETRY | FLAG_MUST_NOT_GROW);
-  const sentAfter = flaggedW & FLAG_SENT_AFTER ? reader.u64() - SENT_AFTER_BIAS_MS : undefined;
+  const second = reader.u8();
+  const more = second & MORE_FLAGS ? second : 0;
+  const w = more === 0 ? second : reader.u8();
+  const sentAfter = more & MORE_SENT_AFTER ? reader.u64() - SENT_AFTER_BIAS_MS : undefined;
   const writeId = reader.shortText() as WriteId;
   const contentType = flags & FLAG_CONTENT_TYPE ? reader.shortText() : undefined;
   const contentEncoding = flags & FLAG_CONTENT_ENCODING ? reader.shortText() : undefined;
@@ -203,8 +209,8 @@ export function decodeSequencerRequest(bytes: Uint8Array, key: RecordKey): Seque
     update,
     withEffects,
     sentAfter,
-    isRetry: sentAfter === undefined ? undefined : (flaggedW & FLAG_RETRY) !== 0,
-    mustNotGrow: flaggedW & FLAG_MUST_NOT_GROW ? true : undefined,
+    isRetry: sentAfter === undefined ? undefined : (more & MORE_RETRY) !== 0,
+    mustNotGrow: more & MORE_MUST_NOT_GROW ? true : undefined,
     step,
   };
 }

@@ -29,6 +29,7 @@ import {
 } from "../support/arbitraries.ts";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
 import type { Envelope } from "../../../../src/core/messages/envelope.ts";
+import { MEMBERS_MAX } from "../../../../src/core/layout/member-change.ts";
 
 interface Message {
   readonly envelope: Envelope;
@@ -148,10 +149,16 @@ const forward: fc.Arbitrary<PeerRequest & { kind: "forward" }> = fc
     of: version,
     ttlSeconds: fc.option(fc.integer({ min: 1 }), { nil: undefined }),
     durability: fc.constantFrom("sync" as const, "async" as const),
-    w: fc.integer({ min: 1, max: 7 }),
+    w: fc.integer({ min: 1, max: MEMBERS_MAX }),
     context: fc.option(
       version.map(({ actor, timestamp }) => new Map([[actor, timestamp]])),
       { nil: undefined },
+    ),
+    more: fc.constantFrom(
+      {},
+      { mustNotGrow: true },
+      { sentAfter: -5, isRetry: false },
+      { sentAfter: 7, isRetry: true, mustNotGrow: true },
     ),
     asked: fc.constantFrom(
       { intent: "read", condition: undefined } as const,
@@ -167,11 +174,12 @@ const forward: fc.Arbitrary<PeerRequest & { kind: "forward" }> = fc
       { withEffects: true, update: { kind: "increment", delta: -3, min: -9, attempt: "retry" } },
     ),
   })
-  .map(({ of: { writeId, content }, asked: fields, extension, ...others }) => {
+  .map(({ of: { writeId, content }, asked: fields, extension, more, ...others }) => {
     const { ttlSeconds } = others;
     const rest = {
       ...others,
       ...fields,
+      ...more,
       withEffects: extension.withEffects,
       update: content === undefined ? extension.update : undefined,
       ttlSeconds:
