@@ -52,7 +52,8 @@ interface Request {
  * - `late`: responses arrive, but one request took longer than `peerSuspectAfterMaxMs`, or timed out. This lasts for
  *   {@link LATE_MS}.
  *
- * Times are the caller's monotonic milliseconds. A wrong verdict costs time, never correctness.
+ * Times are the caller's monotonic milliseconds. Suspecting a healthy peer only costs time. Tombstone GC relies on the
+ * reverse, that a stalled connection is suspected within `peerSuspectAfterMaxMs` (`TombstoneGc`).
  */
 export class FailureDetector {
   readonly #options: FailureDetectorOptions;

@@ -18,8 +18,10 @@ const READINGS = 120;
 /** The interval at which a node checks whether it can advance. */
 const TICK_MS_MIN = 250;
 const TICK_MS_MAX = 1_000;
-/** The time for a copy that was sent just before its deadline to arrive, or to make its receiver suspect. */
-const DELIVERY_MS = 1_000;
+/** The least time for a copy that was sent just before its deadline to arrive, or to make its receiver suspect. */
+const DELIVERY_MS_MIN = 1_000;
+/** Added to the failure detector's longest timeout, for the heartbeat that it needs and for late timers. */
+const DETECTION_MARGIN_MS = 400;
 
 export interface TombstoneGcOptions {
   /** 0 disables tombstone garbage collection. */
@@ -27,6 +29,7 @@ export interface TombstoneGcOptions {
   /** 0 disables the scrub, without which a fence has no use. */
   readonly antiEntropyKeysPerSecond: number;
   readonly requestTimeoutMaxMs: number;
+  readonly peerSuspectAfterMaxMs: number;
 }
 
 interface TombstoneGcModules {
@@ -94,7 +97,7 @@ const NO_PROGRESS = { fence: NO_TIMESTAMP, compared: NO_TIMESTAMP, local: NO_TIM
  * holds the watermark back. A connection delivers in order, so the heartbeats behind the repair get no response either.
  * The sender then suspects the receiver (`blocker`) and does not raise its `local`, so the repair still meets the
  * tombstone. A reconnect closes the old connection, and drops what was left in it. This part of the invariant depends
- * on timing: the failure detector must notice the stall within `DELIVERY_MS`. Coordinator-only nodes have no `local` to
+ * on timing: the wait in step 3 includes the failure detector's timeout. Coordinator-only nodes have no `local` to
  * hold back, so replicas do reject their repairs of values up to `highestWatermarkFor`.
  *
  * Nothing advances while a member is down or out of sync, or during a rebalance, because the pass would miss a replica.
@@ -413,11 +416,13 @@ export class TombstoneGc extends Worker {
   /** Step 3 of the protocol. */
   async #raiseWatermark(): Promise<void> {
     const { commits, watermark, generation, put } = this.#modules;
-    const { forgetAfterMs, requestTimeoutMaxMs } = this.#options;
+    const { forgetAfterMs, peerSuspectAfterMaxMs, requestTimeoutMaxMs } = this.#options;
     const lowest = this.#lowest("compared");
     if (!this.#stillHasCompared(lowest) || lowest <= watermark.local) return;
     // A read that fetched a value just before the pass replaced it may write it back until its deadline.
-    const leftMs = Math.min(requestTimeoutMaxMs, forgetAfterMs) + DELIVERY_MS;
+    // Each member waits out its own requests, so the limits of other members do not matter.
+    const deliveryMs = Math.max(DELIVERY_MS_MIN, peerSuspectAfterMaxMs + DETECTION_MARGIN_MS);
+    const leftMs = Math.min(requestTimeoutMaxMs, forgetAfterMs) + deliveryMs;
     this.#pending ??= { compared: lowest, leftMs };
     if (this.#pending.leftMs > 0) return;
     const compared = Math.min(this.#pending.compared, lowest) as HlcTimestamp;

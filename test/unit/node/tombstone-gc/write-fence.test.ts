@@ -13,13 +13,18 @@ import { drain, VirtualCluster } from "../../../support/virtual/virtual-cluster.
 import { storageKeyOf } from "../../../support/virtual/virtual-node.ts";
 
 /** A single member whose timer ticks once a second. */
-async function startMember() {
+async function startMember(peerSuspectAfterMaxMs = 600) {
   const time = new VirtualTime({ drain });
   const clock = time.clock();
   // `generation` changes with the layout, and `isSteady` is false during a rebalance.
   const cluster = { generation: "1", isSteady: true };
   const gc = new TombstoneGc(
-    { forgetAfterMs: 12_000, antiEntropyKeysPerSecond: 1, requestTimeoutMaxMs: 5_000 },
+    {
+      forgetAfterMs: 12_000,
+      antiEntropyKeysPerSecond: 1,
+      requestTimeoutMaxMs: 5_000,
+      peerSuspectAfterMaxMs,
+    },
     {
       clock,
       commits: { flush: () => Promise.resolve() },
@@ -40,8 +45,8 @@ async function startMember() {
 }
 
 /** The same member, at the start of a pass that has a fence. */
-async function memberDuringPass() {
-  const member = await startMember();
+async function memberDuringPass(peerSuspectAfterMaxMs?: number) {
+  const member = await startMember(peerSuspectAfterMaxMs);
   await member.time.advance(20_000);
   const fence = await member.gc.beginPass();
   expect(fence).toBeGreaterThan(NO_TIMESTAMP);
@@ -74,6 +79,15 @@ test("after a scrub pass, the GC watermark rises only once in-flight requests ha
   await time.advance(6_000);
   expect(gc.clusterWatermark).toBe(NO_TIMESTAMP);
   await time.advance(1_000);
+  expect(gc.clusterWatermark).toBe(fence);
+});
+
+test("the GC watermark also waits until the failure detector would suspect a stalled connection", async () => {
+  const { fence, gc, time } = await memberDuringPass(10_000);
+  gc.onPassComplete(fence);
+  await time.advance(15_000);
+  expect(gc.clusterWatermark).toBe(NO_TIMESTAMP);
+  await time.advance(2_000);
   expect(gc.clusterWatermark).toBe(fence);
 });
 
