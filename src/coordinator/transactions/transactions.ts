@@ -77,7 +77,8 @@ export class Transactions {
     const refused = request.attempt === 1 ? "not-applied" : "unknown";
     const writeId = request.writeId ?? this.#modules.generateWriteId();
     const sentAfter = request.sentAfter ?? clock.now();
-    await this.#awaitConfig(operations, refused, admission.endOf(clock.now(), request.timeoutMs));
+    const until = admission.endOf(clock.now(), request.timeoutMs);
+    await this.#awaitConfig(operations, refused, until);
     const size = checkWrites(place(operations, clusterConfig()), clusterConfig(), refused);
     const writes = operations.flatMap((one) => writeRequestOf(one, request) ?? []);
     // A delayed request may be meant for a removed bucket of the same name. If it could be that old, wait until
@@ -102,7 +103,7 @@ export class Transactions {
     // Three gates, each of which passes on the time that is left: the buckets' quotas, the limit on the keys of running
     // transactions, and the memory for values being written.
     const { timestamp, isRepeated } = await quotas
-      .transaction(writes, request.timeoutMs, (admitted, afterQuotaMs) =>
+      .transaction(writes, Math.max(1, until - clock.now()), (admitted, afterQuotaMs) =>
         this.#queue.run({ size: operations.length, timeoutMs: afterQuotaMs, refused, user }, (ms) =>
           writeBudget.run({ size, timeoutMs: ms, refused, user }, (leftMs) =>
             run(admitted, leftMs),

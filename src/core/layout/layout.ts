@@ -122,7 +122,7 @@ export class Layout {
   get sequencer(): NodeId {
     const to = this.transfer?.to ?? this.fullMembers;
     const staying = this.fullMembers.find(({ id }) => to.some((member) => member.id === id));
-    assert(staying !== undefined, "a transfer changes one member, and one stays");
+    assert(staying !== undefined, "at least one member stays through a rebalance");
     return staying.id;
   }
 

@@ -54,6 +54,22 @@ describe("a transaction (N=3)", () => {
     expect(await cluster.run(readAll(cluster.node(1), ["a", "b"]))).toEqual([undefined, undefined]);
   });
 
+  test("ends within its timeout, although it first waited for the configuration lease", async () => {
+    const cluster = await openStrong();
+    const [n3, { time }] = [cluster.node(3), cluster];
+    const key = KEYS.find((one) => cluster.preferenceList(one)[0] !== n3.id) ?? "";
+    n3.kill();
+    // After its restart, n3 needs one slow round trip to connect, and another to get the lease.
+    cluster.deliveryPolicy = () => [50];
+    await cluster.run(n3.start());
+    await time.advance(110);
+    dropSteps(cluster, n3, "commit");
+    const begun = time.now();
+    const error = await cluster.errorOf(transact(n3, [put(key, "1")], { timeoutMs: 900 }));
+    expect(error.code).toBe("write-unknown");
+    expect(time.now() - begun).toBeLessThan(901);
+  });
+
   test("takes 100 keys of 1,024 bytes, but not 101, none, or one key twice", async () => {
     const cluster = await openStrong();
     const node = cluster.node(1);
