@@ -155,6 +155,7 @@ export class Node extends BaseNode implements ServedNode {
       separatedBytesMin,
       clock,
       current,
+      // The metadata that a new data directory starts with.
       firstEntries,
       onStorageError,
       rng,
@@ -213,6 +214,7 @@ export class Node extends BaseNode implements ServedNode {
       zone,
     );
     const { peering, maintenance, mirroring } = control;
+    // This restores the stored count, so it must come before peers can send writes, which would outdate it.
     await requests.quotaCounter.open();
     await peering.open();
     for (const part of [peering, ownership, store, requests.coordination, maintenance, mirroring])
@@ -252,6 +254,7 @@ export class Node extends BaseNode implements ServedNode {
    */
   release(worker: NodeId): Promise<void> {
     const { cluster, environment, persistent } = this.#parts;
+    // Acts as the worker's last heartbeat, first here and then on the peers. `isLeaving` makes the version irrelevant.
     persistent.coordinators.recordRequest({ from: worker, configVersion: 0, isLeaving: true });
     return announceLeave(worker, { ...environment, membership: cluster.membership });
   }
@@ -305,6 +308,7 @@ function createRequestParts(
     clockReading: () => timestamps.reading(),
     commits: store.commits,
     directory: store.directory,
+    // The write fence is the timestamp up to which replicas reject new writes, so that tombstones can be collected.
     fence: () => tombstoneGc.highestFence,
     clusterWatermark: () => tombstoneGc.clusterWatermark,
     history: store.history,
@@ -313,6 +317,7 @@ function createRequestParts(
     onRequest: () => ownership.clientLoad.onRequest(),
     quarantine: store.quarantine,
     soleCopies: resync.soleCopies,
+    // During a copy: the timestamp up to which a `siblings` value that only this replica has counts as deleted.
     staleUpTo: (key) => ownership.staleUpTo(key),
     storage: store.storage,
     stored: store.stored,
@@ -338,8 +343,10 @@ function createRequestParts(
         ? tombstoneGc.highestWatermark
         : NO_TIMESTAMP,
     leaseLeftMs: (key, version) => store.leases.leftMs(key, version),
+    // Entries of version vectors are pruned up to this timestamp.
     pruningWatermark: () => tombstoneGc.pruningWatermark,
     hasSpaceFor: (write) => store.space.admits(write),
+    // Why the commit queue would refuse this record, if the writes `ahead` were queued before it.
     refusalOf: (record, ahead) => store.commits.refusalOf({ record }, "client", ahead),
     renewActor: () => store.renewActor(),
     replicas,
@@ -360,6 +367,7 @@ function createRequestParts(
     hedging,
     timestamps,
   });
+  // Wake the requests that wait for a key to change.
   store.commits.watch((key) => coordination.changed(key));
   store.commits.watch((key) => sequencer.waitQueues.changed(key));
   cluster.configManager.watch(() => sequencer.waitQueues.review());
@@ -488,6 +496,7 @@ function createConfigurationChanges(
     rng,
     store,
   });
+  // `late` is the lowest liveness level at which a peer still responds, if not always in time.
   const isResponding = (peer: NodeId): boolean => membership.isAtLeast(peer, "late");
   return new ConfigChanges({
     self,
@@ -520,6 +529,8 @@ function memberStatusOf(
     get isTransferring() {
       return ownership.isTransferring;
     },
+    // `arriving*` describes the partitions that a rebalance is copying to this node. `MemberStatus` documents each
+    // field.
     get arriving() {
       return ownership.inboundTransfers.left;
     },
@@ -555,6 +566,7 @@ function memberStatusOf(
     },
     get tombstoneGc() {
       const watermarkAgeMs = ageMsOf(store.watermark.local);
+      // The timestamp up to which the last complete anti-entropy pass (the scrub) compared the replicas.
       const { compared } = ownership.tombstoneGc.state;
       return {
         enabled: forgetAfterMs > 0 && antiEntropyKeysPerSecond > 0,
@@ -579,6 +591,10 @@ function memberStatusOf(
   };
 }
 
+/**
+ * The limits of a counter's write-id window: the recent increments that it remembers, to recognise their retries.
+ * `hasHistory` says that all replicas keep evicted entries in their write history, which older releases do not.
+ */
 function windowLimitsOf(
   entriesMax: number,
   { agedUpTo }: Pick<WindowLimits, "agedUpTo">,

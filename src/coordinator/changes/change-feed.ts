@@ -76,6 +76,9 @@ interface ChangeFeedModules extends ChangesModules, ReadValuesModules {
  * ever. Instead too few logs count, and the subscriber gets a new snapshot, with tombstones for the keys that it must
  * delete. If some of those may have been garbage-collected, it gets `cursor-too-old`.
  *
+ * A subscriber "has a copy" (`hasCopy`) if it already holds data from the bucket, so that a snapshot must include
+ * tombstones. A `ChangesPlan` holds the parameters for building one page, such as the members and the deadline.
+ *
  * See docs/design/009-changes.md.
  */
 export class ChangeFeed {
@@ -111,6 +114,7 @@ export class ChangeFeed {
     const until = clock.now() + waitMs;
     const notifications = subscribers.begin({ bucket, prefix });
     let { since } = request;
+    // For a request without a cursor: the position before its first page. Later pages must not replace it.
     let startCursor: string | undefined;
     let gatherMs = 0;
     try {
@@ -120,6 +124,7 @@ export class ChangeFeed {
         const requested = { ...request, since };
         const isSnapshot = since === undefined || (since !== "now" && isSnapshotCursor(since));
         const pages = isSnapshot ? this.#snapshotPages : this.#logPages;
+        // Subscribers that request the same page share one response.
         const page = await pages.respond(requested, gatherMs, () => this.#page(requested));
         startCursor ??= page.startCursor;
         const result = { ...page, startCursor };
@@ -146,6 +151,8 @@ export class ChangeFeed {
     const begun = clock.now();
     const until = admission.endOf(begun, timeoutMs);
     const wanted = { op: "changes", bucket } as const;
+    // Wait for the newest cluster configuration, and for the lease by which a majority confirms that it is current.
+    // "not-applied" is the outcome that an error reports, since this request writes nothing.
     await admission.caughtUp("not-applied", until, wanted);
     await admission.awaitLease("not-applied", until, wanted);
     const { mode } = propertiesOf(clusterConfig(), bucket);
@@ -161,6 +168,7 @@ export class ChangeFeed {
           : changes;
       const plan = planOf(clusterConfig(), { feed, limit: request.limit, deadline, addValues });
       const { changes, cursor, start, isCurrent } = await this.#next(request.since, plan);
+      // If the lease ran out during the read, the page may come from members that no longer own the keys.
       const outcome = "not-applied";
       await checkLease({ version, outcome, until: deadline.endsAt }, this.#modules);
       const startCursor = start && cursorText(plan, start);
@@ -210,8 +218,8 @@ export class ChangeFeed {
    * ends, so that every page checks again that the tombstones above that fence still exist.
    */
   async #restartSnapshot(cursor: ChangeCursor, plan: ChangesPlan): Promise<ChangesPage> {
-    // During an initial snapshot the cursor has no fence yet. The subscriber's keys are at least as new as the
-    // snapshot's.
+    // During an initial snapshot the cursor has no fence yet, so the snapshot's is used: the subscriber received all of
+    // its keys after that snapshot began, and can only have missed later deletes.
     const { fence } = cursor.snapshot?.hasCopy === false ? cursor.snapshot : cursor;
     this.#checkAge({ fence }, plan);
     const restarted = await snapshotStart({ plan, hasCopy: true, isNow: false }, this.#modules);
@@ -228,6 +236,7 @@ export class ChangeFeed {
 
   async #attempt(cursor: ChangeCursor, plan: ChangesPlan): Promise<PageAttempt> {
     const { snapshot } = cursor;
+    // A mirror (replication to another cluster) needs full records, so it brings its own `readPage`.
     const attempt = await (plan.readPage?.(cursor) ??
       (snapshot === undefined
         ? readLogs(cursor, plan, this.#modules)

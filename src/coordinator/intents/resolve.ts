@@ -10,7 +10,8 @@ import {
 import { runStep, type StepModules, type StepScope } from "./steps.ts";
 
 // Ends a transaction from one of its intents (the locks that it leaves on keys), when its coordinator is slow or has
-// failed. Writers that wait for a key, readers and a background job all do this.
+// failed. Writers that wait for a key, readers and a background job all do this. One key of a transaction is its
+// primary, and the others are secondaries. A step (`runStep`) is one operation on the Paxos register of one key.
 //
 // Invariant: a secondary key's staged write is applied if the transaction has committed, and is dropped only if it
 // never can. Only the register of the transaction's primary key knows which:
@@ -41,6 +42,7 @@ export async function resolveIntent(
 ): Promise<void> {
   const { id, configVersion } = intent;
   const scope = { ...limits, configVersion };
+  // undefined if `key` is itself the primary: only the pending intent of a secondary names another key.
   const otherPrimary = intent.kind === "pending" ? intent.primary : undefined;
   const primary = otherPrimary === undefined ? key : keyOfText(otherPrimary);
   // This aborts the transaction if it is undecided, and otherwise leaves the commit record in place and reports it.
@@ -59,7 +61,8 @@ export async function resolveIntent(
  * For a reader that finds a staged write on a secondary key: applies or drops it if the transaction has ended. A
  * running transaction is left alone.
  *
- * @returns whether the transaction is still undecided, so that the key's version was current when it was read
+ * @returns whether the transaction is still undecided. If so, it had not committed when the caller read the key
+ * either, so the version that the caller read was current.
  * @throws KvError if the key or its primary is unavailable
  */
 export async function isUndecided(
@@ -73,6 +76,7 @@ export async function isUndecided(
   const { intent } = await runStep(query, scope, modules);
   if (intent?.kind === "pending" && intent.id === id) return true;
   const committedAt = commitRecordOf(id, intent)?.timestamp;
+  // With `committedAt`, the release applies the staged write. Without it, the release drops it.
   await runStep({ key, step: { kind: "release", id, committedAt } }, scope, modules);
   return false;
 }
@@ -102,7 +106,10 @@ export function commitRecordOf(id: string, intent: Intent | undefined): CommitRe
   return intent?.kind === "committed" && intent.id === id ? intent : undefined;
 }
 
-/** For `catch` after a step that only cleans up. The key's replicas find what it has left. */
+/**
+ * For `catch` after a step that only cleans up. Its failure can be ignored, because the background job on the key's
+ * replicas finds the intent that is left, and resolves it.
+ */
 export function leaveToRecovery(error: unknown): undefined {
   if (error instanceof KvError) return undefined;
   throw error;

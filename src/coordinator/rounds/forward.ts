@@ -61,11 +61,14 @@ export async function forward(
   let refusal: KvError | undefined;
   for (const replica of order) {
     const now = clock.now();
-    // Too little time is left for another replica, which would only delay operations that can still succeed.
+    // Give up once two thirds of the time are used, that is, if less is left than half of what was spent. On an
+    // overloaded key, a write that starts just before its deadline fails halfway, and only delays the operations that
+    // can still succeed.
     if (refusal !== undefined && plan.deadline.endsAt - now < (now - begun) / 2) break;
     let attempt = await forwardTo(plan, replica, modules);
     while (attempt.kind === "locked") {
-      // A step is sent again by its transaction, with a new timeout.
+      // A step (one operation of a transaction on one key) is not retried here. Its transaction sends it again, with a
+      // new timeout.
       const { begunAt, endsAt } = plan.deadline;
       const isLate = endsAt - clock.now() < (endsAt - begunAt) * LOCKED_LEFT_SHARE_MIN;
       if (isLate || plan.step !== undefined) throw new KeyLockedError(plan);
@@ -107,12 +110,14 @@ async function forwardTo(
     {
       name: "forward",
       replicas: [replica],
+      // The number of replicas to contact at first.
       first: 1,
       quorum,
       deadline,
       send: (_replica, onResponse, span) =>
         sequencer.sequence(
           request,
+          // The deadline in force, which may have been shortened. `endsAt` is always the end of the full timeout.
           deadline.at,
           (response) => onResponse(quorum.classify(response)),
           span,
@@ -139,7 +144,7 @@ export function sequencerRequestOf(plan: ForwardPlan): SequencerRequest {
     context,
     condition,
     update,
-    // Selects the current layout of the message.
+    // Selects the current wire format of the request, which can carry `update` and `step`.
     withEffects: true,
     sentAfter,
     isRetry,
@@ -194,7 +199,10 @@ function unconfirmedError(
   });
 }
 
-/** The error when no replica accepted the write. A retry cannot pass on a refusal, whose outcome is `not-applied`. */
+/**
+ * The error when no replica accepted the write. A replica's refusal says `not-applied`, which is true only of a
+ * client's first attempt. An earlier attempt may have been applied, and `writeFailure` takes that into account.
+ */
 function refusedError(plan: ForwardPlan, refusal: KvError | undefined): KvError {
   if (refusal !== undefined && plan.attempt === 1) return refusal;
   const why = "no replica of the key can sequence the write; nothing was written";

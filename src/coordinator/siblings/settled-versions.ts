@@ -16,6 +16,7 @@ import { read as quorumRead } from "../rounds/quorum-read.ts";
 
 /** A key counts as busy if its writes are less than a second apart. */
 const BUSY_GAP = 1_000 * TIMESTAMPS_PER_MS;
+/** The limit on remembered keys. All are then forgotten at once, which only costs some repairs. */
 const KEYS_MAX = 1_024;
 
 interface StoredVersion {
@@ -28,6 +29,9 @@ interface StoredVersion {
 /**
  * Decides whether a `siblings` write needs a read repair first. A version is settled once a quorum has stored it, so
  * that every later timestamp query finds its write id.
+ *
+ * A write supersedes the versions in its causal context. A blind write has none, and supersedes all that it finds.
+ * The sequencer is the replica that orders the key's writes, and each one has an instance of this class.
  *
  * Invariant: a write supersedes only settled versions (docs/design/017-write-ids.md). Otherwise a key can lose all of
  * its values:
@@ -53,7 +57,10 @@ export class SettledVersions {
     return !query.isSeenByAll(uncoveredBy(acknowledged, context));
   }
 
-  /** Called when W replicas have stored a version. A quiet key whose replicas agree costs nothing here. */
+  /**
+   * Called when W replicas have stored a version. It is remembered only if the key is busy or has just needed a repair,
+   * because the next write is then likely to find a replica that lags.
+   */
   noteStored(plan: SequencerPlan, { before, record, wasRepaired }: StoredVersion): void {
     const isBusy = before !== undefined && record.timestamp - before.timestamp <= BUSY_GAP;
     if (!isBusy && !wasRepaired) return;
@@ -85,7 +92,7 @@ export async function settle(
   modules: WriteModules,
 ): Promise<CausalContext> {
   const n = replicaCount(plan);
-  // As many replicas as the query, so that a blind write's context covers all that it had to.
+  // Read as many replicas as the timestamp query does, so that a blind write finds every acknowledged version.
   const r = queryQuorumSize({ n, r: plan.r, w: plan.w });
   const found = await repaired(
     { ...plan, r },
@@ -93,7 +100,9 @@ export async function settle(
     modules,
   );
   if (plan.context === undefined) return found;
-  // A read without blocking repair can return a version that only one replica has. If none has it, it is lost.
+  // The client's context may name a version that this read did not find: a read without blocking repair can return one
+  // that only one replica has. So read all N, only for the repair. If none has the version, it is lost, and needs no
+  // settling.
   if (r < n && uncoveredBy(found, above(watermark, plan.context)).size > 0) {
     const failure =
       "could not find all versions of the causal context; retry, or read the key again for a new context";

@@ -11,6 +11,16 @@ import { PACKED_BYTES_MAX } from "../limits/packed-cache.ts";
 
 // The fields that many requests between nodes share: a record key, a received record, a timestamp query. Also the
 // encoding of a group, a request for several keys at once, which batches and shared Paxos rounds send.
+//
+// Their layouts, with sizes in bytes:
+//
+//     key           length 2 | bytes
+//     query         key | write id hash 8 | (attempt tag 4 | attempt timestamp 8)?
+//     write         key | length 4 | record
+//     group         count 2 | item…
+//     sized group   count 2 | (length 4 | item)…
+//
+// A group is always the last field of its message.
 
 /** The first phase of a write, as in ABD: it asks for the key's newest timestamp, and whether this is a retry. */
 export interface TimestampQuery {
@@ -19,7 +29,7 @@ export interface TimestampQuery {
   readonly idHash: WriteIdHash;
   /**
    * Announces this attempt, so that concurrent attempts of the same write find each other. Needs the feature
-   * `attempts`. Either all queries of a group have it or none, because the request's tag says whether it is present.
+   * `attempts`. Either all queries of a group have it or none, because the message type says whether it is present.
    */
   readonly attempt?: QueryingAttempt | undefined;
 }
@@ -87,7 +97,8 @@ export function decodeGroupWrites(reader: ByteReader): GroupWrite["writes"] {
 
 /**
  * Parses a record within a message. The record cache copies a small record, but keeps a large one as it is. So a large
- * one is copied here: a view would keep the entire message in memory.
+ * one is copied here: a view would keep the entire message in memory. The threshold is half of the cache's, which
+ * leaves a margin, because the cache's limit applies to a whole entry and is lower in a small cache.
  *
  * @throws DecodeError
  */
@@ -107,7 +118,7 @@ export function encodeSized<T>(
   writer.patchU32(lengthAt, writer.length - lengthAt - LENGTH_BYTES);
 }
 
-/** @throws DecodeError */
+/** Reads the number of items, and then each item. @throws DecodeError, also if any bytes follow */
 export function decodeEach<T>(reader: ByteReader, decode: () => T): readonly T[] {
   const count = reader.u16();
   if (count < 1 || count > BATCH_ITEMS_MAX) throw new DecodeError(`a group of ${count} keys`);

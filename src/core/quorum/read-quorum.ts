@@ -53,7 +53,10 @@ export class ReadQuorum {
   readonly #key: RecordKey;
   readonly #tally: Tally;
   readonly #clusterWatermark: HlcTimestamp;
-  /** The cluster GC watermark, or `NO_TIMESTAMP` while it is too old to prove anything about `siblings` records. */
+  /**
+   * The cluster GC watermark for `siblings` records. It is `NO_TIMESTAMP`, so that none counts as collectable, while
+   * the watermark predates the upgrade that enabled their garbage collection.
+   */
   readonly #siblingsWatermark: HlcTimestamp;
   readonly #records: ReplicaRecord[] = [];
   readonly #known: Known[] = [];
@@ -126,6 +129,7 @@ export class ReadQuorum {
   /** Decides what to do with the R responses. Reporting absence needs a quorum, just as returning a value does. */
   finalAction(): ReadAction {
     assert(this.verdict() === "met", "an action needs the quorum");
+    // All responses agree, and at least one of them has the record and not only its digest.
     const [first] = this.#known;
     if (first !== undefined && this.#records.every(({ digest }) => digest === first.digest)) {
       return { kind: "respond", record: first.record };

@@ -23,6 +23,7 @@ import { IsolationGuard } from "./isolation-guard.ts";
 import { WatchedTransport } from "./watched-transport.ts";
 
 export interface MembershipOptions extends LivenessMonitorOptions, PeerConnectionsOptions {
+  /** The limit on requests in flight to a peer that is unresponsive. */
   readonly peerSuspectInFlightMax: number;
   readonly clockOffsetMaxMs: number;
   /** In a worker process: the member that started it. */
@@ -57,7 +58,7 @@ export class Membership {
   readonly propagation: ConfigurationPropagation;
   /** All requests to peers must use this transport, because the failure detector depends on seeing them. */
   readonly transport: WatchedTransport;
-  /** Whether the cluster is idle: this node has sent nothing but heartbeats for a long time. */
+  /** Set by the caller while this node has long sent nothing but heartbeats, which are then sent less often. */
   isIdle = false;
   readonly #self: NodeId;
   readonly #modules: MembershipModules;
@@ -129,6 +130,7 @@ export class Membership {
   /** Called when the peer has responded to a heartbeat. */
   recordResponse(peer: NodeId, received: ReceivedHeartbeat): void {
     this.#members.get(peer)?.recordResponse(received, this.#modules.clusterConfig().version);
+    // "In effect" means that no node uses an earlier configuration any more.
     if (received.response.isConfigInEffect === true)
       this.propagation.recordInEffect(received.response.configVersion);
   }
@@ -170,7 +172,11 @@ export class Membership {
     return this.isolationGuard.isRemoved;
   }
 
-  /** The levels, from the lowest: away, connected, answered, met, late, prompt. {@link Liveness} defines them. */
+  /**
+   * Compares the peer's {@link Liveness} with a level. Each level includes those before it: `away` (not connected),
+   * `connected`, `answered` (it has responded to a heartbeat), `met` (it has also sent one), `late` (it still responds,
+   * but not always in time) and `prompt`.
+   */
   isAtLeast(peer: NodeId, level: Liveness): boolean {
     return this.#monitor.isAtLeast(peer, level);
   }
@@ -233,7 +239,10 @@ export class Membership {
     return this.nodeInfoOf(node)?.release;
   }
 
-  /** After each check of the peers: is this node's clock wrong, or is this node partitioned from the others? */
+  /**
+   * After each check of the peers: is this node's clock wrong, or is this node partitioned from the others? `wasPaused`
+   * means that this process was stalled, so the peers' responses may merely be unread.
+   */
   #checkSelf({ wasPaused }: { readonly wasPaused: boolean }): void {
     const { clockOffset } = this.#modules.telemetry.metrics;
     for (const peer of this.#members.keys()) {

@@ -43,10 +43,13 @@ export class Handshakes {
     return {
       release: VERSION,
       features: Object.keys(FEATURES),
+      // When an earlier release last used this data directory.
       since: directory.since,
+      // The cluster's identity. It has none until it is finalised, which ends the option of a downgrade.
       identity: configManager.current.finalisation?.identity,
       directoryId: directory.state.directoryId,
       remembered: this.#remembered(peer),
+      // Whether the peer stores data of this cluster, as opposed to being only invited to join.
       established: configManager.current.layout.isEstablished(peer),
       zone: this.#modules.zone,
     };
@@ -55,6 +58,7 @@ export class Handshakes {
   /** Why this node rejects the peer; undefined if it accepts it. */
   refusalOf(peer: NodeId, nodeInfo: NodeInfo | undefined): string | undefined {
     const { configManager, self, store } = this.#modules;
+    // The release that introduced coordinator-only nodes.
     const { since } = FEATURES.coordinators;
     if (nodeInfo?.role === "coordinator" && !isFinal(configManager.current, since)) {
       return `'${peer}' is a coordinator-only node, which requires the cluster's upgrade to ${since} to be finalised`;
@@ -64,6 +68,7 @@ export class Handshakes {
       finalisation: configManager.current.finalisation,
       directoryId: store.directory.state.directoryId,
       remembered: this.#remembered(peer),
+      // Set if the peer's data directory is known to belong to another cluster.
       otherClusterDirectoryId: configManager.otherClusterDirectoryOf(peer),
     };
     return this.#removalOf(peer, nodeInfo) ?? refusalOfPeer(host, { peer, nodeInfo });
@@ -93,7 +98,8 @@ export class Handshakes {
   /** The ids of the data directories with which this node has seen the peer. */
   #remembered(peer: NodeId): readonly string[] | undefined {
     const { configManager, resync } = this.#modules;
-    // A node that has lost its configuration adopts that of any member, and must not be rejected for it.
+    // The receiver may reject this node over these ids. A node that has lost its configuration reports none, because it
+    // must be able to connect to any member and adopt that member's configuration.
     const known = configManager.hasClusterConfig ? resync.remembered(peer) : undefined;
     return known && idsOf(known);
   }

@@ -60,6 +60,16 @@ export interface ResyncStateModules {
  *   only other copy of a write.
  * - Otherwise the directory is in sync at once, because a restarted node must serve while another one is down.
  *
+ * The phases of the state machine:
+ *
+ *     unconfirmed   the directory is new, and peers have yet to confirm it   → confirming, copying
+ *     confirming    they have, and that result is being written to disk      → in-sync, unconfirmed, copying
+ *     copying       data was lost, and missing partitions are being copied   → in-sync
+ *     in-sync       no partition is known to be missing                      → copying
+ *
+ * The "entry" is the part of the state that is stored: the missing partitions, their cause, and the `predecessors`, the
+ * ids of the directories that this one replaces. `#writer` stores it in the background.
+ *
  * What must hold: once a loss is known, a partition is not served until it has been copied, even across a restart. So a
  * step away from `in-sync` takes effect at once: the peer sends reads as soon as it has the response to the heartbeat
  * that proved the loss. A step towards `in-sync` takes effect only after it is on disk. The missing partitions are
@@ -104,6 +114,7 @@ export class ResyncState {
       onFailure: (error) => this.#logWriteFailure(error),
       put,
     });
+    // `fresh`: the directory id was generated in this run. `inherited`: it comes from an earlier one.
     const identity = directory.isNew ? "fresh" : "inherited";
     this.#state = initialState(entry, identity);
     this.#missing = new Set(entry.missing);
@@ -126,13 +137,16 @@ export class ResyncState {
     const entry = bytes === undefined ? NOTHING_MISSING : parseResyncEntry(bytes);
     if (!options.acceptDataLoss) return new ResyncState(options, modules, entry);
     const { clusterConfig, directory, telemetry } = modules;
+    // `runs` has the commit position at which each earlier run of the process ended.
     const progress = { ...directory.state, runs: directory.runs };
     const predecessors = withId(entry.predecessors, progress.directoryId);
     const renamed = [...(entry.renamed ?? []), progress].filter(({ directoryId }) =>
       predecessors.includes(directoryId),
     );
     const hasSources = clusterConfig().layout.others(options.id).length > 0;
-    // A new directory does not wait for confirmations either, because a lost member never sends one.
+    // A resync in progress (`cause`) continues if there are peers to copy from. A new directory is treated as lost,
+    // since a lost member would never confirm it. `survivors`, the peers that the resync must not skip, is filled as
+    // they report.
     const resync: ResyncEntry =
       entry.cause !== undefined && hasSources
         ? { cause: "lost", missing: entry.missing, predecessors, acceptedLoss: { survivors: [] } }
@@ -254,6 +268,7 @@ export class ResyncState {
       const { directoryId } = remembered;
       // The node was decommissioned with that directory and has joined again since, so nothing depends on its data.
       const isRetired = clusterConfig().removedDirectories?.has(directoryId) === true;
+      // A peer that remembers a known predecessor neither contradicts nor confirms this directory.
       if (!isRetired && this.#isContradictedBy(remembered)) this.#onContradiction(from, remembered);
       else if (isRetired || directoryId === directory.state.directoryId) this.#confirmed.add(from);
     }
@@ -296,6 +311,7 @@ export class ResyncState {
     const { directory, clusterConfig, telemetry } = this.#modules;
     const own = directory.state;
     const before = this.#state;
+    // The operator's acceptance covers this loss if it was given at this start, or for the id that the peer remembers.
     const isAccepted =
       this.#options.acceptDataLoss || this.#progressUnderOldId(remembered) !== undefined;
     const survivors = new Set([...(this.acceptedLoss?.survivors ?? []), ...this.#reported]);
@@ -331,6 +347,7 @@ export class ResyncState {
     try {
       await this.#modules.put(resyncWrite(nextState(before, event).entry));
     } catch (error) {
+      // The peers' next heartbeats confirm again, which retries the write.
       this.#confirmed.clear();
       this.#logWriteFailure(error);
       return;
@@ -378,6 +395,7 @@ export class ResyncState {
   #peers(): readonly NodeId[] {
     const { layout } = this.#modules.clusterConfig();
     const others = layout.others(this.#options.id);
+    // Members are marked as dead only during the rebalance (`transfer`) that removes them.
     return layout.transfer === undefined ? others : others.filter((peer) => !layout.isDead(peer));
   }
 }

@@ -24,6 +24,7 @@ import { LOSS_KEY, lossWrite } from "./sole-copies.ts";
 const PAGE = { entriesMax: 1_000, bytesMax: 4 * 1024 * 1024 };
 /** All keys that start with `peer/`: "0" is the character after "/". */
 const PEERS = { after: metaKey("peer/"), before: metaKey("peer0") };
+/** All record keys: the byte "r", and then the partition. Large values are stored apart, in `VALUE_RANGE`. */
 const RECORDS = { after: utf8("r"), before: recordKeyPrefix(PARTITION_COUNT) };
 
 export interface SalvageCount {
@@ -56,8 +57,8 @@ interface Salvage {
  * What must hold: the new database never passes for the old one. A lost block may have held the newest version of any
  * key, so a record with a valid checksum can still be outdated, and nothing shows which. If n1 kept its directory id
  * and commit position, its peers would see no loss, and n1 would return old values in read quorums. So the identity,
- * the position and the resync progress are left out. The next start creates a new directory id and actor, and resyncs
- * like a node that has lost its disk.
+ * the position and the resync progress are left out. The next start creates a new directory id and actor (its
+ * writer identity in version vectors), and resyncs like a node that has lost its disk.
  *
  * A resync cannot restore a bucket that has no other replica. So the first batch records that writes may be lost, which
  * makes `SoleCopies` refuse such buckets. That entry is removed at the end only if nothing was lost.
@@ -84,15 +85,17 @@ export async function salvageDatabase({
     { from, to, range: PEERS, isValid: isPeerEntry },
     { kept: 0, damaged: 0, gaps: 0 },
   );
-  const records = { from, to, progress, isValid: isRecord };
-  await copyIntact({ ...records, range: RECORDS, read: withoutMetadata }, count);
-  // In an incomplete database, a value's metadata may have been lost, or may be stored under a corrupted key.
+  const recordCopy = { from, to, progress, isValid: isRecord };
+  await copyIntact({ ...recordCopy, range: RECORDS, read: withoutMetadata }, count);
+  // A value without metadata belongs to a removed record, but only in an intact database. Otherwise its metadata may
+  // have been lost, stored under a corrupted key, or deleted by `progress` after the pass above.
   const isIntact =
     !isIncomplete && progress === undefined && count.gaps === 0 && count.damaged === 0;
   const read = (entries: Entries) => separatedRecords(entries, isIntact ? from : undefined);
-  await copyIntact({ ...records, range: VALUE_RANGE, read }, count);
+  await copyIntact({ ...recordCopy, range: VALUE_RANGE, read }, count);
   if (hasAllWrites && count.gaps === 0 && count.damaged === 0) {
-    // The loss of an earlier salvage may still be waiting for an operator.
+    // Nothing was lost, so undo `lossWrite`. This deletes the entry, unless the old database had one too: the loss of
+    // an earlier salvage may still be waiting for an operator.
     const [earlier] = await from.getMany([LOSS_KEY]);
     await to.batch([{ key: LOSS_KEY, value: earlier }], { sync: true });
   }
@@ -140,7 +143,11 @@ async function copyIntact(
   }
 }
 
-/** Drops intact record metadata. It can be derived from the full record, and must never be mistaken for it. */
+/**
+ * A large record is stored as two entries: its metadata under the record key, and the full record in `VALUE_RANGE`.
+ * This drops the metadata, which can be derived from the full record and must never be mistaken for it. Damaged
+ * metadata stays, so that the caller counts it.
+ */
 function withoutMetadata(entries: Entries): Entries {
   return entries.filter(({ key, value }) => {
     const recordKey = isMetadataEntry(value) ? parseRecordKey(key) : undefined;
@@ -193,6 +200,7 @@ async function mergedWith(
   return intact.map(({ key, value }, i) => {
     const recordKey = parseRecordKey(key);
     const record = recordKey && recordOf(decodeStored(recordKey, value));
+    // A peer's entry, or a record in a newer release's format, is copied as it is.
     if (recordKey === undefined || record === undefined) return { key, value };
     const before = existing[i] && decodeStored(recordKey, existing[i]);
     // A record written by a newer release cannot be merged, and is not overwritten.

@@ -15,11 +15,16 @@ import { isWritable, mirrorOfKey, type MirrorConfig } from "../../core/mirror/mi
 
 // What callers can submit to the `CommitQueue`. Every request for a record becomes a `QueuedWrite`, which either has a
 // record to merge, or a function that computes the new record at commit time.
+//
+// A "copy" is the transfer of a partition to this node from other replicas ("sources"), in a resync or a rebalance.
+// An in-sync source has had every version up to its GC watermark. So a local version up to that watermark that the
+// sources lack is stale, for example because this disk was restored from a backup. Merging cannot remove it, since its
+// tombstone has been collected. The tasks `purge`, `discard`, `revert` and `correct` do.
 
 /** A write that is waiting in the commit queue. */
 export interface QueuedWrite {
   readonly key: RecordKey;
-  /** undefined if enough peers store nothing for the key, or if `next` alone determines the result. */
+  /** The record to merge. undefined if `next` alone determines the result, or if a restore found no record. */
   readonly record: KvRecord | undefined;
   /** Computes the new record from the stored one instead of merging. Used for registers and for garbage collection. */
   readonly next?: ((stored: KvRecord | undefined) => KvRecord | undefined) | undefined;
@@ -31,18 +36,22 @@ export interface QueuedWrite {
   /** A repair is refused at or below this timestamp, because a newer tombstone may have been collected. */
   readonly above?: HlcTimestamp | undefined;
   /**
-   * The stored `siblings` record may be from an old disk, and is first corrected with `record` up to this watermark.
+   * Before the merge, the stored `siblings` record loses its stale versions: those up to this watermark that `record`
+   * lacks.
    */
   readonly correctsUpTo?: HlcTimestamp | undefined;
   /** Part of the copy of a partition in a resync or a rebalance. */
   readonly isCopy?: boolean | undefined;
   /** A write from the other site of a mirror. */
   readonly isMirrored?: boolean | undefined;
-  /** One of several keys in a message. */
+  /** One of several keys in a message. The `lww` tombstones of such writes are kept out of the record cache. */
   readonly isGrouped?: boolean | undefined;
   /** Made from a `MaintenanceTask`. */
   readonly isMaintenance?: true;
-  /** `record` was merged from enough peers to cover all that this replica acknowledged, so it ends a quarantine. */
+  /**
+   * `record` was merged from enough peers to cover all that this replica acknowledged. So it ends the quarantine of a
+   * key whose stored record was damaged.
+   */
   readonly isRestore: boolean;
   readonly queuedAt: Instant;
   readonly deadline: Instant;
@@ -73,7 +82,7 @@ export type MaintenanceTask = { readonly key: RecordKey } & (
       readonly canDiscard: (stored: StrongRecord) => boolean;
     }
   | {
-      /** Replaces an `lww` record up to the watermark with the older one that the sources of a copy have. */
+      /** In a mirrored `lww` bucket: replaces a stale version with the older one that the sources of a copy have. */
       readonly kind: "revert";
       readonly record: KvRecord;
       readonly watermark: HlcTimestamp;
@@ -212,6 +221,7 @@ export function queuedMaintenanceOf(
         next: (stored) => {
           if (stored?.mode !== "siblings") return stored;
           const left = corrected(task.key, stored, task.correction, task.watermark);
+          // `entries` is the version vector. If it is empty, nothing is left to store.
           return left.entries.length === 0 ? undefined : left;
         },
       };

@@ -80,14 +80,14 @@ export interface SweepRequest {
 }
 
 /**
- * Scans this member's records, and deletes tombstones, expired values, empty registers and the records of removed
- * buckets. It leaves no trace of what it deletes, and does not coordinate with the other replicas.
+ * Scans this member's records, and deletes tombstones, expired values, Paxos registers without a value, and the records
+ * of removed buckets. It leaves no trace of what it deletes, and does not coordinate with the other replicas.
  *
  * Invariant: a record of an existing bucket is deleted only if it has no live value, and nothing in it is newer than
  * the cluster GC watermark (`isCollectable`). `TombstoneGc` raises that watermark to a timestamp only when all members
- * reject writes up to it, the scrub has made all replicas equal up to it, copies in flight have arrived, and all
- * members have flushed. So no older version is left anywhere for the tombstone to hide. If n1 deleted a tombstone any
- * earlier, while n3 still had the value, the next repair would copy the value back to n1.
+ * reject writes up to it, a full anti-entropy pass has made all replicas equal up to it, copies in flight have arrived,
+ * and all members have flushed. So no older version is left anywhere for the tombstone to hide. If n1 deleted a
+ * tombstone any earlier, while n3 still had the value, the next repair would copy the value back to n1.
  *
  * A client may write the key between the scan and the deletion. So the commit queue evaluates the condition again, on
  * the record that is stored at that moment.
@@ -118,7 +118,7 @@ export class Sweeper extends Worker {
   constructor(options: TombstoneGcOptions, modules: SweeperModules) {
     super(modules.clock, {
       run: () => this.#run(),
-      // A sweep reads all stored records, so it runs only twice per `forgetAfterMs`.
+      // A sweep reads all stored records, so it runs only twice per `forgetAfterMs`, the tombstone grace period.
       everyMs: options.forgetAfterMs / 2,
       isDisabled: options.forgetAfterMs === 0,
       onError: (err) => modules.telemetry.log.warn({ err }, "tombstone garbage collection failed"),
@@ -152,6 +152,7 @@ export class Sweeper extends Worker {
     [this.#request, this.#nextRequest] = [request, undefined];
     if (request === undefined) return this.#sweep();
     try {
+      // Discard the stored cursor, so that the sweep starts at the first record.
       await this.#scan.save(undefined);
       await this.#sweep();
     } catch (error) {
@@ -165,8 +166,10 @@ export class Sweeper extends Worker {
     const clusterWatermark = clusterWatermarkNow();
     const { mirrors, removed, version } = clusterConfig();
     // Besides a higher watermark, a removed bucket or the progress of a mirror can make records collectable.
-    const isDue = (removed.size > 0 || mirrors !== undefined) && version > this.#versionSwept;
-    if (clusterWatermark <= this.#sweptUpTo && !isDue && this.#request === undefined) return;
+    const hasConfigWork =
+      (removed.size > 0 || mirrors !== undefined) && version > this.#versionSwept;
+    if (clusterWatermark <= this.#sweptUpTo && !hasConfigWork && this.#request === undefined)
+      return;
     const range = { after: recordKeyPrefix(0), before: recordKeyPrefix(PARTITION_COUNT) };
     const first = { watermark: clusterWatermark, version, retained: [], hasGaps: false };
     const swept = await this.#scan.run(first, async (cursor) => {
@@ -181,11 +184,13 @@ export class Sweeper extends Worker {
       cursor.retained = [...retained];
       cursor.after = after;
       await this.#pacer.pace(entries.length);
+      // Continue if there are more pages, unless an operator has requested a new sweep.
       return after !== undefined && this.#nextRequest === undefined;
     });
     // The sweep was stopped, or was cut short by an operator's request.
     if (swept === undefined || swept.after !== undefined) return;
     this.#retained = new Map(swept.retained);
+    // An incomplete sweep is not recorded, so the next run repeats it even if nothing has changed.
     if (swept.hasGaps) return;
     this.#sweptUpTo = swept.watermark;
     this.#versionSwept = swept.version;
@@ -201,7 +206,8 @@ export class Sweeper extends Worker {
       const key = parseRecordKey(bytes);
       if (key === undefined) return [];
       const bucket = bucketOfRecordKey(key);
-      // The limit if the bucket had no mirror.
+      // `unmirrored` is the limit if the bucket had no mirror. A mirror can lower it twice: to what the other site has
+      // received (`peerFence`), and to below what may still arrive from there (`bucketWatermark`).
       const unmirrored = this.#collectableUpTo(bucket, clusterWatermark);
       const mirror = this.#modules.clusterConfig().mirrors?.get(bucket);
       const peerFence =
@@ -265,7 +271,8 @@ export class Sweeper extends Worker {
   #collectableUpTo(bucket: BucketName, clusterWatermark: HlcTimestamp): HlcTimestamp {
     const { clock, clusterConfig, tombstoneGc } = this.#modules;
     const properties = clusterConfig().buckets.get(bucket);
-    // An unknown bucket may be `strong`, to which an old watermark does not apply.
+    // A watermark applies to `strong` and `siblings` records only if it was prepared after their garbage collection was
+    // enabled; `watermarkFor` checks that. An unknown bucket may be `strong`, so it is treated as such.
     const watermark = tombstoneGc.watermarkFor(properties?.mode ?? "strong", clusterWatermark);
     if (properties?.changesSince === undefined) return watermark;
     const kept = timestampOfMs(Math.max(0, clock.wallMs() - 1_000 * properties.deletesKeptSeconds));
@@ -295,6 +302,7 @@ export class Sweeper extends Worker {
       return false;
     const intent = record.mode === "strong" ? record.intent : undefined;
     const timestamp = Math.max(record.timestamp, intent?.timestamp ?? NO_TIMESTAMP);
+    // A record without a timestamp, such as a register with only a promise, is not known to be old, so it stays.
     return timestamp > NO_TIMESTAMP && timestamp <= clusterWatermark;
   }
 }

@@ -38,6 +38,7 @@ interface UsageScanModules {
 
 export interface ScannedUsage {
   readonly buckets: readonly ReplicaUsage[];
+  /** Some records are missing from the count, because a partition was out of sync or a page was damaged. */
   readonly partial: boolean;
   /** When the first of the counted values expires, in Unix milliseconds. */
   readonly validUntilMs: number;
@@ -64,7 +65,7 @@ interface Tally {
 export class UsageScan {
   readonly #options: UsageScanOptions;
   readonly #modules: UsageScanModules;
-  /** In the order of their records. */
+  /** Sorted by bucket name, as the records within a partition are. `#rangesToCount` relies on that order. */
   readonly #tallies: ReadonlyMap<BucketName, Tally>;
   #partial = false;
   #validUntilMs = Infinity;
@@ -95,7 +96,10 @@ export class UsageScan {
     return { buckets, partial: this.#partial, validUntilMs: this.#validUntilMs, cost: this.#cost };
   }
 
-  /** Adjacent buckets share a range, so that a thousand small buckets need only one scan of each partition. */
+  /**
+   * The key ranges to read in this partition. It also adds the partition to `owned` and `counted` in the tallies.
+   * Adjacent buckets share a range, so that a thousand small buckets need only one scan of each partition.
+   */
   #rangesToCount(partition: number): readonly ScanRange[] {
     const { clusterConfig, id, sampleRecords } = this.#options;
     const isInSync = this.#modules.isInSync(partition);
@@ -105,7 +109,8 @@ export class UsageScan {
       const isReplica = clusterConfig.layout.currentReplicas(partition, tally.bucket).includes(id);
       if (isReplica && isInSync) tally.owned += 1;
       else if (isReplica) this.#partial = true;
-      // One large partition key would make any sample of the partitions misleading.
+      // With `partitionSegments`, all keys with the same prefix share a partition. One large prefix would make any
+      // sample misleading, so such a bucket is counted in full.
       const hasEnoughSamples =
         tally.bucket.partitionSegments === undefined &&
         tally.keys + tally.tombstones >= sampleRecords;
@@ -144,6 +149,7 @@ export class UsageScan {
       this.#cost += 1 + value.length * BYTE_COST;
       const address = parseRecordKey(key);
       if (address === undefined) continue;
+      // A bucket's records are adjacent, so its name is decoded only when the bucket changes.
       if (tally === undefined || !isInBucket(address, tally.name)) {
         tally = this.#tallies.get(bucketOfRecordKey(address));
       }

@@ -41,23 +41,28 @@ export function placeMembers(members: readonly Placeable[]): readonly (readonly 
   const costs = orders.map((_, partition) =>
     members.map(({ id, weight = 1 }) => {
       const hash = hash32(utf8(`${partition}/${id}`));
+      // Adding 0.5 maps the hash into (0, 1), without the 0 that has no logarithm.
       return isWeighted ? minusLog((hash + 0.5) / 2 ** 32) / weight : -hash;
     }),
   );
   /** By member, the index of the first one in the same zone. */
   const zones = members.map(({ zone }) => members.findIndex((other) => other.zone === zone));
+  /** By member, the positions that it has so far. It accumulates over the rounds, as `shares` does. */
   const loads = members.map(() => 0);
   // Each round fills the next position of every partition's order.
   for (const share of shares) {
+    // A share may be fractional. `leastOf` and `mostOf` give the whole numbers of partitions that satisfy it.
     const most = share.map(mostOf);
     const places = orders.map((order, partition): Place => {
       const open = leastUsed(zones, order);
+      // With weights, prefer the members that must be placed now if they are to reach their share at a higher n.
       const candidates = deadlines?.pressing(open, order) ?? open;
       const options = { candidates, costs: costs[partition] ?? [] };
       const chosen = choose(options, loads, most);
       loads[chosen] = (loads[chosen] ?? 0) + 1;
       return { ...options, chosen };
     });
+    // This changes `chosen` in `places`, and updates `loads` to match.
     if (isWeighted) balanceLoad(places, loads, { least: share.map(leastOf), most });
     for (const [partition, { chosen }] of places.entries()) orders[partition]?.push(chosen);
   }

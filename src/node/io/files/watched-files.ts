@@ -73,6 +73,7 @@ export class WatchedFiles<T> extends Worker {
     this.#applied = applied;
     this.#modules = modules;
     this.#reportUnusable(0);
+    // Publish the initial content, for worker processes that start later.
     modules.appliedFiles?.set(source.what, applied);
     // This is how a worker process gets new content. The main process hears its own `set` too, and skips it.
     modules.appliedFiles?.watch((what, content) => {

@@ -6,25 +6,29 @@ import { openIterators } from "./snapshot-gate.ts";
 import type { KeyRange } from "./split-range.ts";
 
 /**
- * A miss costs about as much as a scan of this many bytes: LevelDB compacts a table after one wasted lookup per 16 KiB
- * of it, the compaction rewrites ten times as much of the next level, and rewriting is slower than scanning.
+ * A miss (a LevelDB lookup of an absent key) costs about as much as a scan of this many bytes: LevelDB compacts a table
+ * after one wasted lookup per 16 KiB of it, the compaction rewrites ten times as much of the next level, and rewriting
+ * is slower than scanning.
  */
 const BYTES_PER_MISS = 512 * 1024;
+/** A partition's size is queried only once per this many misses, to see whether a scan has become worthwhile. */
 const MISSES_PER_CHECK = 32;
 const KEYS_AT_ONCE = 1_000;
+/** How many words `isOverfull` inspects. Keys are spread by hash, so the first ones are representative. */
 const SAMPLE_WORDS = 1_024;
 
 type Database = Level<Uint8Array, Uint8Array>;
 
 /** A Bloom filter of record keys. It is stored, so a change of its layout or hashes needs a new format in its file. */
 export class KeyBits {
-  /** One flag per partition, then the words. */
+  /** One byte per partition (`isComplete`), then the filter's 32-bit words (`#words`). Both are views of this. */
   readonly bytes: Uint8Array;
-  /** Whether the filter has all keys of the partition. */
+  /** By partition: 1 if the filter has all of its keys, otherwise 0. */
   readonly isComplete: Uint8Array;
   /** All bits of a key are in one word, so that it costs one cache miss. */
   readonly #words: Int32Array;
 
+  /** @param bytes the size of the words, without the flags */
   constructor(bytes: number) {
     const words = Math.ceil(bytes / Int32Array.BYTES_PER_ELEMENT);
     this.bytes = new Uint8Array(PARTITION_COUNT + words * Int32Array.BYTES_PER_ELEMENT);
@@ -32,7 +36,7 @@ export class KeyBits {
     this.#words = new Int32Array(this.bytes.buffer, PARTITION_COUNT);
   }
 
-  /** Whether more than half of the bits are set, so that over an eighth of the absent keys pass. */
+  /** Whether more than half of the bits are set. A key has three bits, so over (1/2)³ of the absent keys then pass. */
   get isOverfull(): boolean {
     const sample = this.#words.subarray(0, SAMPLE_WORDS);
     let set = 0;

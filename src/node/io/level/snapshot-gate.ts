@@ -63,7 +63,7 @@ export class SnapshotGate {
   /** Writes run in the order of their calls. */
   write(write: () => Promise<void>): Promise<void> {
     return this.#queue.run(async () => {
-      // Without stale reads a switch is harmless, so the memtable's size is not even queried.
+      // Without stale reads a switch is harmless, so one is assumed, and the memtable's size is not even queried.
       const maySwitch = this.#staleReads === 0 || this.#mayBeFull();
       if (maySwitch && this.#staleReads > 0) await this.#noStaleReads();
       this.#begin({ maySwitch });

@@ -55,6 +55,7 @@ function namedExporter(variables: OtelVariables): Exporter | undefined {
   const name = "OTEL_TRACES_EXPORTER";
   const listed = variables.text(name)?.toLowerCase().split(",") ?? [];
   const [first] = listed.flatMap((raw) => EXPORTERS.filter((one) => one === raw.trim()));
+  // A single name, or no known one: `choice` parses it, and warns if it is invalid.
   if (first === undefined || listed.length === 1) return variables.choice(name, EXPORTERS);
   variables.warn(`${name} lists several exporters; only ${first} is used`);
   return first;
@@ -79,6 +80,7 @@ function otlp(variables: OtelVariables): Destination {
   };
 }
 
+/** Reads `OTEL_EXPORTER_OTLP_TRACES_<suffix>`, or else `OTEL_EXPORTER_OTLP_<suffix>`. */
 function otlpValue<T>(suffix: string, read: (name: string) => T | undefined): T | undefined {
   const [specific, general] = otlpNames(suffix);
   return read(specific) ?? read(general);

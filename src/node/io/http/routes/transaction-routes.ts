@@ -46,6 +46,7 @@ export async function handleAtomicRead(
   { diagnostics, operations }: RouteModules,
 ): Promise<void> {
   const { access, requestId, traceparent, span, user } = exchange;
+  // The response may be large, so fail before any work is done if the byte budget for responses is used up.
   exchange.checkCapacity();
   const { items, timeoutMs } = await receive(exchange, "atomic read", "keys");
   const keys = parseKeys(items);
@@ -55,17 +56,23 @@ export async function handleAtomicRead(
   const found = await operations.readAtomically({ keys, timeoutMs, ...traced });
   const results = found.map((result) => ({ kind: "read", result }) as const);
   const body = await batchBody(results, requestId);
+  // The user may have been removed or restricted during the read.
   for (const { bucket, key } of keys) access.recheck({ role: "reader", bucket, key });
   exchange.respond(200, [...JSON_HEADERS], body);
 }
 
-/** Reads the body's array, and charges one operation for each item. */
+/**
+ * Reads the array `field` of the JSON body, and counts each item against the user's rate limit. `what` names the
+ * request in errors. The returned timeout is what is left after reading the body.
+ */
 async function receive(
   exchange: Exchange,
   what: string,
   field: string,
 ): Promise<{ items: readonly unknown[]; timeoutMs: number | undefined }> {
   const { request } = exchange;
+  // These requests take the same `KV-*` headers and query parameters as a batch. Conditional headers such as `If-Match`
+  // are rejected, so that they are not silently ignored.
   checkKvHeaders(request, "batch");
   checkConditionals(request, "write");
   const { timeoutMs } = parseQuery(splitTarget(request.url ?? "").query, "batch");
