@@ -26,6 +26,7 @@ export type RecordKey = Uint8Array & { readonly __brand: "RecordKey" };
 const KIND_RECORD = 0x72;
 const PARTITION_OFFSET = 1;
 const BUCKET_OFFSET = 3;
+// Lookup tables, indexed by byte: may it be the first character of a bucket name, and may it be a later one?
 const BEGINS_NAME = mayFollow("");
 const CONTINUES_NAME = mayFollow("a");
 
@@ -88,7 +89,9 @@ function inPartition(bytes: Uint8Array, partition: number): Uint8Array {
 
 /** Hashes the address from its bucket to the end of its partition key, or to its own end if it has none. */
 function hashedPartition(bytes: Uint8Array, nameEnd: number): number {
-  const end = segmentsEnd(bytes, nameEnd + 1, bytes[nameEnd] ?? 0);
+  const partitionSegments = bytes[nameEnd] ?? 0;
+  // undefined if the bucket has no partition keys, or the key has too few segments. `hash32` then reads to the end.
+  const end = segmentsEnd(bytes, nameEnd + 1, partitionSegments);
   return partitionOf(hash32(bytes, 0, BUCKET_OFFSET, end));
 }
 
@@ -120,7 +123,7 @@ export function recordKeyPrefix(partition: number): Uint8Array {
 
 /** Stands for a key in logs, because keys themselves are never logged. `kv key locate` shows it. */
 export function keyHash(address: RecordKey): string {
-  // The same for any placement, because the audit log names keys before their bucket is looked up.
+  // Rebuilt without `partitionSegments`, because the audit log hashes keys before it has looked up their bucket.
   const plain = recordKey(bucketOfRecordKey(address), keyOfRecordKey(address));
   return hash32(plain).toString(16).padStart(8, "0");
 }

@@ -59,7 +59,7 @@ export interface AdmissionRequest {
 export interface AdmittedKeys {
   /** Only {@link Admission.release} changes it. */
   count: number;
-  /** One for each key that has failed by itself. */
+  /** One for each key that has failed by itself. They are only counted, so their order is not that of the keys. */
   readonly errors: KvError[];
 }
 
@@ -74,7 +74,9 @@ interface OperationFacts extends Pick<AdmissionRequest, "op"> {
   readonly timeoutMs: number | undefined;
   /** The operation's timeout counts from this instant. */
   readonly begun: Instant;
-  /** The outcome when this attempt did nothing: `unknown` if an earlier one may have been applied. */
+  /**
+   * The outcome to report if this attempt does nothing: `unknown` for a retry, since an earlier one may have applied.
+   */
   readonly refused: Outcome;
 }
 
@@ -95,6 +97,7 @@ const WRITING: ReadonlySet<AdmissionRequest["op"]> = new Set(["write", "delete",
  * lease, limits the operations in flight to `operationsMax`, gives each its deadline, and records how it ended.
  */
 export class Admission {
+  /** Slows one user's large batches while other users are active. */
   readonly pacer: BatchPacer;
   readonly #options: AdmissionOptions;
   readonly #modules: AdmissionModules;
@@ -227,6 +230,8 @@ export class Admission {
       "quorate.mode": mode,
       ...(keys !== undefined && { "db.operation.batch.size": keys.count }),
     });
+    // The operation times out after the first duration. A quorum that is met within the second still counts, because a
+    // stalled process reads responses late that arrived in time.
     const deadline = new Deadline(clock, timeoutMs - spentMs, requestTimeoutMaxMs - spentMs, span);
     this.#inflight += weight;
     if (user !== undefined) {
@@ -244,7 +249,12 @@ export class Admission {
     return admitted;
   }
 
-  /** @throws KvError as {@link RunningOperations.checkNotOvertaken}; the caller must then call {@link fail} */
+  /**
+   * Ends the operation, unless one rebalance has ended and another begun while it ran. That can happen only on a
+   * coordinator-only node, for whose operations the second rebalance may not have waited.
+   *
+   * @throws KvError `starting-or-draining` in that case; the caller must then call {@link fail}
+   */
   succeed(admitted: AdmittedOperation): void {
     const { op, refused } = admitted.facts;
     // A write that fails here has already reached its replicas, so its outcome is unknown.
@@ -274,6 +284,7 @@ export class Admission {
     if (user !== undefined) this.#shares.add(user, -weight);
     const durationMs = clock.now() - begun;
     const durations = metrics.requestDuration.with(op, mode);
+    // One sample for each key: first those with an error of their own, then the rest with the operation's result.
     for (let at = 0; at < (keys?.count ?? 1); at++) {
       metrics.requests.with(op, mode, resultOf(keys?.errors[at] ?? failure)).add();
       durations.observe(durationMs / 1_000);

@@ -17,7 +17,10 @@ import type { QuorumSize } from "../../core/quorum/tally.ts";
 import { sleep } from "../../ports/clock.ts";
 import { quorumFailure } from "./replica-selector.ts";
 
-/** A resyncing replica acknowledges writes but answers no queries, so the check may have to wait for a slower one. */
+/**
+ * The pauses between the tries of `queryWitnesses`. A resyncing replica acknowledges writes but answers no queries, so
+ * it may be necessary to wait until a slower replica has stored the write too.
+ */
 const PAUSES_MS = [5, 20, 80, 320];
 
 /** A write that W replicas have just stored. */
@@ -25,7 +28,7 @@ interface StoredWrite {
   /** Contains the write's version, or supersedes it. */
   readonly record: KvRecord;
   readonly timestamp: HlcTimestamp;
-  /** Known only if this attempt created the version. */
+  /** The writer's entry in the `siblings` version vector. Known only if this attempt created the version. */
   readonly actor?: ActorId;
 }
 
@@ -53,6 +56,7 @@ interface StoredWrite {
  * Replicas keep their notes in memory. After a witness has restarted, a `siblings` retry always sets the mark. An `lww`
  * attempt whose note was lost can win only if its clock was further ahead than the restart took.
  *
+ * @param tag distinguishes this attempt from the others with the same write id
  * @throws KvError `write-unknown`
  */
 export async function fenceAttempts(
@@ -66,7 +70,7 @@ export async function fenceAttempts(
   const witnesses = await queryWitnesses(plan, order, { tag, timestamp }, modules);
   const record = withGuard(key, identity.idHash, stored, witnesses);
   if (record === undefined) return;
-  // The write is stored, so no failure may report that it was not applied. `writeFailure` never does for a retry.
+  // The write is stored, so no failure may report that it was not applied. Any `attempt` above 1 ensures that.
   const asRetry = { ...plan, attempt: 2 };
   await replicate(asRetry, order, { record, timestamp, purpose: "repair" }, modules);
 }
@@ -76,6 +80,8 @@ export async function fenceAttempts(
  * the write suffice.
  */
 export function witnessSizeOf({ extra, r, w }: WritePlan, replicas: readonly NodeId[]): QuorumSize {
+  // Any n − L + 1 replicas overlap a query quorum of L. While the partition moves, it has `extra` replicas beyond n,
+  // and every quorum grows by as many.
   const n = replicas.length - extra;
   return { replicas, needed: n - queryQuorumSize({ n, r, w }) + 1 + extra };
 }
@@ -119,7 +125,12 @@ async function queryWitnesses(
   }
 }
 
-/** @returns the record with a guard against the other attempts; undefined if it needs none */
+/**
+ * `highest` is the highest timestamp that any attempt has announced to the witnesses or stored on them. `mayHaveRival`
+ * means that a witness has noted another attempt, or may have forgotten one.
+ *
+ * @returns the record with a guard against the other attempts; undefined if it needs none
+ */
 function withGuard(
   key: RecordKey,
   idHash: WriteIdHash,

@@ -8,6 +8,9 @@ import { ReplicaSelector, type ReplicaOrder, type SentRequest } from "./replica-
 import { endOf, type Quorum, type RoundEnd, type RoundModules } from "./round.ts";
 import { RoundMonitor } from "./round-monitor.ts";
 
+// A round sends one request to the replicas of a key, and waits for a quorum. This file does that for many keys at
+// once. Keys with the same replicas form a subgroup, which has one quorum.
+
 /** Subgroups that have ended wait for the others for at most this share of the remaining time. */
 const LINGER_SHARE = 0.25;
 
@@ -31,7 +34,10 @@ interface GroupRoundPlan<I, T, Q> {
   /** How long subgroups that have ended may wait for the others. */
   readonly lingerMs?: number;
   readonly send: Send<I, T>;
-  /** Replaces `send` for each subgroup's initial requests after its first. */
+  /**
+   * Requests only digests. If set, a subgroup uses `send` for its first replica, and this for its other initial
+   * requests, so that the values travel only once. Hedged and fallback requests always use `send`.
+   */
   readonly sendDigest?: Send<I, T>;
   /** Gets each subgroup once: all of them in one call, unless some are much slower than others. */
   readonly onEnded: (ended: readonly EndedSubgroup<Q>[]) => Promise<void> | void;
@@ -70,12 +76,14 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
   readonly #digestOutbox = new Map<NodeId, Message<Q>>();
   readonly #sent: SentRequest[] = [];
   #isFlushing = false;
+  /** The number of subgroups that have not ended. */
   #pending: number;
   /** The end of the last subgroup that failed. */
   #end: RoundEnd = "met";
   /** Not yet passed to `onEnded`. */
   #ended: EndedSubgroup<Q>[] = [];
   #lingerTimer: Timer | undefined;
+  /** Resumes the loop in `run`, which passes `#ended` to `onEnded`. */
   #wake: (() => void) | undefined;
 
   constructor(plan: GroupRoundPlan<I, T, Q>, modules: RoundModules) {
@@ -126,7 +134,8 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
     for (const subgroup of this.#subgroups) this.#queryEnough(subgroup, now);
     // These two have no replica left to hedge with: a write goes to all of them, and a forward to its one sequencer.
     if (name !== "write" && name !== "forward") {
-      // The more messages a round has, the more often one of them is slow.
+      // Each round adds to the budget for hedged requests. The more messages it has, the more often one is slow, so it
+      // counts as the number of single-key rounds, of `first` messages each, that would send as many.
       const messages = this.#outbox.size + this.#digestOutbox.size;
       this.#modules.hedging.begun(messages / (quorums[0]?.first ?? 1));
       this.#monitor.watch((at, isLong) => this.#onOverdue(at, isLong));
@@ -153,6 +162,7 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
     const takeHedge = (): boolean => (isAllowed ??= this.#monitor.takeHedge());
     for (const subgroup of this.#subgroups) {
       if (isLong && !subgroup.hasEnded) {
+        // The quorum may now stop waiting for slow replicas, which can change its verdict.
         subgroup.quorum.noteLongDelay?.();
         this.#decide(subgroup, now);
       }
@@ -167,6 +177,7 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
     );
   }
 
+  /** Queues the requests that the quorum needs: the initial ones, or a fallback for a replica that has failed. */
   #queryEnough(subgroup: SubgroupState<Q>, now: Instant): void {
     while (!subgroup.hasEnded) {
       const request = subgroup.selector.required(now);
@@ -204,12 +215,14 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
   }
 
   #send({ request, subgroups: queued }: Message<Q>, send: Send<I, T>): void {
-    // A write that was reported as not applied must reach no further replica.
+    // A subgroup may have ended since it was queued, or its quorum may have given up (`wantsMore`). A write that was
+    // reported as not applied must reach no further replica.
     const subgroups = queued.filter(
       ({ hasEnded, quorum }) => !hasEnded && quorum.wantsMore?.() !== false,
     );
     const items: I[] = [];
     const ends = subgroups.map(({ quorum }) => {
+      // Sends nothing: it only notifies the quorum that a request is about to go out.
       quorum.send?.();
       for (const item of quorum.sendTo?.(request.node) ?? quorum.items) items.push(item);
       return items.length;

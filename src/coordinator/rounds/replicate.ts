@@ -19,6 +19,7 @@ import type { Instant } from "../../ports/clock.ts";
 import { SharedRounds, type KeyResult, type KeyRound } from "./shared-rounds.ts";
 
 // The write phase of `lww` and `siblings` writes, and the plan and the errors that the writes of all modes share.
+// A sequencer is the replica to which the coordinator forwards a `siblings` or `strong` write, and which then runs it.
 
 /** A `siblings` sequencer must learn whether its own disk has stored a version, however long that takes. */
 const NO_DEADLINE = Number.POSITIVE_INFINITY;
@@ -32,16 +33,20 @@ export interface WritePlan {
   /** The TTL set by the client; undefined: use the bucket's. */
   readonly ttlSeconds: number | undefined;
   readonly bucketTtlSeconds?: number | undefined;
-  /** Set if a TTL is also recorded as a lease. */
+  /** Set if a TTL is also recorded as a lease, which a timer on the replicas can end, as for a lock. */
   readonly leasing?: LeaseKind | undefined;
   readonly identity: WriteIdentity;
-  /** 1 for a first attempt. Only that one can fail as `not-applied`. */
+  /**
+   * 1 for the client's first attempt. Only that one can fail as `not-applied`. On a sequencer it is always 1, because
+   * the coordinator needs the outcome of this attempt alone.
+   */
   readonly attempt: number;
   /**
-   * The client sent the attempt after this instant. undefined for internal writes, and without the feature `attempts`.
+   * The client sent the attempt after this instant. Replicas use it to tell whether they remember write ids for long
+   * enough to rule out another attempt. undefined for internal writes, and until an upgrade has enabled `attempts`.
    */
   readonly sentAfter?: Instant | undefined;
-  /** An earlier attempt may have been applied. Unlike `attempt`, this also reaches a sequencer. */
+  /** An earlier attempt may have been applied. Unlike `attempt`, this is accurate on a sequencer too. */
   readonly isRetry?: boolean | undefined;
   readonly durability: Durability;
   readonly preferenceList: readonly NodeId[];
@@ -52,6 +57,7 @@ export interface WritePlan {
   /** The client did not set W, so the bucket's applies. */
   readonly usesBucketW?: boolean;
   readonly deadline: Deadline;
+  /** Set if the bucket is replicated to or from another cluster (the other site). */
   readonly mirror?: Mirror | undefined;
   /** The write comes from the other site of a mirror. */
   readonly isMirrored?: boolean;
@@ -66,6 +72,7 @@ export interface Replicated {
   readonly record: KvRecord;
   /** The timestamp of this write. The record may contain a newer version that superseded it. */
   readonly timestamp: HlcTimestamp;
+  /** A replica accepts a `repair` even while it rejects `client` writes. */
   readonly purpose: ReplicaWrite["purpose"];
   /**
    * Receives the local replica's response. If set, the local replica is sent the write first, because failures may end
@@ -92,6 +99,7 @@ export function sharedWrites(modules: RoundModules): SharedWrites {
         send: ({ node, replica, deadline }, writes, onResponse) => {
           if (node !== modules.replicas.self)
             return replica.writeMany({ writes, durability }, deadline, onResponse);
+          // The local write has no deadline, and each key's watcher gets its response even if the round has ended.
           const local = new Promise<GroupResponse<"applied">>((resolve) => {
             replica.writeMany({ writes, durability }, NO_DEADLINE, (response) => {
               resolve(response);
@@ -123,6 +131,7 @@ export async function replicate(
   const { key, deadline, preferenceList, extra } = plan;
   const { record, timestamp, watchLocalWrite, shared } = replicated;
   const quorum = new WriteQuorum({ replicas: order, needed: plan.w + extra });
+  // `first` is how many replicas are contacted at once: for a write, all of them.
   const [first, bytes] = [order.length, record.bytes.length];
   const sharing = shared?.[plan.durability].run({
     preferenceList,

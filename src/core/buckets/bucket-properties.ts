@@ -18,7 +18,10 @@ interface PropertySpec<T> {
   readonly size?: Limits;
   /** The allowed values of an enumeration. */
   readonly choices?: readonly string[];
-  /** The value when none is given at creation; `n` is then already the new bucket's own. */
+  /**
+   * The value when none is given at creation. The default of `n` reads only `members`, those of `r` and `w` read only
+   * the new bucket's `n`, and the others read neither. Callers pass a dummy for what is not read.
+   */
   readonly default: (cluster: { readonly members: number; readonly n: number }) => T;
   /** Never changes after creation. */
   readonly fixed?: true;
@@ -163,7 +166,7 @@ function parseProperty(name: PropertyName, value: unknown): unknown {
   const { json, parse } = PROPERTIES[name];
   const text = textOf(value, json);
   if (text === undefined) {
-    // Only the defaults of `n`, `r` and `w` depend on the cluster, so any size will do here and in `isLeftOut`.
+    // A property accepts null if its default is "none". No cluster size changes that.
     const isOptional = PROPERTIES[name].default({ members: 1, n: 1 }) === undefined;
     const type = `${json === "text" ? "string" : json}${isOptional ? " or null" : ""}`;
     throw invalid(`${name} must be a ${type}, not ${JSON.stringify(value ?? null).slice(0, 80)}`);
@@ -207,7 +210,7 @@ export function newBucket(input: Partial<BucketProperties>, members: number): Bu
 
 /** Whether a bucket of this mode can choose the property. */
 export function hasProperty(mode: string, name: PropertyName): boolean {
-  return PROPERTIES[name].modes?.some((other) => other === mode) !== false;
+  return PROPERTIES[name].modes?.some((other) => other === mode) ?? true;
 }
 
 /** Rejects a property that has no effect in this mode, because setting it must be a mistake. */

@@ -56,11 +56,12 @@ export function remainingRange(
   last: Key | undefined,
 ): KeyRange {
   const { prefix, start, end, reverse } = selection;
-  const below = start && keyBelow(start);
-  const [first, before] = reverse === true ? [end, below] : [below, end];
+  const belowStart = start && keyBelow(start);
+  const [after, before] = reverse === true ? [end, belowStart] : [belowStart, end];
+  // `last` may only narrow the range, so it is ignored if it lies before the selection.
   const isResumed =
-    last !== undefined && (first === undefined || orderOf(selection)(last, first) > 0);
-  return { bucket, partitionSegments, prefix, after: isResumed ? last : first, before, reverse };
+    last !== undefined && (after === undefined || orderOf(selection)(last, after) > 0);
+  return { bucket, partitionSegments, prefix, after: isResumed ? last : after, before, reverse };
 }
 
 /**
@@ -76,6 +77,7 @@ export function partitionKeyOfSelection(
   const partitionKeyIn = (bytes: Uint8Array = EMPTY_BYTES): Uint8Array | undefined =>
     partitionKeyOfPrefix(bytes, partitionSegments);
   const [lowest, highest] = [partitionKeyIn(start), partitionKeyIn(end)];
+  // If both bounds have the same partition key, so does every key between them. Otherwise the prefix decides.
   return lowest && highest && equalBytes(lowest, highest) ? lowest : partitionKeyIn(prefix);
 }
 
@@ -102,6 +104,7 @@ export function keyBelow(key: Key): Key | undefined {
   const head = key.subarray(0, -1);
   const last = key.at(-1) ?? 0;
   if (last === 0) return head.length === 0 ? undefined : (head as Key);
+  // Decrement the last byte, and pad with 0xff to the maximum key length: below `ab` is `aa` ff ff ….
   const rest = HIGHEST_KEY.subarray(key.length);
   return concatBytes([head, Uint8Array.of(last - 1), rest]) as Key;
 }
@@ -138,8 +141,11 @@ export function boundsIn(
  * An exclusive lower bound for all addresses that begin with `begin`: no address lies between the two.
  *
  * - Without a prefix, `begin` itself is the bound, because no key is empty.
- * - For x 00 the bound is x: nothing lies between them.
- * - For x c the bound is x (c-1) ff ff …, longer than any key and so above everything that sorts before x c.
+ * - If `begin` is some bytes x and then 00, the bound is x: nothing lies between them.
+ * - If it is x and then another byte c, the bound is x (c-1) ff ff …, which is longer than any key and so above
+ *   everything that sorts before `begin`.
+ *
+ * @param prefixBytes the length of the key prefix with which `begin` ends
  */
 export function justBelow(begin: Uint8Array, prefixBytes: number = begin.length): Uint8Array {
   if (prefixBytes === 0) return begin;

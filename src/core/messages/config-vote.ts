@@ -4,6 +4,9 @@ import { isNodeId, type NodeId } from "../ids.ts";
 // The messages of single-decree Paxos, by which the voters of one cluster configuration decide the next one
 // (`node/cluster-config/majority-changes.ts`). They travel as JSON, so the field names are part of the wire format.
 // `document` is a configuration as JSON.
+//
+// The voters are the Paxos acceptors. The configuration lists each with the id of its data directory, because a member
+// that has lost its disk has forgotten its promises, and its vote must not count.
 
 /**
  * The Paxos ballot of one attempt to decide the next cluster configuration. It is unique because `run` distinguishes
@@ -34,14 +37,17 @@ export interface AcceptedConfig {
   readonly document: unknown;
 }
 
+/** A member's response to any {@link VoteRequest}. */
 export interface ConfigVote {
-  /** The id of the data directory to which the vote is bound. */
+  /** The id of the member's data directory, to be compared with the one that the configuration lists. */
   readonly directory: string;
-  /** After `--accept-data-loss`: its directory votes in place of the lost one that the configuration lists. */
+  /**
+   * The operator has passed `--accept-data-loss`, so this directory votes in place of the listed one, which is lost.
+   */
   readonly claims: boolean;
   /** The version of the member's current configuration. */
   readonly version: number;
-  /** The member made the requested promise, or accepted the proposal. */
+  /** The member made the requested promise, accepted the proposal, or has adopted the announced configuration. */
   readonly granted: boolean;
   /** The highest ballot that it has promised. */
   readonly promised?: ConfigBallot | undefined;
@@ -54,7 +60,10 @@ export interface ConfigVote {
    * decision has stopped.
    */
   readonly quietMs?: Readonly<Record<string, number>> | undefined;
-  /** The same for the coordinator-only nodes that have not yet shown that they use the current configuration. */
+  /**
+   * Like `quietMs`, but one time for all coordinator-only nodes, which store no data and hold leases too. undefined if
+   * none of them can still have a lease from this voter on an earlier configuration.
+   */
   readonly coordinatorsQuietMs?: number | undefined;
 }
 

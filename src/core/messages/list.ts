@@ -18,6 +18,8 @@ import { recordOf, type KvRecord } from "../version/record.ts";
 //               bitmap of partitions | [aliveAt, 8, or the keys, as the request's tag says]
 //     response  clock, 8 | [scanned, 4] | page kind, 1 | [through] | each entry: key, record, [valueBytes, 4]
 //
+// A "feature" below is a protocol extension that older releases do not understand.
+//
 // The response does not mark `scanned` and `valueBytes`. The decoder knows from the request whether to expect them.
 
 /** Requests a replica's records for a key range in some of its partitions. */
@@ -27,7 +29,7 @@ export interface ListRequest {
   readonly partitions: readonly number[];
   /** At most {@link LIST_ENTRIES_MAX}. */
   readonly entriesMax: number;
-  /** Includes the recent writes of each record, for a caller that looks for differences. */
+  /** Includes each record's recent writes (the write ids that detect retries), for a caller that compares replicas. */
   readonly withRecent: boolean;
   /** Includes the size of each record's values. */
   readonly withSizes?: boolean | undefined;
@@ -54,22 +56,24 @@ export interface ListResponse extends ListPage {
   readonly clock: HlcTimestamp;
 }
 
+// The page kinds. The values are arbitrary, but any two differ in four bits. After `PAGE_CONTINUES`, the listing
+// resumes after the page's last entry. After `PAGE_ENDS`, the range has no more keys.
 const PAGE_CONTINUES = 0x33;
 const PAGE_ENDS = 0x55;
-/** The listing continues after the key that follows this byte. */
+/** Followed by `through`: the last key that the replica examined, after which the listing resumes. */
 const PAGE_CONTINUES_AFTER = 0x66;
 // The request's flags. All eight bits are taken.
 const WITH_RECENT = 1;
 const WITH_SIZES = 2;
 const WITH_VALUES = 4;
-/** These three require the feature `partition-keys`. */
+// `REVERSE`, `HAS_END` (`before` follows) and `HAS_SEGMENTS` require the feature `partition-keys`.
 const REVERSE = 8;
 const HAS_END = 16;
 const HAS_SEGMENTS = 32;
 const WITH_WORK = 64;
 const WARMS_CACHE = 128;
 const BITMAP_BYTES = PARTITION_COUNT / 8;
-/** The two length fields before an entry's key and record. */
+/** The length fields before an entry's key (2 bytes) and record (4). */
 const LENGTHS_BYTES = 6;
 
 export function encodeList(writer: ByteWriter, request: ListRequest): void {
@@ -213,6 +217,7 @@ export function decodeListPage(reader: ByteReader, request: ListRequest): ListRe
   const clock = reader.u64() as HlcTimestamp;
   const work = request.withWork === true && { scanned: reader.u32() };
   const kind = reader.u8();
+  // Only a listing that omits dead keys can have examined keys beyond its last entry.
   const hasThrough = kind === PAGE_CONTINUES_AFTER && request.aliveAt !== undefined;
   if (kind !== PAGE_ENDS && kind !== PAGE_CONTINUES && !hasThrough)
     throw new DecodeError("invalid page");

@@ -10,9 +10,17 @@ import {
 } from "./mirror.ts";
 import type { SiteState } from "./site-messages.ts";
 
-// The state machine of a mirror, as pure functions from a site's state to its next one. `local` is this site's state,
-// and `peer` what it last polled from the other site. A site changes only its own state, in response to an operator or
-// to the peer. The two main sequences are:
+// A mirror replicates a bucket between two clusters, the sites: from a source to a read-only target, or two-way.
+//
+// - A promotion makes the target the source. A reseed replaces a site's copy with a new one from the other site.
+// - Each promotion and reseed raises the epoch. Records flow only between sites of the same epoch.
+// - A receiving site drops mirrored records up to its inbound fence. The fence has settled once all of the site's
+//   replicas are equal up to it, and the site collects tombstones only up to a settled fence.
+// - A site's clients write with timestamps above its `timestampFloor`.
+//
+// This is the state machine of a mirror, as pure functions from a site's state to its next one. `local` is this site's
+// state, and `peer` what it last polled from the other site. A site changes only its own state, in response to an
+// operator or to the peer. The two main sequences are:
 //
 //     a new copy            the new site                  the site with the data
 //                           joining               ──▶     active, in a new epoch (`acceptPeer`)
@@ -23,6 +31,9 @@ import type { SiteState } from "./site-messages.ts";
 //                           promoting             ──▶     demoting, and so read-only
 //                           active, as source     ◀──     (once the target has its last write)
 //                                                 ──▶     active, as target (`becomeTarget`)
+//
+// Outside these, a site is `waiting` (writable, and no peer follows it), `diverged` (read-only until a reseed) or
+// `removed`.
 //
 // Each change of phase raises `revision`, and a reaction stores the peer's revision that caused it in `peerRevision`.
 // So a delayed response cannot complete a promotion that was cancelled and started again.
@@ -44,11 +55,13 @@ export function reactionTo(local: Mirror, peer: Mirror): Reaction | undefined {
   // A node of the peer may respond from an older configuration.
   const isStale = peer.id === local.peerId && peer.revision <= local.peerRevision;
   if (peer.peerId !== local.id || isStale) return undefined;
+  // A joining peer may be a new one, so its id is not checked. A demoting site must first become writable again.
   if (peer.phase === "joining") {
     if (local.phase === "demoting") return "cancel-demotion";
     return isWritable(local) ? "accept" : undefined;
   }
   if (peer.id !== local.peerId) return undefined;
+  // The peer has become active in reaction to this site's current phase, and not to an earlier one.
   const isResponse = peer.peerRevision === local.revision && peer.phase === "active";
   if (local.phase === "joining") return isResponse ? "clear" : undefined;
   if (local.phase === "clearing" || local.phase === "diverged") return undefined;
@@ -93,7 +106,10 @@ export function enterPhase(
   };
 }
 
-/** The fields with which a site begins to exchange records with its peer. */
+/**
+ * The fields with which a site begins to exchange records with its peer. It records who the peer is, and resets what
+ * described the previous epoch, such as `peerFence`, up to which the peer had every tombstone.
+ */
 function newEpoch(
   epoch: number,
   peer: Pick<Mirror, "site" | "revision"> & { readonly id: string | undefined },
@@ -141,6 +157,7 @@ function floorAbove(
   { mirror, properties, timestamp }: SiteState,
   ceiling?: HlcTimestamp,
 ): HlcTimestamp {
+  // `mirror` is the peer's state. A demoting peer is about to become this site's target.
   const receives = mirror.role === "two-way" || mirror.phase === "demoting";
   const tokens = properties.mode === "strong" ? highest(timestamp, ceiling) : NO_TIMESTAMP;
   return highest(
@@ -159,13 +176,18 @@ export function acceptPeer(local: Mirror, peer: SiteState, timestamp: HlcTimesta
     ...newEpoch(Math.max(local.epoch, peer.mirror.epoch) + 1, peer.mirror),
     ...(local.role === "two-way" && {
       inbound: inboundFrom(local, timestamp),
+      // The peer starts from a copy of this site, so any value that it has up to this timestamp came from here.
       seededUpTo: highest(timestamp, peer.timestamp),
     }),
     ...(mayHaveIssuedTokens && { timestampFloor: floorAbove(local, peer) }),
   });
 }
 
-/** The joining site, once the peer has accepted it. @param keepsOldCopy the bucket has records, to be purged later */
+/**
+ * The joining site, once the peer has accepted it.
+ *
+ * @param keepsOldCopy the bucket has records, to be purged later
+ */
 export function startClearing(local: Mirror, peer: SiteState, keepsOldCopy: boolean): Mirror {
   return enterPhase(local, "clearing", {
     ...newEpoch(peer.mirror.epoch, peer.mirror),
@@ -181,7 +203,11 @@ export function startDemoting(local: Mirror, peer: Mirror, timestamp: HlcTimesta
   return enterPhase(local, "demoting", { peerRevision: peer.revision, inbound });
 }
 
-/** What a target that has reached the end of a demoting source's logs needs for its promotion. */
+/**
+ * What a target needs for its promotion once it has drained the demoting source, that is, received its last write.
+ *
+ * @param startCursor where the old source will start to read this site's change feed
+ */
 export function drainResultOf(
   local: Mirror,
   peer: SiteState,
@@ -213,6 +239,7 @@ export function completePromotion(
     startCursor: drained.startCursor,
     peerIdentity: drained.peerIdentity ?? local.peerIdentity,
     handover: drained.handover,
+    // The time up to which this copy had every write: by this site's clock, and by the old source's.
     completeUpToMs: complete?.localMs,
     handoverMs: complete?.senderMs,
     timestampFloor: highest(local.timestampFloor, drained.timestampFloor),
@@ -234,8 +261,10 @@ export function becomeTarget(local: Mirror, peer: SiteState): Mirror {
  * reseed copies from the same site against which the differences were saved.
  */
 export function markDiverged(local: Mirror, peer: Mirror): Mirror {
+  // This may be another peer than before, with its own revisions. With 0, its next state does not count as stale.
   const pinned = { peerId: peer.id, peerSite: peer.site, peerRevision: 0 };
   if (local.role !== "source") return enterPhase(local, "diverged", pinned);
+  // If the peer was promoted in this source's place, record when, and up to what time it had this site's writes.
   const wasReplaced = peer.id === local.peerId && peer.epoch > local.epoch;
   return enterPhase(local, "diverged", {
     ...pinned,

@@ -64,6 +64,7 @@ export function coversCopy(
   before: ClusterConfig,
   after: ClusterConfig,
 ): boolean {
+  // Each requirement as text, such as "2 of n2 n3", so that a Set can compare them.
   const sourcesBy = (clusterConfig: ClusterConfig): readonly string[] =>
     sourcesPerBucket({ clusterConfig, partition, node, isInbound: false }).map(
       ({ others, needed }) => `${needed} of ${others.join(" ")}`,
@@ -85,10 +86,12 @@ function sourcesPerBucket({
   isInbound,
 }: Copy): readonly { readonly needed: number; readonly others: readonly NodeId[] }[] {
   return [...new Set(buckets.values())].flatMap((bucket) => {
+    // The nodes that need a copy: those that the rebalance makes copy the partition, or in a resync all its replicas.
     const replicas = isInbound
       ? layout.gaining(partition, bucket)
       : layout.replicaSet(partition, bucket).list;
     if (!replicas.includes(node)) return [];
+    // The replicas from before the rebalance, if any, without those that were declared dead.
     const sources = layout.sources(partition, bucket);
     const others = sources.filter((other) => other !== node);
     // N − W + 1: any this many replicas include one that has each acknowledged write.
@@ -143,9 +146,11 @@ export function mayBeCollected(
   { key, record }: { readonly key: RecordKey; readonly record: KvRecord },
   watermarks: ReadonlyMap<NodeId, HlcTimestamp>,
 ): boolean {
+  // A `siblings` delete that leaves other values adds no version, so only `lastWriteAt` reflects it.
   const changed = record.mode === "siblings" ? record.lastWriteAt : changedAt(record);
-  // A register that has only a promise has nothing to resurrect.
+  // A `strong` record with only a Paxos promise, and no accepted value, has nothing to resurrect.
   if (changed === NO_TIMESTAMP) return false;
+  // `keyWatermark` lowers the watermark for a bucket that may still receive older records from another cluster.
   return [...watermarks].some(
     ([node, watermark]) =>
       isSourceOf(clusterConfig, key, node) &&

@@ -10,6 +10,8 @@ import { FRESH_SESSION, SEEN_MAX, Session, type Fingerprint, type Seen } from ".
 export const NEW_SESSION = "new";
 
 const FINGERPRINT_BYTES = 8;
+/** The clock and the stale replicas with which a token begins. */
+const HEADER_BYTES = 8 + 2;
 const SEEN_BYTES = FINGERPRINT_BYTES + 8 + 4 + 2;
 
 /**
@@ -17,7 +19,11 @@ const SEEN_BYTES = FINGERPRINT_BYTES + 8 + 4 + 2;
  *
  *     clock, 8 | stale replicas, 2 | of each key seen: fingerprint, 8 | timestamp, 8 | writer, 4 | stale replicas, 2
  *
- * Numbers are sizes in bytes, and `session.ts` explains the fields. A token has at most 1,024 characters.
+ * Numbers are sizes in bytes. A token has at most 1,024 characters.
+ *
+ * A session gives a client read-your-writes and monotonic reads. For each recent key (a fingerprint is its hash), it
+ * has the newest version seen: its timestamp, a hash of its write id (`writer`), and how many replicas may lack it.
+ * The first two fields summarise all older keys.
  */
 export class SessionTokens {
   readonly #seal: Seal;
@@ -43,7 +49,7 @@ export class SessionTokens {
   }
 
   tokenOf({ state }: Session): string {
-    const writer = new ByteWriter(10 + state.seen.length * SEEN_BYTES);
+    const writer = new ByteWriter(HEADER_BYTES + state.seen.length * SEEN_BYTES);
     writer.u64(state.clock);
     writer.u16(state.staleReplicas);
     for (const seen of state.seen) {
@@ -53,6 +59,7 @@ export class SessionTokens {
       writer.u16(seen.staleReplicas);
     }
     const body = writer.written();
+    // The second argument is the data to sign: here, the whole body. `parse` verifies the same.
     return this.#seal.seal(body, [body]);
   }
 
@@ -80,7 +87,9 @@ export class SessionTokens {
    */
   #handedOver(token: string, mirror: Mirror | undefined): Session | undefined {
     const config = this.#clusterConfig?.();
+    // The issuing cluster and the body, as the token states them. Only a cluster with mirrors needs to look.
     const claimed = config?.mirrors && unverified(token);
+    // `finalisation.identity` is this cluster's own identity.
     if (!claimed || claimed.identity === config.finalisation?.identity) return undefined;
     const staleReplicas = staleReplicasAfterHandover(config, claimed.identity, mirror);
     return staleReplicas === undefined ? undefined : decode(claimed.body).handedOver(staleReplicas);
@@ -99,10 +108,13 @@ function staleReplicasAfterHandover(
   mirror: Mirror | undefined,
 ): number | undefined {
   if (mirror?.role === "two-way" || !isWritable(mirror)) return undefined;
-  const sizes = [...(mirrors ?? [])]
+  const replicaCounts = [...(mirrors ?? [])]
     .filter(([, { peerIdentity }]) => peerIdentity === identity)
     .map(([name]) => buckets.get(name)?.n ?? 1);
-  return sizes.length === 0 ? undefined : Math.max(...sizes.map((n) => n - majority(n)));
+  // A mirrored write is on a majority. A session spans buckets, so take the worst of those shared with that cluster.
+  return replicaCounts.length === 0
+    ? undefined
+    : Math.max(...replicaCounts.map((n) => n - majority(n)));
 }
 
 /** @throws DecodeError */

@@ -11,7 +11,7 @@ import { sleep, type Clock } from "../../ports/clock.ts";
 import type { Membership } from "../membership/membership.ts";
 import type { ConfigChanges } from "./config-changes.ts";
 
-/** A joining node is normally running already and connects quickly. One that is not running delays only the plan. */
+/** A joining node is normally running and connects quickly. One that does not connect in time passes unchecked. */
 const CONNECT_MS_MAX = 2_000;
 const POLL_MS = 50;
 
@@ -30,6 +30,9 @@ interface JoinRejection {
 /**
  * Checks that joining nodes match the operator's description. A wrong zone could put all replicas of a key in one zone,
  * and a wrong address would block the rebalance forever.
+ *
+ * The plan is the operator's list of nodes that join or leave. The check runs after the plan has been stored, because
+ * only then does this node connect to the joining ones. A full member is one from before the current rebalance.
  */
 export class JoinCheck {
   readonly #modules: JoinCheckModules;
@@ -48,6 +51,8 @@ export class JoinCheck {
     const joining = layout.members.filter(
       ({ id }) => joiningIdsOf(change).includes(id) && !layout.isFullMember(id),
     );
+    // `voters`, the members whose majority decides a configuration change, are unset until the cluster has been
+    // finalised. Plans do not exist before that, so there is none from which to withdraw a node.
     if (voters === undefined || joining.length === 0) return;
     const { clock, membership } = this.#modules;
     const until = clock.now() + CONNECT_MS_MAX;
@@ -72,7 +77,8 @@ export class JoinCheck {
 
   #wrongAddress({ address, id }: Member, layout: Layout): string | undefined {
     const { state } = this.#modules.membership.view(id);
-    // Once partitions move, the right node has responded at this address before.
+    // A joining node is established once partitions have begun to move. The right node has then responded at this
+    // address before, so a wrong one now is no mistake in the plan.
     if (state.kind !== "unreachable" || layout.isEstablished(id)) return undefined;
     const node = `the node at ${addressText(address)}`;
     const kind = refusalKindOf(state.reason);
@@ -85,6 +91,7 @@ export class JoinCheck {
   /** @returns a sentence about the part of the plan that is still in progress; empty if there is none. */
   async #withdraw(ids: readonly NodeId[]): Promise<readonly string[]> {
     try {
+      // A new plan amends the one in progress, and a joining node that leaves is simply dropped from it.
       const { layout } = await this.#modules.changes.change({ ...NO_PLAN, leave: ids });
       if (layout.transfer === undefined) return [];
       return ["the rest of the plan continues, and `kv plan cancel` cancels it"];

@@ -18,6 +18,7 @@ export class PeerConnections {
   readonly #options: PeerConnectionsOptions;
   readonly #modules: PeerTableModules;
   readonly #transport: Pick<WatchedTransport, "reach">;
+  /** The nodes last passed to the transport: the members, and former ones that are still connected. */
   #targets: readonly Member[];
   /** The layout of the last update. */
   #layout: Layout;
@@ -52,8 +53,10 @@ export class PeerConnections {
     this.#layout = clusterConfig().layout;
     const { members, transfer } = this.#layout;
     const ids = new Set(members.map(({ id }) => id));
+    // Only the layout of a rebalance marks members as dead. A node is gone once that has ended, so ask the old layout.
     const former = this.#targets.filter(({ id }) => !ids.has(id) && !before.isDead(id));
     const leaving = transfer?.stage === "moving" ? [] : former;
+    // Disconnect later: from the nodes that have left, or from all of them if this node has left.
     if (leaving.length > 0 || !this.#needsConnections(members)) {
       const timer = clock.after(this.#options.requestTimeoutMaxMs, () => {
         this.#disconnectTimers.delete(timer);
@@ -73,13 +76,19 @@ export class PeerConnections {
     this.#connectTo(this.#needsConnections(members) ? members : []);
   }
 
-  /** False once this node itself has left the cluster. */
+  /**
+   * False once this node itself has left the cluster. A coordinator-only node is never a member, and always connects.
+   */
   #needsConnections(members: readonly Member[]): boolean {
     const { id, role } = this.#options;
     return role === "coordinator" || members.some((member) => member.id === id);
   }
 
-  /** @returns the peers that are new */
+  /**
+   * Connects to exactly these nodes, and makes the table of peer states (`modules.members`) match.
+   *
+   * @returns the peers that are new
+   */
   #connectTo(targets: readonly Member[]): readonly NodeId[] {
     const { members } = this.#modules;
     this.#targets = targets;

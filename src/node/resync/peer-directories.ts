@@ -83,18 +83,21 @@ export class PeerDirectories {
     const known = this.#known.get(peer);
     const state = updatedHistory(known?.state, response);
     if (known === undefined || isOtherRun(known.state, state)) {
-      // The peer relies on this state being durable, so it is not reported back until it is on disk.
+      // A new directory id or start epoch. The peer relies on it being durable, so it enters `#known`, from where it is
+      // reported back, only once `#persist` has stored it.
       void this.#persist(peer, state, now);
       return;
     }
-    // Due even if the position has not advanced in this heartbeat, because it may never advance again.
+    // Compared with what is on disk, and not with the previous heartbeat, because the position may never advance again.
+    // `updatedHistory` returns the same object if nothing has changed.
     const isDue = state !== known.persisted && now - known.persistedAt >= PERSIST_EVERY_MS;
     this.#known.set(peer, { ...known, state, persistedAt: isDue ? now : known.persistedAt });
     if (isDue) void this.#persist(peer, state, now);
   }
 
   /**
-   * Stores the peer's history now, if its heartbeats have reached this state in its current run.
+   * Stores the peer's history now, if its heartbeats have reported this directory id and start epoch with at least
+   * this position.
    * @returns whether the history on disk covers the state
    */
   async store(peer: NodeId, state: DirectoryState): Promise<boolean> {

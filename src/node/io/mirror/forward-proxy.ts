@@ -49,6 +49,7 @@ export function unusedProxyAdvice(
   settings: ProxySettings | undefined,
 ): string | undefined {
   const [secure, plain] = [variable(env, "HTTPS_PROXY"), variable(env, "HTTP_PROXY")];
+  // The variable that undici uses for this URL: https falls back to HTTP_PROXY, but http never uses HTTPS_PROXY.
   const applicable = url.startsWith("https:") ? (secure ?? plain) : plain;
   const { name } = applicable ?? secure ?? {};
   if (name === undefined) return undefined;
@@ -68,8 +69,8 @@ export class SiteConnection {
   hasConnected: boolean = false;
   isDestroyed: boolean = false;
   /**
-   * The current client of the peer. undici's agent drops the reason for `destroy`, and forgets a client that
-   * reconnects.
+   * The current undici client for the other site. `destroy` must reach it directly, because undici's agent does not
+   * pass on the reason, and loses track of a client that reconnects.
    */
   #client: Client | undefined;
 
@@ -81,6 +82,7 @@ export class SiteConnection {
             ...settings,
             connect: tls,
             requestTls: tls,
+            // The agent calls `factory` for a client of the other site, and `clientFactory` for one of the proxy.
             factory: (origin, options) => this.#peerClient(origin, options),
             clientFactory: (proxy, options) =>
               this.#proxyClient(proxy, options as ProxyClientOptions),
@@ -117,6 +119,7 @@ export class SiteConnection {
         throw new Error(proxyFailureCause(origin, error));
       });
       if (tunnel.statusCode === 200) return tunnel;
+      // The proxy has refused. The socket is ours now, and an error on it without a listener would crash the process.
       tunnel.socket.on("error", () => {}).destroy();
       throw new Error(proxyRefusalCause(origin, tunnel.statusCode));
     };

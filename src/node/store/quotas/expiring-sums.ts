@@ -28,8 +28,8 @@ export interface SavedSums {
  *
  * So a charge with a TTL is also added to a slot: an interval of expiry times, whose total is subtracted once all of it
  * has expired. The slot follows from the charge alone, so an overwrite can subtract the charge again without an index
- * of keys. Longer TTLs get wider slots. Each power of two of TTLs has at most about 128 slots of 2 KiB at a time,
- * however many values there are.
+ * of keys. Longer TTLs get wider slots. A slot spans 1/128 to 1/64 of its TTL, so each power of two of TTLs has at
+ * most about 128 slots of 2 KiB at a time, however many values there are.
  */
 export class ExpiringSums {
   readonly #sums = new Float64Array(PARTITION_COUNT);
@@ -94,7 +94,8 @@ export class ExpiringSums {
     if (expiry !== undefined) {
       const id = slotIdOf(expiry);
       let slot = this.#slots.get(id);
-      // The charge had expired before its slot was created, or has expired and has no slot. It is in no sum.
+      // The charge is in no sum if it has expired and has no slot, or had expired before its slot was created. The
+      // second case arises when a slot is dropped, and a later charge creates one with the same id.
       if (expiry.atMs <= (slot?.sinceMs ?? this.#nowMs)) return;
       if (slot === undefined) {
         slot = { sinceMs: this.#nowMs, endsAtMs: 0, bytes: new Float64Array(PARTITION_COUNT) };
@@ -109,7 +110,8 @@ export class ExpiringSums {
 }
 
 /**
- * The start of the slot's interval plus the logarithm of its width. Starts are multiples of 1,024, so ids are unique.
+ * A slot's width is a power of two, and its id is the start of its interval plus the exponent. Starts are multiples of
+ * 1,024 and exponents are far smaller, so slots of different widths never share an id.
  */
 function slotIdOf({ atMs, ttlMs }: NonNullable<Charge["expiry"]>): number {
   const log = Math.floor(Math.log2(Math.max(SLOT_MS_MIN, ttlMs * SLOT_SHARE_MAX)));

@@ -11,7 +11,7 @@ import type { KvRecord } from "../../../core/version/record.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import { ExpiringSums, type SavedSums } from "./expiring-sums.ts";
 
-/** After a larger step back of the wall clock, the values that are no longer expired are counted again. */
+/** If the wall clock steps back by more than this, all counts start again, because expired values may be live again. */
 const CLOCK_STEP_MS_MAX = 1_000;
 
 /** The records of a partition that are counted. A key means those up to and including it. */
@@ -22,6 +22,7 @@ export type Fingerprint = (bucket: BucketName, partition: number) => string | un
 
 /** The sizes as JSON, taken between two commits. */
 export interface SavedSizes {
+  /** The highest wall clock reading so far, for detecting a step back. */
   readonly latestMs: number;
   readonly buckets: readonly (readonly [BucketName, SavedCount])[];
 }
@@ -35,11 +36,12 @@ interface SavedCount {
   }[];
 }
 
-/** The size of each partition of a bucket. */
+/** The size of each partition of a bucket: the sum of its records' charges, the bytes that count towards the quota. */
 export class BucketCount {
+  /** By partition: how far the scan has got, and so which records are in the sums. */
   readonly covers: Coverage[] = Array.from({ length: PARTITION_COUNT }, () => "none");
   readonly all: ExpiringSums;
-  /** The part of `all` that leases take. */
+  /** The part of `all` that is taken by leases: values, such as locks, that a timer ends. */
   readonly leases: ExpiringSums;
 
   constructor(saved?: SavedCount) {
@@ -96,6 +98,7 @@ export class StoredSizes {
     if (!this.#buckets.has(name)) return undefined;
     const nowMs = this.#clock.wallMs();
     if (nowMs < this.#latestMs - CLOCK_STEP_MS_MAX) {
+      // Expired charges have been dropped and cannot be added back, so every bucket must be scanned again.
       for (const each of this.#buckets.keys()) this.#buckets.set(each, new BucketCount());
       this.#latestMs = nowMs;
     }
@@ -139,7 +142,7 @@ export class StoredSizes {
     }
   }
 
-  /** Call this between commits. */
+  /** Discards the partition's sums in every bucket, so that it is scanned again. Call this between commits. */
   recount(partition: number): void {
     for (const count of this.#buckets.values()) count.reset(partition);
   }

@@ -6,6 +6,7 @@ import { ByteReader, DecodeError } from "../../../../core/encoding/codec.ts";
 import { readLog } from "./log-file.ts";
 import { KEY_SUFFIX_BYTES } from "./table-file.ts";
 
+/** A record is a sequence of fields, each a varint tag and then its value. LevelDB no longer uses tag 8. */
 const TAGS = {
   comparator: 1,
   logNumber: 2,
@@ -17,7 +18,7 @@ const TAGS = {
   previousLogNumber: 9,
 } as const;
 
-/** A table's level, and its first and last key. */
+/** A table's level, and its first and last key as Latin-1 text: one character for each byte. */
 export interface TablePlace {
   readonly level: number;
   readonly first: string;
@@ -49,6 +50,7 @@ export async function readManifest(database: string, file?: string): Promise<Man
   let logNumber: number | undefined;
   let intactBytes = 0;
   const size = await readLog(path, ({ payload, end, isAfterGap }) => {
+    // Each edit builds on the earlier ones, so those after a damaged part cannot be applied.
     if (isAfterGap) return;
     const edit = parseEdit(payload);
     // A table that moves to another level is both deleted and added.
@@ -77,7 +79,9 @@ interface Edit {
 function parseEdit(payload: Uint8Array): Edit {
   const reader = new ByteReader(payload);
   const skipText = (): void => reader.skip(reader.varint());
+  // A level is a varint below 7, and so one byte.
   const skipLevel = (): void => reader.skip(1);
+  // LevelDB appends a type and a sequence number to each key. They are cut off.
   const key = (): string => latin1Text(reader.bytes(reader.varint())).slice(0, -KEY_SUFFIX_BYTES);
   const edit: Edit = { deleted: [], added: [] };
   while (!reader.ended) {
@@ -91,7 +95,7 @@ function parseEdit(payload: Uint8Array): Edit {
       case TAGS.nextFileNumber:
       case TAGS.lastSequence:
       case TAGS.previousLogNumber:
-        // Skips a varint: every byte but its last has the top bit set.
+        // Skips a varint, whose last byte is below 0x80. `reader.varint` would reject a value above 2^53.
         while (reader.u8() >= 0x80);
         break;
       case TAGS.compactPointer:

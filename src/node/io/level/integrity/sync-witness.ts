@@ -8,7 +8,8 @@ import { filesIn, orDamage } from "../format/files.ts";
 /** LevelDB ignores files with names that it does not know, and so do earlier releases. */
 const NAME = "SYNCED";
 /**
- * The file has two slots, because at most two logs are live. All numbers are big-endian:
+ * The file has two slots, because at most two logs are live: the current one, and the one whose memtable is being
+ * flushed. Sizes are in bytes, and all numbers are big-endian:
  *
  *     newest log: number (6) │ synced length (6) │ previous log: number (6) │ synced length (6) │ checksum (4)
  */
@@ -62,7 +63,8 @@ export class SyncWitness {
       else if (!(await this.#followSwitch())) return;
       if (sync) this.#claim();
     } catch {
-      // It is unknown how far the log has grown, so its next growth could not be attributed to a batch.
+      // It is unknown how far the log has grown, so its next growth could not be attributed to a batch. No size exceeds
+      // Infinity, so nothing more is claimed until LevelDB switches to a new log.
       this.#log.bytes = Infinity;
     }
   }
@@ -77,6 +79,7 @@ export class SyncWitness {
    * @returns false if the batch was empty, or is in a table already
    */
   async #followSwitch(): Promise<boolean> {
+    // Newest first. An empty log cannot be the one that received the batch.
     for (const [number, name] of [...(await filesIn(this.#database, "log"))].toReversed()) {
       const path = join(this.#database, name);
       const bytes = number > this.#log.number ? sizeOf(path) : 0;
@@ -87,6 +90,7 @@ export class SyncWitness {
     return false;
   }
 
+  /** Records that `#log` is fsynced up to its current size. */
   #claim(): void {
     const content = this.#content;
     const { number, bytes } = this.#log;

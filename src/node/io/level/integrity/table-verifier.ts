@@ -14,13 +14,19 @@ import { resetUnverifiedRuns, type CheckedTables } from "./startup-check.ts";
 
 const MiB = 1024 * 1024;
 const POLL_MS = 1_000;
-/** A younger table is still in the page cache. Most compactions read only those, and need no verification. */
+/**
+ * A table is held (hard-linked, so that it can be verified after its deletion) from this age on. A younger one is still
+ * in the page cache. Most compactions read only those, and need no verification.
+ */
 export const HOLD_AFTER_MS = 60_000;
 export const PASS_EVERY_MS = 3_600_000;
-/** A pass is urgent if it covers what the start left unverified, or if a read has met corruption. */
+/** The read rate of a pass. */
 const BYTES_PER_SECOND = { urgent: 128 * MiB, routine: 4 * MiB } as const;
 
-/** Why a pass runs. All but a routine one are urgent. */
+/**
+ * Why a pass runs: its hourly turn, tables that the startup check had no time for, or a read that met corruption. All
+ * but a routine one are urgent.
+ */
 type Urgency = "routine" | "unverified" | "corruption";
 
 interface TableVerifierModules {
@@ -89,7 +95,7 @@ export class TableVerifier {
     return verifier;
   }
 
-  /** A pass needs no stored cursor, because every start verifies all tables. */
+  /** A pass needs no stored cursor: the startup check and the first pass, over the rest, together verify all tables. */
   start({ unverified }: CheckedTables): void {
     this.#poller.start();
     this.#passes.start();
@@ -113,7 +119,11 @@ export class TableVerifier {
     this.#passes.wake();
   }
 
-  /** Call this before LevelDB reopens the database. It releases the tables that are not live, and holds no more for now. */
+  /**
+   * Call this before LevelDB reopens the database. Its recovery reuses the numbers of a failed compaction's output, and
+   * overwrites those files under their links too. So this releases the tables that the manifest does not name, and
+   * restarts the wait before any table is held.
+   */
   prepareReopen(): Promise<void> {
     return this.#polls.run(async () => {
       this.#seenAt.clear();
@@ -130,6 +140,7 @@ export class TableVerifier {
       await this.#polls.run(() => this.#releaseDeleted());
       if (this.#isDamaged) return;
       await this.#held.releaseAll();
+      // The startup check counts each run as a crash in advance, to detect a crash loop. This one has stopped cleanly.
       await resetUnverifiedRuns(this.#database);
     } catch (error) {
       this.#warn(error);
@@ -139,12 +150,12 @@ export class TableVerifier {
   async #poll(): Promise<void> {
     const now = this.#modules.clock.now();
     const tables = [...(await filesIn(this.#database, "table"))];
-    const young = tables.filter(([number]) => !this.#held.has(number));
+    const unheld = tables.filter(([number]) => !this.#held.has(number));
     const seenAt = (number: number): Instant => this.#seenAt.get(number) ?? now;
-    this.#seenAt = new Map(young.map(([number]) => [number, seenAt(number)]));
+    this.#seenAt = new Map(unheld.map(([number]) => [number, seenAt(number)]));
     // Fewer held tables are present than there are links, so LevelDB has deleted some.
-    if (tables.length - young.length < this.#held.size) await this.#releaseDeleted();
-    for (const [number, name] of young) {
+    if (tables.length - unheld.length < this.#held.size) await this.#releaseDeleted();
+    for (const [number, name] of unheld) {
       if (now - seenAt(number) < HOLD_AFTER_MS) continue;
       // If the table cannot be held now, the next attempt waits for another `HOLD_AFTER_MS`.
       this.#seenAt.set(number, now);
@@ -169,22 +180,21 @@ export class TableVerifier {
     this.#urgency = this.#nextUrgency;
     this.#nextUrgency = "routine";
     this.#unverified = undefined;
+    // Called as the table is read. Returning false abandons the read.
     const pace = async (bytes: number): Promise<boolean> => {
       await this.#pacer.pace(bytes);
       return !this.#passes.isStopped;
     };
     for (const [number, name] of await filesIn(database, "table")) {
       if (this.#passes.isStopped) return;
-      if (
-        wanted?.includes(number) === false ||
-        (await findTableDamage(database, name, pace)) === undefined
-      )
-        continue;
+      if (wanted?.includes(number) === false) continue;
+      if ((await findTableDamage(database, name, pace)) === undefined) continue;
       // It may have been incomplete while it was read, or compacted before. Only a live table that fails again counts.
       if (!(await isLive(database, number))) continue;
       const damage = await findTableDamage(database, name, pace);
       if (await isLive(database, number)) this.#report(damage);
     }
+    // All tables are verified, so a later crash must not count towards the startup check's crash loop detection.
     if (!this.#passes.isStopped) await resetUnverifiedRuns(database);
   }
 
