@@ -30,8 +30,10 @@ import type { Dot } from "../../core/version/dot.ts";
 import { checkRetries, type StoredRetry } from "./fence-group.ts";
 
 interface KeyWrite extends TimestampQuery {
+  /** The key's place in the batch, through which its result is reported. */
   readonly grouped: GroupedKey<WriteItem>;
   readonly plan: WritePlan;
+  /** The timestamp from this node's clock. The record gets a higher one if the query finds that necessary. */
   readonly assigned: AssignedTimestamp & Dot;
   readonly query: QueryQuorum;
 }
@@ -57,6 +59,9 @@ const RESPONDED: ReplicaResponse<TimestampQueryResponse> = {
  * 1. Query its replicas for the key's newest timestamp, and whether they know its write id.
  * 2. Give the record a timestamp above that.
  * 3. Send the record to all replicas, and wait for W of them.
+ *
+ * A subgroup is the keys that have the same replicas. A key that needs more than these steps leaves the group, and runs
+ * as a single write (`runAsSingle`).
  */
 export async function writeGroup(
   { subgroups, quorumSize: w }: Group<WriteItem>,
@@ -68,6 +73,7 @@ export async function writeGroup(
   const quorums: SubgroupQuery[] = [];
   for (const keys of subgroups.values()) {
     const { extra, preferenceList, replicas } = keys[0].target;
+    // `extra` counts the replicas beyond N while the partition is moving. Quorums grow by that number.
     const size = querySizeOf({ extra, r: replicas.r, w }, queryOrder(costs, preferenceList));
     const writes: KeyWrite[] = [];
     for (const grouped of keys) {
@@ -116,7 +122,10 @@ export async function writeGroup(
   ).run();
 }
 
-/** Runs the write phase. A retried write then checks that none of its other attempts has a higher timestamp. */
+/**
+ * Runs the write phase. A retried write then checks that none of its other attempts has a higher timestamp. One that is
+ * still in flight could otherwise arrive later, and overwrite the client's next write.
+ */
 async function writeQueried(
   ended: readonly EndedSubgroup<SubgroupQuery>[],
   run: GroupRun,
@@ -142,6 +151,7 @@ async function writeQueried(
     const version = { timestamp, writeId: plan.identity.writeId };
     const quorum = { needed: plan.w, acked, epoch: grouped.target.epoch };
     const written = { kind: "write", result: { version, context: undefined, quorum } } as const;
+    // A first attempt needs no check, and a write that announced no attempt in its query cannot be checked.
     if (attempt === undefined || plan.isRetry !== true) return run.settle(grouped, written);
     const onChecked = (isSafe: boolean): void =>
       isSafe ? run.settle(grouped, written) : run.runAsSingle(grouped);
@@ -151,8 +161,8 @@ async function writeQueried(
 }
 
 /**
- * Returns the writes that go on to the write phase, and disposes of the others. Those fail if the query has failed.
- * They run as single operations, which have the further steps, in these cases:
+ * Returns the writes that go on to the write phase, and disposes of the others. If the subgroup's query has failed, all
+ * of its writes fail. Otherwise, a write runs as a single operation in these cases:
  *
  * - A replica knows the write id (`witnesses`): the earlier attempt must be confirmed instead.
  * - A replica has seen the query of another attempt (`hasRival`), although the client calls this one the first.
@@ -207,6 +217,7 @@ function ifConnected(
 class SubgroupQuery implements SubgroupQuorum<KeyWrite, TimestampQueryResponse> {
   readonly items: readonly KeyWrite[];
   readonly replicas: readonly NodeId[];
+  /** How many replicas are queried at first: as many as the quorum needs. */
   readonly first: number;
   readonly #messages: QueryQuorum;
   readonly #clock: Clock;
@@ -226,6 +237,7 @@ class SubgroupQuery implements SubgroupQuorum<KeyWrite, TimestampQueryResponse> 
   add(node: NodeId, response: GroupResponse<TimestampQueryResponse>): void {
     this.#messages.add(node, response.kind === "ok" ? RESPONDED : response);
     const now = this.#clock.now();
+    // `ifConclusive` turns "write id not found" into a refusal if the replica's memory of ids is too short to tell.
     this.items.forEach(({ query, plan }, at) =>
       query.add(node, ifConclusive(responseAt(response, at), plan, now)),
     );

@@ -28,7 +28,7 @@ export interface GroupPlan {
   readonly sizes?: ListedSizes | undefined;
   /** Asks the replicas to list small records in full. */
   readonly withValues?: boolean | undefined;
-  /** Asks the replicas to cache the records that they list. */
+  /** Asks the replicas to cache the small records that they list, because those keys will be read next. */
   readonly warmsCache?: boolean | undefined;
 }
 
@@ -45,14 +45,14 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
   ended = false;
   /** The fewest replicas that responded to any request, not counting the extra ones of a rebalance. */
   acked = Infinity;
-  /** The highest clock reading among the responding replicas. */
+  /** The highest hybrid logical clock reading among the responding replicas. */
   clock: HlcTimestamp = NO_TIMESTAMP;
   /**
-   * The cost so far: the records that one replica has read on average, plus one per partition and
-   * request.
+   * The cost so far, which counts towards the user's rate limit. Each request adds the records that a replica has read
+   * on average, plus one per partition.
    */
   work = 0;
-  /** All keys up to this one are known. */
+  /** All keys up to this one have been fetched, so the next request starts after it. Meaningless once `ended`. */
   through: Key | undefined;
   readonly #plan: GroupPlan;
   readonly #replicas: ReplicaGroup["replicas"];
@@ -73,7 +73,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
     const { entries, through, acked, clock } = listing;
     this.entries = [...this.entries, ...entries.map(({ key, values }) => ({ key, value: values }))];
     this.ended = through === undefined;
-    // Once the group has ended, nothing is requested from this position any more.
+    // No `through` means that the group has ended. Nothing is requested after that, so any position will do.
     this.through = through ?? range.after;
     this.acked = Math.min(this.acked, acked - this.#extra);
     if (clock > this.clock) this.clock = clock;
@@ -85,7 +85,10 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
     this.entries = this.entries.filter(({ key }) => isWithin(rest, key));
   }
 
-  /** Replicas beyond N while the partitions are moving. They can only add to what the others store. */
+  /**
+   * The replicas beyond N while the partitions are moving. They may not have the keys yet, so the quorum grows by this
+   * number.
+   */
   get #extra(): number {
     return this.#replicas.length - this.#plan.n;
   }
@@ -158,6 +161,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
       entriesMax,
       aliveAt,
       keys,
+      // Lists of recent write ids are not needed. `withWork` makes the replicas report `scanned`.
       withRecent: false,
       withSizes,
       withValues,

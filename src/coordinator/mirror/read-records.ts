@@ -15,8 +15,9 @@ import type { ChangesModules, ChangesPlan } from "../changes/plan.ts";
 import { resolveChanges } from "../changes/resolve-changes.ts";
 import { encodeStrong } from "../../core/version/strong/strong-record.ts";
 
-// Reads the full records that a mirror sends to its other site. A key is read from all of its available replicas, in
-// groups with one message per member, and is repaired first if too few of them have the newest version.
+// Reads the full records that a mirror sends to its other site, the peer: the second cluster that replicates the
+// bucket. A key is read from all of its available replicas, in groups with one message per member, and is repaired
+// first if too few of them have the newest version.
 
 export const PAGE_BYTES_MAX = 4 * 1024 * 1024;
 const PAGE_MS_MAX = 1_000;
@@ -37,14 +38,17 @@ interface KeyRead {
 interface RecordsPlan extends ChangesPlan {
   /** The members to read from. */
   readonly queried: readonly NodeId[];
+  /** Called for each key, before any repair. */
   readonly onRead?: (key: RecordKey, stored: ReplicaRecords) => void;
+  /** Called for each queried replica that did not return its record of the key. */
   readonly onUnreadable?: (node: NodeId, key: RecordKey) => void;
 }
 
 /**
  * Reads the keys from their replicas, and appends their records to `records` until that is full or the time is up.
  *
- * @returns how many of the first keys were read: at least one
+ * @returns how many keys were read, from the first on: at least one, if there is any. More may have been taken from
+ * the iterator, so the caller must resume by this count.
  * @throws KvError as a read does
  */
 export async function readRecords(
@@ -63,6 +67,7 @@ export async function readRecords(
     // A replica returns only a digest for a large record. Fetch a few of those singly, and leave the rest of the group
     // for the next turn of the loop, which checks the size of the page again.
     const large = group.filter(({ responses }) => [...responses.values()].some(isDigest));
+    // This turn takes the keys before the first large one that exceeds the limit.
     const excess = large[LARGE_KEYS_MAX];
     const reads = group.splice(0, excess === undefined ? group.length : group.indexOf(excess));
     const singles = large.slice(0, LARGE_KEYS_MAX).flatMap(({ key, responses }) =>
@@ -136,7 +141,8 @@ export async function resolveRecords(
   const merged = new Map<RecordKey, KvRecord | undefined>();
   for (const { key, records } of all) {
     const [record] = records;
-    // A `strong` record must also be uncontested: after a later Paxos promise, another proposal may be in flight.
+    // "Enough" (`holdersNeeded`) means that every later read quorum includes one of them. A `strong` record must also
+    // be uncontested: after a later Paxos promise, another proposal may be in flight.
     const isAgreed =
       record !== undefined &&
       records.length >= holdersNeeded(replicasOf(partitionOfRecordKey(key))) &&
@@ -148,7 +154,8 @@ export async function resolveRecords(
       differing.push({ key, records: records.map((each) => each && metadataOf(key, each)) });
     }
   }
-  // `resolveChanges` decides which keys need a read, but returns no values. So capture the records that it reads.
+  // The change feed's `resolveChanges` decides from the metadata which keys need a read, but returns no values. So
+  // capture the records that it reads. With `NO_TIMESTAMP` as the time, it treats no value as expired.
   const readAndRepair = async (key: RecordKey, replicas: number): Promise<KvRecord | undefined> =>
     merged.set(key, await modules.readAndRepair(key, replicas)).get(key);
   const { unresolved } = await resolveChanges(

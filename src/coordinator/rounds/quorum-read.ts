@@ -17,8 +17,9 @@ export interface ReadPlan extends WriteBackPlan {
 
 export interface ReadModules extends RoundModules {
   /**
-   * The cluster GC watermark: replicas are removing tombstones and expired values up to this timestamp.
-   * With a key, it is capped for the mirror of that key's bucket.
+   * The cluster GC watermark: replicas are removing tombstones and expired values up to this timestamp, each at its own
+   * pace. So a read must not take such a difference for a missed write. It can be lower for `siblings` records, and
+   * for a key whose bucket is mirrored from another cluster, which may yet send older versions.
    */
   readonly clusterWatermark: (key?: RecordKey, mode?: Mode) => HlcTimestamp;
   /** An upper bound on every cluster GC watermark that any replica has used. */
@@ -51,6 +52,7 @@ export interface Read {
 export async function read(plan: ReadPlan, modules: QuorumReadModules): Promise<Read> {
   const order = queryOrder(modules.replicas, plan.preferenceList);
   let quorum = await requestDigests(plan, order, modules);
+  // `fetch`: some digests match no record. `write-back`: some replicas lack the result. Otherwise they all agree.
   let action = quorum.finalAction();
   if (action.kind === "fetch") {
     quorum = await fetchRecords(plan, { quorum, from: action.from, order }, modules);
@@ -65,6 +67,7 @@ export async function read(plan: ReadPlan, modules: QuorumReadModules): Promise<
     const { backgroundRepairs } = modules;
     if (plan.readRepair === "background" && backgroundRepairs !== undefined) {
       backgroundRepairs.start(plan, action, modules);
+      // The read does not wait for this repair, so only replicas that already had the result count.
       holders = Math.max(1, action.holders.size) - plan.extra;
     } else holders = await writeBack(plan, action, modules);
   }
@@ -81,6 +84,7 @@ async function requestDigests(
   const quorum = new ReadQuorum(
     key,
     { replicas: order, needed: r },
+    // The quorum gets both watermarks, and applies the second one to `siblings` records.
     modules.clusterWatermark(key),
     modules.clusterWatermark(key, "siblings"),
   );
@@ -94,7 +98,8 @@ async function requestDigests(
       deadline,
       send: (replica, onResponse, span) => {
         queried += 1;
-        // A hedged or fallback request fetches the full record, because it may replace the one request that did.
+        // Only the first request fetches the full record. So does any beyond the first `r`, a hedged or fallback
+        // request, because it may have to replace that first one.
         if (queried === 1 || queried > r) replica.read(key, deadline.at, onResponse, span);
         else replica.digest(key, deadline.at, onResponse, span);
       },

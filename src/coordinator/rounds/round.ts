@@ -18,7 +18,10 @@ import { RoundMonitor, type MonitorModules, type RoundName } from "./round-monit
 
 export type { RoundEnd };
 
-/** Rounds that are followed by further requests, which must not be sent after the deadline. */
+/**
+ * The rounds that a write phase follows: the timestamp query, and the Paxos prepare. Their quorum counts only until the
+ * deadline itself, because the next requests must not be sent after it.
+ */
 export const HAS_NEXT_ROUND: ReadonlySet<RoundName> = new Set<RoundName>(["timestamp", "promise"]);
 
 /** Collects the responses of a round and decides when it is over. The implementations, in `core/quorum`, do no I/O. */
@@ -30,7 +33,7 @@ export interface Quorum<T> {
   /** Returns false to stop sending to further replicas. */
   wantsMore?(): boolean;
   /**
-   * Called after the longest hedging delay. A quorum may then stop waiting for slow replicas, and change its verdict.
+   * Called once responses are long overdue (the longest hedging delay). A quorum may then settle for fewer responses.
    */
   noteLongDelay?(): void;
 }
@@ -50,12 +53,16 @@ export interface RoundModules extends MonitorModules {
  * One phase of an operation on one key: sends a request to the replicas, and runs until the quorum has a verdict or the
  * deadline passes. Every read, write and Paxos phase is a round. The `ReplicaSelector` decides whom to contact and
  * when, the plan's `Quorum` judges the responses, and the `RoundMonitor` times them.
+ *
+ * Only the plan's `first` replicas are contacted at once. Another one is contacted if a request fails, or as a hedged
+ * request if one is overdue.
  */
 export class Round<T> {
   readonly #plan: RoundPlan<T>;
   readonly #modules: RoundModules;
   readonly #selector: ReplicaSelector;
   readonly #monitor: RoundMonitor;
+  /** Set only while the round is running. */
   #finish: ((end: RoundEnd, now: Instant) => void) | undefined;
 
   constructor(plan: RoundPlan<T>, modules: RoundModules) {
@@ -82,6 +89,7 @@ export class Round<T> {
       deadline.onPass(() => clock.soon(() => this.#finish?.("deadline", clock.now())));
       // The timer is needed only if a replica is left to hedge with, or the quorum may stop waiting for slow ones.
       if (first < replicas.length || quorum.noteLongDelay !== undefined) {
+        // Each such round adds to the node's budget of hedged requests.
         hedging.begun();
         this.#monitor.watch((at, isLong) => this.#onOverdue(at, isLong));
       }
@@ -121,6 +129,7 @@ export class Round<T> {
     return this.#selector.next !== undefined;
   }
 
+  /** Sends the initial requests, and later a replacement for each one that has failed. */
   #queryEnough(now: Instant): void {
     while (this.#finish !== undefined) {
       const request = this.#selector.required(now);
@@ -170,13 +179,14 @@ export function endOf(
 ): RoundEnd | undefined {
   if (verdict === "pending") return undefined;
   const isResult = verdict === "met" && !HAS_NEXT_ROUND.has(name);
+  // `countsUntil` may be after `at`. A final result that was merely read late is more useful than a timeout.
   const until = isResult ? deadline.countsUntil : deadline.at;
   return now > until ? "deadline" : verdict;
 }
 
 /**
- * The preference list, with responsive replicas that can act as sequencer first. This keeps a single proposer per key
- * where possible, since several would preempt each other.
+ * The preference list, with those replicas first that respond promptly and can act as the key's sequencer, which orders
+ * its writes. Coordinators thus tend to pick the same Paxos proposer for a key; several would preempt each other.
  */
 export function proposingOrder(replicas: Replicas, list: readonly NodeId[]): readonly NodeId[] {
   const isUp = (node: NodeId): boolean => replicas.isPrompt(node) && replicas.canSequence(node);
@@ -196,8 +206,9 @@ export function cachedCosts(replicas: Replicas): Pick<Replicas, "cost"> {
 }
 
 /**
- * Orders the replicas by cost; the preference list decides ties. This is a stable insertion sort, written out because
- * it runs for every operation and allocates less than `toSorted` with a map of the costs.
+ * Orders the replicas by cost, a rank that is usually lowest for the local one; the preference list decides ties. This
+ * is a stable insertion sort, written out because it runs for every operation and allocates less than `toSorted` with a
+ * map of the costs.
  */
 export function queryOrder(
   replicas: Pick<Replicas, "cost">,

@@ -52,8 +52,14 @@ const LEFT_SHARE_MIN = 0.25;
 interface LocalSequencerModules
   extends SiblingsSequencerModules, ProposerModules, Pick<WaitQueuesModules, "leaseLeftMs"> {
   readonly clusterConfig: () => ClusterConfig;
+  /** @throws KvError `clock-unsafe` if this node's clock is too far from those of the members */
   readonly checkClock: () => void;
+  /**
+   * Waits for a newer cluster configuration that this node has heard of; undefined if there is nothing to wait for. If
+   * `until` passes, it rejects with an error that reports `outcome` as the fate of the write.
+   */
   readonly caughtUp: (outcome: Outcome, until: Instant) => Promise<void> | undefined;
+  /** Likewise, waits until this node has a valid configuration lease. */
   readonly awaitLease: (outcome: Outcome, until: Instant) => Promise<void> | undefined;
   /** Whether the local disk would accept such a version. */
   readonly hasSpaceFor: (write: WriteClass) => boolean;
@@ -72,6 +78,7 @@ interface LocalSequencerModules
  * 4. Under the key's lock, `SiblingsSequencer` writes it, or `Combiner` makes it part of a Paxos proposal.
  */
 export class LocalSequencer implements Sequencer {
+  /** Holds writes back during a backup. */
   readonly pause: WritePause;
   readonly waitQueues: WaitQueues;
   readonly #operationsMax: number;
@@ -80,9 +87,13 @@ export class LocalSequencer implements Sequencer {
   readonly #strong: Combiner;
   readonly #proposer: Proposer;
   readonly #locks: KeyLocks;
+  /** Where requests wait for a transaction's intent, which is its lock on a key. */
   readonly #intents: IntentQueues;
   readonly #log: OperationLog;
-  /** By bucket, because a forwarded write does not name its user. */
+  /**
+   * The requests in progress, so that no tenant takes all capacity. A tenant is a bucket here, because a forwarded
+   * write does not name its user.
+   */
   readonly #inflight = new TenantShares();
   #isStopping = false;
   #onIdle: () => void = () => undefined;
@@ -141,7 +152,8 @@ export class LocalSequencer implements Sequencer {
     const { clock, telemetry } = this.#modules;
     if (this.#isStopping) return onResponse({ kind: "refused", reason: "stopping" });
     const tenant = bucketOfRecordKey(request.key);
-    // The end of a transaction is never refused: it frees the operations that wait for its keys.
+    // `step` is set if the request is part of a transaction. Any step but a lock helps to end the transaction, and is
+    // never refused, because that frees the operations that wait for its keys.
     const isEnding = request.step !== undefined && request.step.kind !== "lock";
     if (!isEnding && !this.#inflight.admits(tenant, 1, this.#operationsMax)) {
       telemetry.metrics.refused.with("operationsMax").add();
@@ -167,16 +179,18 @@ export class LocalSequencer implements Sequencer {
     this.#inflight.add(bucket, 1);
     const cohort = running.begin();
     // The local disk may hang. If the write has not started after half the time, leave the rest for another replica.
+    // This sets `deadline.at` to that point; `deadline.endsAt` remains the end of the full timeout.
     deadline.halve();
     let value: SequencerResponse;
     try {
       const paused = this.pause.hold(request, deadline);
       if (paused !== undefined) {
         await paused;
-        // The coordinator then forwards the write again.
+        // The wait is short, and the pause may go on. `locked` makes the coordinator forward the write again.
         value = { kind: "locked", intent: undefined };
       } else if (request.step === undefined) {
         value = await this.#run(request, deadline);
+        // A transaction holds the key. Queue behind it, and run again when it releases the key.
         if (value.kind === "locked")
           value = await this.#intents.wait(
             request,
@@ -276,6 +290,7 @@ export class LocalSequencer implements Sequencer {
     if (!plan.preferenceList.includes(modules.replicas.self)) {
       throw notSequenced(plan, "no longer owns the key's partition");
     }
+    // `plan.intent` is the kind of operation (write, read or repair), and is unrelated to a transaction's intent.
     if (plan.intent === "write" && !this.#hasSpaceFor(plan)) {
       throw notSequenced(plan, reasonText("no-space"));
     }
@@ -303,10 +318,18 @@ export class LocalSequencer implements Sequencer {
   #isTooOld({ sentAfter }: SequencerPlan): boolean {
     const { clock, windowLimits } = this.#modules;
     const ageMs = sentAfter === undefined ? 0 : clock.now() - sentAfter;
+    // Write ids are kept for at least `RECENT_MS`, so the first test settles most cases. An older attempt is still safe
+    // unless it is from before `agedUpTo`, up to which ids may have been dropped.
     return ageMs > RECENT_MS && ageMs > attemptAgeMsMax(clock.wallMs(), windowLimits().agedUpTo);
   }
 
-  /** @throws KvError if the key stays locked for too long */
+  /**
+   * Takes the key's lock, without a promise if it is free. The wait may last until the full timeout while the queue
+   * advances, but ends early if one holder is stuck.
+   *
+   * @returns the release function
+   * @throws KvError if the key stays locked for too long
+   */
   #lock(plan: SequencerPlan): (() => void) | Promise<() => void> {
     const { keyId, deadline } = plan;
     const acquired = this.#locks.take(keyId, { halfAt: deadline.at, until: deadline.endsAt });
@@ -336,6 +359,7 @@ function planOf(
   deadline: Deadline,
 ): SequencerPlan {
   const hasTtl = (ttlSeconds ?? properties.ttlSeconds) !== undefined;
+  // A TTL in a `strong` bucket is a lease, but only once the upgrade that introduced leases is finalised.
   const hasLeases =
     hasTtl && properties.mode === "strong" && isFinal({ finalisation }, FEATURES.leases.since);
   return {
@@ -388,6 +412,7 @@ async function awaitLock(
   { clock }: Pick<LocalSequencerModules, "clock">,
 ): Promise<() => void> {
   const begun = clock.now();
+  // Undo `halve`: leaving a queue that advances would only put the write at the end of another replica's queue.
   plan.deadline.extend();
   const unlock = await plan.deadline.race(acquired, "turn");
   // Anything but the release function means that the wait has failed. A lock granted after that is released at once.

@@ -12,19 +12,20 @@ import type { ForwardPlan } from "../rounds/forward.ts";
 
 /**
  * The result of the Paxos prepare phase for a `strong` key, on which the accept phase builds the next value. A majority
- * has promised this ballot, and has accepted nothing newer than `registerValue`.
+ * has promised this ballot, and has accepted nothing newer than `registerValue`. The register is the key's Paxos state.
+ * Besides the value, it lists the ids of the latest writes (`recent`), so that a retry is not applied twice.
  */
 export interface Prepared {
   readonly ballot: Ballot;
   /** undefined: the key was never written, or its register was garbage-collected. */
   readonly registerValue: LwwRecord | undefined;
-  /** A counter's encoded window of recent increments. */
+  /** Only for a counter: its recent increments, encoded, by which a retried one is recognised. */
   readonly window: Uint8Array | undefined;
   /** A transaction's lock or commit record on the key. */
   readonly intent: Intent | undefined;
   /**
-   * By when the lease (the TTL) in `registerValue` ends, by this node's monotonic clock without suspends (`awakeNow`);
-   * undefined if it has none, or that is unknown.
+   * The latest time at which the lease (the TTL) in `registerValue` ends; undefined if it has none, or that is unknown.
+   * It is on this node's monotonic clock that stops during a suspend (`awakeNow`).
    */
   readonly leaseEndsAt: number | undefined;
   /** A majority has accepted `registerValue` under one ballot. */
@@ -32,16 +33,18 @@ export interface Prepared {
   /** Looks up the write ids that `registerValue` no longer lists. */
   readonly history: RegisterHistory;
   /**
-   * Every write id that has left the register since this instant was evicted by a proposal of this node, and so is in
-   * the local write history.
+   * This node has made every proposal for the key since this instant. So its local write history has every write id
+   * that was evicted from the register since then, and a lookup of those needs no other replica.
    */
   readonly proposerSince: Instant;
 }
 
 /**
- * The timestamp of a new version. It is above those of all earlier versions, whatever the clocks say. It is also at
- * least the ballot's, which is above the write fence, up to which replicas reject client writes. So it exceeds the
- * versions that were garbage-collected, and is never mistaken for one that had expired by the GC watermark.
+ * The timestamp of a new version. It is above those of all earlier versions, whatever the clocks say.
+ *
+ * It is also at least the ballot's timestamp. That is above the write fence, up to which replicas reject client writes,
+ * and so above the GC watermark, up to which they collect tombstones and expired values. So the new version supersedes
+ * even those that were collected, and is never mistaken for one that may be collected.
  *
  * @param own a timestamp from this node's clock
  */
@@ -81,6 +84,7 @@ export function lockedOutcome({
 export function expiryOf(key: RecordKey, { version, recent }: LwwRecord): LwwRecord {
   assert(version.expiresAt !== undefined, "only a version with a TTL expires");
   const { actor, writeId } = version;
+  // The lowest timestamp that supersedes the value. A clock reading would differ between proposers.
   const timestamp = (version.timestamp + 1) as HlcTimestamp;
   return encodeRecord(
     key,

@@ -46,7 +46,7 @@ export const ANYBODY: User = {
 
 /** As long as the common name of a certificate may be (X.520). */
 const NAME_LENGTH_MAX = 64;
-/** Length of the users fingerprint, short enough to compare by eye. */
+/** The length of the fingerprint that `markOf` returns, short enough to compare by eye. */
 const MARK_DIGITS = 12;
 const FIELDS: ReadonlySet<string> = new Set([
   "role",
@@ -55,6 +55,7 @@ const FIELDS: ReadonlySet<string> = new Set([
   "requestsPerSecond",
 ]);
 
+/** Printable ASCII, without a space at either end. */
 export function isUserName(name: string): boolean {
   return /^[\x21-\x7e](?:[\x20-\x7e]*[\x21-\x7e])?$/.test(name) && name.length <= NAME_LENGTH_MAX;
 }
@@ -113,6 +114,7 @@ export function parseUsers(text: string): Users {
   return parsed;
 }
 
+/** The content of a users file: the inverse of {@link parseUsers}. */
 export function usersText(users: Users): string {
   const written = [...users.values()].map(
     ({ name, role, buckets, tokenSha256, requestsPerSecond }) => [
@@ -142,6 +144,7 @@ export function markOf(users: Users, secret: string): string {
           { ...user, buckets: user.buckets && new Set([...user.buckets].toSorted()) },
         ] as const,
     );
+  // The prefix separates this MAC from others that are made with the cluster secret.
   const text = `users\n${usersText(new Map(sorted))}`;
   return hex(new Mac(secret).of([utf8(text)])).slice(0, MARK_DIGITS);
 }

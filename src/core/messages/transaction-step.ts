@@ -3,11 +3,12 @@ import type { KnownWrite } from "../version/recent-writes.ts";
 import type { Condition } from "../version/strong/condition.ts";
 import type { Intent, KeyText } from "../version/strong/intent.ts";
 
-// The steps that a transaction's coordinator sends to the proposers of its keys. A transaction locks each key by placing an
-// intent, which holds the staged write, in the key's register. One key is the primary: the transaction commits at the moment
-// when the intent on that key is marked as committed. Then the other intents are released. See docs/design/019-transactions.md.
+// The steps that a transaction's coordinator sends to the proposers of its keys. A key's proposer is the replica that
+// runs Paxos for it, and its register is its Paxos state.
 //
-// A key's register is its Paxos state, and its proposer is the replica that runs Paxos for it.
+// A transaction locks each key by placing an intent, which holds the staged write, in the key's register. One key is
+// the primary: the transaction commits at the moment when the intent on that key becomes a commit record. Then the
+// intents on the other keys, the secondaries, are released. See docs/design/019-transactions.md.
 
 /**
  * One atomic change of a register on behalf of a transaction. It travels as JSON in a `SequencerRequest`, which also has
@@ -15,20 +16,27 @@ import type { Intent, KeyText } from "../version/strong/intent.ts";
  */
 export type Step = LockStep | CommitStep | ReleaseStep | ForgetStep | QueryStep | RejectStep;
 
-/** Evaluates the key's check, and places an intent unless the key has one. */
+/** Evaluates the key's check (`condition`), and places an intent unless the key has one. */
 export interface LockStep {
   readonly kind: "lock";
-  /** The intent's id. On the primary key it is only the start of the id, which the proposer completes. */
+  /**
+   * The intent's id. On the primary key, the proposer appends a hash of its ballot. So a delayed copy of this step
+   * places a different id, and cannot revive an aborted transaction.
+   */
   readonly id: string;
   /** The transaction's primary key; undefined in the step on that key itself. */
   readonly primary?: KeyText | undefined;
   readonly condition?: Condition | undefined;
   /** Whether to stage the request's put, delete or increment. */
   readonly writes: boolean;
-  /** Set on one written key, the anchor. Its write history is searched for earlier attempts of the transaction. */
+  /**
+   * Set on one written key, the anchor, whose history of write ids is searched for earlier attempts of the transaction.
+   * Every attempt must lock the anchor, so at most one commits.
+   */
   readonly isAnchor: boolean;
-  /** The hash of the whole transaction. */
+  /** The hash of the whole transaction, which tells a retry from another use of the same write id. */
   readonly contentHash: number;
+  /** A version of the cluster configuration in which all of the transaction's buckets exist. */
   readonly configVersion: number;
   /** How long others wait for the intent before they end the transaction. */
   readonly patienceMs: number;
@@ -44,7 +52,10 @@ export interface CommitStep {
   readonly secondaries: readonly KeyText[];
 }
 
-/** Removes a pending intent whose id starts with `id`. On the primary key, this aborts the transaction. */
+/**
+ * Removes a pending intent. On the primary key, this aborts the transaction. `id` need only be a prefix of the intent's
+ * id, so it also works without the suffix that the primary's proposer appends.
+ */
 export interface ReleaseStep {
   readonly kind: "release";
   readonly id: string;
@@ -52,7 +63,7 @@ export interface ReleaseStep {
   readonly committedAt?: HlcTimestamp | undefined;
 }
 
-/** On the primary key: removes the commit record. */
+/** On the primary key: removes the commit record, once all secondaries are released and so no longer need it. */
 export interface ForgetStep {
   readonly kind: "forget";
   readonly id: string;
@@ -63,7 +74,10 @@ export interface QueryStep {
   readonly kind: "query";
 }
 
-/** Looks for earlier attempts of a transaction whose check has failed. */
+/**
+ * On the anchor, after a check has failed: looks for an earlier attempt of the transaction, whose own writes may be the
+ * reason for the failure.
+ */
 export interface RejectStep {
   readonly kind: "reject";
   /**

@@ -21,7 +21,12 @@ export interface RecordPair {
   readonly peer: KvRecord | undefined;
 }
 
-/** Pairs the records of two scans by key, in key order, up to the key that both have reached. */
+/**
+ * Pairs the records of two scans by key, in key order.
+ *
+ * @param through the last key that both scans have reached. Later keys are left out, because the other scan may yet
+ * find them. undefined keeps all keys.
+ */
 export function pairRecords(
   local: readonly KeyedRecord[],
   peer: readonly KeyedRecord[],
@@ -66,7 +71,7 @@ function isSameWrite(a: Version, b: Version): boolean {
 }
 
 interface ReconcileLimits {
-  /** Which values each site once had. If it lacks such a value, it has deleted it and collected the tombstone. */
+  /** For each site, which values it once had. If it lacks one, it has deleted it and collected the tombstone. */
   readonly local: CollectedDeletes;
   readonly peer: CollectedDeletes;
   /** This site's write fence: its replicas reject writes up to this timestamp. */
@@ -88,6 +93,7 @@ export function reconcile(
   { key, local, peer }: RecordPair,
   limits: ReconcileLimits,
 ): KvRecord | undefined {
+  // `merge` returns `local` itself if the peer adds nothing. Otherwise the replicas merge the peer's record.
   if (peer?.mode === "siblings") return merge(key, local, peer) === local ? undefined : peer;
   const lowest = Math.max(limits.fence, local?.timestamp ?? 0) + 1;
   if (peer?.mode === "lww") {
@@ -96,8 +102,10 @@ export function reconcile(
         ? !isSameWrite(mergeLww(key, local, peer).version, local.version)
         : !wasDeleted(peer.version, limits.local);
     const timestamp = Math.max(lowest, peer.timestamp) as HlcTimestamp;
+    // `recent` lists the key's recent write ids, by which a client's retry is recognised.
     return isNewer ? encodeRecord(key, { ...peer.version, timestamp }, peer.recent) : undefined;
   }
+  // The peer lacks the key. Either it has deleted the local value, or it has never received it.
   if (local?.mode !== "lww" || !wasDeleted(local.version, limits.peer)) return undefined;
   const tombstone = { timestamp: lowest as HlcTimestamp, content: undefined, expiresAt: undefined };
   return encodeRecord(key, { ...local.version, ...tombstone }, local.recent);

@@ -4,9 +4,13 @@ import type { ClientLoad } from "./client-load.ts";
 import type { Worker } from "./worker.ts";
 import { TokenBucket } from "../../core/limits/token-bucket.ts";
 
-/** The pause after a step, as a multiple of the time that the step took, and its limit. */
+// The pause after a step is `factor` times the step's duration, up to `pauseMsMax`. So with a factor of 9 the job works
+// a tenth of the time, and with 2 a third.
+/** Work that is not urgent, always. */
 const ROUTINE = { factor: 9, pauseMsMax: 5_000 };
+/** Urgent work, while clients are busy. */
 const YIELDING = { factor: 2, pauseMsMax: 1_000 };
+/** Urgent work with `canWait`, while clients are busy. */
 const DEFERRING = { ...YIELDING, factor: ROUTINE.factor };
 /** How long one sign of client load makes urgent work yield. */
 const YIELD_MS = 1_000;
@@ -31,7 +35,7 @@ interface Pace {
 export interface StepCost {
   /** What counts towards the rate limit. */
   readonly units: number;
-  /** The share of the step's time that was load, not latency. */
+  /** From 0 to 1: the share of the step's time that was load, not network latency. Only that share causes a pause. */
   readonly weight: number;
 }
 
@@ -43,6 +47,7 @@ export interface StepCost {
 export class Pacer {
   readonly #worker: Worker;
   readonly #pace: Pace;
+  /** Runs concurrent steps one at a time while the job yields to clients. */
   readonly #yielding = new SerialQueue();
   #yieldsUntil: Instant = -Infinity;
   /** A step's cost is known only afterwards, so the step overdraws the bucket, and the next one waits out the debt. */
@@ -69,7 +74,10 @@ export class Pacer {
     this.#yieldsUntil = this.#worker.clock.now() + YIELD_MS;
   }
 
-  /** Pauses after a step. By default, the step is all that the worker has done since its last pause. */
+  /**
+   * For a job that runs one step at a time: call this after each step, to pause. By default, the step is all that the
+   * worker has done since its last pause. A job with concurrent steps uses {@link step}.
+   */
   async pace(units = 0, tookMs = this.#worker.clock.now() - this.#worker.resumedAt): Promise<void> {
     // Refills only up to the step's start, so that the bucket's capacity does not cut off what accrued during the step.
     this.#refill(this.#worker.clock.now() - tookMs);
@@ -93,6 +101,7 @@ export class Pacer {
     return this.#checkYielding() ? this.#yielding.run(paced) : paced();
   }
 
+  /** Like `isYielding`, but first samples this node's client load. */
   #checkYielding(): boolean {
     if (this.#pace.clientLoad?.checkBusy() === true) this.onBusy();
     return this.isYielding;
@@ -111,7 +120,10 @@ export class Pacer {
       await this.#worker.pause(ms);
   }
 
-  /** How long to pause for the bucket's debt. It is not positive if there is no debt or no rate limit. */
+  /**
+   * Refills the bucket, and returns how long to pause for its debt. The result is not positive if there is no debt or
+   * no rate limit.
+   */
   #checkDebtMs(): number {
     this.#refill(this.#worker.clock.now());
     // Without a rate limit the quotient can be NaN, which `|| 0` replaces.

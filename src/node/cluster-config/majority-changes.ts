@@ -54,6 +54,7 @@ interface Votes {
   readonly responses: ReadonlyMap<NodeId, ConfigVote>;
   /** How many voters granted the request. */
   readonly granted: number;
+  /** Normally a majority of the voters; see `lostVoterCount` for the exception. */
   readonly needed: number;
   /** Why the other members failed. */
   readonly failures: string;
@@ -61,7 +62,8 @@ interface Votes {
 
 /**
  * The Paxos proposer for cluster configurations; any member can run it. Each version is one instance of single-decree
- * Paxos, whose acceptors (`Ballots`) are the voters of the version before it. There is no log and no leader.
+ * Paxos, whose acceptors (`Ballots`) are the voters of the version before it. There is no log and no leader. Voters are
+ * the members that have a vote. It is bound to a data directory, because a node that loses its disk loses its promises.
  *
  * Invariant 1: each version number has at most one configuration. Suppose that n1 and n2 accept n1's version 8, and n1
  * crashes before it tells anyone that it is decided. If n3 now decided its own version 8 with n2, the members could
@@ -114,6 +116,7 @@ export class MajorityChanges {
           : readClusterConfig(accepted.document, base.layout);
       // The change has no effect, or has been made already.
       if (next === base) return base;
+      // From here on, a failure can no longer report that the requested change was not made.
       attempt.mayBeDecided ||= accepted === undefined;
       if (!(await this.#accept(base, next, { ballot, attempt }))) continue;
       const responses = await this.#distribute(base, next, attempt.deadline);
@@ -166,6 +169,7 @@ export class MajorityChanges {
   /** Whether enough voters granted the request. If not, adopts a newer configuration from them, or backs off. */
   async #checkQuorum(votes: Votes, base: ClusterConfig, attempt: Attempt): Promise<boolean> {
     const { clock, configManager, rng } = this.#modules;
+    // A voter with a newer configuration sends it along. This version is then decided, and the change starts over.
     const decided = [...votes.responses.values()]
       .filter(({ version }) => version > base.version)
       .toSorted((a, b) => b.version - a.version)[0]?.decided;
@@ -183,9 +187,11 @@ export class MajorityChanges {
     for (const { promised } of votes.responses.values()) {
       if (promised !== undefined) this.#round = Math.max(this.#round, promised.round);
     }
+    // While the change cannot have been decided, fail early. Otherwise use all the time to learn its outcome.
     const { begun, deadline, mayBeDecided } = attempt;
     const until = mayBeDecided ? deadline : Math.min(deadline, begun + NO_MAJORITY_MS_MAX);
     if (clock.now() >= until) throw failureOf(attempt);
+    // The jitter keeps two proposers from preempting each other for ever.
     await sleep(clock, PAUSE_MS * (0.5 + rng.fraction()));
     return false;
   }
@@ -254,6 +260,7 @@ export class MajorityChanges {
       : "the previous change (or an earlier attempt of this one)";
     const within = `within ${LEASE_EXPIRY_MS / 1_000} s`;
     const when =
+      // `votedSince` is the version that introduced voters and leases, which no lease expiry can put into effect.
       version === votedSince
         ? "only when every member has it, because it is the cluster's first finalisation"
         : `${within} if a majority of the members is up`;
@@ -271,7 +278,8 @@ export class MajorityChanges {
     const { voters = new Map<NodeId, string>(), layout } = clusterConfig;
     const absent = layout.members.filter(({ id }) => !responses.has(id));
     const votes = [...responses].filter(([id, vote]) => isVoter(clusterConfig, id, vote));
-    // Coordinator-only nodes hold leases too. A voter reports `coordinatorsQuietMs` if one may have an earlier lease.
+    // Coordinator-only nodes, which store no data and do not vote, hold leases too. A voter reports
+    // `coordinatorsQuietMs`, the time since it last confirmed one, only if one may have an earlier configuration.
     const hasNoCoordinators = votes.every(
       ([, { coordinatorsQuietMs }]) => coordinatorsQuietMs === undefined,
     );
@@ -280,8 +288,9 @@ export class MajorityChanges {
     if (clusterConfig.version === clusterConfig.votedSince) return Infinity;
     const needed = votesNeeded(voters, lostVoterCount(voters, responses));
     if (votes.length < needed) return Infinity;
-    // Each voter reports how long ago it last confirmed an earlier lease of each node. A lease needs a majority, which
-    // includes one of any `needed` voters. So it has expired once that many have not confirmed it for a lease's length.
+    // Each voter reports its quiet time for each node: how long ago it last confirmed that node's lease on an earlier
+    // configuration. A lease needs a majority, which includes one of any `needed` voters. So it has expired once that
+    // many have been quiet for a lease's length, and the `needed`-th longest quiet time decides.
     const leaseLeftMs = (quietOf: (vote: ConfigVote) => number): number => {
       const quiet = votes.map(([, vote]) => quietOf(vote)).toSorted((a, b) => b - a);
       return LEASE_EXPIRY_MS - (quiet[needed - 1] ?? 0);
@@ -294,6 +303,7 @@ export class MajorityChanges {
     );
   }
 
+  /** The members that do not respond at all; `late` is the lowest liveness level that does. A rebalance avoids them. */
   #unreachable({ layout }: ClusterConfig): readonly NodeId[] {
     const { membership, self } = this.#modules;
     return layout.others(self).filter((id) => !membership.isAtLeast(id, "late"));
@@ -340,6 +350,7 @@ export class MajorityChanges {
         failures: reasons.length === 0 ? "" : ` (${reasons.join(", ")})`,
       };
     };
+    // `take` announces a decision. Each further member that confirms it is one whose lease need not be waited out.
     const stragglerMs = request.ask === "take" ? STRAGGLER_MS_MAX : 0;
     let waitUntil = deadline;
     const requests = members.map(async (member) => {

@@ -40,10 +40,13 @@ export interface SiteSummary extends MemberState {
 }
 
 /**
- * Reads and changes this cluster's state of its mirrors, from any node. That state has two parts. The role and phase
- * (`Mirror`) are in the cluster configuration, and change by compare-and-set. The checkpoint and the worker's report
- * change too often for that, so each member keeps them (`MirrorMember`), and this class queries a majority or all of
- * the members.
+ * Reads and changes this cluster's state of its mirrors, from any node. A mirror replicates a bucket between two
+ * clusters, its sites. The other site is the peer.
+ *
+ * The state has two parts. The role and phase (`Mirror`) are in the cluster configuration, and change by
+ * compare-and-set. The checkpoint, which is the progress of replication, and the report of the member that runs the
+ * mirror (its worker) change too often for that. So each member keeps them (`MirrorMember`), and this class queries a
+ * majority or all of the members.
  */
 export class LocalSite {
   readonly #modules: LocalSiteModules;
@@ -64,7 +67,8 @@ export class LocalSite {
   /**
    * Compare-and-set of one mirror.
    *
-   * @throws KvError `mirror-refused` if the mirror is no longer `expected`, and as a configuration change
+   * @param properties for a change that also creates the bucket or changes its properties
+   * @throws KvError `mirror-refused` if the mirror is no longer `expected`, and whatever a configuration change throws
    */
   change(
     name: BucketName,
@@ -84,12 +88,12 @@ export class LocalSite {
   async changeAll(updates: readonly MirrorUpdate[]): Promise<void> {
     const { clock, clusterConfig } = this.#modules;
     const changes = updates.map(({ expected, next, ...rest }) => {
-      // Record when a target becomes writable, and carry that time over into all later states.
+      // Record when a target, the read-only site, becomes writable, and carry that time over into all later states.
       const isPromotion = expected?.role === "target" && !isWritable(expected) && isWritable(next);
       const promotedAtMs = isPromotion ? clock.wallMs() : expected?.promotedAtMs;
       const dated = next && promotedAtMs !== undefined ? { ...next, promotedAtMs } : next;
       const change = { kind: "mirror", ...rest, expected, next: dated } as const;
-      // The stamp names the bucket's generation, so a delayed change cannot apply to a later bucket of the same name.
+      // `stamped` adds the bucket's generation, so a delayed change cannot apply to a later bucket of the same name.
       return stamped(change, clusterConfig(), clock.wallMs());
     });
     if (changes.length === 0) return;
@@ -119,6 +123,8 @@ export class LocalSite {
    * Waits until every member has the current configuration, and has finished the writes that it admitted under earlier
    * ones.
    *
+   * @param records if set, a member also refuses while a resync or a rebalance is copying records to it. `settled`
+   * requires only that; for `check` and `purge`, see {@link isEmpty}.
    * @throws KvError `members-missing`
    */
   async barrier(
@@ -143,10 +149,11 @@ export class LocalSite {
   }
 
   /**
-   * For the reseed of a two-way mirror, which must decide whether a key that only the peer has was deleted here or
-   * never arrived. Normally a delete leaves a tombstone that is kept for the peer, so the result is empty. A detached
-   * site has stopped keeping them. There, a missing value counts as deleted if this site once had it: it is no newer
-   * than `upTo`, or was written by one of this site's data `directories`.
+   * Which values this site may have deleted without a trace. A two-way mirror accepts writes at both sites. Its reseed,
+   * which replaces one site's copy with the other's, must decide whether a key that only the peer has was deleted here
+   * or never arrived. Normally a delete leaves a tombstone that is kept for the peer, so the result is empty. A
+   * detached site has stopped keeping them. There, a missing value counts as deleted if this site once had it: it is
+   * no newer than `upTo`, or was written by one of this site's data `directories`.
    */
   collectedDeletes(
     bucket: BucketName,
@@ -156,13 +163,15 @@ export class LocalSite {
     if (!isDetached) return { upTo: NO_TIMESTAMP, directories: [] };
     const { clock, clusterConfig } = this.#modules;
     const { buckets, voters, removedDirectories = [] } = clusterConfig();
-    // The newest timestamp that this site may have received from the peer.
+    // The newest timestamp of the peer's values that this site may have had. Up to `seededUpTo`, the peer copied them
+    // from here. No received record is above `ceiling`. `complete` is the time up to which all have arrived.
     const received = highest(
       seededUpTo,
       checkpoint.ceiling,
       timestampOfMs(checkpoint.complete?.senderMs ?? 0),
     );
-    // A value above the write fence, or within `deletesKeptSeconds`, would still have its tombstone here.
+    // A deleted value would still have its tombstone here if it is within `deletesKeptSeconds`, or above the write
+    // fence, which garbage collection never passes. `highest` only keeps the result from being negative.
     const keptMs = 1_000 * (buckets.get(bucket)?.deletesKeptSeconds ?? 0);
     const upTo = highest(Math.min(received, fence, timestampOfMs(clock.wallMs() - keptMs)));
     // `voters` maps each member to the id of its current data directory.
@@ -187,6 +196,7 @@ export class LocalSite {
     return new Promise((resolve, reject) => {
       const onResponse = (node: NodeId, response: ReplicaResponse<Report>): void => {
         if (!pending.delete(node)) return;
+        // The response is JSON with a checksum, in the format of a metadata entry with an empty key.
         const state = response.kind === "ok" ? decodeMeta(EMPTY_BYTES, response.value) : undefined;
         const reason = response.kind === "ok" ? "damaged-answer" : response.reason;
         if (state === undefined)
@@ -216,6 +226,7 @@ export class LocalSite {
   }
 }
 
+/** What these refusals mean for a mirror request, where the general `reasonText` would mislead. */
 const FAILURE_TEXTS: Readonly<Record<string, string>> = {
   "epoch-mismatch": "does not have the latest configuration yet",
   overloaded: "is busy, or waits for a transaction to end",

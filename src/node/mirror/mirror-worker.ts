@@ -28,12 +28,12 @@ const LOW_DISK_BYTES_MAX = 64 * 1024 * 1024;
 type Task = "poll" | "pull" | "advance" | "report";
 
 /**
- * Runs one mirror in the background, as four loops:
+ * Runs one mirror, which replicates a bucket between two clusters (sites), in the background. It has four loops:
  *
  * - `poll` requests the state of the other site, the peer, and reacts to it (`Controller`, `RestoreCheck`).
  * - `pull` copies the peer's changes (`Puller`).
  * - `advance` takes the steps that are due at this site, and detaches the mirror if its tombstones take too much space.
- * - `report` sends the checkpoint and any problem to the other members.
+ * - `report` sends any problem to the other members, and the checkpoint: how far this site has received those changes.
  *
  * Every member has this object, but normally only one works (`#isWorker`). There is no election, because two workers do
  * no harm: records merge, any checkpoint is valid, and every change of state is a compare-and-set.
@@ -48,6 +48,7 @@ export class MirrorWorker {
   readonly #startedAt: number;
   readonly #failures = new Map<Task, unknown>();
   #puller: Puller | undefined;
+  /** From the puller: why the copy is not known to be complete, although changes are arriving. */
   #warning: string | undefined;
   /** The peer's state at the last poll; undefined if that failed, or this member is not the worker. */
   #peer: SiteState | undefined;
@@ -120,7 +121,7 @@ export class MirrorWorker {
     const rank = order.indexOf(self);
     // Only the members of rank 1 to `CANDIDATES` - 1 depend on the reports of others.
     if (rank <= 0 || rank >= CANDIDATES) return rank === 0;
-    // Just after the start, no report has had time to arrive.
+    // Other workers' reports count for `TAKEOVER_MS`. Until that has passed, one may simply not have arrived yet.
     if (clock.now() - this.#startedAt < TAKEOVER_MS) return false;
     return !order.slice(0, rank).some((node) => member.isWorking(this.#bucket, node));
   }
@@ -133,7 +134,9 @@ export class MirrorWorker {
       return TICK_MS;
     }
     try {
+      // Throws if this node's clock is too far from those of the other members.
       this.#modules.checkClock();
+      // A new worker continues from its predecessor's checkpoint, which a majority has stored.
       if (!this.#hasCheckpoint)
         member.remember(bucket, (await localSite.quorum(local, { bucket })).checkpoint);
       this.#hasCheckpoint = true;
@@ -148,8 +151,9 @@ export class MirrorWorker {
       this.#polledRevision = local.revision;
     }
     const state = this.#peer;
-    // If the peer was promoted without this site, become read-only at once. The restore check is skipped then, because
-    // it can need every member. Otherwise, each step runs only if the earlier ones have changed nothing.
+    // `diverge`: the peer was promoted without this site, which must become read-only at once. The restore check is
+    // skipped then, because it can need every member. Otherwise, each step runs only if the earlier ones have changed
+    // nothing, which they show by returning `local` itself.
     const isReplaced = reactionTo(local, state.mirror) === "diverge";
     let next = isReplaced ? local : await this.#restoreCheck.react(local, state);
     if (next === local) next = await this.#controller.react(local, state);
@@ -157,7 +161,10 @@ export class MirrorWorker {
     return this.#change(local, next);
   }
 
-  /** Records in the checkpoint the peer's clock offset, its progress, and its mark (see `RestoreCheck`). */
+  /**
+   * Records in the checkpoint the peer's clock offset, its progress, and its mark. The mark is a counter that only
+   * grows. This site echoes it, so that the peer notices if it was restored from older disks (`RestoreCheck`).
+   */
   #notePeer(
     local: Mirror,
     { mirror, checkpoint: { complete, storedMark }, clockOffset, timestamp }: PeerResponse,
@@ -169,7 +176,8 @@ export class MirrorWorker {
       clockOffsetErrorMs: clockOffset.errorMs,
       timestampOffsetMs: msOfTimestamp(timestamp) - requestedMs,
       ...(storedMark !== undefined && { peerMark: { id: mirror.id, mark: storedMark } }),
-      // This site is the sender, so the point is already by its clock.
+      // `complete` says up to when the peer's copy has all writes. This site sent those, so `senderMs` is already a
+      // time on the local clock.
       ...(complete &&
         arePaired(local, mirror) && {
           peerComplete: { senderMs: complete.senderMs, localMs: complete.senderMs },
@@ -217,7 +225,7 @@ export class MirrorWorker {
     return this.#isWorker ? this.#change(local, await this.#controller.advance(local)) : TICK_MS;
   }
 
-  /** Stores the next state by compare-and-set. @returns the pause before the next run */
+  /** Stores the next state by compare-and-set; undefined removes the mirror. @returns the pause before the next run */
   async #change(local: Mirror, next: Mirror | undefined): Promise<number> {
     if (next === local || this.#isStopped) return TICK_MS;
     await this.#modules.localSite.change(this.#bucket, local, next);
@@ -227,8 +235,10 @@ export class MirrorWorker {
   async #report(local: Mirror): Promise<number> {
     const { localSite, member, self, telemetry } = this.#modules;
     const [bucket, revision, peer] = [this.#bucket, this.#polledRevision, this.#peer];
+    // Without a polled revision, this member is not the worker, or its first poll has not ended.
     if (revision === undefined || local.phase === "removed") return TICK_MS;
     const [problem] = [...this.#failures.values()].map(messageOf);
+    // Log only when a problem begins or ends, not when its text changes.
     if ((problem === undefined) !== (this.#loggedProblem === undefined)) {
       if (problem === undefined) telemetry.log.info({ bucket }, "a mirror has recovered");
       else telemetry.log.warn({ bucket, problem }, "a mirror cannot make progress");
@@ -244,6 +254,7 @@ export class MirrorWorker {
       peerProperties: peer && copiedProperties(peer.properties),
     };
     const checkpoint = newestCheckpoint(local, [member.state(bucket).checkpoint]);
+    // One exchange stores this member's checkpoint on a majority, and fetches any newer one from another worker.
     member.remember(
       bucket,
       (await localSite.quorum(local, { bucket, checkpoint, report })).checkpoint,

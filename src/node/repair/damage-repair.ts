@@ -15,7 +15,7 @@ const REPAIR_TIMEOUT_MS = 2_000;
 /** The pause after a failed attempt. It doubles with each failure. */
 const RETRY_MS = 500;
 const RETRY_MS_MAX = 60_000;
-/** A process may renew its actor this many times without delay, and after that once per `RENEWAL_EVERY_MS`. */
+/** The rate limit of `#renewActor`: this many renewals per process without delay, then one per `RENEWAL_EVERY_MS`. */
 const RENEWALS_AT_ONCE = 8;
 const RENEWAL_EVERY_MS = 1_200_000;
 
@@ -55,6 +55,7 @@ export class DamageRepair extends Worker {
   readonly #waitMs: number;
   readonly #modules: DamageRepairModules;
   #due: Task[] = [];
+  /** The renewal in progress, which concurrent repairs share. */
   #renewal: Promise<void> | undefined;
   #renewals = 0;
   #renewedAt: Instant = Number.NEGATIVE_INFINITY;
@@ -87,7 +88,8 @@ export class DamageRepair extends Worker {
 
   async #run(task: Task): Promise<void> {
     const { running } = this.#modules;
-    // Counts as a running operation, so that a rebalance waits for it before it deletes the partition here.
+    // Counts as a running operation, so that a rebalance waits for it before it deletes the partition here. `cohort` is
+    // only the handle that `end` needs.
     const cohort = running.begin();
     const result = await this.#repair(task);
     running.end(cohort);

@@ -27,6 +27,7 @@ import { keyWatermark } from "../../core/mirror/mirror.ts";
 
 /** The concurrency limit for pages of keys, across all peers. */
 const TREE_PAGES_MAX = 8;
+/** The partition's trees cannot be used at the moment: see `treesOf`. */
 const UNAVAILABLE: Failure = { kind: "refused", reason: "resynchronising" };
 const DAMAGED: Failure = { kind: "refused", reason: "damaged-record" };
 
@@ -44,9 +45,16 @@ export interface TreeReaderModules {
 
 type Response = ReplicaResponse<TreeResponse>;
 
-/** Reads this node's Merkle trees and the keys under them, for its own exchanges and for those of its peers. */
+/**
+ * Reads this node's Merkle trees and the keys under them, for anti-entropy exchanges: its own and those of its peers.
+ *
+ * There is one tree per partition and bucket. Two nodes descend to where they differ in four steps, each a kind of
+ * request: the hashes of all `partitions`, the roots of one partition's `buckets`, the `leaves` of one tree, and the
+ * `keys` under the leaves that differ.
+ */
 export class TreeReader {
   readonly #modules: TreeReaderModules;
+  /** The pages of keys that are being read. */
   #pages = 0;
 
   constructor(modules: TreeReaderModules) {
@@ -83,12 +91,13 @@ export class TreeReader {
       // An unavailable partition must not fail the exchanges of peers that do not replicate it.
       if (!onePerN.some((bucket) => this.isShared(peer, { partition, bucket }))) continue;
       const hash = trees && this.#sharedHash(peer, partition, trees);
+      // 0 is the XOR of no records.
       if (hash !== 0) hashes.set(partition, hash);
     }
     return hashes;
   }
 
-  /** Serves one step of a peer's `TreeDescent`. Never rejects. */
+  /** Serves one step of a peer's descent. Never rejects. (`behind` is a notice of missed writes, not a step.) */
   async respond(request: Exclude<TreeRequest, { kind: "behind" }>): Promise<Response> {
     const { kind } = request;
     if (kind === "partitions") return ok({ kind, hashes: this.partitionHashes(request.from) });
@@ -169,6 +178,7 @@ export class TreeReader {
     const isComparable = !isTouched && after === undefined && page.next === undefined;
     const actual = page.entries.reduce((sum, { hash }) => sum ^ hash, 0);
     if (!isComparable || actual === expected) return ok(page);
+    // The tree contradicts the stored records. Have it rebuilt.
     discardWrongTrees(partition, this.#modules);
     return UNAVAILABLE;
   }
@@ -197,6 +207,8 @@ export class TreeReader {
 
   #entriesOf(records: readonly HashedRecord[]): readonly TreeEntry[] {
     const { clusterConfig, tombstoneGc } = this.#modules;
+    // The highest GC watermark of any member: a peer that lacks a tombstone up to it may have collected it, not missed
+    // it. The two calls below lower it where the bucket's mirror or mode holds garbage collection back.
     const watermark = tombstoneGc.highestWatermark;
     return records.map(({ key, hash, metadata: { record, recordBytes } }) => ({
       key,
@@ -211,6 +223,7 @@ export class TreeReader {
   }
 }
 
+/** The rest of the range after the previous page. `after` comes from the peer, and must not widen the range. */
 function resumed(range: ScanRange, after: Uint8Array | undefined): ScanRange {
   return after !== undefined && compareBytes(after, range.after) > 0 ? { ...range, after } : range;
 }

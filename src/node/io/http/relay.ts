@@ -26,7 +26,7 @@ import type { HttpResponder } from "./response/http-responder.ts";
 
 const HOST = "127.0.0.1";
 const TOKEN_BYTES = 32;
-/** Fits the largest head that the client port accepts, twice, escaped and encoded. */
+/** Fits the largest head that the client port accepts twice (`headers` and `rawHeaders`), as JSON in base64url. */
 const HEADER_BYTES_MAX = 256 * 1024;
 const HEADERS_TIMEOUT_MS = 10_000;
 /** Only the worker closes an idle connection, so that it never sends a request on one that is closing. */
@@ -69,11 +69,14 @@ export async function openRelayServer(
     }
     const json = Buffer.from(url.slice(prefix.length), "base64url").toString();
     const { head, client } = JSON.parse(json) as Relayed;
+    // The handler must see the client's address, certificate and head, not those of the worker's request.
     RELAYED_CLIENTS.set(socket, client);
     serve(Object.assign(request, head), response as HttpResponder);
   });
-  // The descriptors beyond this are for the storage. Each client connection needs at most one, and others are idle.
+  // The limit keeps file descriptors free for the storage. Each client connection needs at most one relay connection,
+  // and each worker also keeps some idle ones.
   server.maxConnections = options.clientConnectionsMax + options.workers * IDLE_SOCKETS_MAX;
+  // Otherwise node:http drops the response in progress when `linkClosing` passes on a client's half-close.
   Object.assign(server, { httpAllowHalfOpen: true });
   await listen(server, { host: HOST, port: 0 });
   return { server, address: { port: (server.address() as AddressInfo).port, token } };
@@ -97,13 +100,19 @@ export class RelayClient {
     this.#sendTimes = sendTimes;
   }
 
-  /** Closes the client's connection if the member fails to respond, because the outcome is then unknown. */
+  /**
+   * Sends the request to the member, and its response to the client. Closes the client's connection if the member fails
+   * to respond, because the outcome is then unknown.
+   *
+   * @param certificateRejection why the client's TLS certificate is not accepted, if so; the member is told
+   */
   async relay(exchange: Exchange, certificateRejection: string | undefined): Promise<void> {
     const { socket, url = "" } = exchange.request;
     // These may have large responses. If this worker's byte budget is full, refuse them before any work is done.
     if (url.startsWith("/v1/batch") || url.startsWith("/v1/transaction/read"))
       exchange.checkCapacity();
-    // The connection is silent during a measurement. node:http resets this after the response.
+    // A debug request, such as a CPU profile, may send nothing for a long time, so extend the idle timeout. node:http
+    // resets it after the response.
     if (url.startsWith("/v1/debug/"))
       socket.setTimeout((socket.timeout ?? 0) + DEBUG_SECONDS_MAX * 1_000);
     // One at a time, because each takes a descriptor of the member, and a client may pipeline over a hundred.
@@ -123,7 +132,7 @@ export class RelayClient {
     let body: Uint8Array | undefined;
     try {
       [response] = (await once(outgoing, "response")) as [IncomingMessage];
-      // A request from the fast path (`direct/`) cannot have a streamed response.
+      // A request that the fast path (`direct/`) has parsed without node:http cannot have a streamed response.
       if (!(exchange.request instanceof IncomingMessage)) body = await buffer(response);
     } catch {
       return void socket.destroy();
@@ -145,6 +154,7 @@ export class RelayClient {
     const { headers, httpVersion, method, rawHeaders, socket, url } = request;
     const certificateName = this.#certificateNames.get(socket) ?? certificateNameOf(socket) ?? "";
     this.#certificateNames.set(socket, certificateName);
+    // When the request arrived, converted to a clock that all processes share.
     const arrival = sharedArrival({ receivedAt, sentAfter, showsDelay }, this.#sendTimes.now());
     const address = socket.remoteAddress;
     const client = { address, arrival, certificateName, certificateRejection, requestId };
@@ -160,6 +170,7 @@ export class RelayClient {
     const length = headers["content-length"];
     if (length === undefined) outgoing.setHeader("Transfer-Encoding", "chunked");
     else outgoing.setHeader("Content-Length", length);
+    // A client that sent `Expect: 100-continue` is asked for its body only once the member wants it.
     outgoing.once("continue", () => exchange.requestBody()).flushHeaders();
     return request.pipe(outgoing);
   }

@@ -66,7 +66,7 @@ const BUSY_TABLES = 6;
 /** How often, and for how long, a requested compaction checks whether level 0 is still busy. */
 const BUSY_POLL_MS = 200;
 const BUSY_MS_MAX = 600_000;
-/** Sorts before all other keys. */
+/** Sorts before all other keys, so compacting the range that has only this key is almost free. */
 const NO_KEY = Uint8Array.of(0);
 
 interface LevelStorageModules {
@@ -110,7 +110,7 @@ export class LevelStorage implements Storage {
   #isHalfReopened = false;
   /** A scan has met a corrupt block. */
   #isDamaged = false;
-  /** No lookup can return an overwritten version; see `misordered-keys.ts`. */
+  /** The search at startup completed, and its findings are repaired: no lookup can return an overwritten version. */
   #isOrdered = false;
 
   private constructor(
@@ -126,7 +126,8 @@ export class LevelStorage implements Storage {
     this.#writeBufferBytes = writeBufferSize;
     this.#clock = clock;
     this.#gate = new SnapshotGate(
-      // The property adds the block cache and a memtable that is being flushed, so it is an upper limit.
+      // Whether the memtable may be full, so that the next write switches it. The property also counts the block cache
+      // and a memtable that is being flushed, so it can only err towards "full".
       () => Number(db.getProperty("leveldb.approximate-memory-usage")) > writeBufferSize,
     );
     const stalled = telemetry?.metrics.writeStall.with();
@@ -182,7 +183,9 @@ export class LevelStorage implements Storage {
         await storage.close();
         throw error;
       });
+      // The compactor's counts of deleted bytes that still await compaction, as saved by the previous process.
       storage.#compactor.restore(await readGarbage(path));
+      // Opening began a new log. The saver must hear of everything that may do so, as batches and compactions also can.
       storage.#filterSaver.changed();
       return storage;
     } catch (error) {
@@ -232,6 +235,7 @@ export class LevelStorage implements Storage {
       return keys.map((key) => {
         if (key !== wanted[next]) return undefined;
         const value = values[next++];
+        // After enough such misses in a partition that the filter does not cover yet, it considers loading its keys.
         if (value === undefined) this.#filter.missed(key);
         return value;
       });
@@ -312,6 +316,7 @@ export class LevelStorage implements Storage {
     try {
       const space: StorageSpace = {
         ...spaceOf(await statfs(this.#path)),
+        // The free space that the node should keep, and below, the space without which no manual compaction starts.
         headroomBytes: this.#bytesOf(HEADROOM_BUFFERS),
         // The two extra buffers are the current log and the one that is being flushed.
         compactionBytes: this.#bytesOf(COMPACTION_BUFFERS) + 2 * this.#writeBufferBytes,
@@ -368,8 +373,9 @@ export class LevelStorage implements Storage {
   }
 
   /**
-   * Reopens a database that has outgrown its tables, unless that has to wait. Calls wait during the reopening, so this
-   * first empties the log, which LevelDB would replay, and lets slow scans end.
+   * Reopens the database with a larger table size, if it has grown so much that it will soon have more tables than
+   * LevelDB keeps open. It does nothing while a manual compaction runs or could not run. Calls wait during the
+   * reopening, so this first empties the log, which LevelDB would replay, and lets slow scans end.
    * @param reopen the caller's wrapper around {@link reopen}
    */
   async enlargeTables(reopen: () => Promise<void>): Promise<void> {
@@ -444,7 +450,10 @@ export class LevelStorage implements Storage {
     return this.stats().level0Tables >= BUSY_TABLES;
   }
 
-  /** Disk space for compactions, which never need more than a second copy of all tables. */
+  /**
+   * The size of this many write buffers, as disk space to reserve for compactions. It is capped, because they never
+   * need more than a second copy of all tables.
+   */
   #bytesOf(writeBuffers: number): number {
     return Math.min(writeBuffers * this.#writeBufferBytes, this.stats().tableBytes);
   }
@@ -459,6 +468,7 @@ export class LevelStorage implements Storage {
       await this.#checkCapacity();
       this.#closingAndOpening = this.#closeAndOpen();
       await this.#closingAndOpening;
+      // The marker spares the next startup the search for misordered keys. Each open of LevelDB invalidates it.
       if (this.#isOrdered) await markOrdered(this.#path);
       this.#hasFailedWrite = false;
       this.#filterSaver.changed();

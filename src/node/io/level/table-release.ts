@@ -15,14 +15,18 @@ const COPIED = "COPIED";
 /** LevelDB's lock file. LevelDB cannot open a database in which this is a directory. */
 const LOCK = "LOCK";
 const CHECKSUM_BYTES = 4;
-/** No record sorts before this key. The node's metadata does, and a resumed salvage reads that again. */
+/**
+ * Where copying starts: no record sorts before this key. The node's metadata does, so its tables are never freed, and a
+ * resumed salvage reads it again.
+ */
 const RECORDS_AFTER = "r";
 
 /** The keys above `after`, up to and including `through`. */
 type Range = readonly [after: string, through: string];
 
 /**
- * Frees the tables of a damaged database while it is being salvaged, so that no room for a second copy is needed.
+ * Frees the tables of a damaged LevelDB database during a salvage, which copies its readable records, in key order, to
+ * a new database. So the disk needs no space for a complete second copy.
  *
  * Invariant: a table is freed only if all of these hold.
  *
@@ -62,6 +66,7 @@ export class TableRelease implements CopyProgress {
    */
   static async open(database: string, reader: SalvageReader): Promise<TableRelease> {
     const range = await orDamage(readFile(join(database, COPIED)).then(decodeRange));
+    // An empty range.
     const start: Range = [RECORDS_AFTER, RECORDS_AFTER];
     const isValid = !(range instanceof DecodeError) && (await isSealed(database));
     return new TableRelease(database, reader, isValid ? range : start);
@@ -73,13 +78,18 @@ export class TableRelease implements CopyProgress {
     await syncDirectory(database);
   }
 
-  /** Call this once the records up to `through` are fsynced to the new database. It frees the tables that it can. */
+  /**
+   * Call this once the records up to `through` are fsynced to the new database. It frees the tables that it can.
+   *
+   * @param lastSkipped the last key whose record was not copied because it is corrupt, if any
+   */
   async copied(through: Uint8Array, lastSkipped: Uint8Array | undefined): Promise<void> {
     // The range must begin above every key that may not have been copied intact (condition 2): one whose newest version
     // came from a damaged block, or whose record was skipped as corrupt.
     const unsafeKeys = [this.#reader.lastSuspectKey, lastSkipped ? latin1Text(lastSkipped) : ""];
     const after = unsafeKeys.reduce((a, b) => (a > b ? a : b), this.#range[0]);
     this.#range = [after, latin1Text(through)];
+    // The reader stops using the tables that lie entirely within the range, and returns their paths.
     const names = (await this.#reader.dropTablesWithin(...this.#range)).map((it) => basename(it));
     if (names.length === 0) return;
     await this.#replace(COPIED, encodeRange(this.#range));
@@ -90,8 +100,8 @@ export class TableRelease implements CopyProgress {
       this.freedTables += 1;
       // `HELD` has hard links to tables that await verification, and a link would keep the space in use.
       await rm(join(this.#database, HELD, name), { force: true });
-      // With a file missing, a resumed salvage would distrust the manifest and read obsolete tables too. Truncating the
-      // file instead would also destroy a backup that is made of hard links.
+      // Replace the table with an empty file. With a file missing, a resumed salvage would distrust the manifest and
+      // read obsolete tables too. Truncating it in place would also destroy a backup that is made of hard links.
       await this.#replace(name, Buffer.of());
     }
   }

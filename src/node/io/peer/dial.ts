@@ -36,6 +36,7 @@ export interface DialOptions {
   readonly run: string;
   /** The address that this node advertises to its peers. */
   readonly ownAddress: Address | undefined;
+  /** `all` permits a plaintext connection to a peer without TLS, while the cluster enables or disables TLS. */
   readonly tlsOptional: Config["tlsOptional"];
 }
 
@@ -47,6 +48,7 @@ export interface DialModules {
   /** Undefined: peers talk without TLS. */
   readonly certificates?: Certificates | undefined;
   readonly nodeInfo?: TransportEvents["nodeInfo"];
+  /** Why this node rejects a peer with this node info; it returns undefined to accept the peer. */
   readonly refusalOfPeer?: TransportEvents["refusalOfPeer"];
 }
 
@@ -55,7 +57,7 @@ export interface DialledPeer {
   readonly socket: Socket;
   /** The random id of the peer's process. */
   readonly run: string;
-  /** The index of the first accepted secret that the peer knows. */
+  /** The first of this node's accepted secrets that the peer knows, as an index. 0 is the preferred secret. */
   readonly secret: number;
   /** The peer's node info: its release, features and identity. */
   readonly nodeInfo: NodeInfo | undefined;
@@ -100,6 +102,11 @@ async function handshakeOrClose(
   }
 }
 
+/**
+ * Two HTTP requests, by which both sides prove that they know the cluster secret without sending it. The first says who
+ * this node is, and gets a challenge. The second carries this node's proof, and upgrades the connection to the peer
+ * protocol. Its response carries the peer's proof.
+ */
 async function handshake(
   client: Client,
   peer: NodeId,
@@ -133,6 +140,7 @@ async function handshake(
       throw new Error("refused: the peer does not accept this node's secret", { cause: error });
     });
   const peerRun = String(upgrade.headers[RUN_HEADER]);
+  // The peer's proof covers the nonce in this node's headers, so it cannot be replayed.
   const proven = { accepted, challenge, headers, run: peerRun };
   const secret = secretBehind(upgrade.headers[PROOF_HEADER], "listener", proven);
   const peerInfo = nodeInfoIn(upgrade.headers);
@@ -160,7 +168,8 @@ function proofHeaders(
   const [preferred = "", previous] = accepted.map((secret) =>
     proofOf("dialler", { ...about, secret }),
   );
-  // A release without secret rotation reads only `PROOF_HEADER`, so during a rotation that has the previous secret.
+  // A release without secret rotation reads only `PROOF_HEADER`. So during a rotation, that header carries the proof
+  // for the previous secret.
   if (previous === undefined) return { [PROOF_HEADER]: preferred };
   return { [PROOF_HEADER]: previous, [PREFERRED_PROOF_HEADER]: preferred };
 }
