@@ -50,7 +50,10 @@ export interface Protocol {
    * @throws KvError as `read` does
    */
   repair(plan: WriteBackPlan, modules: ProtocolModules): Promise<KvRecord | undefined>;
-  /** Set if the writes of a batch can be forwarded to their sequencers together. */
+  /**
+   * Set for `siblings` and `strong`. In these modes the coordinator forwards a write to the key's sequencer, the
+   * replica that orders its writes.
+   */
   readonly forwarding?: Forwarding;
 }
 
@@ -95,12 +98,20 @@ export interface WriteOperation {
 
 export interface ProtocolModules extends ReadModules, WriteModules, StepModules {
   readonly generateWriteId: () => WriteId;
+  /** Recognises requests that may be meant for a removed bucket of the same name; see {@link checkNotDelayed}. */
   readonly reusedNames: Pick<ReusedNames, "isDelayed" | "settled">;
+  /** Encodes and parses the tokens of client sessions, which give guarantees such as read-your-writes. */
   readonly sessions: SessionTokens;
+  /** The same for the causal contexts of `siblings` keys. */
   readonly tokens: ContextTokens;
 }
 
-/** @throws KvError `starting-or-draining` if the attempt may belong to an earlier bucket of this name */
+/**
+ * Refuses a write that was held up, for example in the socket of a paused node, while its bucket was removed and
+ * created again. It would put an old value into the new bucket.
+ *
+ * @throws KvError `starting-or-draining`, which makes the client try another node
+ */
 export function checkNotDelayed(
   request: WriteOperation["request"],
   { reusedNames }: Pick<ProtocolModules, "reusedNames">,
@@ -124,8 +135,9 @@ export function writePlanOf(
   checkNotDelayed(request, modules);
   const { properties, key, preferenceList, extra, replicas } = target;
   const writeId = request.writeId ?? modules.generateWriteId();
-  // With `sentAfter`, replicas can tell whether they remember write ids for long enough to rule out another attempt.
-  // Older releases do not understand it, so it is left out until the upgrade is finalised.
+  // `sentAfter` is a lower bound on when the client sent this attempt. It tells replicas whether they remember write
+  // ids for long enough to rule out another attempt. Older releases do not understand it, so it is left out until the
+  // upgrade is finalised, which rules out a rollback.
   const checksAttemptAge = isFinal(modules.clusterConfig(), FEATURES.attempts.since);
   return {
     key,

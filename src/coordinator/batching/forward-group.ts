@@ -13,6 +13,7 @@ import { attemptOf, sequencerRequestOf, type ForwardPlan } from "../rounds/forwa
 import { GroupRound, type EndedSubgroup, type SubgroupQuorum } from "../rounds/group-round.ts";
 import type { GroupRun, Group, GroupedKey, WriteItem } from "./plan.ts";
 
+/** One write of the batch on its way to its sequencer. */
 interface Forward {
   readonly key: GroupedKey<WriteItem>;
   readonly operation: WriteOperation;
@@ -33,6 +34,7 @@ export async function forwardGroup(
 ): Promise<void> {
   const { deadline } = run;
   const { sequencers } = modules;
+  // All keys of a group have the same mode, so the first stands for all.
   const { forwarding } = PROTOCOLS[first.target.properties.mode];
   assert(forwarding !== undefined, "the bucket's mode forwards groups");
   const bySequencer = new Map<NodeId, SequencerWrites>();
@@ -80,13 +82,14 @@ function planOf(
 }
 
 /**
- * The sequencer may respond to these with the key's value, which can be too large for a group's response. A repair is a
- * write whose condition can never hold.
+ * The sequencer may respond to these with the key's value, which can be too large for a group's response: a conditional
+ * increment, and a write whose `If-Match` can never hold, which it runs as a repair of the key (`isRepair`).
  */
 function mayReturnValue({ condition, update }: WriteItem): boolean {
   return condition !== undefined && (isRepair(condition) || update?.kind === "increment");
 }
 
+/** Gives each write of one sequencer its result or error, or hands it on to run as a single operation. */
 function settle(
   { quorum: { items, replicas }, end, selector }: EndedSubgroup<SequencerWrites>,
   run: GroupRun,
@@ -108,15 +111,20 @@ function settle(
         });
     } catch (error) {
       if (!(error instanceof KvError)) throw error;
+      // An earlier attempt of a retry may have been applied, so `inDoubt` changes the outcome to `unknown`.
       run.settle(key, { kind: "failed", error: plan.attempt === 1 ? error : inDoubt(error) });
     }
   }
 }
 
-/** The writes that go to one sequencer. Each has its own outcome. */
+/**
+ * The writes that go to one sequencer, in the form that `GroupRound` needs: a quorum of one replica. Its verdict says
+ * only whether the message got a response. Each write has its own `SequencerQuorum`, which holds its outcome.
+ */
 class SequencerWrites implements SubgroupQuorum<Forward, SequencerResponse> {
   readonly items: Forward[] = [];
   readonly replicas: readonly NodeId[];
+  /** How many replicas are contacted initially. */
   readonly first = 1;
   #verdict: Verdict = "pending";
 
@@ -124,6 +132,7 @@ class SequencerWrites implements SubgroupQuorum<Forward, SequencerResponse> {
     this.replicas = [sequencer];
   }
 
+  /** `GroupRound` calls this just before it sends the message. From then on, the writes may be applied. */
   send(): void {
     for (const { quorum } of this.items) quorum.send();
   }

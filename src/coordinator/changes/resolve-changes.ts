@@ -42,6 +42,7 @@ interface ResolvePlan {
   readonly replicasOf: (partition: number) => ReplicaSet;
   /** The highest clock reading among the responding replicas. */
   readonly now: HlcTimestamp;
+  /** Set if the bucket is replicated to or from another cluster. */
   readonly mirror?: Mirror | undefined;
   /** From {@link readsUntil}. Without it, each read has the node's default timeout. */
   readonly until?: Instant;
@@ -75,7 +76,8 @@ export async function resolveChanges(
     return {
       key: keyOfRecordKey(key),
       version: version && withoutValue(version),
-      // A read-only mirror cannot write the tombstone that ends a lease, so it goes by the clock.
+      // A lease, the value of a lock, normally stays visible after its TTL until its tombstone is written. A read-only
+      // mirror cannot write that, so there the clock ends it.
       expired: expired || hidesExpiredLease(mirror, record, now),
       siblings: siblings.map(withoutValue),
     };
@@ -84,7 +86,8 @@ export async function resolveChanges(
     // How many replicas must store a version for every later read to see it.
     const holders = holdersNeeded(replicasOf(partitionOfRecordKey(versions.key)));
     const merged = mergedOf(versions);
-    // Metadata lacks the values, which alone distinguish siblings with the same write id.
+    // The reported metadata suffices if `holders` replicas agree on it, unless two siblings have the same write id:
+    // only their values tell whether they are attempts of one write.
     const isKnown = isStable(versions, holders, now) && !needsValues(merged, now);
     if (isKnown) changes.set(versions.key, changeOf(versions, merged));
     else toRead.push({ ...versions, holders });
@@ -95,6 +98,7 @@ export async function resolveChanges(
       // Read from as many replicas as have reported. A read from only R of them might miss the one with the newest
       // version, or return a version that too few replicas store.
       const found = await readAndRepair(key, Math.max(records.length, holders), until);
+      // The read must be at least as new as all reports. It may have reached other replicas than those that reported.
       if (!covers(found, versions)) {
         throw new KvError(
           "read-unconfirmed",

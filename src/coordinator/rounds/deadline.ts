@@ -5,6 +5,7 @@ import { spanNameOf, type Span } from "../../ports/tracing.ts";
 export interface Phase {
   readonly phase: string;
   readonly ms: number;
+  /** How the phase ended, such as `deadline`. */
   readonly end?: string;
   /** Each replica's response time in milliseconds, or the reason for its failure. */
   readonly replicas?: Readonly<Record<string, number | string>>;
@@ -15,9 +16,13 @@ export const TIMER_GRAIN_MS = 1;
 
 /**
  * The deadline of an operation: absolute, passed down to every step, with a single timer. When it passes, it notifies
- * the current round. It also records the operation's phases for the log, and carries its span.
+ * the current round, which is one exchange of requests and responses with the replicas. It also records the operation's
+ * phases for the log, and carries its span.
  *
- * The timer is set only when something first waits for it. The keys of a shared round use that round's timer instead.
+ * Its instants are ordered: `begunAt`, `at` (when it passes), `endsAt`, `countsUntil`. Usually `at` equals `endsAt`.
+ *
+ * The timer is set only when something first waits for the deadline; until then, `passed` reads the clock. That saves a
+ * timer for each operation that shares its round with others, because the round has its own.
  */
 export class Deadline {
   readonly begunAt: Instant;
@@ -39,6 +44,7 @@ export class Deadline {
   #onPass: (() => void) | undefined;
   #subscribers: Set<() => void> | undefined;
 
+  /** @param timeoutMsMax the time until {@link countsUntil} */
   constructor(clock: Clock, timeoutMs: number, timeoutMsMax = timeoutMs, span?: Span) {
     this.span = span;
     this.#clock = clock;
@@ -49,13 +55,15 @@ export class Deadline {
     this.#at = this.endsAt;
   }
 
+  /** When the deadline passes: `endsAt`, or earlier between {@link halve} and {@link extend}. */
   get at(): Instant {
     return this.#at;
   }
 
   /**
-   * Makes the deadline pass after half of the time that is left, unless {@link extend} is called before. A sequencer
-   * does this while it has not written yet: if it is stuck, the coordinator has the other half to try another replica.
+   * Makes the deadline pass after half of the time that is left, unless {@link extend} is called before. A sequencer,
+   * the replica to which a coordinator has forwarded a write, does this while it has not written yet: if it is stuck,
+   * the coordinator has the other half to try another replica.
    */
   halve(): void {
     const now = this.#clock.now();
@@ -67,13 +75,16 @@ export class Deadline {
     this.#timer = this.#passAfter(leftMs);
   }
 
-  /** Restores the full timeout. The timer is only reset when it fires, since most operations end before that. */
+  /**
+   * Restores the full timeout, but a deadline that has passed stays passed. The timer is only reset when it fires,
+   * since most operations end before that.
+   */
   extend(): void {
     if (this.#timer === undefined) this.#updatePassed(this.#clock.now());
     this.#at = this.endsAt;
   }
 
-  /** Does the timer's work while there is none. */
+  /** Sets `#passed` from the clock while there is no timer to set it. */
   #updatePassed(now: Instant): void {
     if (this.#timer === undefined && !this.#isCancelled) this.#passed ||= now >= this.#at;
   }
@@ -155,6 +166,7 @@ export class Deadline {
     });
   }
 
+  /** Call this when the operation has ended. Nothing is notified afterwards, and `passed` no longer changes. */
   cancel(): void {
     this.#isCancelled = true;
     this.#timer?.cancel();

@@ -27,6 +27,7 @@ export async function write(
   operation: WriteOperation,
   modules: ProtocolModules,
 ): Promise<WriteResult> {
+  // Undefined without a client session. Created first, so that an invalid token fails before anything is written.
   const session = KeySession.of(operation.request, operation.target, modules);
   const requested = forwardPlanOf(operation, modules);
   // A replica that has already refused to propose this write (`refusedBy`) is tried last.
@@ -35,6 +36,7 @@ export async function write(
   return writeResultOf(operation, requested, decided, session);
 }
 
+/** The steps of {@link write}, for a batch, which sends many writes to a proposer in one message. */
 export const FORWARDING: Forwarding = {
   planOf: forwardPlanOf,
   orderOf: ({ preferenceList }, { replicas }) => proposingOrder(replicas, preferenceList),
@@ -43,7 +45,8 @@ export const FORWARDING: Forwarding = {
 
 function forwardPlanOf(operation: WriteOperation, modules: ProtocolModules): ForwardPlan {
   const { request } = operation;
-  // A write that waits for the key acquires a lock, so its TTL is an exclusive lease, which must never end early.
+  // A write with `wait` queues until the key has no value, which is how a client acquires a lock. Its TTL is therefore
+  // an exclusive lease, which must never end early.
   const lease = request.wait !== undefined || request.lease === true;
   const condition = request.condition && { ...request.condition, lease };
   // An `If-Match` that no version can satisfy writes nothing. It runs as a repair, which a nearly full disk accepts.
@@ -53,6 +56,7 @@ function forwardPlanOf(operation: WriteOperation, modules: ProtocolModules): For
     intent,
     context: undefined,
     condition,
+    // Set by the bucket's quota check.
     mustNotGrow: request.mustNotGrow,
   } as const);
 }
@@ -65,6 +69,7 @@ function writeResultOf(
   session?: KeySession,
 ): WriteResult {
   if (decided.kind === "unmet") throw unmetError(plan, decided.record);
+  // The remaining kind, `step`, is the response to a step of a transaction, which is forwarded in the same way.
   assert(decided.kind === "written", "only a step has the result of a step");
   const { version, acked, effects } = decided;
   const isWaiting = request.wait !== undefined;
@@ -87,7 +92,7 @@ function writeResultOf(
     counter: effects?.counter,
     context: undefined,
     fencingToken: version.timestamp,
-    // `WaitingWrites` replaces the 0 with the real wait. It is unknown if an earlier attempt was applied.
+    // `WaitingWrites` replaces the 0 with the real wait. If an earlier attempt got the lock, its wait is not known.
     waitedMs: isWaiting && effects?.earlier === undefined ? 0 : undefined,
     session: session?.token,
     quorum: { needed: w, acked, epoch: target.epoch },
@@ -96,16 +101,18 @@ function writeResultOf(
 
 function unmetError(plan: ForwardPlan, record: StrongRecord | undefined): KvError {
   const { condition } = plan;
+  // The proposer has already decided whether the value has expired, so no clock is applied here.
   const { version } = viewOf(record, NO_TIMESTAMP);
   const live = version?.content === undefined ? undefined : version;
   const detail =
     live === undefined ? "the key has no value" : `the key's current ETag is ${etagOf(live)}`;
-  // A retry's condition may have failed because an earlier attempt changed the key. Unless that is ruled out, the
-  // outcome is unknown.
-  const isProven = plan.attempt === 1 || isRuledOut(condition, record?.recent ?? EMPTY_BYTES);
+  // A retry's condition may have failed because an earlier attempt changed the key, so its outcome is unknown. That is
+  // ruled out only if the key's list of recent writes, which lacks this one, reaches back to the `If-Match` version.
+  const isNotApplied = plan.attempt === 1 || isRuledOut(condition, record?.recent ?? EMPTY_BYTES);
+  // A touch changes the TTL of an existing value. If its own condition holds, it failed only for lack of a value.
   const isMissing = plan.update?.kind === "touch" && live === undefined && isMet(condition, live);
   return new KvError(isMissing ? "key-not-found" : "condition-unmet", detail, {
-    outcome: isProven ? "not-applied" : "unknown",
+    outcome: isNotApplied ? "not-applied" : "unknown",
     writeId: plan.identity.writeId,
     ...(live !== undefined && { etag: etagOf(live) }),
   });

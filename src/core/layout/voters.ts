@@ -10,6 +10,10 @@ import type { Member } from "./member.ts";
 // The voters of a cluster configuration: the members whose majority decides the next one by Paxos. A vote belongs to a
 // data directory, not to a node id, because a node that has lost its disk has also lost its promises. This file has the
 // rules for counting votes and for changing the voters; `node/cluster-config/voter-enrolment.ts` proposes the changes.
+//
+// `ClusterConfig.voters` maps each voter to the id of its data directory. It is undefined while release 0.2.0, which
+// has no Paxos, may still be running; every member must then store each change. A function that returns a configuration
+// returns the same object if nothing changes.
 
 /** Limit on the recorded data directories of removed members. The oldest are evicted. */
 const REMOVED_DIRECTORIES_MAX = 4_096;
@@ -57,7 +61,8 @@ export function isVoter(
   { directory, claims }: Voter,
 ): boolean {
   const isAlone = layout.members.length === 1 && layout.members[0]?.id === id;
-  if (isAlone || directory === undefined) return isAlone;
+  if (isAlone) return true;
+  if (directory === undefined) return false;
   return voters?.get(id) === directory || (claims && voters?.has(id) === true);
 }
 
@@ -72,7 +77,8 @@ export function isVoter(
  */
 export function votesNeeded({ size }: ReadonlyMap<NodeId, string>, lost: number): number {
   const left = Math.max(1, size - lost);
-  return Math.min(left, Math.max(majority(size - lost), size - majority(size) + 1));
+  const toIntersectEarlier = size - majority(size) + 1;
+  return Math.min(left, Math.max(majority(size - lost), toIntersectEarlier));
 }
 
 /**
@@ -87,14 +93,18 @@ export function changedVoters(config: ClusterConfig, change: VoterChange): Clust
   const next = new Map(voters);
   const removeVote = (id: NodeId): void => {
     next.delete(id);
+    // `layout.transfer` is the rebalance in progress, and `dead` its leaving members that an operator declared dead.
+    // They never vote, so only the removal of another vote can cost the majority.
     if (!layout.isDead(id))
       checkVotesWithout(layout.transfer?.dead ?? [], { layout, voters: next });
   };
   if (change.kind === "settle") {
+    // `votedSince` is the version that introduced the voters. It is set until every member has received that version.
     const isSettled = config.votedSince === undefined;
     return isSettled ? config : { ...config, version: version + 1, votedSince: undefined };
   }
   if (change.kind === "retire") {
+    // A member that stays keeps its vote. So does the last voter, or no further change could be decided.
     if (remainsMember(layout, change.id) || voters.size === 1 || !voters.has(change.id))
       return config;
     removeVote(change.id);
@@ -158,8 +168,8 @@ export function nextToRetire(
 }
 
 /**
- * The layout with the member's new address. An address moves no partition, so the epoch stays. The exception is the
- * first epoch: its members come from `--peers` and are not stored, so the address could not be stored either.
+ * The layout with the member's new address. An address moves no partition, so the layout's version, its epoch, stays.
+ * Only the first epoch is advanced: its members come from `--peers` and are not stored, so the address would be lost.
  */
 function withNewAddress(layout: Layout, { id, address }: IntroduceChange): Layout {
   const isMoved = (member: Member): boolean =>

@@ -36,14 +36,18 @@ interface LargeEntry<T> extends Link {
 }
 
 const SEGMENT_BYTES_MAX = 64 * 1024;
-/** A larger entry is kept as an object. In a cache below 1 MiB, that limit is lower. */
-export const PACKED_BYTES_MAX: number = SEGMENT_BYTES_MAX / 8;
+/** A small cache has smaller segments, so that evicting one drops only a small part of it. */
+const SEGMENTS_MIN = 16;
+/** Limits the size of a packed entry, and with it the unused space at the end of a segment. */
+const ENTRIES_PER_SEGMENT_MIN = 8;
+/** A larger entry is kept as an object. In a cache below 1 MiB, segments are smaller and that limit is lower. */
+export const PACKED_BYTES_MAX: number = SEGMENT_BYTES_MAX / ENTRIES_PER_SEGMENT_MIN;
 const HEADER_BYTES = 7;
 /** The states of a packed entry. `USED`: it was looked up since it was written. `TAKEN`: `take` has removed it. */
 const [STORED, USED, TAKEN] = [0, 1, 2];
 /** The heap memory of an id in the index, besides its characters, and that of a large entry's objects. */
 const [INDEX_BYTES, LARGE_ENTRY_BYTES] = [64, 400];
-/** Half of what a Map can hold. */
+/** Keeps the index well below the 2^24 entries at which a Map throws. */
 const ENTRIES_MAX = 2 ** 23;
 /** One insertion copies at most this many segments, which limits its pause. */
 const SEGMENTS_COPIED_MAX = 8;
@@ -64,14 +68,14 @@ export class PackedCache<T> {
   readonly #index = new Map<string, number | LargeEntry<T>>();
   readonly #segments: (Segment | undefined)[] = [];
   readonly #freeNumbers: number[] = [];
-  /** The last segment, `#tail`, joins it when it is full. */
+  /** Full segments and large entries, oldest first. `#tail`, the segment being filled, is not in it. */
   #queue = new EvictionQueue<Segment | LargeEntry<T>>();
   #tail: Segment | undefined;
   #bytes = 0;
 
   constructor(bytesMax: number, packing: Packing<T>) {
     this.#bytesMax = bytesMax;
-    this.#segmentBytes = Math.min(SEGMENT_BYTES_MAX, Math.floor(bytesMax / 16));
+    this.#segmentBytes = Math.min(SEGMENT_BYTES_MAX, Math.floor(bytesMax / SEGMENTS_MIN));
     this.#packing = packing;
   }
 
@@ -88,7 +92,10 @@ export class PackedCache<T> {
     return place?.value;
   }
 
-  /** Returns and removes the value. The index keeps the id's slot, for a caller that will soon set it again. */
+  /**
+   * Returns and removes the value, for a caller that will soon set it again. A packed entry is only marked as `TAKEN`,
+   * which saves deleting its id from the index and inserting it again.
+   */
   take(id: string): T | undefined {
     const place = this.#index.get(id);
     if (typeof place === "number") return this.#read(place, id, TAKEN);
@@ -101,7 +108,7 @@ export class PackedCache<T> {
     if (before === undefined) this.#bytes += INDEX_BYTES + id.length;
     else this.#release(before);
     const size = HEADER_BYTES + id.length + this.#packing.sizeOf(value);
-    if (size > this.#segmentBytes / 8) {
+    if (size > this.#segmentBytes / ENTRIES_PER_SEGMENT_MIN) {
       const bytes = LARGE_ENTRY_BYTES + size;
       const entry: LargeEntry<T> = {
         kind: "large",
@@ -212,7 +219,10 @@ export class PackedCache<T> {
     this.#bytes -= this.#segmentBytes;
   }
 
-  /** Terminates because each step frees memory, uses up a second chance, or is one of a few that copy. */
+  /**
+   * Terminates because each step frees memory, clears the `isUsed` of a large entry, or is one of at most
+   * {@link SEGMENTS_COPIED_MAX} that copy a segment's entries.
+   */
   #evict(): void {
     for (let copied = 0; this.#isOverLimit;) {
       const { oldest } = this.#queue;
@@ -228,16 +238,19 @@ export class PackedCache<T> {
 
   #evictSegment(segment: Segment, mayCopy: boolean): void {
     const { source, length } = segment.writer;
-    // A mostly dead segment is compacted instead: its unused entries are copied too. Otherwise overwrites of a few keys
-    // would push out the others that happen to lie between them.
+    // If at most a quarter of its entries are live, the segment is compacted: even those that were not looked up are
+    // copied. Otherwise overwrites of a few keys would push out the others that happen to lie between them.
     const keepsAll = segment.live <= segment.entries / 4;
     // Stop at the last live entry. That frees the segment, and a new one may then get its number and its addresses.
     for (let at = 0; at < length && segment.live > 0; at += u32At(source, at + 1)) {
+      // The last two bytes of the header are the length of the id.
       const header = new ByteReader(source, at + HEADER_BYTES - 2);
       const id = header.text(header.u16());
       const address = segment.number * SEGMENT_BYTES_MAX + at;
+      // A dead entry: its id has been deleted, or set again elsewhere.
       if (this.#index.get(id) !== address) continue;
       if (mayCopy && (source[at] === USED || (source[at] === STORED && keepsAll))) {
+        // Copy all but the state byte, which is reset.
         const entry = source.subarray(at + 1, at + u32At(source, at + 1));
         const writer = this.#allocate(id, 1 + entry.length);
         writer.u8(STORED);

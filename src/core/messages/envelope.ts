@@ -12,7 +12,7 @@ import { TRACE_STATE_BYTES_MAX, type TraceContext } from "../trace-context.ts";
 // Each optional part starts with a byte of its own that no request uses as its tag.
 
 export interface Envelope {
-  /** The sender's layout. A receiver with an incompatible one refuses the request. */
+  /** The version of the sender's partition layout. A receiver with an incompatible one refuses the request. */
   readonly epoch: Epoch;
   /** Milliseconds left until the operation's deadline when the request was sent. */
   readonly remainingMs: number;
@@ -20,7 +20,11 @@ export interface Envelope {
   readonly trace?: TraceContext | undefined;
   /**
    * Which bucket removals the sender knows of, so that a delayed request for a removed bucket is not applied to a new
-   * one of the same name. Removals are numbered. Set once the configuration has `removals`.
+   * one of the same name. Removals are numbered from 1. Absent until the configuration has `removals`.
+   *
+   * - `version`: the version of the sender's configuration.
+   * - `released`: the buckets of all removals up to this number are deleted everywhere, and their names are free again.
+   * - `drained`: all of the sender's running operations began after the removals up to this number.
    */
   readonly stamp?: RemovalStamp | undefined;
 }
@@ -36,13 +40,15 @@ export const ENVELOPE_TAGS: readonly number[] = [TRACED, TRACED_WITH_STATE, STAM
 const TRACE_ID_BYTES = 16;
 const SPAN_ID_BYTES = 8;
 const TRACE_BYTES_MAX = 1 + TRACE_ID_BYTES + SPAN_ID_BYTES + 2 + TRACE_STATE_BYTES_MAX;
-const STAMP_BYTES = 1 + 12;
+const STAMP_BYTES = 1 + 3 * 4;
+/** The tag, the epoch's number and hash, and the remaining milliseconds. */
+const REQUIRED_BYTES = 1 + 3 * 4;
 /** Including the request's tag. */
-export const ENVELOPE_BYTES_MAX = TRACE_BYTES_MAX + STAMP_BYTES + 1 + 12;
+export const ENVELOPE_BYTES_MAX = TRACE_BYTES_MAX + STAMP_BYTES + REQUIRED_BYTES;
 
 /**
- * @param drained all of the sender's running operations began after the removals up to this number; it may be omitted
- *   for a request that carries no record
+ * @param drained see {@link Envelope.stamp}. The default, the latest removal, claims that no older operation is
+ *   running. That is safe only for a request that carries no record, and so cannot put an old one into a new bucket.
  */
 export function envelopeOf(
   { layout, removals, version }: ClusterConfig,

@@ -1,6 +1,16 @@
 import { NO_TIMESTAMP, type HlcTimestamp } from "../hlc.ts";
 import type { Handover, Mirror } from "./mirror.ts";
 
+// A mirror replicates a bucket asynchronously between two clusters, called sites, normally from a writable source to a
+// read-only target. A promotion makes the target the source. A forced one does so without the source. A planned one
+// loses no write, and has these steps:
+//
+// 1. The target reads to the end of the source's logs, and sets `drainedRevision`.
+// 2. The source sees that, and becomes read-only.
+// 3. The target reads to the end again, and sets `drained`.
+//
+// Each site's `Mirror.revision` counts its changes of state, and so tells one attempt at a promotion from another.
+
 /**
  * How far this site has received the change feed of a mirror's other site, the peer. The member that runs the mirror,
  * its worker, stores the checkpoint on a majority of the members, so that another one can take over.
@@ -18,7 +28,7 @@ export interface Checkpoint {
   readonly mirrorId: string;
   /** The mirror's epoch, which every promotion and reseed (a new copy) raises. Progress is valid only within it. */
   readonly epoch: number;
-  /** Counts the updates. */
+  /** Counts the updates of this checkpoint, so the highest is the newest. */
   readonly sequence: number;
   /** The position in the peer's change feed. */
   readonly cursor?: string | undefined;
@@ -26,15 +36,12 @@ export interface Checkpoint {
   readonly ceiling: HlcTimestamp;
   /** This site has everything that the peer's clients wrote up to this timestamp. */
   readonly watermark: HlcTimestamp;
-  /**
-   * The mirror's revision when, during a planned promotion, this site last reached the end of all of the peer's logs.
-   * It tells the source that it can stop accepting writes.
-   */
+  /** The mirror's revision when this site last completed step 1 of a planned promotion. */
   readonly drainedRevision?: number | undefined;
-  /** Set once this site has reached that end again, after the source became read-only. */
+  /** Set by step 3. */
   readonly drained?: Drained | undefined;
   readonly receivedRecords: number;
-  /** Up to when this site's copy is complete, and the peer's. */
+  /** Up to when this site's copy is complete, and up to when the peer's is. */
   readonly complete?: CompletePoint | undefined;
   readonly peerComplete?: CompletePoint | undefined;
   /** How far the peer's wall clock, and its timestamps, are ahead of this site's wall clock. */
@@ -61,6 +68,7 @@ export interface Drained {
   readonly startCursor: string;
   /** After the promotion, client writes get timestamps above this. */
   readonly timestampFloor: HlcTimestamp;
+  /** The old source's cluster identity and change feed. With them, that feed's subscribers can move to this site. */
   readonly peerIdentity?: string | undefined;
   readonly handover?: Handover | undefined;
 }
@@ -101,6 +109,7 @@ export function newestCheckpoint(
     if (other?.mirrorId !== id) continue;
     if ((other.mark ?? -1) > (mark ?? -1)) ({ mark } = other);
     if ((other.storedMark ?? -1) > (storedMark ?? -1)) ({ storedMark } = other);
+    // The marks of an earlier peer say nothing about the current one.
     if (other.peerMark?.id === peerId && (other.peerMark?.mark ?? -1) > (peerMark?.mark ?? -1))
       ({ peerMark } = other);
   }

@@ -11,7 +11,7 @@ const AT_ONCE_MAX = 16;
  */
 const BYTES_AT_ONCE_MAX = 4 * 1024 * 1024;
 
-/** What the tasks share that repair keys by reading them. */
+/** The dependencies of the background tasks that repair keys by reading them. */
 export interface RepairModules {
   readonly clock: Clock;
   readonly clusterConfig: () => ClusterConfig;
@@ -33,6 +33,7 @@ interface RepairJob {
    */
   readonly repair: (key: RecordKey) => Promise<number>;
   readonly onFailure: (key: RecordKey) => void;
+  /** Once true, no further repair starts. Those that are running finish. */
   readonly isEnded: () => boolean;
   /** Default: {@link AT_ONCE_MAX}. */
   readonly atOnceMax?: number;
@@ -45,7 +46,7 @@ interface RepairJob {
  */
 export class Repairs {
   readonly #telemetry: Telemetry;
-  /** How many records fit into the byte limit. Until the first one has been read, assume 1 MiB each. */
+  /** How many records of the size last read fit into the byte limit. Before the first read, assume 1 MiB each. */
   #recordsInByteLimit = BYTES_AT_ONCE_MAX / (1024 * 1024);
   /** A congestion window as in TCP: halved by each failure, and increased by one after a full window of successes. */
   #window = Number.POSITIVE_INFINITY;
@@ -58,6 +59,7 @@ export class Repairs {
   async run(keys: readonly RecordKey[], job: RepairJob): Promise<void> {
     const running = new Set<Promise<void>>();
     const { atOnceMax = AT_ONCE_MAX } = job;
+    // The window outlives a run, and successes raise it without limit. Cap it, so that a failure has an effect.
     this.#window = Math.min(this.#window, atOnceMax);
     for (const key of keys) {
       if (job.isEnded()) break;
@@ -89,7 +91,11 @@ export class Repairs {
   }
 }
 
-/** Reads the key from all its replicas that are up. @returns the size of its record in bytes */
+/**
+ * Reads the key from as many replicas as are likely to respond quickly, so that one that is down does not fail the
+ * repair of the others.
+ * @returns the size of its record in bytes
+ */
 export async function repairOnLiveReplicas(
   key: RecordKey,
   modules: RepairModules,

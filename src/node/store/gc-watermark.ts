@@ -7,8 +7,9 @@ import { damagedEntry, metaKey, encodeMeta, decodeMeta } from "./meta.ts";
 const WATERMARK_KEY = metaKey("floor");
 
 /**
- * Lets a scrub count although this node has restarted since. Every scrub that began with a fence above `above` has made
- * the data directory with this id flush what it compared, so no power loss can have undone that.
+ * Says which scrubs (step 2 at {@link GcWatermark}) remain valid after this node restarts. A crash could undo unsynced
+ * writes that a scrub has seen here, so a restart would normally require a new scrub. But a scrub for a write fence
+ * higher than `above` has made the data directory `directoryId` flush what it compared.
  */
 interface FlushedPasses {
   readonly directoryId: string;
@@ -32,8 +33,8 @@ interface FlushedPasses {
  * 1. Every member stores a fence of at least 200. From then on the stalled PUT is rejected wherever it arrives, so the
  *    set of versions up to 200 can no longer grow. New writes are unaffected: timestamp queries report the fence, and
  *    so they get a higher timestamp.
- * 2. A scrub that starts after that makes the replicas of every key equal. Each now has the tombstone instead of the
- *    value. Without the fence, a version could arrive just behind the scrub.
+ * 2. A scrub, a full anti-entropy pass, starts after that and makes the replicas of every key equal. Each now has the
+ *    tombstone instead of the value. Without the fence, a version could arrive just behind the scrub.
  * 3. Every member waits out the repairs in flight, flushes its disk, and raises `local` to that fence.
  *
  * The lowest `local` of all members is the cluster GC watermark, up to which tombstones are removed. Neither timestamp
@@ -70,8 +71,9 @@ export class GcWatermark {
   }
 
   /**
-   * Only a watermark above this applies to the registers of `strong` buckets. Releases up to 0.5.0 raised theirs
-   * without fencing ballots or comparing all registers. undefined until the upgrade is finalised.
+   * Records of `strong` buckets, which are Paxos registers, are collected only once the watermark is above this.
+   * Releases up to 0.5.0 raised the watermark without fencing ballots or comparing all registers, so a lower one proves
+   * nothing about them. undefined until the upgrade is finalised, which rules out a rollback to such a release.
    */
   get registersAbove(): HlcTimestamp | undefined {
     return this.#registersAbove;
@@ -112,6 +114,7 @@ export class GcWatermark {
   }
 }
 
+/** The entry on disk. Later releases appended the optional fields, so an entry can end before any of them. */
 type Stored = readonly [
   fence: HlcTimestamp,
   local: HlcTimestamp,

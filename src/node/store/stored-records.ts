@@ -14,7 +14,7 @@ import type { KnownRecord, FullRecord } from "./record-cache.ts";
 interface QuarantinedRecord {
   readonly kind: "quarantined";
   readonly record: KvRecord | undefined;
-  /** A record exists, but only its metadata was read. */
+  /** `record` is undefined only because its value was not read. A write must read it in full before merging. */
   readonly isUnread?: true;
 }
 
@@ -26,7 +26,7 @@ export type Stored =
   | { readonly kind: "newer" }
   | { readonly kind: "failed"; readonly error: unknown };
 
-/** Like `Stored`, but without separately stored values. */
+/** Like `Stored`, but a large record, whose value is stored under another key, may be just its metadata. */
 export type StoredMetadata = Stored | KnownRecord;
 
 /**
@@ -88,7 +88,7 @@ export class StoredRecords {
     const { clock, quarantine, telemetry } = this.#modules;
     const startedAt = clock.now();
     let found: readonly Found[] = [];
-    // Reads again if a quarantined key was repaired during the read; see `READS_MAX`.
+    // `quarantine.released` counts repaired keys. Read again if it changes during the read; see `READS_MAX`.
     for (let tries = 0, seen = -1; tries < READS_MAX && seen !== quarantine.released; tries++) {
       seen = quarantine.released;
       found = await this.#find(keys, read);
@@ -120,10 +120,12 @@ export class StoredRecords {
     }
   }
 
+  /** Decodes what was read, and adds the key to the quarantine if that is corrupt. */
   #classify(key: RecordKey, found: Found): StoredMetadata {
     const { quarantine } = this.#modules;
     if (found.kind === "failed") {
       if (storageErrorKind(found.error) !== "corruption") return found;
+      // The whole LevelDB block that holds the key is unreadable.
       quarantine.add(key, "block");
       return { kind: "quarantined", record: undefined };
     }
@@ -137,6 +139,8 @@ export class StoredRecords {
       quarantine.add(key, stored.reason);
       return { kind: "quarantined", record: undefined };
     }
+    // Written over a corrupt record, which may have been newer. It is untrusted until it has been merged with the
+    // records of a quorum of peers.
     if (stored?.kind === "unconfirmed") {
       quarantine.add(key, "unconfirmed");
       return { kind: "quarantined", record: stored.record };
@@ -152,6 +156,7 @@ export class StoredRecords {
 
   #reportNewer(key: RecordKey): void {
     const { clock, telemetry } = this.#modules;
+    // The number of lines that were dropped since the last one; undefined if this one is dropped too.
     const suppressed = this.#newerLogLimiter.take(clock.now());
     if (suppressed === undefined) return;
     telemetry.log.error(

@@ -19,9 +19,9 @@ import { recordBytesAt, ValueReader } from "./value-reader.ts";
 
 /**
  * Records of at least this size are stored separately. At this size, separation has no measurable cost for reads and
- * writes, and more than halves the CPU time of work that needs only keys. Records of
- * 4 KiB gain little. The threshold can be lowered at any time. If it is raised, replaced values between the two sizes
- * stay on disk until the next run of `repair/value-check.ts`.
+ * writes, and more than halves the CPU time of work that needs only keys. Records of 4 KiB gain little. The threshold
+ * can be lowered at any time. If it is raised, replaced values between the two sizes stay on disk until the next run of
+ * `repair/value-check.ts`.
  */
 export const SEPARATED_BYTES_MIN = 16 * 1024;
 
@@ -115,7 +115,7 @@ export class ValueSeparatingStorage implements MetadataStorage {
     await this.#storage.close();
   }
 
-  /** Resolves when no read is between its two steps, so that the storage can be closed. */
+  /** Waits for the running reads. Closing the storage between a read of metadata and of its value would fail them. */
   async idle(): Promise<void> {
     await Promise.allSettled(this.#reads);
   }
@@ -126,7 +126,10 @@ export class ValueSeparatingStorage implements MetadataStorage {
     return reading;
   }
 
-  /** Terminates because keys only increase, and an empty page is the last. */
+  /**
+   * Scans a page of the underlying storage, and replaces its metadata entries with the full records. The loop
+   * terminates because keys only increase, and an empty page is the last.
+   */
   async #scan(range: ScanRange, bounds: ScanBounds): Promise<StoragePage> {
     let rest = range;
     let damaged = false;
@@ -153,7 +156,10 @@ export class ValueSeparatingStorage implements MetadataStorage {
     }
   }
 
-  /** Neither the new record nor the one that it replaces is large enough to be stored separately. */
+  /**
+   * Neither the new record nor the one that it replaces is large enough to be stored separately. A replaced record of
+   * unknown size counts as large, because it may have a separate value to remove.
+   */
   #isSmall({ value, replacedBytes = Infinity }: StorageWrite): boolean {
     return (value?.length ?? 0) < this.#bytesMin && replacedBytes < this.#bytesMin;
   }
@@ -168,7 +174,8 @@ export class ValueSeparatingStorage implements MetadataStorage {
       value !== undefined && value.length >= this.#bytesMin && this.#isFinal()
         ? decodeRecord(key, value)
         : undefined;
-    // An unconfirmed record, written over a corrupt one, is not separated.
+    // Stored inline: a removal, a small record, any record before finalisation, and one of another kind than `record`,
+    // such as one that is marked as written over a corrupt record.
     if (record?.kind !== "record" || this.#staysInline(record)) {
       // The replaced bytes may be under either key.
       return [write, { key: valueKey(key), value: undefined, replacedBytes }];
@@ -180,8 +187,12 @@ export class ValueSeparatingStorage implements MetadataStorage {
   }
 
   /**
-   * A counter's write-id window is part of its metadata, so separating a small value would write the window twice. An
-   * intent lasts milliseconds, and its staged value must not count as the key's.
+   * Two kinds of `strong` record are not separated although they are large:
+   *
+   * - One with an intent, the pending write of a transaction. It lasts milliseconds, and its value must not count as
+   *   the key's.
+   * - A counter that is large only because of its `window`, the write ids of its recent increments. The window is part
+   *   of the metadata, so it would be written twice.
    */
   #staysInline(record: KvRecord): boolean {
     if (record.mode !== "strong") return false;
@@ -190,7 +201,7 @@ export class ValueSeparatingStorage implements MetadataStorage {
   }
 }
 
-/** The first entries whose full records fill a page. */
+/** The first entries whose full records fill a page. As in any scan, the last one may exceed `bytesMax`. */
 function firstPage(entries: StoragePage["entries"], bytesMax: number): StoragePage["entries"] {
   let bytes = 0;
   const end = entries.findIndex(({ key, value }) => {

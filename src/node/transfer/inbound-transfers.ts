@@ -8,7 +8,7 @@ import type { MissingPartitions } from "../resync/copier.ts";
 
 const INBOUND_KEY = metaKey("arrivals");
 
-/** The partitions that are still to be copied in one layout epoch. Stored as JSON. */
+/** The partitions still to be copied in one epoch, which is a version of the partition layout. Stored as JSON. */
 interface Progress {
   readonly epoch: number;
   readonly left: readonly number[];
@@ -32,6 +32,7 @@ interface InboundTransfersModules {
  * the move: with N=3 and R=2, a read needs three of the four replicas, and so at least two of the previous ones.
  */
 export class InboundTransfers implements MissingPartitions {
+  /** Tells the copier that a rebalance brings these partitions. In a resync, the data directory has lost them. */
   readonly areInbound = true;
   readonly #id: NodeId;
   readonly #modules: InboundTransfersModules;
@@ -40,11 +41,13 @@ export class InboundTransfers implements MissingPartitions {
   private constructor(id: NodeId, modules: InboundTransfersModules, stored: Progress | undefined) {
     this.#id = id;
     this.#modules = modules;
+    // No layout has epoch 0, so without stored progress `onConfig` computes the list.
     this.#progress = stored ?? { epoch: 0, left: [] };
     this.onConfig();
   }
 
   static async open(id: NodeId, modules: InboundTransfersModules): Promise<InboundTransfers> {
+    // A cluster in its first epoch has never rebalanced, so there is no progress to read.
     const isFirst = modules.clusterConfig().layout.epoch.number === FIRST_EPOCH_NUMBER;
     const [bytes] = isFirst ? [] : await modules.storage.getMany([INBOUND_KEY]);
     const stored = bytes && decodeMeta(INBOUND_KEY, bytes);
@@ -57,6 +60,7 @@ export class InboundTransfers implements MissingPartitions {
     return left.length > 0 && this.#modules.checkDrained() ? left : [];
   }
 
+  /** The copier passes this back to {@link copied}, so that a copy for an earlier layout does not count. */
   get generation(): number {
     return this.#progress.epoch;
   }
@@ -86,12 +90,14 @@ export class InboundTransfers implements MissingPartitions {
     try {
       await this.#modules.put({ key: INBOUND_KEY, value: encodeMeta(INBOUND_KEY, progress) });
     } catch (error) {
+      // The partition stays on the list, and is copied again.
       this.#modules.telemetry.log.warn(
         { err: error },
         "could not store the progress of the inbound transfer",
       );
       return;
     }
+    // `onConfig` may have started a new list during the write.
     if (this.#progress.epoch !== epoch) return;
     this.#update(progress);
   }
@@ -102,7 +108,9 @@ export class InboundTransfers implements MissingPartitions {
   }
 }
 
+/** The partitions of which the node becomes a replica for any bucket. Buckets can differ in N, and so in replicas. */
 function gainedBy({ layout, buckets }: ClusterConfig, node: NodeId): readonly number[] {
+  // In the earlier stage, `planned`, joining members are connected but no partition moves yet.
   if (layout.transfer?.stage !== "moving") return [];
   const distinctBuckets = [...new Set(buckets.values())];
   const partitions = Array.from({ length: layout.partitionCount }, (_, partition) => partition);

@@ -3,6 +3,15 @@ import { ByteReader, ByteWriter } from "../../encoding/codec.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../hlc.ts";
 import type { WriteIdentity, WriteIdHash } from "../write-identity.ts";
 
+// A counter is a `strong` key, stored as a Paxos register. It remembers applied increments in two places, so that no
+// other attempt with the same write id counts again:
+//
+// - The window, in this file, lists the latest ones. It is replicated as part of the register.
+// - Each replica's write history keeps those that the window has evicted, for 10 minutes.
+//
+// Histories are used only once the upgrade that introduced them is finalised. Without them, the window pins each entry
+// that a retry applied until it ages out, because the delayed first attempt may still arrive.
+
 /** The number of a counter's latest increments that are remembered. They usually take 12 to 15 KiB. */
 export const INCREMENT_WINDOW_MAX = 1_024;
 
@@ -10,18 +19,19 @@ const VARINT_BYTES_MAX = 8;
 /** Flags, hash of the write id, hash of the operands. */
 const ENTRY_FIXED_BYTES = 1 + 8 + 2;
 const ENTRY_BYTES_MAX = ENTRY_FIXED_BYTES + 2 * VARINT_BYTES_MAX;
-/** The latest increments, and as many bytes again for older ones that retries applied. */
+/** The 8-byte header, the latest increments, and as many bytes again for older, pinned ones. */
 export const INCREMENT_WINDOW_BYTES_MAX = 8 + 2 * INCREMENT_WINDOW_MAX * ENTRY_BYTES_MAX;
 
 const FLAG_RETRY = 1;
 /** The result is the previous entry's plus 1, and is not stored. */
 const FLAG_NEXT_VALUE = 2;
 const FLAG_NEGATIVE = 4;
-// Release 0.7.0 ignores the flags below and drops them, so a mirror may send it any window.
+// Release 0.7.0 ignores the flags below and drops them, so a mirror may send any window to a cluster that runs it.
 /** On all entries of a window, or on none: replicas move the entries that it evicts into their write history. */
 const FLAG_HISTORY = 8;
+/** See {@link Entry.isDecided}. */
 const FLAG_DECIDED = 16;
-/** The entry is no increment. Those up to its timestamp may have been evicted without entering a write history. */
+/** A marker, not an increment: those up to its timestamp may have been evicted without entering a write history. */
 const FLAG_GAP = 32;
 
 /** An increment that was applied. */
@@ -55,7 +65,7 @@ const GAP = {
 };
 
 export interface WindowLimits {
-  /** The number of latest increments to keep, and also the limit on entries that retries applied, reserve aside. */
+  /** The number of latest increments to keep. It also limits pinned entries: see `acceptsRetries`. */
   readonly entriesMax: number;
   /** No attempt of an increment with this timestamp or an earlier one is expected any more. */
   readonly agedUpTo: HlcTimestamp;
@@ -65,9 +75,8 @@ export interface WindowLimits {
 
 /**
  * The write-id window of a counter: its recent increments and their results, so that a retry returns the first result
- * instead of counting again (docs/design/011-counters.md). It is part of the key's register. A proposer decodes it,
- * adds to it, and encodes it again. Replicas move the entries that it evicts into their write history, which keeps them
- * for 10 minutes. Entries are stored oldest first:
+ * instead of counting again (docs/design/011-counters.md). A proposer decodes it, adds to it, and encodes it
+ * again. Entries are stored oldest first, with sizes in bytes:
  *
  *     newest evicted timestamp, 8
  *     | entries: flags | hash of the write id, 8 | hash of the operands, 2
@@ -84,9 +93,11 @@ export class IncrementWindow {
   #gapUpTo = NO_TIMESTAMP;
   /** Every increment with a later timestamp is listed. */
   #evictedUpTo = NO_TIMESTAMP;
+  /** The number of entries that retries applied. */
   #retries = 0;
   /** An upper bound on the encoded size of the entries that retries applied. */
   #retryBytes = 0;
+  /** Once the entries between them are evicted, a pinned entry's timestamp is encoded relative to this. */
   #lastRetryAt = NO_TIMESTAMP;
 
   /** @throws DecodeError */
@@ -96,6 +107,7 @@ export class IncrementWindow {
     const reader = new ByteReader(bytes);
     this.#evictedUpTo = reader.u64() as HlcTimestamp;
     this.#hadHistory = hasHistory(bytes);
+    // Whatever such a window has evicted is in no history.
     if (!this.#hadHistory) this.#gapUpTo = this.#evictedUpTo;
     let entry: Entry | undefined;
     while (!reader.ended) {
@@ -137,12 +149,14 @@ export class IncrementWindow {
     return this.#hadHistory && !this.isComplete;
   }
 
+  /** Without histories: whether there is room to pin the entry of one more retry. */
   get acceptsRetries(): boolean {
     return this.#retries < this.#limits.entriesMax;
   }
 
   /**
-   * Entries are smaller than the size limit assumes, which leaves room for more retries than `acceptsRetries` allows.
+   * Like `acceptsRetries`, but by bytes. Entries are smaller than the size limit assumes, so this allows more. The
+   * extra room is for real retries: a client that marks every request as a retry gets only `acceptsRetries`.
    */
   get hasRetryReserve(): boolean {
     return this.#retryBytes + ENTRY_BYTES_MAX <= this.#limits.entriesMax * ENTRY_BYTES_MAX;
@@ -168,7 +182,9 @@ export class IncrementWindow {
 
   /**
    * Encodes the window without the entries that exceed its limit. It is empty if all of them have aged out.
-   * With `hasHistory`, increments may only have been added to the window of a decided register.
+   *
+   * With `limits.hasHistory`, the caller may add increments only to a window that a majority has accepted, because this
+   * marks the earlier entries as decided.
    */
   encode(): Uint8Array {
     if (this.#entries.length === 0 && this.isComplete) return EMPTY_BYTES;
@@ -180,8 +196,10 @@ export class IncrementWindow {
     const evictable = withHistory ? Math.min(excess, entries.length - added) : excess;
     // Without histories, a retry's entry must stay: its first attempt may still arrive, and would count again.
     const isPinned = ({ isRetry }: Entry): boolean => isRetry && !withHistory;
-    const evicted = entries.slice(0, Math.max(0, evictable)).findLast((each) => !isPinned(each));
-    const evictedUpTo = Math.max(this.#evictedUpTo, evicted?.timestamp ?? NO_TIMESTAMP);
+    const lastEvicted = entries
+      .slice(0, Math.max(0, evictable))
+      .findLast((each) => !isPinned(each));
+    const evictedUpTo = Math.max(this.#evictedUpTo, lastEvicted?.timestamp ?? NO_TIMESTAMP);
     const writer = new ByteWriter(8 + (entries.length + 1) * ENTRY_BYTES_MAX);
     writer.u64(evictedUpTo);
     let previous: Entry | undefined;
@@ -223,7 +241,7 @@ export function withoutAged(
   return window && new IncrementWindow(window, limits()).encode();
 }
 
-/** Another site's encoded window, for a cluster that keeps no increments in its write histories yet. */
+/** Strips the history flags and gaps from a mirrored window, for a cluster that does not use write histories yet. */
 export function withoutHistory(window: Uint8Array): Uint8Array {
   if (!hasHistory(window)) return window;
   const reader = new ByteReader(window);

@@ -16,7 +16,11 @@ import { Forest, type TreeUpdate } from "./partition-trees.ts";
  * its updates to a journal, which is a ring of entries, and every 16th batch has a checkpoint of one partition. A start
  * replays the journal over the checkpoints.
  *
- * Every value starts with a sequence number and ends with a CRC-32.
+ * There is one tree per bucket and partition, and a `Forest` holds them all. An update describes one changed record:
+ * its slot (the key's position in the tree), the XOR of its old and new hash (the delta), and the change in the number
+ * of keys (-1, 0 or 1). A partition is stale if its trees may not match its records, and must be rebuilt from them.
+ *
+ * The keys are below. Checkpoints and journal entries start with a batch's sequence number and end with a CRC-32.
  *
  *     'h' 'c' | partition, 2              a checkpoint: the partition's trees after that journal entry
  *     'h' 'j' | sequence % ring size, 2   a journal entry: the updates of one batch
@@ -37,11 +41,12 @@ const STALE = 0x73;
 const BATCHES_PER_CHECKPOINT = 16;
 const RING_ENTRIES = BATCHES_PER_CHECKPOINT * PARTITION_COUNT;
 const PAGE = { entriesMax: 1_000, bytesMax: 4 * 1024 * 1024 };
+/** An update with an empty bucket name. Only for a buffer's initial size. */
 const UPDATE_BYTES = 9;
 
 type Entries = StoragePage["entries"];
 
-/** Marks all stored trees as stale. It is an entry without a valid checksum. */
+/** Marks all stored trees as stale: this entry has no valid checksum, so the next `loadForest` discards them all. */
 export const STALE_TREES: StorageWrite = { key: keyOf(STALE, 0), value: EMPTY_BYTES };
 
 export function journalWrite(sequence: number, updates: readonly TreeUpdate[]): StorageWrite {
@@ -98,6 +103,7 @@ export async function loadForest(storage: Pick<Storage, "batch" | "scan">): Prom
   }
   const recovered = isIntact ? recoverForest(entries) : undefined;
   if (recovered !== undefined) return recovered;
+  // Delete all entries, and store every partition as stale.
   const forest = new Forest();
   const writes = entries.map(({ key }): StorageWrite => ({ key, value: undefined }));
   for (let partition = 0; partition < PARTITION_COUNT; partition++) {
@@ -120,8 +126,10 @@ function recoverForest(entries: Entries): Forest | undefined {
   const journal = opened
     .filter(({ kind, sequence }) => kind === JOURNAL && sequence > forest.sequence - RING_ENTRIES)
     .toSorted((a, b) => a.sequence - b.sequence);
-  // A power loss can undo a batch without fsync but keep later ones, whose updates build on it.
+  // The ring must have no gap. A power loss can undo a batch that was written without fsync, but keep later ones, whose
+  // updates build on it.
   if (journal.length !== Math.min(forest.sequence, RING_ENTRIES)) return undefined;
+  // The sequence number of each partition's checkpoint, which already includes the updates up to it.
   const checkpointed = new Map<number, number>();
   for (const { kind, number: partition, sequence, reader } of opened) {
     if (kind !== CHECKPOINT) continue;
@@ -149,6 +157,7 @@ function updatesIn(reader: ByteReader): readonly TreeUpdate[] {
       bucket: bucket as BucketName,
       partition: reader.u8(),
       slot: reader.u16(),
+      // In memory, the result of an XOR is a signed integer.
       delta: reader.u32() | 0,
       addedKeys: reader.u8() - 1,
     });

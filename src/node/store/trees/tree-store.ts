@@ -18,6 +18,7 @@ export type Trees = ReadonlyMap<BucketName, MerkleTree>;
 /** A record that a batch stores or removes. */
 export interface RecordChange {
   readonly key: RecordKey;
+  /** The new record; undefined if it is removed. */
   readonly merged: KvRecord | undefined;
   /** The hash of the record that it replaces; undefined if that is corrupt. */
   readonly replacedHash: number | undefined;
@@ -29,10 +30,10 @@ export interface KeyUpdate extends TreeUpdate {
   readonly hash: number;
 }
 
-/** Lets a reader of a partition account for the commits that run concurrently with its reads. */
+/** Lets a task that scans a partition, such as a rebuild of its trees, account for commits during the scan. */
 export interface Observer {
   readonly partition: number;
-  /** Commits maintain this bucket's segment index (see `#apply`), although its tree is not indexed yet. */
+  /** The observer is building this bucket's segment index (see {@link TreeStore}), so commits must maintain it. */
   readonly indexes?: BucketName | undefined;
   readonly onUpdate: (update: KeyUpdate) => void;
   /** Records have changed in an unknown way. */
@@ -47,6 +48,9 @@ const NO_TREES: Trees = new Map();
  * updates to that batch (`tree-journal.ts`), so that trees and records agree after a crash. Memory is ahead of the disk
  * by the batch in progress.
  *
+ * A hash of each key gives its slot in the tree, and each leaf covers a range of slots, a segment. A large tree has
+ * several segments, and a segment index on disk that lists the keys of each.
+ *
  * If a change is unknown, as when a corrupt record is replaced, the partition's trees become stale, and are withheld
  * until `TreeBuilder` has rebuilt them. See docs/design/003-anti-entropy.md.
  */
@@ -54,6 +58,7 @@ export class TreeStore {
   #forest = new Forest();
   /** A batch has failed, so it is unknown what the disk holds. */
   #isSuspended = false;
+  /** The updates of the batch in progress. */
   #staged: readonly KeyUpdate[] = [];
   /** The partitions whose checkpoint goes into the next batch. */
   readonly #unsaved = new Set<number>();
@@ -112,6 +117,7 @@ export class TreeStore {
     }
   }
 
+  /** Makes the partition's trees stale. The next batch stores that. */
   invalidate(partition: number): void {
     const state = this.#forest.of(partition);
     state.isStale = true;
@@ -150,6 +156,7 @@ export class TreeStore {
     forest.sequence += 1;
     writes.push(journalWrite(forest.sequence, updates));
     const due = checkpointDueAt(forest.sequence);
+    // A partition is dirty if it has changed since its last checkpoint.
     if (due !== undefined && forest.partitions.get(due)?.isDirty === true) this.#unsaved.add(due);
     if (!this.hasUnsaved) return;
     for (const partition of this.#unsaved) {
@@ -164,17 +171,17 @@ export class TreeStore {
     this.#staged = [];
   }
 
+  /** Updates the tree, notifies the observers, and appends any change of the segment index to `writes`. */
   #apply(update: KeyUpdate, writes: StorageWrite[]): void {
     const { key, partition, bucket, slot, addedKeys } = update;
     const tree = this.#forest.of(partition).update(update);
-    // A large tree has several leaves (segments), and an index on disk that lists the keys of each. Only a key that is
-    // created or removed changes that index.
     let { isIndexed } = tree;
     for (const observer of this.#observers) {
       if (observer.partition !== partition) continue;
       observer.onUpdate(update);
       isIndexed ||= observer.indexes === bucket;
     }
+    // Only a key that is created or removed changes the index.
     if (isIndexed && addedKeys !== 0) {
       writes.push({ key: indexKey(key, slot), value: addedKeys > 0 ? EMPTY_BYTES : undefined });
     }
@@ -182,6 +189,7 @@ export class TreeStore {
   }
 }
 
+/** Trees combine hashes by XOR, so one delta removes the old hash and adds the new. `NO_HASH` stands for no record. */
 function updateOf(key: RecordKey, hash: number, replacedHash: number): KeyUpdate {
   return {
     key,

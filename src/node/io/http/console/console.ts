@@ -47,18 +47,21 @@ const REDIRECTS: Readonly<Record<string, string>> = {
   "/playground": "playground/",
 };
 
-/** Serves the console at `/` and the playground. The files contain no secrets, and need no authentication. */
+/**
+ * Serves the static files of two web applications from memory: the console at `/`, and the playground. The files
+ * contain no secrets, so their routes need no authentication (`isOpen`).
+ */
 export class Console {
   readonly #routes: ReadonlyMap<string, Route>;
 
   private constructor(files: Iterable<readonly [path: string, file: ConsoleFile]>) {
-    const shown = [...files].map(([path, file]) =>
+    const pages = [...files].map(([path, file]) =>
       routeTo(path, (exchange) => respondWithFile(exchange, file)),
     );
     const redirects = Object.entries(REDIRECTS).map(([path, location]) =>
       routeTo(path, (exchange) => exchange.respond(308, ["Location", location])),
     );
-    this.#routes = new Map([...shown, ...redirects].map((route) => [route.path, route]));
+    this.#routes = new Map([...pages, ...redirects].map((route) => [route.path, route]));
   }
 
   /** @returns undefined if the files cannot be read; the node then runs without a console */
@@ -102,7 +105,7 @@ async function respondWithFile(exchange: Exchange, file: ConsoleFile): Promise<v
   headers.push("Content-Type", file.type);
   if (coding !== undefined) headers.push("Content-Encoding", coding);
   exchange.securityHeaders = CONSOLE_SECURITY_HEADERS;
-  // All responses share the same cached bytes, so they need no budget.
+  // Skip the node's limit on the memory of unsent responses: all of these share the same cached bytes.
   exchange.respondOverBudget();
   exchange.respond(200, headers, body);
 }

@@ -28,6 +28,7 @@ export async function handleBatch(
   checkConditionals(request, "write");
   const { query } = splitTarget(request.url ?? "");
   const { timeoutMs } = parseQuery(query, "batch");
+  // The attempt number of the whole batch. An operation can also state its own.
   const attempt = request.headers["kv-attempt"] === undefined ? undefined : attemptOf(request);
   const writeId = writeIdOf(request);
   exchange.checkCapacity();
@@ -58,7 +59,8 @@ export async function handleBatch(
     diagnostics.hotKeys.count(item.bucket, item.key, item.kind === "read" ? "reads" : "writes");
   }
   const ended = await operations.batch({ items, timeoutMs: exchange.remainingOf(timeoutMs) });
-  // A proxy may resend only a batch that has a write id. `inDoubt` changes an error's outcome to `unknown`.
+  // A proxy may resend only a batch that has a write id, its idempotency key. If a write is a retry, an earlier attempt
+  // may have been applied, so `inDoubt` changes the error's outcome to `unknown`.
   const refusal = writeId === undefined ? undefined : failoverErrorOf(items, ended);
   if (refusal !== undefined) {
     throw requested.some((one) => isRetriedWrite(one, attempt)) ? inDoubt(refusal) : refusal;
@@ -78,7 +80,8 @@ export async function handleBatch(
     const isInDoubt = result.kind === "failed" && isRetriedWrite(requested[at], attempt);
     return isInDoubt ? { ...result, error: inDoubt(result.error) } : result;
   });
-  // After a mirror's failover, a new connection may reach the site that accepts writes.
+  // A read-only bucket is a mirror of one in another cluster. After a failover between them, a new connection may reach
+  // the cluster that accepts writes.
   if (ended.some((one) => one.kind === "failed" && one.error.code === "bucket-read-only"))
     exchange.closeAfterwards();
   exchange.respond(
@@ -88,6 +91,7 @@ export async function handleBatch(
       "application/json",
       "Cache-Control",
       "no-store",
+      // How many operations of a batch this node starts at once. Clients size their batches by it.
       "KV-Batch-Concurrency",
       String(BATCH_ITEMS_MAX),
     ],
@@ -95,7 +99,11 @@ export async function handleBatch(
   );
 }
 
-/** Only the body says how many operations a batch has, and whether some are retries. @throws KvError `rate-limited` */
+/**
+ * Counts the operations towards the user's rate limit. This comes late, because only the body says how many there are,
+ * and whether some are retries.
+ * @throws KvError `rate-limited`
+ */
 function charge(
   { access }: Exchange,
   requested: readonly unknown[],
@@ -126,7 +134,10 @@ function itemOf(
   }
 }
 
-/** Withholds the result of a read if its user has lost access while the batch ran. */
+/**
+ * The error that replaces the result of a read if, while the batch ran, its user lost access, or this cluster stopped
+ * being the writable side of a mirror although the client demanded that side (`siteRefusal`).
+ */
 function readDenial({ kind, bucket, key }: BatchItem, exchange: Exchange): KvError | undefined {
   if (kind !== "read") return undefined;
   try {
@@ -141,19 +152,21 @@ function readDenial({ kind, bucket, key }: BatchItem, exchange: Exchange): KvErr
 /**
  * Whether the operation is a retried write, so that an earlier attempt may have been applied even if this one fails.
  */
-function isRetriedWrite(operation: unknown, ofBatch = 1): boolean {
+function isRetriedWrite(operation: unknown, batchAttempt = 1): boolean {
   const fields = fieldsOf(operation);
   if (fields?.get("op") === "get") return false;
   const attempt = fields?.get("attempt");
   // `Number()` can throw for other types.
   const isNumber = typeof attempt === "number" || typeof attempt === "string";
-  return ofBatch >= 2 || (isNumber && Number(attempt) >= 2);
+  return batchAttempt >= 2 || (isNumber && Number(attempt) >= 2);
 }
 
 /**
  * Replaces the 207 by one 503 if every operation failed in a way that another node might not, so that a proxy fails
  * over as it does for single requests. The proxy resends the batch unchanged, so this is done only if no first attempt
- * of a write may have been applied.
+ * of a write may have been applied: it would arrive as a first attempt again. A retry is already marked as one.
+ *
+ * @returns undefined if the response stays a 207
  */
 function failoverErrorOf(
   items: readonly BatchItem[],
@@ -169,6 +182,7 @@ function failoverErrorOf(
         ? status === 503 || status === 504
         : status === 503 && (outcome === "not-applied" || item.attempt >= 2);
     if (!mayResend) return undefined;
+    // Report a write's error if there is one, otherwise the first read's.
     if (reported === undefined || item.kind === "write") reported = result.error;
   }
   if (reported === undefined) return undefined;

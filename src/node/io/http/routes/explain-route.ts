@@ -31,6 +31,7 @@ export async function explainKey(
 ): Promise<void> {
   exchange.access.authorize({ role: "operator" });
   checkKvHeaders(exchange.request);
+  // Rejects conditional headers such as `If-Match`, which would otherwise be ignored silently.
   checkConditionals(exchange.request, "read");
   const { explain, timeoutMs } = parseQuery(query, "explain");
   const placement = placementJson(operations.locate(bucket, key), view);
@@ -80,6 +81,7 @@ function memberJson({ id, zone, address }: Member, view: NodeView) {
   };
 }
 
+/** `clock` is the coordinator's. `newest` names the newest known versions, each by its dot: actor and timestamp. */
 function explanationJson({ clock, newest, replicas, reads }: ExplainResult) {
   return {
     clock: timeOf(clock),
@@ -89,6 +91,10 @@ function explanationJson({ clock, newest, replicas, reads }: ExplainResult) {
   };
 }
 
+/**
+ * `relation` compares the replica's versions with those of all that responded: `equal`, `behind`, `concurrent` or
+ * `absent`. A replica that failed has the same fields, so that all entries have one shape.
+ */
 function replicaJson(replica: ReplicaFacts) {
   const { node, failure } = replica;
   if (failure !== undefined) {
@@ -126,6 +132,7 @@ function versionJson(version: VersionFacts) {
     contentType: content?.contentType ?? null,
     contentEncoding: content?.contentEncoding ?? null,
     expiresAt: expiresAt === undefined ? null : new Date(expiresAt).toISOString(),
+    // The clocks by which the version has expired. They can disagree.
     expiredBy,
   };
 }
