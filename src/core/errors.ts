@@ -2,7 +2,7 @@ import { isUrlWithCredentials, redactUrl } from "./redact-url.ts";
 
 /** What is known of a write after an error: whether this attempt may become visible. */
 export type Outcome = "not-applied" | "unknown";
-/** What the client should do: give up, retry under the same write id, or retry after a pause. */
+/** What the client should do: give up, retry under the same write id (the idempotency key), or retry after a pause. */
 export type Retry = "no" | "same-write-id" | "after";
 
 interface ErrorSpec {
@@ -13,7 +13,10 @@ interface ErrorSpec {
   readonly retry: Retry;
 }
 
-/** The error codes. HTTP problem documents and exit codes derive from this table; ERROR_DOCS explains each code. */
+/**
+ * The error codes. HTTP error bodies (problem documents) and exit codes derive from this table. ERROR_DOCS in
+ * `error-docs.ts` explains each code.
+ */
 export const ERRORS = {
   "request-invalid": { status: 400, outcome: "not-applied", retry: "no" },
   "bucket-name-invalid": { status: 400, outcome: "not-applied", retry: "no" },
@@ -100,8 +103,8 @@ export const ERRORS = {
 export type ErrorCode = keyof typeof ERRORS;
 
 /**
- * The precise causes of `starting-or-draining`, a code that covers more than its name says, and one of `condition-unmet`.
- * ERROR_DOCS explains them.
+ * Reasons refine a code. `superseded` belongs to `condition-unmet`. All others belong to `starting-or-draining`, a code
+ * that covers more than its name says. ERROR_DOCS explains them.
  */
 export const ERROR_REASONS = [
   "starting",
@@ -126,7 +129,10 @@ export interface ErrorData {
   /** How many replicas the quorum needed, and how many acknowledged. */
   readonly needed?: number;
   readonly acked?: number;
-  /** The timestamp of an attempt whose outcome is unknown. Used by sessions and checkers; clients do not need it. */
+  /**
+   * The HLC timestamp of an attempt whose outcome is unknown. Sessions and the consistency checkers of the tests use
+   * it; applications do not need it.
+   */
   readonly stamp?: number;
   readonly retryAfterMs?: number;
   /** The `Allow` header of `method-not-allowed`. */

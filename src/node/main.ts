@@ -51,9 +51,12 @@ import { Directory } from "./store/directory.ts";
 import { salvageDatabase } from "./resync/salvage.ts";
 import { PEER_REPORTS_MS_MAX } from "./resync/resync.ts";
 
-// Runs a node as a real process. It opens the disk, the sockets, the certificates and the telemetry, passes them to `Node` or
-// `CoordinatorNode`, and serves the HTTP API. It also stops all of these in order. `kv serve` calls `startNode`, and a member's
-// worker processes call `runWorker`.
+// Runs a node as a real process. It opens the disk, the sockets, the certificates and the telemetry, passes them to
+// `Node` or `CoordinatorNode`, and serves the HTTP API. It also stops all of these in order. There are three roles:
+//
+//     member             stores data and coordinates requests; `kv serve` calls `startNode`
+//     coordinator-only   stores nothing, and only coordinates requests; also `startNode`
+//     worker             a member's child process that coordinates some of its clients' requests; `runWorker`
 
 const READY_POLL_MS = 20;
 const WORKER_WARNING_MS = 60_000;
@@ -70,12 +73,14 @@ export interface RunningNode {
 interface ProcessResources {
   readonly secret: ClusterSecret;
   readonly telemetry: SystemTelemetry & { readonly tracer: OtelTracer | undefined };
+  /** The contents of the watched files (such as certificates and users) that are in use. Workers get them too. */
   readonly appliedFiles: AppliedFiles;
   readonly traffic: TrafficLog;
   readonly diagnostics: Diagnostics;
   /** undefined if the node does not use TLS. */
   readonly certificates: Certificates | undefined;
   readonly users: KnownUsers | undefined;
+  /** The HTTP client for other clusters, with which buckets are mirrored. */
   readonly mirrorLink: HttpMirrorLink;
   readonly dev: DevNodes;
   /** Set on a member that has workers. */
@@ -103,7 +108,8 @@ export async function startNode(
   mainFile = "",
 ): Promise<RunningNode> {
   const isCoordinator = input.role === "coordinator";
-  // Members track a coordinator-only node's lease by its id, so each run needs an id of its own.
+  // A coordinator-only node serves under a lease on the cluster configuration. Members track that lease by the node's
+  // id, so each run needs an id of its own.
   const config = isCoordinator ? { ...input, id: ephemeralNodeId(input.id, systemRng()) } : input;
   const own = await openResources(config);
   // The node is opened with the worker pool, and the pool needs the node once it starts, so it gets a callback.
@@ -111,6 +117,7 @@ export async function startNode(
   const workers = createWorkers(config, { ...own, mainFile, member: () => asMember(opened) });
   const resources: ProcessResources = { ...own, dev, workers };
   const { certificates, mirrorLink, telemetry, traffic, users } = resources;
+  // Becomes `RunningNode.stopped`.
   const ended = deferred();
   // The storage may fail while the node opens, before anything awaits this.
   ended.promise.catch(() => {});
@@ -132,6 +139,7 @@ export async function startNode(
   telemetry.onScrape(() => showState(node, telemetry));
   if (storage !== undefined) telemetry.onScrape(() => showLevelStats(storage.stats(), telemetry));
   let draining = false;
+  // `mark` is a fingerprint of the users file, by which operators find a node whose file is outdated.
   const access = (): AccessView => ({ clients: config.tlsClients, users: users?.mark });
   const view = liveView(config, {
     access,
@@ -149,6 +157,7 @@ export async function startNode(
     await storage?.close();
     throw error;
   });
+  // From now on, peers can request this node's status report.
   node.reports.open(() => ownReport(view, traffic.recent, processOf(config, node, resources)));
   certificates?.watch();
   users?.watch();
@@ -213,6 +222,7 @@ export async function runWorker(terminated: AbortSignal): Promise<void> {
     telemetry,
     onStopAnnounced: () => (draining = true),
   });
+  // A worker reports that it is ready only once it can coordinate, and has polled the mirrors (see `startupChecked`).
   const late = systemClock.after(WORKER_WARNING_MS, () =>
     telemetry.log.warn({}, "a worker is not ready: check that it reaches the members in --peers"),
   );
@@ -229,6 +239,7 @@ export async function runWorker(terminated: AbortSignal): Promise<void> {
   await drainRequests(config, { api, node }, telemetry);
   await node.close();
   await telemetry.tracer?.close();
+  // The response to the stop request, with this worker's final metrics.
   await channel.send({ kind: "response", totals: telemetry.totals() });
 }
 
@@ -351,6 +362,7 @@ async function drainRequests(
   { api, node }: { readonly api: HttpApi; readonly node: ServedNode },
   telemetry: SystemTelemetry,
 ): Promise<void> {
+  // The client side of the drain. Watches are long polls, which would otherwise keep it waiting.
   const edge = {
     drain: () => {
       node.endWatches();
@@ -364,7 +376,10 @@ async function drainRequests(
   telemetry.log.info({ timeoutMs }, message);
 }
 
-/** Marks a corrupt database for salvage at the next start, which might not find the damage by itself. */
+/**
+ * Marks a corrupt database for salvage at the next start, which might not find the damage by itself. A salvage copies
+ * the records that are still readable into a new database.
+ */
 async function markIfCorrupt({ data }: Config, error: unknown): Promise<void> {
   if (storageErrorKind(error) === "corruption") await markForSalvage(data);
 }
@@ -375,6 +390,7 @@ async function openCoordinator(
 ): Promise<OpenedNode & { readonly node: CoordinatorNode }> {
   const { secret, telemetry } = resources;
   const rng = systemRng();
+  // This clock also counts the time for which the machine was suspended, so deadlines expire after a resume.
   const clock = suspendAwareClock(systemClock);
   const node = await CoordinatorNode.open(config, {
     clock,
@@ -396,6 +412,7 @@ async function openMember(
 ): Promise<OpenedNode> {
   const { clusterId, data, id: nodeId } = config;
   const { telemetry, workers } = resources;
+  // The member shares the limit on concurrent operations with its workers.
   const ownOperationsMax = workers && (() => workers.operationsLeft(config.operationsMax));
   const options = { ...config, ownOperationsMax, processes: workers?.processes };
   const rng = systemRng();
@@ -412,7 +429,8 @@ async function openMember(
       secret: resources.secret,
       onStorageError,
     });
-    // The database has proved to be this node's. With that on file, a salvage can go ahead without its identity entry.
+    // Opening has checked the cluster and node id that are stored in the database. Record them in a file too, so that a
+    // salvage still knows whose database this is if that entry is corrupt.
     await recordOwner(data, owner).catch((err: unknown) =>
       telemetry.log.warn({ err }, "the owner of the database could not be recorded"),
     );
@@ -455,7 +473,8 @@ async function startupChecked(node: ServedNode): Promise<void> {
       resolve();
     });
   });
-  // A bucket that is mirrored to another site accepts writes only after one attempt to poll that site.
+  // The source of a mirrored bucket accepts writes only after one attempt to poll the other site, which may have
+  // been promoted to source meanwhile.
   await node.sourcesChecked();
 }
 

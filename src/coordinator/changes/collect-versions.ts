@@ -21,6 +21,7 @@ import type { ChangesModules, ChangesPlan } from "./plan.ts";
 
 interface KeyVersions {
   readonly key: RecordKey;
+  /** By replica. undefined: it has no record of the key. A replica that has not reported the key has no entry. */
   readonly records: Map<NodeId, KvRecord | undefined>;
 }
 
@@ -29,6 +30,8 @@ interface KeyVersions {
  * them. A log entry comes with the metadata of its own member. The key's other replicas may have logged it outside this
  * page, or not at all, so they are queried for it.
  *
+ * @param slices the part of each member's change log that this page covers
+ * @param args `responses` are the members' complete responses, from which the slices were cut
  * @returns also the highest clock reading of the members, for checking expiry
  */
 export async function collectVersions(
@@ -42,7 +45,8 @@ export async function collectVersions(
   const { responses, plan, modules } = args;
   const { bucket, partitionSegments } = plan.feed;
   const byKey = new Map<string, KeyVersions>();
-  // Interleave the logs, so that a truncated page advances in all of them.
+  // Order the keys by their index in their log: the first of every log, then the second, and so on. If the page is cut
+  // short later, the cursor then still advances in all logs.
   const interleaved = [...slices]
     .flatMap(([node, { entries }]) => entries.map((entry, rank) => ({ node, entry, rank })))
     .toSorted((a, b) => a.rank - b.rank);
@@ -54,11 +58,13 @@ export async function collectVersions(
       records: new Map(),
     };
     byKey.set(id, versions);
-    // A previous owner of the partition may still have a stale record.
+    // Two reports are ignored: that of a previous owner of the partition, whose record may be stale, and `unknown`,
+    // which means that the member could not read its record.
     const isReplica = plan.replicasOf(partitionOfRecordKey(versions.key)).list.includes(node);
     if (isReplica && metadata !== "unknown") versions.records.set(node, metadata);
   }
-  // Query the replicas that have not reported the key, if their log `counts` for its partition: they are in sync there.
+  // Query the replicas that have not reported the key. `counts` has the partitions for which a member's response counts
+  // towards a quorum; elsewhere the member may be missing data, and is not queried.
   const wanted = new Map<NodeId, RecordKey[]>();
   for (const { key, records } of byKey.values()) {
     const partition = partitionOfRecordKey(key);
@@ -105,7 +111,9 @@ async function lookUp(
         const keys = keysOf.get(node) ?? [];
         const partitions = [...new Set((wanted.get(node) ?? []).map(partitionOfRecordKey))];
         const range = { bucket, partitionSegments, prefix: EMPTY_BYTES, after: undefined };
+        // `withRecent` would add each record's recent write ids, which the feed does not need.
         const request = { range, keys, entriesMax: keys.length, withRecent: false };
+        // A list request names its partitions in ascending order.
         const ascending = partitions.toSorted((a, b) => a - b);
         replica.list({ ...request, partitions: ascending }, modules.deadline.at, onResponse);
       },

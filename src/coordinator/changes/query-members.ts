@@ -31,7 +31,8 @@ interface MemberQuery<T> {
 
 /**
  * A member rejects reads of its change log until it has the configuration that switched `changes` on and has synced the
- * start of the log. That may be shortly after the configuration change was acknowledged.
+ * start of the log. That may be shortly after the configuration change was acknowledged. Its refusal has the reason
+ * `epoch-mismatch`.
  */
 export function isLogStarting({ reason }: Failure): boolean {
   return reason === "epoch-mismatch";
@@ -40,7 +41,8 @@ export function isLogStarting({ reason }: Failure): boolean {
 /**
  * Like {@link queryMembers}, for a client's page of a change feed.
  *
- * @throws KvError `read-unavailable` if a member has lost data of the bucket, because no other member can stand in
+ * @throws KvError `read-unavailable` if the responses are not enough and a member has refused with `data-lost`: it is
+ * the bucket's only replica, and has lost data. The error names that cause, which only an operator can resolve.
  */
 export async function queryLogs<T>(
   query: MemberQuery<T>,
@@ -87,6 +89,7 @@ export function queryMembers<T>(
       isEnded = true;
       timer.cancel();
       for (const retry of retries.values()) retry.cancel();
+      // Removes `end` as the deadline's action.
       deadline.onPass(undefined);
       resolve(responses);
     };

@@ -28,7 +28,10 @@ import { assert } from "../../core/assert.ts";
 // positions are taken, and that k's page is built from n1 and n2. The write then reaches n2 and is acknowledged. If n3
 // stayed in the cursor, the logs of n1 and n3 would form a quorum in which k never appears.
 
-/** Minimum entries requested per replica group. Keys are spread by hash, so a group may have more than average. */
+/**
+ * Minimum entries requested per replica group, which is a set of partitions that have the same replicas. Keys are
+ * spread by hash, so a group may have more than average.
+ */
 const ENTRIES_MIN = 16;
 /** How often one page may query a replica group again, for a longer run of keys. */
 const REQUERIES_MAX = 4;
@@ -39,8 +42,9 @@ const STRAGGLER_MS = 1_000;
  * Creates the cursor for the start of a snapshot or, with `isNow`, for future changes only. `hasCopy`: the subscriber
  * already has keys of the bucket, so the snapshot must include tombstones.
  *
- * A cursor's fence is the timestamp up to which everything has been delivered. That holds for the GC watermark only
- * when the snapshot is complete, so until then the watermark is kept in `snapshot.fence`.
+ * A cursor's fence is the timestamp up to which everything has been delivered. All replicas agree up to the GC
+ * watermark, so a complete snapshot has delivered everything up to it, and it becomes the fence. Until then it waits in
+ * `snapshot.fence`. A cursor's `since` is the version of the cluster configuration that enabled the feed.
  *
  * @throws KvError `read-unavailable`
  */
@@ -49,7 +53,9 @@ export async function snapshotStart(
   modules: ChangesModules,
 ): Promise<ChangeCursor> {
   const { feed, since, members: nodes, replicasOf, deadline } = plan;
+  // A bucket that receives older records from another cluster (`mirror`) has a lower watermark than the cluster.
   const localWatermark = bucketWatermark(plan.mirror, modules.clusterWatermark());
+  // Request no entries, only the position at which each member's log ends.
   const request = { ...feed, since, fence: NO_TIMESTAMP, entriesMax: 0, withMetadata: false };
   const responses = await queryLogs<LogResponse>(
     {
@@ -66,6 +72,7 @@ export async function snapshotStart(
   if (uncovered.length > 0) throw tooFew(uncovered.length);
   const watermarks = [...responses.values()].map(({ clusterWatermark }) => clusterWatermark);
   const fence = Math.max(localWatermark, ...watermarks) as HlcTimestamp;
+  // A position is an entry number (`through`), and is valid only in the log of that data directory.
   const members = new Map(
     [...responses].flatMap(([node, { directory, through }]) =>
       through === undefined ? [] : [[node, { directory, number: through }] as const],
@@ -86,6 +93,7 @@ export function canSnapshot({ members }: ChangeCursor, { replicasOf }: ChangesPl
  * The next page of an initial snapshot. Each key is requested from all of its replicas in the cursor; a member that
  * fails is dropped from the cursor.
  *
+ * @returns no `page` if too few of the cursor's members have responded for some partition
  * @throws KvError the error of a key that could not be read
  */
 export async function snapshotPage(
@@ -106,6 +114,7 @@ export async function snapshotPage(
   const members = new Map([...cursor.members].filter(([node]) => !failed.has(node)));
   const { entries, through } = mergePages(pages);
   const listed = entries.slice(0, limit);
+  // Expiry is checked by the latest clock among this node and the replicas, within the allowed clock skew.
   const now = modules.timestamps.latest(
     Math.max(...pages.map(({ clock }) => clock)) as HlcTimestamp,
   );
@@ -115,7 +124,8 @@ export async function snapshotPage(
       records,
     })),
   );
-  // A subscriber without a copy does not need deleted or expired keys.
+  // A subscriber without a copy does not need deleted or expired keys. `isLive` alone would let an expired lease pass
+  // in a read-only mirror, which cannot write the lease's tombstone.
   const isWanted = (versions: ReplicaVersions): boolean => {
     const merged = mergedOf(versions);
     if (snapshot.hasCopy) return true;
@@ -174,6 +184,7 @@ async function queryGroups(
       return queryGroup(group, { ...query, wanted }, modules);
     }),
   );
+  // With `partitionSegments`, only a key's first segments (its partition key) decide where it is stored.
   if (feed.partitionSegments === undefined || groups.length === 1) return pages;
   // All keys with one partition key are in the same group. The merged page ends where the shortest response ends, so a
   // long run of such keys would make every page short. Query that group again for a full page.
@@ -181,8 +192,10 @@ async function queryGroups(
     const { entries, through } = mergePages(pages);
     const at = pages.findIndex((page) => !page.ended && page.through === through);
     const group = groups[at];
+    // Stop if no group limits the page any more, or the page is at least half full.
     if (group === undefined || 2 * entries.length >= limit) break;
-    // Waiting for an unresponsive member again could use up the page's time.
+    // A group with an unresponsive member gets only the first requery. Each one waits for that member again, and more
+    // could use up the page's time.
     if (pages[at]?.failed.length !== 0 && count > 0) break;
     const longer = await queryGroup(group, { ...query, wanted: limit }, modules);
     if (!longer.hasQuorum) break;
@@ -199,6 +212,7 @@ async function queryGroup(
   const { deadline, feed, replicasOf } = plan;
   const entriesMax = Math.min(LIST_ENTRIES_MAX, Math.max(ENTRIES_MIN, wanted));
   const range = { ...feed, after: snapshot.after };
+  // Enough to overlap every write quorum. The partitions of a group share their replicas, so any of them will do.
   const needed = membersNeeded(replicasOf(partitions[0] ?? 0));
   const responses = await queryMembers<ListResponse>(
     {

@@ -51,7 +51,13 @@ interface Effect extends Pick<StepResult, "earlier" | "rejection"> {
 }
 
 /**
- * The Paxos proposal of one step of a transaction on one key. `coordinator/transactions/attempt.ts` sends the steps:
+ * The CASPaxos change function for one step of a transaction on one key. Each Paxos round calls it with the register
+ * that the prepare phase has found (`prepared`), and with that register's version unless it is deleted or expired
+ * (`live`). A failed round is repeated, so the effect may be computed several times.
+ *
+ * One key of a transaction is its primary, whose register decides whether it commits. One written key is its anchor,
+ * which recognises retries by their write id. A key lists its latest write ids in its record (the recent writes), and
+ * its replicas keep older ones in their write histories. `coordinator/transactions/attempt.ts` sends the steps:
  *
  * - `lock` evaluates the key's check, and places an intent, which locks the key and stages its next version.
  * - `commit`, on the primary key, applies the staged version and replaces the intent with a commit record.
@@ -87,8 +93,9 @@ export class StepBatch implements OperationBatch {
     this.#plan = plan;
     this.#step = step;
     this.#modules = modules;
-    // A nearly full disk or a mirror's state may refuse a new intent, but not the end of one. They refuse the
-    // purpose `client`. Deletes and locks (`reserveWriteOf`) may use the disk's reserve, so they prepare as `repair`.
+    // A nearly full disk or a read-only mirror may refuse a new intent, but must accept the end of one. They refuse the
+    // purpose `client` and accept `repair`, so only a `lock` that stages a write is a `client` write. If it stages a
+    // delete or a lease (`reserveWriteOf`), it may use the disk's reserved space, and so prepares as `repair`.
     this.#stagesWrite = step.kind === "lock" && step.writes;
     this.preparePurpose =
       this.#stagesWrite && reserveWriteOf(plan) === undefined ? "client" : "repair";
@@ -96,11 +103,12 @@ export class StepBatch implements OperationBatch {
     this.listsWrite = step.kind === "commit" || (step.kind === "release" && !!step.committedAt);
   }
 
-  /** A rejected lock only proposes the same value again. */
+  /** The purpose of the accept phase. A rejected lock only proposes the same value again, which is no new write. */
   get purpose(): WritePurpose {
     return this.#stagesWrite && this.#effect.change !== undefined ? "client" : this.preparePurpose;
   }
 
+  /** Whether the proposer may skip the proposal. It also sets the effect that `responses` then reports. */
   changesNothing(prepared: Prepared, live: Version | undefined): boolean {
     // Without a proposal, the proposer only checks that a majority has the digest of the register that it remembers.
     // All empty registers have the same digest, so that check could pass although an intent was placed since, and was
@@ -119,6 +127,7 @@ export class StepBatch implements OperationBatch {
     return this.#effect.change?.(assigned);
   }
 
+  /** Called if a replica may have accepted the proposal, so that a failure must report an unknown outcome. */
   markUnknown(): void {
     if (this.#effect.change !== undefined) this.#unknownSince = NO_TIMESTAMP;
   }
@@ -169,6 +178,7 @@ export class StepBatch implements OperationBatch {
       step.writes && registerValue
         ? findRecent(registerValue.recent, this.#plan.identity.idHash)
         : undefined;
+    // Anything but `absent` means that an earlier attempt was applied, or cannot be ruled out. Nothing is locked then.
     const earlier = step.isAnchor ? this.#earlierAttemptIn(prepared) : listed;
     if (earlier !== undefined && earlier !== "absent") return { earlier };
     const rejection = this.#rejectionOf(step, live);
@@ -183,8 +193,10 @@ export class StepBatch implements OperationBatch {
       const entry = recentOf(timestamp, { idHash: identity.idHash, contentHash });
       const placed: Intent = {
         kind: "pending",
-        // No two proposals share a ballot, so a delayed copy of this step cannot revive an aborted transaction.
+        // `primary` is undefined on the primary key itself, whose id gets the ballot as a suffix. No two proposals
+        // share a ballot, so a delayed copy of this step cannot revive an aborted transaction.
         id: primary === undefined ? step.id + hash64(ballot) : step.id,
+        // After this time, those who wait for the key may abort the transaction.
         overdueAtMs: Math.floor(this.#modules.clock.wallMs() + step.patienceMs),
         configVersion,
         timestamp,
@@ -239,6 +251,7 @@ export class StepBatch implements OperationBatch {
   }
 
   #release({ id, committedAt }: ReleaseStep, { registerValue, intent }: Prepared): Effect {
+    // A prefix matches, because a coordinator whose `lock` of the primary got no response does not know the suffix.
     if (intent?.kind !== "pending" || !intent.id.startsWith(id)) return {};
     const change = (): Applied => ({
       registerValue:
@@ -257,7 +270,8 @@ export class StepBatch implements OperationBatch {
     registerValue: LwwRecord | undefined,
   ): LwwRecord | undefined {
     assert(writes === (staged !== undefined), "a proposer has the complete intent");
-    // The key already has the version, and a delayed copy of the lock step has placed this intent afterwards.
+    // The record stays as it is in two cases: the key was only checked, or it already got this version, and a delayed
+    // copy of the lock step has placed the intent afterwards.
     if (staged === undefined || timestamp <= (registerValue?.timestamp ?? NO_TIMESTAMP))
       return registerValue;
     const idHash = writeIdHash(staged.version.writeId);
@@ -304,6 +318,7 @@ export class StepBatch implements OperationBatch {
     registerValue: LwwRecord | undefined,
     entry: Parameters<typeof recentOf>[1] & { readonly timestamp: HlcTimestamp },
   ): LwwRecord {
+    // Retries of writes up to this timestamp are no longer accepted, so their ids may leave the list.
     const { agedUpTo } = this.#modules.windowLimits();
     const recent = appended(
       registerValue?.recent ?? EMPTY_BYTES,
@@ -313,6 +328,7 @@ export class StepBatch implements OperationBatch {
     return encodeRecord(this.#plan.key, version, recent);
   }
 
+  /** The earlier attempt that was applied; otherwise `absent`, or why the write histories cannot tell. */
   #earlierAttemptIn(prepared: Prepared): NonNullable<StepResult["earlier"]> {
     const known = findEarlierAttempt(prepared, this.#plan);
     if (known !== undefined) return { timestamp: known.timestamp, contentHash: known.contentHash };

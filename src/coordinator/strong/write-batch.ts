@@ -36,7 +36,7 @@ import type { Intent } from "../../core/version/strong/intent.ts";
 
 /**
  * `written`: this round applies the write. `known`: an earlier attempt or round did. `unmet`: its condition failed, or
- * a touch found no value. `locked`: a transaction holds the key.
+ * a touch (a write that only changes the TTL) found no value. `locked`: a transaction holds the key with its `intent`.
  */
 type Outcome =
   | {
@@ -49,6 +49,10 @@ type Outcome =
   | { readonly kind: "locked"; readonly intent: Intent }
   | { readonly kind: "failed"; readonly error: KvError };
 
+/**
+ * One operation of the batch. Its `plan.intent` is `write`, `read` or `repair` (a read that always proposes the value
+ * again), and is unrelated to a transaction's `Intent`.
+ */
 interface Member extends BatchMember {
   readonly plan: ForwardPlan;
   /** Its outcome if the latest round is decided; undefined for a read, and before the first round. */
@@ -59,9 +63,16 @@ interface Member extends BatchMember {
  * The puts, deletes, touches and reads of a `strong` key that share one Paxos proposal. In each round, `apply` takes
  * the writes in order of arrival. It skips a write whose id was applied before, checks the condition against the writes
  * before it, and creates the version. Only the last version is stored. Reads take effect after all the writes.
+ *
+ * A round is one try at the proposal, on the register that its prepare phase has found (`prepared`). `live` is that
+ * register's version, unless it is deleted or expired. Retries are recognised by their write id: the record lists the
+ * latest ids (its recent writes), and the replicas keep those that were evicted from it in their write histories.
  */
 export class WriteBatch implements OperationBatch {
-  /** `client` whenever a member is applied, because replicas check only client writes against a mirror's state. */
+  /**
+   * The purpose of the accept phase. It is `client` whenever a member is applied, because a read-only mirror of the
+   * bucket refuses only writes with that purpose.
+   */
   purpose: WritePurpose;
   readonly preparePurpose: WritePurpose;
   readonly writes: readonly ForwardPlan[];
@@ -70,7 +81,8 @@ export class WriteBatch implements OperationBatch {
 
   constructor(plans: readonly Member["plan"][], modules: BatchModules) {
     this.writes = plans.filter(({ intent }) => intent === "write");
-    // Deletes and locks may use the reserve of a nearly full disk, which refuses `client` but accepts `repair`.
+    // Deletes and leases may use the reserved space of a nearly full disk. A replica cannot tell that from a prepare
+    // request, so they prepare as `repair`, which such a disk still accepts.
     const mayUseReserve = this.writes.every((plan) => reserveWriteOf(plan) !== undefined);
     this.preparePurpose = mayUseReserve ? "repair" : "client";
     this.purpose = this.preparePurpose;
@@ -78,6 +90,10 @@ export class WriteBatch implements OperationBatch {
     this.#modules = modules;
   }
 
+  /**
+   * Whether the proposal can be skipped: no member would write, is a repair, or is the retry of an applied write. If
+   * so, it also sets the members' outcomes.
+   */
   changesNothing(prepared: Prepared, live: Version | undefined): boolean {
     const locked = lockedOutcome(prepared);
     const isUnchanged = this.#members.every(
@@ -91,6 +107,7 @@ export class WriteBatch implements OperationBatch {
     return isUnchanged;
   }
 
+  /** Sets each write's outcome. @returns the register's next value; undefined if no write was applied */
   apply(
     prepared: Prepared,
     initial: Version | undefined,
@@ -104,7 +121,8 @@ export class WriteBatch implements OperationBatch {
     for (const member of this.#members) {
       const { plan } = member;
       if (plan.intent !== "write") continue;
-      // Earlier members may have evicted this write id, or may be another attempt of the same write.
+      // Look for the write id in the register as it was found, because earlier members may have evicted it since. Then
+      // look in the current value, because an earlier member may be another attempt of the same write.
       const known =
         findEarlierAttempt(prepared, plan) ??
         (registerValue === prepared.registerValue ? undefined : knownIn(registerValue, plan));
@@ -127,6 +145,7 @@ export class WriteBatch implements OperationBatch {
       member.outcome = { kind: "written", timestamp, effects: effectsOf(version, live) };
       registerValue = encodeRecord(plan.key, version, recent);
       live = version.content === undefined ? undefined : version;
+      // One timestamp was assigned to the batch. Each further version takes the next, so that they stay in order.
       timestamp = (timestamp + 1) as HlcTimestamp;
     }
     this.purpose = registerValue === prepared.registerValue ? this.preparePurpose : "client";
@@ -135,6 +154,7 @@ export class WriteBatch implements OperationBatch {
       : registerValue && { registerValue };
   }
 
+  /** Called if a replica may have accepted the proposal, which another proposer could then complete. */
   markUnknown(): void {
     for (const member of this.#members) {
       if (member.outcome?.kind === "written") markUnknown(member, member.outcome.timestamp);
@@ -183,6 +203,8 @@ function unverifiedFailure(plan: ForwardPlan, { history }: Prepared): Outcome | 
   if (kind === "absent" || namesVersion(plan.condition)) return undefined;
   const detail =
     "the key's replicas cannot tell whether another attempt of this write was applied, so this one was not; read the key to find out";
+  // `in-doubt`: a replica has stored the id, but perhaps in an abandoned proposal. Otherwise the write histories do not
+  // reach back far enough.
   const outcome = kind === "in-doubt" ? "unknown" : "not-applied";
   return {
     kind: "failed",
@@ -206,6 +228,7 @@ function knownOutcome(member: Member, known: KnownWrite, live: Version | undefin
   const { timestamp } = known;
   // If the proposal fails after all, this member must not be reported as not applied.
   markUnknown(member, timestamp);
+  // Tell the client whether the version of the earlier attempt is still the key's current one.
   const effects: WriteEffects =
     live?.timestamp === timestamp
       ? { expiresAt: live.expiresAt, earlier: "current" }

@@ -44,13 +44,16 @@ export interface Participant {
 export interface TransactionPlan extends StepScope {
   /** In the order of locking, which is the same for all transactions. The first is the primary. */
   readonly participants: readonly Participant[];
-  /** The written key whose write history recognises retries; undefined if nothing is written. */
+  /**
+   * One of the written keys, whose replicas look up the transaction's write id (its idempotency key) to recognise a
+   * retry; undefined if nothing is written.
+   */
   readonly anchor: Participant | undefined;
   /** The hash of all operations, which tells a retry from another use of the write id. */
   readonly contentHash: number;
   /** By the wall clock. Of the transactions that wait for a key, the one that began first gets it. */
   readonly beganAtMs: number;
-  /** The time after this is left for the commit, or for releasing the locks. */
+  /** No try to lock a key begins after this. The rest of the time, up to `until`, is for the commit or the release. */
   readonly locksUntil: Instant;
 }
 
@@ -123,7 +126,7 @@ export class Attempt {
       const end = await this.#lockAll(order);
       if (end !== undefined) return end;
       await whileLocked?.();
-      // Fault injection in simulations: a slow coordinator.
+      // Fault injection in simulations: a slow coordinator, which uses up most of its time while it holds the locks.
       if (buggify("pause-before-commit"))
         await sleep(clock, Math.max(0, (this.#plan.locksUntil - clock.now()) * 0.9));
       return await this.#commit();
@@ -142,15 +145,15 @@ export class Attempt {
     let left = this.#plan.participants.slice(1);
     if (order === "parallel" && left.length > 1) {
       const ends = await awaitAll(left.map((participant) => this.#lock(participant, "try")));
-      // An undefined end is a locked key, and `conflict` a busy one. `repeated` wins over a rejection, which the
-      // earlier attempt's own writes may have caused. `isFirst` is read again, because the anchor may have responded
-      // last.
+      // An undefined end is a key that this attempt has locked, and `conflict` one that another transaction holds.
+      // `repeated` wins over a rejection, which the earlier attempt's own writes may have caused. `isFirst` is read
+      // again, because the anchor may have responded last.
       const end = ends.find((one) => one?.kind === "repeated") ?? firstRejection(ends);
       if (end !== undefined)
         return end.kind === "rejected" ? { ...end, isFirst: this.#isFirstAttempt } : end;
       const busyAt = ends.findIndex((one) => one !== undefined);
       if (busyAt < 0) return undefined;
-      // It has locked a key that comes after a busy one, so it must not wait.
+      // If it has locked a key that comes after a busy one, it must not wait. Otherwise it waits for the rest in order.
       if (ends.includes(undefined, busyAt)) return { kind: "conflict" };
       left = left.slice(busyAt);
     }
@@ -189,6 +192,7 @@ export class Attempt {
     );
     if (intent?.kind === "pending" && intent.id.startsWith(this.#id)) {
       this.#id = intent.id;
+      // The anchor places an intent only if it knows of no earlier attempt.
       this.#isFirstAttempt ||= step.isAnchor;
       if (intent.writes && intent.timestamp > this.#timestamp) this.#timestamp = intent.timestamp;
       return undefined;
@@ -204,6 +208,7 @@ export class Attempt {
     const [plan, id, timestamp] = [this.#plan, this.#id, this.#timestamp];
     const { key } = this.#primary;
     const others = plan.participants.slice(1);
+    // The commit record lists only the written keys. The locks of keys that were only checked are just released.
     const secondaries = others.flatMap((one) => (one.write ? [keyTextOf(one.key)] : []));
     this.hasSentCommit = true;
     const step = { kind: "commit", id, timestamp, secondaries } as const;
@@ -214,7 +219,8 @@ export class Attempt {
       await this.#release(others);
       return { kind: "lost" };
     }
-    // Listings, the change feed and mirrors ignore intents, so an acknowledged transaction must have left none.
+    // Listings, the change feed and mirrors do not see versions that are only staged. So the transaction is
+    // acknowledged only once every key has its new version.
     await awaitAll<unknown>([
       this.#release(others.filter(({ write }) => write === undefined)),
       ...(record === undefined ? [] : [completeCommit(key, record, plan, this.#modules)]),
@@ -226,6 +232,7 @@ export class Attempt {
     return { kind: "committed", timestamp };
   }
 
+  /** Drops this attempt's intents. A step that fails is ignored: the key's replicas resolve what it leaves. */
   async #release(participants: readonly Participant[]): Promise<void> {
     const step = { kind: "release", id: this.#id } as const;
     await Promise.all(

@@ -23,7 +23,7 @@ export interface WaitQueuesModules {
   readonly clusterConfig: () => ClusterConfig;
   readonly replicas: Pick<Replicas, "of" | "self">;
   readonly telemetry: Telemetry;
-  /** An upper bound on the rest of the lease of a version in the local replica, if one is known. */
+  /** The longest that the version's lease (its TTL) can still last, by a monotonic clock; undefined if unknown. */
   readonly leaseLeftMs: (key: RecordKey, version: Version) => number | undefined;
 }
 
@@ -38,9 +38,13 @@ interface Entry {
 }
 
 /**
- * The proposer's side of writes with `wait`, which wait for a `strong` key to have no value, as for a lock. It keeps
- * one `WaitQueue` for each key with waiters, and tells it the key's state whenever the local replica's record changes.
- * That replica also sees the writes that other nodes propose.
+ * Queues the writes with `wait`, which wait for a `strong` key to have no value, as for a lock. It runs on the key's
+ * proposer, the replica that runs Paxos for it. There is one `WaitQueue` for each key with waiters, and this class
+ * tells it the key's state whenever the local replica's record changes. That replica also sees the writes that other
+ * nodes propose.
+ *
+ * When the key looks free, the queue gives a waiter its turn: a signal to its coordinator to try the write now. The
+ * local record may be out of date, so only that write decides who gets the key.
  */
 export class WaitQueues {
   readonly #modules: WaitQueuesModules;
@@ -114,7 +118,8 @@ export class WaitQueues {
     const { clock, replicas } = this.#modules;
     const { key, queue } = entry;
     if (queue.size === 0) return;
-    // `not-minted` means that this node cannot sequence the key's writes. The coordinators then try another replica.
+    // `not-minted` means that this node cannot act as the key's proposer. The coordinators then try another replica.
+    // The same goes for a node that cannot read its record, below.
     if (!this.#owns(key)) return queue.refuseAll({ kind: "refused", reason: "not-minted" });
     entry.read = "current";
     replicas.of(replicas.self).read(key, clock.now() + READ_TIMEOUT_MS, (response) => {
@@ -135,7 +140,9 @@ export class WaitQueues {
     return list.includes(this.#modules.replicas.self);
   }
 
+  /** The holder is the write whose value the key has. A deleted or expired key has none. */
   #stateOf(key: RecordKey, record: KvRecord | undefined): KeyState {
+    // A `strong` record has at most one version.
     const [version] = record?.versions ?? [];
     const timestamp = version?.timestamp ?? NO_TIMESTAMP;
     if (version?.content === undefined) return { timestamp, holder: undefined };

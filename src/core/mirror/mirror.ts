@@ -12,6 +12,9 @@ import { isExpired } from "../version/version.ts";
 // This file has the state that each site stores for a mirror, its half, and what that state means for the rest of the
 // node: whether the bucket can be read and written, and which of its tombstones can be collected. `transitions.ts` has
 // the changes of state. See docs/design/015-mirrors.md.
+//
+// A GC watermark is the timestamp up to which tombstones may be collected. A sending site also keeps each tombstone
+// until its peer has it. If they take too much space, the site detaches: it gives up on the peer and collects them.
 
 export type MirrorRole = "source" | "target" | "two-way";
 
@@ -43,20 +46,21 @@ export interface InboundFence {
   readonly start: HlcTimestamp;
   /** Everything that the peer's clients wrote up to this timestamp is on a quorum here, and is not applied again. */
   readonly fence: HlcTimestamp;
-  /** An earlier `fence`, up to which all replicas are equal. It caps the bucket's GC watermark. */
+  /** An earlier `fence`, up to which all replicas, not only a quorum, are equal. It caps the bucket's GC watermark. */
   readonly settled: HlcTimestamp;
-  /** `fence` is settled when the cluster GC watermark reaches this. */
+  /** When the cluster GC watermark reaches this timestamp, `settled` advances to `fence`. */
   readonly settlesAt?: HlcTimestamp | undefined;
 }
 
 /**
- * Describes the values that a detached site once had. A detached site collects tombstones that its peer has not seen,
- * so a missing key was either deleted there or never arrived. A value that this describes counts as deleted.
+ * Lets the reseed of a two-way mirror decide whether a key that only the peer has was deleted here or never arrived. A
+ * detached site has collected the tombstones that would show it. So a missing value counts as deleted if this site once
+ * had it: the value is no newer than `upTo`, or was written in one of `directories`.
  */
 export interface CollectedDeletes {
-  /** It may have received any value up to this timestamp. */
+  /** This site may have received any value up to this timestamp. */
   readonly upTo: HlcTimestamp;
-  /** The ids of its data directories, with which the actors of its members begin. */
+  /** The ids of this site's data directories. A version's actor id begins with that of the directory that wrote it. */
   readonly directories: readonly string[];
 }
 
@@ -102,7 +106,10 @@ export interface Mirror {
   readonly isPeerRestored?: boolean | undefined;
   /** The size of the tombstones and expired values that a member keeps for the peer before it detaches. */
   readonly retainedBytesMax: number;
-  /** Client writes get a timestamp above this, and so above the peer's inbound fence and its fencing tokens. */
+  /**
+   * Client writes get a timestamp above this. Otherwise the peer's inbound fence could drop them, or a lock could get a
+   * lower fencing token than one that the peer has issued.
+   */
   readonly timestampFloor: HlcTimestamp;
   readonly inbound?: InboundFence | undefined;
   /** Where the peer starts in this site's change feed; undefined: with a snapshot. */
@@ -111,7 +118,10 @@ export interface Mirror {
   readonly seededUpTo?: HlcTimestamp | undefined;
   /** Set while joining after a reseed, and so only if this site still has an old copy. */
   readonly collected?: CollectedDeletes | undefined;
-  /** While clearing: the old copy is still intact, because its records may be in flight. */
+  /**
+   * Set in the first stage of `clearing`, which waits for requests on the old copy to end before it deletes that. A
+   * read repair in flight could otherwise store an old record after the deletion.
+   */
   readonly keepsOldCopy?: boolean | undefined;
   /**
    * The copy had every write up to this time, in Unix milliseconds, at the last promotion or when it was first
@@ -161,10 +171,10 @@ export function isWritable(mirror: Mirror | undefined): boolean {
 }
 
 /**
- * Whether the record has a lease that has expired by the clock, and that this read-only site must therefore hide. On a
- * writable site a lease stays visible until its tombstone is written. A target cannot write one, and its source may be
- * down, so the lease would be visible for ever. Hiding stores nothing, so after a promotion the lease still lasts until
- * its timers end.
+ * Whether the record has a lease (a `strong` value with a TTL) that has expired by the clock, and that this read-only
+ * site must therefore hide. On a writable site a lease stays visible until its tombstone is written. A target cannot
+ * write one, and its source may be down, so the lease would be visible for ever. Hiding stores nothing, so after a
+ * promotion the lease still lasts until the replicas' own timers for it end.
  */
 export function hidesExpiredLease(
   mirror: Mirror | undefined,
@@ -200,7 +210,10 @@ export function bucketWatermark(mirror: Mirror | undefined, watermark: HlcTimest
   return settled !== undefined && settled < watermark ? settled : watermark;
 }
 
-/** Caps the watermark for pruning version vectors. Their entries are tombstones, so the peer must have them too. */
+/**
+ * Caps the watermark for pruning the version vectors of `siblings` keys. An entry without versions acts as their
+ * tombstone, so like any tombstone it stays until the peer has it (`peerFence`).
+ */
 export function prunableUpTo(
   mirror: Mirror | undefined,
   watermark: HlcTimestamp | undefined,
@@ -224,7 +237,8 @@ export function checkReadable({ mirrors }: MirrorConfig, bucket: BucketName): vo
   const mirror = mirrors?.get(bucket);
   if (mirror === undefined) return;
   const { phase, collected, peerUrls } = mirror;
-  // A site that joins for a reseed (`collected` is set) can still serve its old copy. One that joins anew has none.
+  // Reads fail in `clearing`, in `copying`, and in `joining` for the first time. A site that joins for a reseed
+  // (`collected` is set) can still serve its old copy.
   if (
     phase !== "clearing" &&
     phase !== "copying" &&

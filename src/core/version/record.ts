@@ -26,7 +26,12 @@ import {
 } from "./record-format.ts";
 import type { Version } from "./version.ts";
 
-/** What a replica stores for a key; the bucket's mode decides which of the three it is. */
+/**
+ * What a replica stores for a key. The bucket's mode decides which of the three it is: last write wins, concurrent
+ * versions, or a Paxos register. All are encoded as follows, with sizes in bytes:
+ *
+ *     format, 1 | mode, 1 | fields of that mode | CRC-32, 4
+ */
 export type KvRecord = LwwRecord | SiblingsRecord | StrongRecord;
 
 /** A corrupt record: bytes that are not a valid record of this key. It is never served, and never treated as absent. */
@@ -51,7 +56,7 @@ export const NO_RECORD = "" as Digest;
 
 const NEWER: NewerRecord = { kind: "newer" };
 
-/** The most that a record adds to its value. */
+/** The most that a record adds to its value. The parts add up because a register wraps an `lww` record. */
 export const RECORD_OVERHEAD_BYTES_MAX =
   LWW_OVERHEAD_BYTES_MAX + STRONG_OVERHEAD_BYTES + INCREMENT_WINDOW_BYTES_MAX;
 
@@ -70,8 +75,9 @@ export function decodeRecord(
 }
 
 /**
- * Flags, timestamp and actor identify the version exactly; the checksum covers the rest, including recent writes. Two
- * records with the same dot that differ elsewhere collide once in 2^32 cases.
+ * The digest has the version's flags, timestamp and actor (its creator), which identify it exactly, and the record's
+ * checksum for the rest, such as the recent write ids. Two records of one version that differ there collide once in
+ * 2^32 cases.
  */
 export function digestOf(record: KvRecord | undefined): Digest {
   if (record === undefined) return NO_RECORD;
@@ -94,12 +100,13 @@ function decodeChecked(key: RecordKey, bytes: Uint8Array): KvRecord | DamagedRec
     : { kind: "damaged", reason: "checksum" };
 }
 
-/** Decodes bytes whose checksum has been verified. @throws DecodeError */
+/** Decodes sound bytes: their checksum has been verified. @throws DecodeError */
 export function decodeSound(bytes: Uint8Array): KvRecord {
   const reader = new ByteReader(bytes, 0, bytes.length - CHECKSUM_BYTES);
   const format = reader.u8();
   const mode = reader.u8();
   if (format === FORMAT && isSiblingsMode(mode)) return decodeSiblings(bytes, reader);
+  // A register has its own mode byte if it also stores a counter's increments, or a transaction's lock.
   const isRegister = mode === MODE_STRONG || mode === MODE_COUNTER || mode === MODE_INTENT;
   if (format === FORMAT && isRegister) return decodeStrong(bytes, reader);
   const formatKnown = format === FORMAT || format === FORMAT_WITHOUT_RECENT;
@@ -107,7 +114,7 @@ export function decodeSound(bytes: Uint8Array): KvRecord {
   throw new NewerFormatError(`unknown format ${format} or mode ${mode} of a record`);
 }
 
-/** @throws DecodeError */
+/** Like {@link decodeRecord}, but throws for a corrupt or newer record. @throws DecodeError */
 export function recordOf(key: RecordKey, bytes: Uint8Array): KvRecord {
   const record = decodeRecord(key, bytes);
   if (record.kind === "newer") throw new NewerFormatError("a newer release wrote the record");

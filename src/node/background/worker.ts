@@ -17,11 +17,12 @@ export interface Job {
 /** Runs a background job, periodically or on demand, and one run at a time. A class with one job extends it. */
 export class Worker {
   readonly clock: Clock;
-  /** When the current run began, or its last pause ended. */
+  /** When the current run began, or its last pause ended. A job that paces itself measures its steps from here. */
   resumedAt: Instant = 0;
   readonly #job: Job;
   readonly #pauses = new Map<Timer, () => void>();
   #timer: Timer | undefined;
+  /** When the next run is due; Infinity if none is. */
   #nextAt: Instant = Infinity;
   #running: Promise<void> = Promise.resolve();
   #isRunning = false;
@@ -85,6 +86,7 @@ export class Worker {
     await this.#running;
   }
 
+  /** Replaces the scheduled run. A delay of 0 or less runs the job synchronously, and Infinity schedules nothing. */
   #schedule(delayMs: number): void {
     this.#timer?.cancel();
     if (this.#isStopped || delayMs === Infinity) return;

@@ -31,8 +31,10 @@ interface LivenessMonitorModules extends PeerTableModules {
   readonly transport: Pick<WatchedTransport, "peerState">;
 }
 
+/** Only a check marks a peer as silent, so the interval between checks adds to the time to detect a failure. */
 const CHECKS_PER_HEARTBEAT = 4;
 
+/** The signals of a node that is not in the member table. They give the lowest level, `away`. */
 const NON_MEMBER: LivenessSignals = {
   isConnected: false,
   hasResponded: false,
@@ -42,8 +44,8 @@ const NON_MEMBER: LivenessSignals = {
 
 /**
  * Runs the failure detector of each peer, and reports which peers are alive. Suspicion affects only the order in
- * which replicas are queried, and how many requests an unresponsive peer gets. It never changes who is a member, what
- * counts towards a quorum, or what a returning node reports to a healthy one.
+ * which replicas are queried, and how many requests an unresponsive peer gets. It never changes who is a member, or
+ * what counts towards a quorum.
  *
  * The levels of `Liveness`, from the lowest:
  *
@@ -82,6 +84,7 @@ export class LivenessMonitor {
 
   /** Whether the peer responds to this node's heartbeats, even if it has not sent one of its own yet. */
   isResponding(peer: NodeId): boolean {
+    // Without its own heartbeat a peer stays at `answered`, so this computes the level as if it had sent one.
     return isAtLeast(livenessOf({ ...this.#signals(peer), hasSentHeartbeat: true }), "late");
   }
 
@@ -153,6 +156,7 @@ export class LivenessMonitor {
     for (const [peer, member] of members) {
       const { roundTripMs, detector } = member;
       if (pausedMs > 0) detector.discountStall(pausedMs, now);
+      // `status` only reads. `evaluate` is what marks an overdue peer as silent, so the two differ once per suspicion.
       const before = detector.status(now);
       const status = member.evaluate(now);
       if (status === "silent" && before !== status) {

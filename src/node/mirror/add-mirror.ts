@@ -24,20 +24,33 @@ import type { MirrorModules } from "./modules.ts";
 const RETAINED_BYTES_MAX = 1024 ** 3;
 const PEER_URLS_MAX = 16;
 const URL_LENGTH_MAX = 300;
-/** In a two-way mirror, the replicas of both sites can add siblings to a key. A peer message has room for this many. */
+/**
+ * The limit on N of both sites together, for a two-way `siblings` bucket. Every replica can add siblings to a key, and
+ * the merged record must still fit into one message between nodes.
+ */
 const SIBLINGS_REPLICAS_MAX = 7;
-/** A site has polled its peer's current address, and reported the result, within this time. */
+/** How long a site may take, after its peer's address has changed, to poll the new one and report the result. */
 const PEER_POLL_MS_MAX = 2_000;
 
 type Add = Extract<MirrorAction, { action: "add" }>;
 
 /**
- * `kv mirror add`, which an operator runs at both sites of a new mirror:
+ * A mirror replicates a bucket between two clusters, its sites. Each site stores its own `Mirror` state, with a random
+ * `id` and the other's id in `peerId`. This is `kv mirror add`, which an operator runs at both sites of a new mirror:
  *
  * - With `to`, at the site that has the data. The mirror then waits for the other site, the peer.
  * - With `from`, at the site that gets the copy. It creates the bucket, and joins the peer. If the bucket already has
  *   keys, it needs `replace`, and the mirror stays `diverged` (read-only) until an operator reseeds it. A reseed
  *   saves the keys that differ to a file, and replaces this site's keys with a new copy of the peer's.
+ *
+ * The command leaves the mirror in one of three phases:
+ *
+ *     waiting    writable, and no peer follows it yet
+ *     joining    it asks the peer for a copy; in the next phase it purges its own records of the bucket
+ *     diverged   read-only, with keys that the peer may lack
+ *
+ * `localSite.change(bucket, expected, next)` is a compare-and-set of the state. `localSite.barrier` waits until every
+ * member has the current configuration, and has finished the writes that it admitted under earlier ones.
  *
  * Repeating the command changes nothing, except that it completes an interrupted one.
  */
@@ -79,6 +92,7 @@ export async function addMirror(
         `bucket '${bucket}' already has a mirror (${existing.role}, with ${existing.peerUrls.join(", ")})`,
       );
     if (action.direction === "from") {
+      // The peer's mirror may have been removed and added again since the first run, and then has another id.
       const { mirror: peer } = await modules.peerSite.request(bucket, existing);
       await checkOrigin(bucket, { local: existing, peer }, modules);
       if (peer.id !== existing.peerId) throw mirrorRefused(readdedText(bucket, existing, "here"));
@@ -101,8 +115,10 @@ export async function addMirror(
     return localSite.change(bucket, before, enterPhase(paired, "joining"), { create: properties });
   if (action.replace !== true && (await hasKeys(bucket, modules)))
     throw mirrorRefused(await hasKeysText(bucket, mirror, modules));
-  // A barrier needs every member, so a missing one fails the command before the bucket becomes read-only.
+  // Only a probe. `joinIfEmpty` needs every member, so a missing one should fail the command now, before the bucket
+  // becomes read-only.
   await localSite.barrier(bucket, mirror);
+  // `adopt` gives the existing bucket the source's properties in the same change.
   await localSite.change(bucket, before, enterPhase(paired, "diverged"), { adopt: properties });
   await joinIfEmpty(bucket, modules);
 }
@@ -115,14 +131,15 @@ export async function addMirror(
  * that is copied from this site. Suppose that the source loses all its disks, and is rebuilt and added again under the
  * same URLs. A reseed of the target would then replace the only copy with an empty bucket.
  *
- * A reseed sets `peerId` in its step `freeze`. The later steps, up to the last request before the purge, require that
- * same peer.
+ * A reseed sets `peerId` in its step `freeze`. Its later steps, up to the last request before this site's keys
+ * are deleted, require that same peer.
  */
 export async function checkOrigin(
   bucket: BucketName,
   { local, peer }: { readonly local: Mirror; readonly peer: Mirror },
   { localSite }: Pick<MirrorModules, "localSite">,
 ): Promise<void> {
+  // The origin is the mirror that `peerId` names, or one that was added again to the same bucket of its cluster.
   if (isOrigin(local, peer)) return;
   // An unrelated peer is harmless if no member has a record of the bucket.
   if ((await localSite.barrier(bucket, local, "check")).isEmpty !== true)
@@ -175,7 +192,8 @@ async function hasKeysText(
 async function joinIfEmpty(bucket: BucketName, modules: MirrorModules): Promise<void> {
   const { localSite } = modules;
   const local = localSite.mirror(bucket);
-  // Promotions and reseeds raise the epoch. A mirror that has diverged after one of those needs a reseed.
+  // The epoch is 0 until the first reseed or promotion (the target becomes the source). So with epoch 0, `diverged`
+  // comes from `addMirror` itself. A mirror that has diverged later needs a reseed.
   if (local.phase !== "diverged" || local.epoch > 0) return;
   await localSite.barrier(bucket, local);
   if (!(await hasKeys(bucket, modules)))
@@ -224,7 +242,7 @@ export async function writablePeer(
       "one site's mirror is two-way and the other's is not; use --two-way at both or at neither",
     );
   const { buckets, layout } = clusterConfig();
-  // If the bucket does not exist here yet, it will get the default N.
+  // If the bucket does not exist here yet, it will get the default N: 3, or fewer in a smaller cluster.
   const replicas = properties.n + (buckets.get(bucket)?.n ?? Math.min(3, layout.members.length));
   if (
     local.role === "two-way" &&

@@ -59,7 +59,7 @@ interface ComparedPage {
 /**
  * The client for a mirror's other site, the peer. It requests the peer's state and records over the `MirrorLink`,
  * validates them, and measures the clock offset. It also compares the two sites' keys, for `kv mirror verify` and
- * reseeds.
+ * for reseeds, which save the keys that differ to a file and then replace one site's copy with the other's.
  */
 export class PeerSite {
   readonly #modules: PeerSiteModules;
@@ -77,9 +77,11 @@ export class PeerSite {
     const { clock, clusterConfig } = this.#modules;
     const sentMs = clock.wallMs();
     return this.#send({ bucket, urls }, request, (bytes) => {
-      // By the wall clock, so that a step of it during the request counts as an error.
+      // Assume that the peer read its clock halfway through the request, which is wrong by at most `halfMs`. The wall
+      // clock measures this, so that a jump of it during the request shows up in `errorMs`.
       const halfMs = (clock.wallMs() - sentMs) / 2;
       const response = decodeSiteResponse(bytes);
+      // The bucket does not exist here yet while `kv mirror add` is about to create it.
       const properties = clusterConfig().buckets.get(bucket) ?? response.properties;
       checkSameKind(bucket, properties, response.properties);
       for (const { key, record } of response.records) {
@@ -150,7 +152,9 @@ export class PeerSite {
     // Normally, ignore values that have expired by either clock, because that site may have dropped them. Before a
     // reseed, ignore only those that have expired by both, so that no live value is left out of the saved file.
     const clocks = [clock.wallMs(), theirs.wallMs];
+    // A reseed is due or under way: this site is read-only until it gets one, or the peer has asked for a new copy.
     const isFrozen = mirror.phase === "diverged" || theirs.mirror.phase === "joining";
+    // A value that has expired by either clock has expired by the later one, and by both if by the earlier one.
     const now = timestampOfMs(isFrozen ? Math.min(...clocks) : Math.max(...clocks));
     const pairs = pairRecords(ours.records, theirs.records, next);
     const live = pairs.filter((pair) => countValues(pair, now) > 0);

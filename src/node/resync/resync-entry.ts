@@ -5,6 +5,9 @@ import { damagedEntry, metaKey, encodeMeta, decodeMeta } from "../store/meta.ts"
 import { isDirectoryState } from "./directory-state.ts";
 import type { Directory } from "../store/directory.ts";
 
+// A resync copies partitions from other replicas into a data directory that is new or has lost data. This file stores
+// its state as one metadata entry, so that a restart does not take an incomplete partition for a complete one.
+
 /**
  * Why partitions are missing. `new`: the data directory was just created, and it is not yet known whether the node had
  * an earlier one. `lost`: a peer remembers a later state of this node than the data directory has.
@@ -17,12 +20,12 @@ export interface ResyncEntry {
   readonly missing: readonly number[];
   /** The ids of the data directories that this one replaces. Peers may remember them for a long time. */
   readonly predecessors: readonly string[];
-  /** Set from a start with `--accept-data-loss` until this resync ends. Releases up to 0.7.0 drop it. */
+  /** Set from a start with `--accept-data-loss` until this resync ends. Releases up to 0.7.0 do not keep this field. */
   readonly acceptedLoss?: AcceptedLoss | undefined;
   /**
-   * The predecessors that are this same directory, as they were when `--accept-data-loss` gave it a new id. Their data
-   * is still trusted, so a peer that remembers more of one proves a rollback, however many starts later it reports.
-   * Releases up to 0.7.0 drop them.
+   * `--accept-data-loss` gives the directory a new id, but keeps its data. This lists how far it had got under each
+   * such old id. If a peer remembers more progress under that id, the directory was rolled back, which the new id would
+   * otherwise hide. Releases up to 0.7.0 do not keep this field.
    */
   readonly renamed?: readonly DirectoryProgress[] | undefined;
 }
@@ -33,7 +36,7 @@ export interface AcceptedLoss {
   readonly survivors: readonly string[];
 }
 
-/** The on-disk form of `ResyncEntry`. */
+/** The on-disk form of `ResyncEntry`, in which `predecessors` has the name `settled`. */
 interface StoredEntry extends Omit<ResyncEntry, "predecessors"> {
   readonly settled: ResyncEntry["predecessors"];
 }
@@ -72,7 +75,8 @@ interface ResyncEntryWriterModules {
 
 /**
  * Writes the current resync entry in the background, and remembers a failed write until it is retried. The retry
- * matters: without the entry, this run could commit so much that peers no longer detect the data loss after a restart.
+ * matters: peers detect data loss because the directory has committed fewer batches than they remember. Once this
+ * process has committed enough new ones, only the entry still shows the loss after a restart.
  */
 export class ResyncEntryWriter {
   readonly #modules: ResyncEntryWriterModules;
@@ -122,6 +126,7 @@ function isStoredEntry(value: unknown): value is StoredEntry {
   );
 }
 
+/** Checks a `DirectoryProgress`. Its `runs` have the number of committed batches at the end of earlier starts. */
 function isProgress(value: unknown): boolean {
   const isRun = (run: unknown): boolean =>
     ["epoch", "position"].every((name) => Number.isSafeInteger(fieldsOf(run)?.get(name)));

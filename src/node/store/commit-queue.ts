@@ -82,7 +82,7 @@ const TRACED_MERGE_MS_MIN = 1;
 const NO_BACKLOG: Backlog = { count: 0, bytes: 0 };
 /** Appended to a key, it gives the next possible key. */
 const ZERO = Uint8Array.of(0);
-/** The refusal of a write that `admits` does not allow. */
+/** The refusal of a write whose bucket accepts no records here (see `CommitQueue.admits`). */
 const NO_BUCKET: Failure = { kind: "refused", reason: "epoch-mismatch" };
 const OUTCOME_UNKNOWN: Failure = { kind: "unknown", reason: "storage-error" };
 
@@ -104,9 +104,12 @@ interface CommitQueueModules {
   readonly clock: Clock;
   readonly clusterConfig?: () => MirrorConfig;
   readonly watermark: GcWatermark;
+  /** The ids of applied writes, by which retries are recognised. */
   readonly history: WriteHistory;
+  /** The keys that have an intent: a transaction's lock or commit record. */
   readonly intents: OpenIntents;
   readonly leases: LeaseTimers;
+  /** The keys whose stored record was found corrupt. They are not trusted until they have been restored. */
   readonly quarantine: Quarantine;
   readonly space: SpaceWatch;
   readonly storage: Storage;
@@ -129,6 +132,12 @@ type ProposedWrite = Pick<QueuedWrite, "record"> & Partial<Pick<QueuedWrite, "ke
  * There are four entry points: `write` for requests from coordinators, `maintain` for background work on a record,
  * `put` for metadata, and `copy` for bulk loads. `#commit` shows the steps of a batch.
  *
+ * A write's purpose decides how long a filling disk accepts it. `client` writes are refused first. The remaining space,
+ * the reserve, is for `repair` writes, deletes and leases, and last for `upkeep` (metadata and the removal of records).
+ *
+ * A batch is `buffered` (no fsync), `synced` or `tracked`. A tracked batch has an fsync and also advances the commit
+ * position, a counter that peers remember, so that they notice if this node comes back with less data than it had.
+ *
  * What must hold:
  *
  * - Only one batch is in progress at a time, because a merge is a read-modify-write without locks. If two batches both
@@ -142,7 +151,10 @@ type ProposedWrite = Pick<QueuedWrite, "record"> & Partial<Pick<QueuedWrite, "ke
  *   writers get the outcome `unknown`: a refusal would tell the client that the write can never appear.
  */
 export class CommitQueue {
-  /** Whether the key's bucket accepts records. The node sets it before the first write. */
+  /**
+   * Whether the key's bucket accepts records; unrelated to `space.admits`, which is about disk space. The node sets it
+   * before the first write.
+   */
   admits: (key: RecordKey) => boolean = () => true;
   /** The bytes stored of each bucket with a quota. Every commit updates them. */
   readonly sizes: StoredSizes;
@@ -158,6 +170,7 @@ export class CommitQueue {
   #running: Promise<void> | undefined;
   #scheduled = false;
   #state: "open" | "closing" | "failed" = "open";
+  /** Whether any batch since the storage was opened was written without fsync, and if a tracked one has followed. */
   #buffered: BufferedWrites = "none";
   readonly #listeners: ((key: RecordKey) => void)[] = [];
 
@@ -303,7 +316,8 @@ export class CommitQueue {
 
   /**
    * Whether a nearly full disk accepts the write all the same, from the space that is reserved for deletes and leases.
-   * A Paxos promise has no record that would show this, so proposers mark it as a repair if they propose one of those.
+   * The record shows whether it is one of those. A Paxos promise has no record, so a proposer that is about to propose
+   * a delete or a lease sends its promise with the purpose `repair`.
    */
   #fitsReserve({ key, record }: ProposedWrite, purpose: WritePurpose | MaintenanceWrite): boolean {
     const { intents, space } = this.#modules;
@@ -356,6 +370,7 @@ export class CommitQueue {
       const copy = this.#copies.shift();
       if (copy !== undefined) await this.#commitCopy(copy);
       const [writers, puts] = [this.#takeWriters(), this.#takePuts()];
+      // Skip the batch if the copy was the only work.
       if (copy === undefined || writers.length > 0 || puts.length > 0) {
         await this.#commit(writers, puts);
       }
@@ -377,6 +392,7 @@ export class CommitQueue {
     const copied: CopiedRecord[] = [];
     for (const { key, record } of entries) {
       if (isStored(key)) continue;
+      // What `KeyCommit` would do for a key without an old record.
       intents.note(key, undefined, record);
       leases.note(key, undefined, record);
       writes.push({ key, value: record.bytes, replacedBytes: 0 });
@@ -406,6 +422,7 @@ export class CommitQueue {
     if (first === undefined) return [];
     telemetry.metrics.commitWait.with().observe((now - first.queuedAt) / 1_000);
     const writers = this.#waiting.take(this.#options.commitBatchBytesMax, now);
+    // Refuses, for example, client writes to a bucket that is a read-only mirror of another cluster's.
     return allowedByMirrors(writers, this.#modules.clusterConfig?.() ?? {});
   }
 
@@ -413,7 +430,8 @@ export class CommitQueue {
     const { cache, changeLog, clock, commitPosition, space, storage, telemetry } = this.#modules;
     const takenAt = clock.now();
 
-    // Merge the writes, and assemble the batch.
+    // Merge the writes, and assemble the batch. The budget limits the disk space that its large records may take. A
+    // batch has either `copied` records or `commits`, never both (see `#commitCopy`).
     const budget = new BatchBudget(space.largeBytesMax, telemetry);
     const commits = await this.#merge(KeyCommit.group(writers, this.#modules), budget);
     const expired = flatten(puts.map((put) => (put.kind === "expiry" ? put.expired : undefined)));
@@ -429,6 +447,7 @@ export class CommitQueue {
     // Store it.
     const sync = durability !== "buffered";
     const startedAt = clock.now();
+    // From here until `endWrite`, the storage may already show records that the cache does not reflect.
     cache.beginWrite(copied.length > 0 ? copied : commits);
     try {
       if (writes.length > 0) await storage.batch(writes, { sync });
@@ -470,9 +489,9 @@ export class CommitQueue {
   }
 
   /**
-   * Appends the Merkle tree updates to `writes`. A batch that only rewrites unchanged records also gets an entry in the
-   * trees' journal. If a power loss undoes the earlier batch that changed those records, the gap in the journal shows
-   * it.
+   * Appends the Merkle tree updates to `writes`, in the form of an entry in the trees' journal. A batch that only
+   * rewrites unchanged records gets an entry too: if a power loss undoes the earlier batch that changed those records,
+   * the gap in the journal shows it.
    */
   #updateTrees(
     commits: readonly KeyCommit[],
@@ -482,6 +501,7 @@ export class CommitQueue {
     const { trees } = this.#modules;
     if (copied.length > 0) trees.stage(copied, writes);
     else if ((commits.length > 0 && writes.length > 0) || trees.hasUnsaved) {
+      // `isConfirmed`: the key is not quarantined after this commit.
       const changed = commits.filter((commit) => commit.isChanged && commit.isConfirmed);
       trees.stage(changed, writes);
     }
@@ -521,6 +541,7 @@ export class CommitQueue {
       const cached = cache.lookUpMetadata(commit.key, commit.id);
       if (cached === undefined) uncached.push(commit);
       else if (budget.charge(commit, cached)) {
+        // The fence is the timestamp that every new write must exceed, so that old tombstones can be collected.
         commit.merge(cached, watermark.fence, this.sizes);
         (commit.needsValues ? needingValues : merged).push(commit);
       }
@@ -551,6 +572,7 @@ export class CommitQueue {
     const { watermark } = this.#modules;
     return commits.filter((commit, i) => {
       const old = storedRecords[i];
+      // `newer`: a newer release wrote the stored record, so this one cannot merge it and must not replace it.
       if (old === undefined || old.kind === "failed" || old.kind === "newer") {
         for (const { onResponse } of commit.writers)
           onResponse(old?.kind === "newer" ? NEWER : OUTCOME_UNKNOWN);
@@ -634,7 +656,8 @@ function flatten<T>(lists: readonly (readonly T[] | undefined)[]): readonly T[] 
 
 /**
  * The stored keys between `after` and the last entry.
- * @returns undefined if the entries do not ascend from `after`, or the stored keys are more than they or unreadable
+ * @returns undefined if the fast path cannot be used: the entries do not ascend from `after`, the range has more
+ * stored keys than there are entries, or it cannot be read
  */
 async function keysInRange(
   storage: Pick<Storage, "scanKeys">,

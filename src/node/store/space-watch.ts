@@ -24,8 +24,12 @@ interface SpaceWatchModules {
 }
 
 /**
- * Decides whether this node's disk can accept writes. It measures the free space every `diskPollMs`. After a batch has
- * failed for lack of space, it waits until a compaction fits and then reopens the storage.
+ * Decides whether this node's disk can accept writes. It measures the free space every `diskPollMs`. There are two
+ * levels of shortage:
+ *
+ * - `readOnly`: the free space is below a threshold, and client writes are refused. What is left is the reserve.
+ * - `isFull`: a batch has failed for lack of space, and all writes are refused. LevelDB must be reopened before it is
+ *   written to again. It compacts as soon as it opens, so this waits until a compaction fits. It implies `readOnly`.
  */
 export class SpaceWatch extends Worker {
   readonly #modules: SpaceWatchModules;
@@ -72,12 +76,15 @@ export class SpaceWatch extends Worker {
     return !this.#isFull && this.#space.admits(write);
   }
 
-  /** undefined if the disk accepts writes, or lacks inodes. */
+  /** How many bytes must be freed; undefined if the disk accepts writes, or lacks inodes rather than bytes. */
   get shortfall(): DiskShortfall | undefined {
     return this.lacks === "space" ? this.#space.shortfall({ mustReopen: this.#isFull }) : undefined;
   }
 
-  /** The most that the next batch may write in large records. */
+  /**
+   * The most that the next batch may write in large records. `admits` ignores sizes, which suffices only for small ones
+   * such as tombstones.
+   */
   get largeBytesMax(): number {
     return this.#space.largeBytesMax;
   }

@@ -32,7 +32,10 @@ import {
  *
  * Pruning removes an entry without versions once the GC watermark (`prunedUpTo`) has passed its `supersededAt`, the
  * time at which it lost the last one. The order of merges can then decide whether a redundant entry remains. It never
- * decides which versions do.
+ * decides which versions do. Only a record that has a `prunedUpTo` is prunable, and stores `supersededAt`.
+ *
+ * A record also has two lists that make retries idempotent. `recent` has the ids of its latest writes. `retried` has
+ * marks: if the attempts of one write may have created several versions, a mark names the one that counts.
  */
 export function mergeSiblings(
   key: RecordKey,
@@ -62,7 +65,10 @@ export function withChanges(
   return siblingsRecord(key, { entries, prunedUpTo, recent, retried, ...changes });
 }
 
-/** Encodes a state without the duplicates of its superseded retried writes. */
+/**
+ * Encodes a state. If a marked version is no longer live, the versions of that write's other attempts are dropped, or a
+ * superseded value would come back through them.
+ */
 function siblingsRecord(
   key: RecordKey,
   { entries, prunedUpTo, recent, retried }: SiblingsState,
@@ -96,8 +102,10 @@ function covers(superset: SiblingsRecord, part: SiblingsRecord): boolean {
 function coversEntry(superset: ActorEntry, part: ActorEntry): boolean {
   return (
     superset.discarded >= part.discarded &&
-    // In a prunable record, only an entry that still has versions lacks `supersededAt`.
+    // A merge keeps the later `supersededAt`, so that of `part` must not be later. A `superset` without one has none to
+    // raise: it still has versions, or its record is not prunable.
     (superset.supersededAt ?? Infinity) >= (part.supersededAt ?? NO_TIMESTAMP) &&
+    // Each version of `part` must be discarded or present. Under one timestamp, the greater bytes win (see `union`).
     part.siblings.every(
       ({ timestamp, bytes }) =>
         timestamp <= superset.discarded ||
@@ -115,9 +123,12 @@ export interface SupersedingWrite {
   readonly recent: RecentWrites;
   /** Versions that have expired by then are dropped, so it must not be ahead of a correct clock. */
   readonly clock: HlcTimestamp;
-  /** A local GC watermark of any member. Marks of retried writes up to it are dropped. */
+  /** The GC watermark of any one member, for `retried`: marks up to it are dropped. */
   readonly watermark?: HlcTimestamp | undefined;
-  /** The bucket's GC watermark, up to which the version vector is pruned; undefined until the upgrade is finalised. */
+  /**
+   * The bucket's GC watermark, for the entries: those without versions are pruned up to it. undefined until the cluster
+   * has finalised the upgrade to the prunable format.
+   */
   readonly pruneUpTo?: HlcTimestamp | undefined;
 }
 
@@ -140,6 +151,7 @@ export function supersede(
     "a write is above the GC watermark",
   );
   const stored = before === undefined ? [] : entriesOf(before, pruningWatermark);
+  // The entries that the write leaves: without the versions that it supersedes, and without the dead ones.
   const known = withoutDead(
     afterContext(stored, withoutPruned(context, stored, pruningWatermark)),
     (sibling) => sibling.isDeadAt(clock),
@@ -153,12 +165,14 @@ export function supersede(
   const leavesValues = known.some(({ siblings }) => siblings.length > 0);
   const retried = withoutCollected(before?.retried ?? NO_RETRIES, watermark);
   const recordOf = (entries: readonly ActorEntry[]): SiblingsRecord => {
-    // Most keys have only ever had one actor, and keep the shorter format.
+    // The prunable format is longer, so a record changes to it only once it has an entry without versions. Most keys
+    // have only ever had one actor, and never do.
     const isPrunable =
       before?.prunedUpTo !== undefined || entries.some(({ siblings }) => siblings.length === 0);
     const prunedUpTo = isPrunable ? pruningWatermark : undefined;
     return siblingsRecord(key, { entries, prunedUpTo, recent: mergedRecent, retried });
   };
+  // A version without content is a delete.
   if (version.content === undefined && leavesValues) return recordOf(known);
   const entry: ActorEntry = {
     actor: version.actor,
@@ -178,7 +192,11 @@ export function survivors(
     .filter((sibling) => !sibling.isDeadAt(clock));
 }
 
-/** The entries for a result with this `prunedUpTo`. Those of a record that is not prunable date from its last write. */
+/**
+ * The record's entries, ready to be merged into a result with this `prunedUpTo`. If the result is prunable and the
+ * record is not, its entries without versions lack a `supersededAt`. They get the time of the record's last write,
+ * which is the latest at which they can have been superseded.
+ */
 function entriesOf(
   record: SiblingsRecord,
   prunedUpTo: HlcTimestamp | undefined,
@@ -253,7 +271,7 @@ function mergeEntry(a: ActorEntry, b: ActorEntry): ActorEntry {
   };
 }
 
-/** Of two lists in ascending order of timestamps. */
+/** The versions of one actor that are in either list. Both lists and the result are in ascending timestamp order. */
 function union(a: readonly Sibling[], b: readonly Sibling[]): readonly Sibling[] {
   if (b.length === 0) return a;
   const byTimestamp = new Map<HlcTimestamp, Sibling>();

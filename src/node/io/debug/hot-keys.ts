@@ -3,14 +3,14 @@ import { latin1Text } from "../../../core/encoding/bytes.ts";
 import type { BucketName, Key } from "../../../core/ids.ts";
 import { partitionKeyOfSelection, type KeySelection } from "../../../core/listing/key-range.ts";
 
-/** Every key with more than 1/257 of the requests keeps its counter. */
+/** The size of a `Sketch`. With k counters, every key with more than 1/(k + 1) of the requests ends up with one. */
 export const COUNTERS_MAX = 256;
 /** Each running measurement adds a map look-up to every request. */
 export const MEASUREMENTS_MAX = 8;
 
 type Access = "reads" | "writes";
 
-/** A key's requests since it got its counter, so at most its true counts. */
+/** A key's requests since it last got a counter. Earlier ones are lost, so these are lower bounds. */
 export interface KeyCount {
   readonly bucket: BucketName;
   readonly key: Key;

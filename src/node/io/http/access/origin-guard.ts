@@ -50,7 +50,9 @@ export class OriginGuard {
   #checkName({ headers }: RequestHead): void {
     if (headers["sec-fetch-mode"] !== undefined) return;
     const name = hostNameOf(headers.host ?? "");
+    // Only a name that a third party could own can be rebound; an IP address, for example, cannot.
     if (name === undefined || !isPublicName(name)) return;
+    // The operator has vouched for these names, in `--public-names` or as a member's address.
     if (this.#publicNames.has(name) || this.#modules.isMember(name)) return;
     throw new KvError(
       "forbidden",
@@ -65,12 +67,12 @@ function checkOrigin({ method, headers }: RequestHead): void {
   // Sec-Fetch-Site is reliable even behind a proxy that rewrites Host. `none`: the user, not a page, made the request.
   if (site === "same-origin" || site === "none") return;
   if (site === undefined) {
+    // Without Sec-Fetch-Site, compare Origin with Host. Browsers send Origin with every cross-origin write.
     if (origin === undefined) return;
     const relation = relationOf(origin, host);
     if (relation === "same") return;
-    // `unknown`: the names match but Host has no port, which a proxy may have stripped. That is accepted only for a
-    // request that a page of another origin could not send without a preflight.
-    // A cross-origin JSON request needs a preflight, like a PUT.
+    // `unknown`: the names match but Host has no port, which a proxy may have stripped. That is accepted only for
+    // requests that a page of another origin could not send without a preflight: all but a POST that is not JSON.
     if (relation === "unknown" && (method !== "POST" || isJson(headers["content-type"]))) return;
   }
   throw new KvError(
@@ -92,7 +94,10 @@ export function looksProxied({ headers, httpVersion }: RequestHead): boolean {
   return httpVersion === "1.0" || BY_PROXIES.some((name) => headers[name] !== undefined);
 }
 
-/** The only two signs of a browser in a plain HTTP read. Some other clients send one of them. */
+/**
+ * Over plain HTTP, a browser's read may have neither Origin nor Sec-Fetch-Site, which leaves these two signs. Both are
+ * required, because some other clients send one of them.
+ */
 function looksLikeBrowser(headers: IncomingHttpHeaders): boolean {
   return headers["accept-language"] !== undefined && isKeepAlive(headers);
 }
