@@ -37,6 +37,7 @@ import { collectConvergence } from "./convergence/convergence-reports.ts";
 import { MirrorService } from "./mirror/mirror-service.ts";
 import { mirrorModulesOf } from "./mirroring.ts";
 
+/** A vote on the configuration is bound to a data directory, or claimed from a lost one. This node has neither. */
 const NO_VOTE = { directory: undefined, claims: false } as const;
 const ID_SUFFIX_BYTES = 3;
 /** How much of the configured name {@link ephemeralNodeId} keeps before its random suffix. */
@@ -54,6 +55,7 @@ interface CoordinatorNodeParts extends BaseNodeParts {
  * member, so it can start and stop at any time without a configuration change. See docs/design/010-coordinators.md.
  */
 export class CoordinatorNode extends BaseNode implements ServedNode {
+  /** Only members have one: it describes a data directory and a vote. */
   readonly memberStatus = undefined;
   readonly #parts: CoordinatorNodeParts;
   readonly #usage: UsageReports;
@@ -78,22 +80,28 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
     const environment = createEnvironment(options.id, modules);
     const { self, clock, clusterConfig, telemetry, transport } = environment;
     const cluster = createClusterParts(options, environment, {
+      // Only members track the coordinator-only nodes.
       coordinators: undefined,
+      // No configuration lists this node, so none can remove it.
       includesSelf: () => true,
+      // Nothing is stored, so each run fetches the configuration from the members.
       store: { hadConfig: false, putClusterConfig: async () => {} },
       voter: () => NO_VOTE,
     });
     const { client, configManager, membership } = cluster;
     const timestamps = await openEphemeralTimestamps(options, environment, cluster);
+    // The members' GC watermarks: the timestamps up to which tombstones may have been collected.
     const watermarks = new PeerWatermarks(() => clusterConfig().layout.members.map(({ id }) => id));
     const replicas = new MemberReplicas(self, {
       clock,
       clusterConfig,
+      // This node is no replica, so no partition is ever being transferred to it.
       isInbound: () => false,
       membership,
       replica: undefined,
       running: cluster.running,
     });
+    // Instead of keeping hints itself, this node reports the writes that a replica missed to the members.
     const missedWrites = new MissedWritesReporter({
       clock,
       clusterConfig,
@@ -104,6 +112,7 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
     const coordination = createCoordination(options, environment, cluster, {
       tombstoneGc: watermarks,
       quotaCounter: undefined,
+      // A sequencer is the replica that runs the writes of a `siblings` or `strong` key. There is no local one.
       sequencers: replicas.sequencers(undefined),
       replicas,
       hedging: new Hedging(options),
@@ -135,6 +144,8 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
     const changes = new ForwardedChanges({ client, clock, configManager, membership });
     const parts = { environment, cluster, coordination, changes };
     const mirrorModules = mirrorModulesOf(options, parts);
+    // A mirror replicates a bucket to another cluster. `sourceCheck` asks that cluster whether it has taken over,
+    // before this node coordinates writes to the bucket.
     cluster.sourceCheck.open(mirrorModules);
     const mirrors = new MirrorService(mirrorModules);
     return new CoordinatorNode({ ...parts, mirrors, heartbeats, missedWrites });
@@ -157,6 +168,7 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
     return this.#usage.all(timeoutMs);
   }
 
+  /** The members' releases. This node does not know when the upgrade will be finalised (`finalAtMs`). */
   get upgrade(): UpgradeView {
     const { membership } = this.#parts.cluster;
     const releases = this.clusterConfig.layout.members.map(({ id }): MemberReleaseInfo => {
@@ -171,6 +183,7 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
     return this.hasClusterConfig && this.#parts.cluster.membership.configLease.holds;
   }
 
+  /** Updates the gauges before a metrics scrape. */
   showState(): void {
     const { metrics } = this.#parts.environment.telemetry;
     metrics.layoutEpoch.with().set(this.clusterConfig.layout.epoch.number);
@@ -216,7 +229,8 @@ function createHeartbeats(
       if (response.wantsReport === true) void reports.sendReport(peer);
       watermarks.onHeartbeatResponse(peer, response);
       const { configVersion } = response;
-      // Version 0 means that the member does not report its version yet. This node has no stored one, so it waits.
+      // Version 0 means that the member does not report its version yet. This node has no stored configuration to fall
+      // back on, so it waits for a real version.
       if (configVersion > 0) configManager.onHeartbeatResponse(peer, configVersion);
     },
     onRecorded: () => {},
@@ -249,13 +263,16 @@ function refusalOf(
   return refusalOfPeer({ id, finalisation: clusterConfig.finalisation }, member);
 }
 
+/** What this node tells the member `to` about itself when they connect. */
 function nodeInfoOf({ finalisation, layout }: ClusterConfig, to: NodeId): NodeInfo {
   return {
     release: VERSION,
     features: Object.keys(FEATURES),
     // No earlier release has used a data directory of this node, since it has none.
     since: 0,
+    // The cluster's id, which it gets when it first finalises a release.
     identity: finalisation?.identity,
+    // Whether this node expects that member to store data of the cluster already.
     established: layout.isEstablished(to),
     role: "coordinator",
   };

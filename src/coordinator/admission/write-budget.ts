@@ -21,6 +21,7 @@ interface WriteBudgetOptions {
 
 /** One write's part of the budget, from {@link WriteBudget.acquire} until {@link WriteBudget.release}. */
 export interface BudgetReservation {
+  /** The write's size in bytes, and the client's timeout. */
   readonly claim: Claim;
   /** What the wait has left of the client's timeout. */
   readonly timeoutMs: number | undefined;
@@ -43,6 +44,7 @@ export class WriteBudget {
   constructor(options: WriteBudgetOptions, modules: AdmissionQueueModules) {
     this.#options = options;
     this.#clock = modules.clock;
+    // `bound` is the limit's label in metrics, and `what` appears in error messages.
     const about = { bound: "writeRoomBytesMax", what: "large values" };
     this.#queue = new AdmissionQueue({ ...options, ...about }, this.#budget, modules);
   }
@@ -57,6 +59,7 @@ export class WriteBudget {
    * @throws KvError `overloaded` if the queue is full or the wait times out
    */
   async acquire(claim: Claim): Promise<BudgetReservation> {
+    // undefined if there is capacity now. Otherwise it resolves to what is left of the timeout after the wait.
     const queued = this.#queue.acquire(claim);
     const timeoutMs = queued === undefined ? claim.timeoutMs : await queued;
     return { claim, timeoutMs, begunAt: this.#clock.now() };
@@ -93,8 +96,8 @@ export class WriteBudget {
     if (now - begunAt <= SLOW_SHARE * this.#options.requestTimeoutMs) {
       // A fast failure says nothing about disk throughput.
       if (!isDone) return;
-      // Slow start: until the first slow write, the budget doubles with each round of writes. After that it grows by
-      // one write per round.
+      // A round is one full budget of writes. Slow start: until the first slow write, the budget doubles with each
+      // round. After that it grows by the size of one write per round.
       const isSlowStart = this.#shrunkAt === Number.NEGATIVE_INFINITY;
       const more = isSlowStart ? bytes : bytes * Math.min(1, bytes / bytesMax);
       this.#budget.resize(Math.min(BUDGET_BYTES_MAX, bytesMax + more));

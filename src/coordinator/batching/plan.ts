@@ -25,7 +25,10 @@ export interface GroupedKey<I extends BatchItem = BatchItem> extends Indexed<I> 
 /** The keys of a group that have the same replicas, perhaps in another order of preference. */
 export type Subgroup<I extends BatchItem> = [GroupedKey<I>, ...GroupedKey<I>[]];
 
-/** Items that go through their rounds together, because they share their bucket and quorum settings. */
+/**
+ * Items that share their bucket and quorum settings, and so go through their rounds together. A round sends requests to
+ * the replicas and waits for a quorum of responses.
+ */
 export interface Group<I extends BatchItem = BatchItem> {
   readonly op: OperationLabel;
   /** Any key shows the bucket and its properties, so the group keeps its first one at hand. */
@@ -34,11 +37,15 @@ export interface Group<I extends BatchItem = BatchItem> {
   readonly keys: GroupedKey<I>[];
   /** The same keys by replica set. */
   readonly subgroups: Map<string, Subgroup<I>>;
-  /** Whether its quorums must overlap others, and so need proof that the configuration is current (its lease). */
+  /**
+   * Whether its quorums must overlap those of other operations. That holds only under the current cluster
+   * configuration, so the coordinator needs a valid configuration lease.
+   */
   readonly needsLease: boolean;
   /** R or W. */
   readonly quorumSize: number;
   readonly durability: Durability | undefined;
+  /** The total size of the values that it writes. A group is full at `GROUP_BYTES_MAX`. */
   valueBytes: number;
 }
 
@@ -53,7 +60,8 @@ export interface GroupRun {
    * timestamp yet, unless its write id will be recognised. Otherwise it could be stored under two timestamps, and
    * readers could see its value, then another write's, and then its value again.
    *
-   * @param size for a read, whether a replica has shown that its value is small
+   * @param size for a read, `small` if a replica has shown that its value is small. It then bypasses the concurrency
+   *   limit for large reads.
    */
   runAsSingle(key: Indexed<BatchItem>, size?: "small" | "unknown"): void;
 }
@@ -83,6 +91,7 @@ export class Planner {
         else if (item.kind === "read") this.#add(reads, { at, item, target });
         else this.#add(writes, { at, item, target });
       } catch (error) {
+        // An invalid item fails again as a single operation, which reports the error for that item alone.
         if (!(error instanceof KvError)) throw error;
         singles.push({ at, item });
       }

@@ -31,9 +31,10 @@ export async function readLogs(
   plan: ChangesPlan,
   modules: ChangesModules,
 ): Promise<PageAttempt> {
-  // If the page reaches the end of the logs, this becomes the cursor's fence: the timestamp up to which everything has
-  // been delivered. It is read before the logs: all replicas have everything up to the GC watermark by now, so the logs
-  // that are read next include it.
+  // The cursor's `fence` is the timestamp up to which all changes have been delivered. If the page reaches the end of
+  // the logs, the fence advances to the GC watermark, up to which all replicas have every write. The watermark is read
+  // before the logs, so that they include those writes. It is lower for a bucket that may still receive older records
+  // from another cluster (a mirror).
   const clusterWatermark = bucketWatermark(plan.mirror, modules.clusterWatermark());
   const responses = await requestLogs(cursor, plan, modules, {
     entriesMax: Math.min(plan.limit, LOG_ENTRIES_MAX),
@@ -43,13 +44,15 @@ export async function readLogs(
   const unresponsive = queried.filter((node) => !responses.has(node));
   if (uncoveredPartitions(plan.replicasOf, coverageOf(responses)).length > 0)
     return { page: undefined, queried, unresponsive };
+  // A slice is the part of one member's log that fits into this page.
   const slices = sliceLogs(responses, plan.limit);
-  const { replicaVersions, clock } = await collectVersions(slices, {
+  const { replicaVersions, clock: highestClock } = await collectVersions(slices, {
     responses,
     plan,
     modules,
   });
-  const now = modules.timestamps.latest(clock);
+  // Expiry is judged by the most advanced clock of this node and the members, within the allowed skew.
+  const now = modules.timestamps.latest(highestClock);
   const resolved = await resolveChanges(
     replicaVersions,
     {
@@ -60,8 +63,10 @@ export async function readLogs(
     },
     modules.readAndRepair,
   );
+  // Keys that cannot be resolved are left for the next page, unless that would leave this one empty.
   const [failure] = resolved.unresolved.values();
   if (resolved.changes.length === 0 && failure !== undefined) throw failure;
+  // With values, only the first changes may fit into the page.
   const changes = await plan.addValues(resolved.changes);
   // The cursor must not pass a key that is left out of the page.
   const unread = [...resolved.unresolved.keys()].map(keyOfRecordKey);
@@ -72,6 +77,7 @@ export async function readLogs(
   const page = {
     changes,
     cursor: {
+      // The configuration version that enabled the bucket's feed.
       since: plan.since,
       fence: isCurrent && clusterWatermark > cursor.fence ? clusterWatermark : cursor.fence,
       members: positionsAfter(cursor, responses, consumed),
@@ -94,7 +100,8 @@ export function coverageOf(responses: ReadonlyMap<NodeId, LogResponse>): Coverag
 }
 
 /**
- * Requests every member's log from its position in the cursor. By default, it waits until all partitions are covered.
+ * Requests every member's log from its position in the cursor. It stops waiting for slow members after `stragglerMs`,
+ * provided that the responses satisfy `isEnough`: by default, that they cover all partitions.
  */
 export function requestLogs(
   cursor: ChangeCursor,
@@ -127,7 +134,8 @@ export function requestLogs(
 }
 
 /**
- * The new log positions. Members that did not respond keep theirs; those that cannot resume from theirs are dropped.
+ * The new log positions. Members that did not respond keep theirs; those that cannot resume from theirs have no slice,
+ * and are dropped. A position names the member's data directory, because entry numbers count only within it.
  */
 export function positionsAfter(
   cursor: ChangeCursor,

@@ -63,15 +63,17 @@ async function writeInSession(
 }
 
 /**
- * Writes in three steps:
+ * Runs one attempt of a write. A client's retries are further attempts with the same write id (the idempotency key),
+ * and may overlap with this one. There are three steps:
  *
- * 1. Read this node's clock. This comes first: an attempt that stalled after its query and read the clock only then
- *    would get a timestamp above the writes that followed its retry.
+ * 1. Read this node's clock. Suppose that this came after step 2, and the attempt stalled in between, while a retry and
+ *    then a newer write succeeded. The stalled attempt would get the highest timestamp, and replace the newer write.
  * 2. The timestamp query phase finds the highest timestamp of any acknowledged write or returned read. The write's
  *    timestamp is above both that and the clock reading. If the query finds the write id, another attempt has been
  *    applied, and that one is confirmed instead.
- * 3. Send the record to all N replicas, and wait for W durable acknowledgements. A retry then guards later writes
- *    against its other attempts.
+ * 3. Send the record to all N replicas, and wait for W durable acknowledgements. If another attempt may still be
+ *    running with a higher timestamp, `fenceAttempts` makes the key's later writes take timestamps above that one, so
+ *    that it cannot replace them.
  *
  * The timestamp never changes once a replica may have the record. Suppose that A were written first, and moved above a
  * concurrent B on a conflict: readers could see A, then B, then A again.
@@ -83,10 +85,11 @@ async function writeAbove(
   plan: WritePlan,
   modules: WriteModules,
 ): Promise<Written> {
+  // `actor` identifies this node as a writer. `latest` is the highest timestamp that a correct clock could show now.
   const { timestamp: own, actor, latest } = await assignPromptly(plan, modules.timestamps);
   const assigned = { timestamp: timestampAfter({ own, newest: newestSeen }), actor, latest };
-  // Replicas note this in the query, so that attempts with the same write id learn of each other. undefined if R + W ≤
-  // N, or until the upgrade that introduced it is finalised.
+  // The query announces this attempt and its timestamp. Replicas note that, so that attempts with the same write id
+  // learn of each other. undefined if R + W ≤ N, or until the upgrade that introduced it is finalised.
   const attempt = announcedAttempt(plan, own, modules, assigned.timestamp);
   const order = queryOrder(modules.replicas, plan.preferenceList);
   let query = await queryTimestamp(plan, order, attempt, modules);
@@ -96,9 +99,12 @@ async function writeAbove(
   // timestamp above the announced one, announce the final one.
   if (query.witnesses.length === 0 && needsSecondQuery(plan, query, assigned))
     query = await queryTimestamp(plan, order, attempt && { ...attempt, timestamp }, modules);
+  // If another attempt has been applied, complete that one rather than store the write under a second timestamp.
   const { witnesses } = query;
   if (witnesses.length > 0) return confirmKnown(plan, order, { witnesses, attempt }, modules);
+  // With fewer than W replicas connected, fail now, while the write is certainly not applied.
   checkConnected(plan, modules);
+  // Fault injection for tests: stall, so that other attempts and writes can overtake this one.
   if (modules.buggify("pause-before-write")) await sleep(modules.clock, BUGGIFY_PAUSE_MS);
   const acked = await replicate(plan, order, { record, timestamp, purpose: "client" }, modules);
   // `hasRival`: a replica has seen the query of another attempt, even if the client calls this one the first.

@@ -20,6 +20,7 @@ export interface SentRequest {
 
 export type ReplicaFailure = Pick<SentRequest, "node" | "failure">;
 
+/** Why a round of requests ended: its quorum was met, could no longer be met, or ran out of time. */
 export type RoundEnd = "met" | "unreachable" | "deadline";
 
 export interface ReplicaOrder {
@@ -53,7 +54,10 @@ export class ReplicaSelector {
     return this.#order.replicas[this.requests.length];
   }
 
-  /** The next initial or fallback request, until `first` requests have not failed or no replica is left. */
+  /**
+   * The next initial or fallback request. undefined if `first` requests are pending or have succeeded, or if no replica
+   * is left.
+   */
   required(now: Instant): SentRequest | undefined {
     const { next, requests } = this;
     const { first } = this.#order;
@@ -67,6 +71,8 @@ export class ReplicaSelector {
    * One hedged request per unresponsive replica, first for those that the failure detector suspects (not `isPrompt`).
    * Hedging for a suspect replica is not charged to the budget, unless the target is suspect too: if all replicas are
    * slow from overload, free requests would keep them overloaded.
+   *
+   * The caller must append each yielded request to `requests` before it takes the next, because that advances `next`.
    *
    * @param takeHedge charges a request to the budget, if that allows it
    */
@@ -84,7 +90,8 @@ export class ReplicaSelector {
     for (; covered < this.#unanswered().length; covered++) {
       const { next } = this;
       if (next === undefined) return;
-      if (!(covered < suspects && replicas.isPrompt(next)) && !takeHedge()) return;
+      const isFree = covered < suspects && replicas.isPrompt(next);
+      if (!isFree && !takeHedge()) return;
       yield newRequest(next, "hedged", now);
     }
   }
@@ -129,6 +136,7 @@ function newRequest(node: NodeId, reason: SentRequest["reason"], sentAt: Instant
 /** Whether a hedged request covers for a slow replica: it succeeded, or is not overdue yet. */
 function covers({ reason, sentAt, failure, tookMs }: SentRequest, overdueUpTo: Instant): boolean {
   if (reason !== "hedged" || failure !== undefined) return false;
+  // A timer may fire up to one tick early, and the request must count as overdue by then.
   return tookMs !== undefined || sentAt > overdueUpTo + TIMER_GRAIN_MS;
 }
 

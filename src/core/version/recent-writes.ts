@@ -43,7 +43,10 @@ export interface PastWrite extends KnownWrite {
 export type EarlierVerdict =
   | { readonly kind: "absent" }
   | { readonly kind: "applied"; readonly write: PastWrite }
-  /** A replica stored it, but perhaps in a proposal that was abandoned; or a mirror's old source may have. */
+  /**
+   * A replica stored it, but perhaps in a proposal that was abandoned. Or, after a failover between mirrored clusters,
+   * the other cluster may have applied it.
+   */
   | { readonly kind: "in-doubt" }
   /** The replicas' histories do not reach back far enough. */
   | { readonly kind: "forgotten" };
@@ -51,6 +54,8 @@ export type EarlierVerdict =
 export const RECENT_MAX = 16;
 export const RECENT_MS = 10 * 60 * 1000;
 export const RECENT_ENTRY_BYTES = 20;
+/** The most writes that one Paxos proposal combines. It must equal the proposer's `COMBINED_WRITES_MAX`. */
+const PROPOSAL_WRITES_MAX = RECENT_MAX / 2;
 const TIMESTAMP_BYTES = 8;
 const ID_HASH_BYTES = 8;
 const NO_ID_HASH = "0".repeat(2 * ID_HASH_BYTES) as WriteIdHash;
@@ -75,7 +80,10 @@ export function mergeRecent(a: RecentWrites, b: RecentWrites): RecentWrites {
   return isSame(merged, b) ? b : merged;
 }
 
-/** The list with one more entry, even if it is full. A replica that merges the result evicts it into its history. */
+/**
+ * The list with one more entry, even if that exceeds the limits: the entry may be older than all others, and trimming
+ * would drop it unseen. A replica that merges the result moves the excess into its write history.
+ */
 export function withEntry(recent: RecentWrites, entry: RecentWrites): RecentWrites {
   return union(trimmed(recent), entry);
 }
@@ -136,7 +144,7 @@ interface Evictions {
   /** Newest first. `idAt` is the offset of the write id's hash in the earlier list. */
   readonly writes: readonly (KnownWrite & { readonly idAt: number })[];
   /**
-   * The two lists share at least 8 entries, as many as one proposal can add. For a register, this proves that the
+   * The two lists share at least `PROPOSAL_WRITES_MAX` entries. For a register, this proves that the
    * evicted writes were decided, because the later list descends from the earlier one. A shorter overlap could be the
    * writes of one proposal, made twice on different ancestors, one of which was abandoned.
    */
@@ -147,6 +155,7 @@ interface Evictions {
 export function evictionsOf(before: RecentWrites, after: RecentWrites): Evictions | undefined {
   if (after.length === 0) return undefined;
   const oldestAt = after.length - RECENT_ENTRY_BYTES;
+  // The length in bytes of the part of `before` that is not evicted.
   let kept = before.length;
   while (kept > 0 && compareEntries(before, kept - RECENT_ENTRY_BYTES, after, oldestAt) < 0)
     kept -= RECENT_ENTRY_BYTES;
@@ -158,13 +167,14 @@ export function evictionsOf(before: RecentWrites, after: RecentWrites): Eviction
     writes.push({ idAt, timestamp, contentHash: u32At(before, idAt + ID_HASH_BYTES) });
   }
   const areConsecutive =
-    kept >= (RECENT_MAX / 2) * RECENT_ENTRY_BYTES &&
+    kept >= PROPOSAL_WRITES_MAX * RECENT_ENTRY_BYTES &&
     compareEntries(before, kept - RECENT_ENTRY_BYTES, after, oldestAt) === 0;
   return { writes, areConsecutive };
 }
 
 /** The newest entry of this write id. */
 export function findRecent(recent: RecentWrites, id: WriteIdHash): KnownWrite | undefined {
+  // `id` is hex text. This is the first byte that it encodes.
   const firstByte = hexWordAt(id, 0) >>> 24;
   for (let at = 0; at < recent.length; at += RECENT_ENTRY_BYTES) {
     const idAt = at + TIMESTAMP_BYTES;
@@ -253,6 +263,7 @@ function trimmed(sorted: RecentWrites): RecentWrites {
   if (sorted.length === 0) return EMPTY_BYTES;
   const oldest = oldestKept(sorted);
   let end = Math.min(sorted.length, RECENT_MAX * RECENT_ENTRY_BYTES);
+  // The newest entry is never too old, so this stops there at the latest.
   while (timestampAt(sorted, end - RECENT_ENTRY_BYTES) < oldest) end -= RECENT_ENTRY_BYTES;
   return part(sorted, 0, end);
 }

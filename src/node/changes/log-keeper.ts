@@ -40,6 +40,7 @@ interface LogKeeperModules extends Omit<ExpiriesModules, "isEnding"> {
 export class LogKeeper extends Worker {
   readonly #modules: LogKeeperModules;
   readonly #expiries: Expiries;
+  /** Chains the work of `onConfig`, so that the log's states are stored in order. */
   #pendingStart: Promise<void> = Promise.resolve();
   /** The entry number at which the log is next trimmed. */
   #trimAt = 0;
@@ -58,11 +59,15 @@ export class LogKeeper extends Worker {
   /** Starts logging the buckets that have a change feed in the current cluster configuration. */
   onConfig(): void {
     const { changeLog, commits, clusterConfig } = this.#modules;
+    // Compared by identity: a bucket whose feed was disabled and enabled again gets a new `BucketLog`.
     const before = new Set(changeLog.buckets.values());
     const write = changeLog.onConfig(clusterConfig());
     if (write === undefined) return;
+    // Trim soon, because a bucket may have lost its feed.
     this.#trimAt = 0;
     const newlyLogged = [...changeLog.buckets].filter(([, logged]) => !before.has(logged));
+    // A bucket is ready, meaning that its log misses no further write, once this state is stored: commits that began
+    // without logging are done by then. A `local` write is not replicated.
     this.#pendingStart = this.#pendingStart
       .then(() => commits.put({ kind: "local", writes: [write] }))
       .then(() => changeLog.onReady(newlyLogged.map(([name]) => name)))
@@ -125,7 +130,8 @@ export class LogKeeper extends Worker {
         ...PAGE,
         entriesMax: EMPTY_CHECK_ENTRIES_MAX,
       });
-      // An entry that a mirror must not send back has its checksum computed over `mirroredName`, so both are tried.
+      // Entries that must not be sent to another cluster (a mirror) are marked by a checksum over `mirroredName(key)`
+      // instead of `key`, so both are tried.
       const loggedKeys = entries.flatMap(
         ({ key, value }) =>
           parseChangeValue(key, value) ?? parseChangeValue(mirroredName(key), value) ?? [],
@@ -133,7 +139,8 @@ export class LogKeeper extends Worker {
       const isFullyLogged =
         ended && (await hasOnlyKeys(storage, bucket, new Set(loggedKeys.map(latin1Text))));
       if (!isFullyLogged) continue;
-      // `stamp` is the highest timestamp of any change before the log began. Here there was none.
+      // `stamp` is the highest timestamp of any change before the log began. Here there was none, and so no earlier
+      // value can be missing from the expiry index either (`knowsExpiries`).
       const write = changeLog.update(bucket, { stamp: NO_TIMESTAMP, knowsExpiries: true });
       if (write !== undefined) await commits.put({ kind: "local", writes: [write] });
     }
@@ -145,6 +152,7 @@ export class LogKeeper extends Worker {
     if (changeLog.end < this.#trimAt) return;
     this.#trimAt = changeLog.end + TRIM_EVERY;
     const lastToDelete = changeLog.end - ENTRIES_MAX;
+    // Store each log's new start before deleting entries, so that no subscriber resumes in a deleted part.
     for (const name of changeLog.buckets.keys()) {
       const write = changeLog.truncate(name, lastToDelete);
       if (write !== undefined) await commits.put({ kind: "local", writes: [write] });

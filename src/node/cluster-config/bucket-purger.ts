@@ -21,7 +21,11 @@ import { Worker } from "../background/worker.ts";
 import type { Store } from "../store/store.ts";
 import { assert } from "../../core/assert.ts";
 
-/** Together they limit the purge's share of the commit queue. */
+// The cluster configuration numbers the removals of buckets. A removed bucket's name is reserved until every member has
+// purged its records. It is then released, and can be reused. A salvage copies what is intact out of a corrupt
+// database, and may end up with an outdated configuration, or none.
+
+/** At most `PARTITIONS_AT_ONCE` × `PAGE_KEYS_MAX` deletions are in the commit queue, which clients' writes share. */
 const PARTITIONS_AT_ONCE = 8;
 const PAGE_KEYS_MAX = 64;
 const OVERLOADED_PAUSE_MS = 20;
@@ -41,7 +45,7 @@ interface BucketPurgerModules {
   readonly clusterConfig: () => ClusterConfig;
   /** False while the configuration may be a salvaged one, in which a name is reserved that has since been reused. */
   readonly hasClusterConfig: () => boolean;
-  /** A single node has found these records after a salvage, and only its operator knows whose they are. */
+  /** The cluster's only node has salvaged records under this name, and only its operator knows if they are wanted. */
   readonly awaitsOperator: (name: BucketName) => boolean;
   /** A salvage may have kept records of this bucket while it lost the configuration that describes them. */
   readonly isSalvaged: (name: BucketName) => boolean;
@@ -68,8 +72,8 @@ interface BucketPurgerModules {
  *    released the name. Once it knows of the removal, `admits` refuses records of buckets that are not in its
  *    configuration. And each deletion checks at its commit that the name has not been reused meanwhile.
  *
- * A salvage (copying what is intact out of a corrupt database) can keep new records while it loses the configuration
- * that describes them, so it suspends both kinds of purge. See docs/design/002-buckets.md.
+ * A salvage can keep new records while it loses the configuration that describes them. They would look old, so it
+ * suspends both the purge after a removal and the one before a new generation. See docs/design/002-buckets.md.
  */
 export class BucketPurger extends Worker {
   readonly #modules: BucketPurgerModules;
@@ -95,6 +99,7 @@ export class BucketPurger extends Worker {
       },
     });
     this.#modules = modules;
+    // Urgent work pauses only while clients are busy. The name cannot be reused until the purge is done.
     this.#pacer = new Pacer(this, { isUrgent: () => true, clientLoad: modules.clientLoad });
   }
 
@@ -124,10 +129,15 @@ export class BucketPurger extends Worker {
     const config = clusterConfig();
     if (config.removals === undefined && this.#replacement === undefined) return true;
     const name = bucketOfRecordKey(key);
+    // A new bucket admits no records while an operation runs that began before its predecessor's removal, because that
+    // operation may carry a record of the predecessor.
     return !this.#isReplaced(name) && isCurrentFor(config, name, running.drainedRemovals);
   }
 
-  /** Must finish before `next` is stored. It finds records only in a data directory that was rolled back. */
+  /**
+   * Purges the names to which `next` gives a new generation, and must finish before `next` is stored. It finds records
+   * only in a data directory that was rolled back.
+   */
   async prepareFor(next: ClusterConfig): Promise<void> {
     const { clusterConfig, isSalvaged, store } = this.#modules;
     const names = [...(next.removals?.generations ?? [])]
@@ -135,10 +145,12 @@ export class BucketPurger extends Worker {
       .flatMap(([name]) => (isSalvaged(name) ? [] : [name]));
     if (names.length === 0) return;
     this.#replacement = { version: next.version, names: new Set(names) };
+    // A write that is already queued could otherwise store an old record after the purge has passed its key.
     await store.commits.rejectUnadmitted();
     for (const name of names) await this.#purge(name, () => this.#isReplaced(name));
   }
 
+  /** Whether `prepareFor` has seen a new generation of this name that this node has not adopted yet. */
   #isReplaced(name: BucketName): boolean {
     const replaced = this.#replacement;
     return (
@@ -155,9 +167,9 @@ export class BucketPurger extends Worker {
     const { buckets, removals } = clusterConfig();
     if (removals === undefined || removals.last <= this.#purgedUpTo) return;
     await store.commits.rejectUnadmitted();
-    for (const [name, number] of removals.reserved) {
+    for (const [name, removalNumber] of removals.reserved) {
       assert(!buckets.has(name), "no bucket has a reserved name");
-      if (number > this.#purgedUpTo && !awaitsOperator(name))
+      if (removalNumber > this.#purgedUpTo && !awaitsOperator(name))
         await this.#purge(name, () => clusterConfig().removed.has(name));
     }
     this.#purgedUpTo = removals.last;
@@ -165,7 +177,8 @@ export class BucketPurger extends Worker {
   }
 
   /**
-   * @param canPurge checked at each commit, because a member that restarts may still be here when the name is reused
+   * @param canPurge checked at each commit. A restarted member repeats its purges, and the name may be released and
+   *   reused before it has finished.
    */
   async #purge(name: BucketName, canPurge: () => boolean): Promise<void> {
     // The concurrent loops share this iterator, so each partition is purged by one of them.
@@ -176,6 +189,7 @@ export class BucketPurger extends Worker {
     const work = async (): Promise<void> => {
       for (const partition of partitions) await this.#purgePartition(partition, name, canPurge);
     };
+    // Wait for all loops even if one fails, so that none is still running during the retry.
     const results = await Promise.allSettled(Array.from({ length: PARTITIONS_AT_ONCE }, work));
     for (const result of results) if (result.status === "rejected") throw result.reason;
   }
@@ -197,6 +211,7 @@ export class BucketPurger extends Worker {
       });
       const purged = await this.#pacer.step(
         () => Promise.all(keys.map((key) => this.#purgeKey(key, canPurge))),
+        // All of the step's time counts as load when the pacer computes the pause.
         () => ({ units: keys.length, weight: 1 }),
       );
       // If a key must be tried again, `after` stays, and the same page is scanned again.

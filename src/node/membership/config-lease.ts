@@ -50,7 +50,7 @@ export class ConfigLease {
    * When the lease expires. Both clocks are checked: the monotonic one stops during suspend, and the wall clock can
    * jump.
    */
-  #until: DualClockTime = { at: 0, wallMs: 0 };
+  #until: DualClockTime = EXPIRED;
   /** When this node started using its current configuration. */
   #configAdoptedAt: Instant;
   /**
@@ -103,6 +103,7 @@ export class ConfigLease {
     });
   }
 
+  /** Whether enough voters are connected. `votesNeeded` is a majority, or fewer if voters have lost their disks. */
   get #reachesMajority(): boolean {
     const { clusterConfig, monitor, self } = this.#modules;
     const { voters = new Map<NodeId, string>() } = clusterConfig();
@@ -117,7 +118,8 @@ export class ConfigLease {
   onConfig(): void {
     const { clock, members } = this.#modules;
     this.#configAdoptedAt = clock.now();
-    // The leases that this node has extended so far are now leases on the previous configuration.
+    // Each heartbeat response of this node extends the peer's lease. Those sent so far confirmed the previous
+    // configuration, so the last of them shows how long the peer may still use that one.
     for (const member of members.values())
       member.previousLeaseGrantedAt = member.leaseGrantedAt ?? member.previousLeaseGrantedAt;
     this.renew();
@@ -155,7 +157,8 @@ export class ConfigLease {
       .slice(0, needed);
     // If this node's own vote is enough, no confirmation is needed, and the lease runs from now.
     const oldest = confirmed.at(-1) ?? { at: clock.now(), wallMs: clock.wallMs() };
-    if (confirmed.length < needed) return { at: 0, wallMs: 0 };
+    if (confirmed.length < needed) return EXPIRED;
+    // After a jump of the wall clock, the oldest confirmation need not have the lowest wall time.
     const wallMs = Math.min(oldest.wallMs, ...confirmed.map((moment) => moment.wallMs));
     return { at: oldest.at + LEASE_MS, wallMs: wallMs + LEASE_MS };
   }
@@ -167,7 +170,7 @@ export class ConfigLease {
   get haveOlderLeasesExpired(): boolean {
     const { clock, clusterConfig, self } = this.#modules;
     const { version, votedSince, voters } = clusterConfig();
-    // `votedSince` is the version that introduced voters. A node that missed it has no lease that could expire.
+    // `votedSince` is the version that introduced voters. A node that missed it still has a lease that never expires.
     if (voters === undefined || version === votedSince) return false;
     const before = clock.now() - LEASE_EXPIRY_MS;
     const hasItLongEnough =
@@ -226,4 +229,5 @@ function voterOf({ response }: KnownMember): Voter | undefined {
   );
 }
 
+const EXPIRED: DualClockTime = { at: 0, wallMs: 0 };
 const FOREVER: DualClockTime = { at: Infinity, wallMs: Infinity };

@@ -43,7 +43,7 @@ export interface RemoteReplicaModules {
 }
 
 /** Rejections of a write that are transient, so that a repair shortly afterwards can succeed. */
-const MISSED: ReadonlySet<Refusal> = new Set<Refusal>(["not-sent", "overloaded"]);
+const TRANSIENT_REFUSALS: ReadonlySet<Refusal> = new Set<Refusal>(["not-sent", "overloaded"]);
 
 /**
  * A replica on another node, behind the same interfaces as the local one. Each method sends one request of
@@ -145,7 +145,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     );
   }
 
-  /** Forwards a write of a `siblings` or `strong` key to the peer, which runs it as the key's sequencer. */
+  /** Forwards a write of a `siblings` or `strong` key to its sequencer: the replica that runs that key's writes. */
   sequence(
     request: SequencerRequest,
     deadline: Instant,
@@ -253,7 +253,8 @@ export class RemoteReplica implements PeerHandler, Sequencer {
   }
 
   /**
-   * Reports missed writes for hints. A write rejected for lack of disk space gets none: a repair would need that space.
+   * Wraps the callback so that a missed write is reported to `onMissed`. A write that was rejected for lack of disk
+   * space is not: its repair would need that space too.
    */
   #reportingMisses<T>(key: RecordKey, onResponse: OnResponse<T>): OnResponse<T> {
     return (response) => {
@@ -287,7 +288,10 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     const { clock, clusterConfig, membership, running } = this.#modules;
     const remainingMs = deadline - clock.now();
     if (remainingMs <= 0) return onResponse({ kind: "refused", reason: "expired" });
+    // `drainedRemovals` is the last bucket removal that all of this node's running operations know of. It lets the peer
+    // refuse a request that may be meant for an earlier bucket with the same name.
     const envelope = envelopeOf(clusterConfig(), remainingMs, span, running.drainedRemovals);
+    // Some requests take long even on a healthy peer. These fields tell the failure detector which, and why.
     const { isLongPoll, waitsFor } = specOf(request);
     membership.transport.send(this.#node, {
       deadline,
@@ -299,8 +303,10 @@ export class RemoteReplica implements PeerHandler, Sequencer {
   }
 }
 
+/** Whether the peer may lack the write: its outcome is unknown, or it was refused for a transient reason. */
 function isMissed(response: ReplicaResponse<unknown>): boolean {
   return (
-    response.kind === "unknown" || (response.kind === "refused" && MISSED.has(response.reason))
+    response.kind === "unknown" ||
+    (response.kind === "refused" && TRANSIENT_REFUSALS.has(response.reason))
   );
 }

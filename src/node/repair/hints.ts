@@ -6,7 +6,7 @@ import { Pacer } from "../background/pacer.ts";
 import { Worker } from "../background/worker.ts";
 import { repairOnLiveReplicas, Repairs, type RepairModules } from "./repairs.ts";
 
-/** The hints kept for one peer, about 10 MB. A tree exchange finds any further missed writes. */
+/** The hints kept for one peer, about 10 MB. A tree exchange (Merkle tree anti-entropy) finds further missed writes. */
 const HINTS_MAX = 100_000;
 /** Long enough for a reconnected peer to respond to a heartbeat, and for a delayed write to arrive. */
 const RETRY_EVERY_MS = 1_000;
@@ -14,7 +14,10 @@ const RETRY_EVERY_MS = 1_000;
 const BATCH_KEYS = 64;
 /** Keys per batch while clients are not busy. */
 const BATCH_KEYS_IDLE = 512;
-/** Concurrent repairs. Higher than for the scrub, because concurrent repairs share an fsync on the peer. */
+/**
+ * Concurrent repairs. Higher than for the scrub (the background comparison of every key's replicas), because concurrent
+ * repairs share an fsync on the peer.
+ */
 const AT_ONCE_MAX = 64;
 /** Hints are repaired at this multiple of the scrub's rate. */
 const RATE_FACTOR = 10;
@@ -58,6 +61,7 @@ export class Hints extends Worker {
     const perSecond = (): number => RATE_FACTOR * options.antiEntropyKeysPerSecond;
     this.#pacer = new Pacer(this, {
       clientLoad: modules.clientLoad,
+      // Repairs restore redundancy, so apart from the rate limit they pause only while clients are busy.
       isUrgent: () => true,
       perSecond,
     });
@@ -76,6 +80,7 @@ export class Hints extends Worker {
     if (!this.isPending) this.wake(RETRY_EVERY_MS);
   }
 
+  /** @returns the delay before the next round; Infinity to sleep until `add` wakes the worker */
   async #round(): Promise<number> {
     for (const [peer, missed] of this.#missed) {
       await this.#handOff(peer, missed);
@@ -94,7 +99,8 @@ export class Hints extends Worker {
   async #handOff(peer: NodeId, missed: Missed): Promise<void> {
     const { replicas } = this.#modules;
     const { keys } = missed;
-    // The hints have overflowed, so the peer needs a tree exchange anyway, which also repairs faster.
+    // If the hints have overflowed, the peer needs a tree exchange anyway, which also repairs faster. `isPrompt` means
+    // that the failure detector expects the peer to respond quickly.
     const isFull = keys.size >= HINTS_MAX && replicas.isPrompt(peer);
     if (isFull && (await this.#modules.notifyBehind(peer))) keys.clear();
     let failed = 0;
@@ -123,6 +129,7 @@ export class Hints extends Worker {
       missed.failedAttempts = failed < batch.length ? 0 : missed.failedAttempts + 1;
       this.#updateGauge(peer, missed);
       await this.#pacer.pace(batch.length);
+      // Batches grow while clients are idle, and shrink again as soon as the pacer yields to them.
       const doubled = Math.min(2 * batchKeys, BATCH_KEYS_IDLE);
       batchKeys = this.#pacer.isYielding ? BATCH_KEYS : doubled;
     }

@@ -13,6 +13,8 @@ import { isWritable, mirrorOfKey } from "../../core/mirror/mirror.ts";
 const SWEEP_INTERVAL_MS = { min: 100, max: 1_000 };
 /** The proposer's timer may end a little later than this replica's, so a revocation is repeated for this long. */
 const REPEAT_MS = 2_000;
+/** The R of the read that repairs a key. It is only a placeholder: a `strong` bucket uses its W instead. */
+const REPLICAS_TO_READ = 1;
 
 interface LeaseRevokerModules extends RepairModules {
   readonly store: Pick<Store, "commits" | "intents" | "leases" | "storage" | "stored">;
@@ -44,12 +46,17 @@ export class LeaseRevoker extends Worker {
     const { clock, store } = this.#modules;
     const { leases } = store;
     const { min, max } = SWEEP_INTERVAL_MS;
+    // Timers are missing after a restart or a failed commit, or if their memory limit has evicted some. They are
+    // restored only while there is memory for them.
     if (leases.needsRestore && leases.hasCapacity && this.#hasStrongBucket()) {
-      // Cleared first, so that a request that arrives during the restore is not lost.
+      // Cleared first, because an eviction during the restore may set it again.
       leases.needsRestore = false;
       if (!(await this.#restoreTimers())) leases.needsRestore = true;
     }
+    // Read before the sweep: it covers only running leases, and would omit one that ends during the revocations.
     const { nextEnd } = leases;
+    // `sweep` returns the keys whose lease has ended and needs a tombstone. A lease that is not exclusive needs none if
+    // the wall clock ends it too, within the allowed clock skew.
     await this.#repairs.run(leases.sweep(this.#clockOffsetMaxMs), {
       repair: (key) => this.#revoke(key),
       isEnded: () => this.isStopped,
@@ -67,7 +74,8 @@ export class LeaseRevoker extends Worker {
   }
 
   /**
-   * Starts the timers of the stored leases, as after a restart. @returns whether every lease in the index has one now
+   * Starts the timers of the stored exclusive leases, whose kind is called `requested`.
+   * @returns whether every lease in the index has one now
    */
   async #restoreTimers(): Promise<boolean> {
     const { commits, leases, storage, stored } = this.#modules.store;
@@ -79,11 +87,11 @@ export class LeaseRevoker extends Worker {
         for (const [at, key] of keys.entries()) {
           const found = records[at];
           if (found?.kind === "failed") return false;
-          // The repair of a corrupt record starts its timer.
+          // Skip a record that cannot be decoded. The repair of a corrupt one starts its timer.
           if (found?.kind !== "full") continue;
           const version = versionWithTtl(found.record);
           if (version === undefined || kindOfLease(version.lease) !== "requested") stale.push(key);
-          else if (!leases.restore(key, version)) return false;
+          else if (!leases.restore(key, version)) return false; // The memory limit is reached.
         }
         // The index lists only leases that were requested as exclusive. A rewrite removes the entry of any other
         // record.
@@ -104,9 +112,12 @@ export class LeaseRevoker extends Worker {
     const { clock, clusterConfig, repair, store } = this.#modules;
     const begun = awakeNow(clock);
     const isStrong = clusterConfig().buckets.get(bucketOfRecordKey(key))?.mode === "strong";
-    // A read-only site of a mirror cannot write the tombstone. It gets that from its source.
+    // A mirror replicates a bucket between two clusters. Its read-only site cannot write the tombstone, and gets it
+    // from the other one.
     const bytes =
-      isStrong && isWritable(mirrorOfKey(clusterConfig(), key)) ? await repair(key, 1) : 0;
+      isStrong && isWritable(mirrorOfKey(clusterConfig(), key))
+        ? await repair(key, REPLICAS_TO_READ)
+        : 0;
     // Drop the timer once the lease has been over for `REPEAT_MS`; until then, each sweep returns the key again. A
     // transaction's lock on the key postpones the expiry, so the timer stays while there is one.
     if (!store.intents.has(key)) store.leases.dismiss(key, begun - REPEAT_MS);

@@ -13,6 +13,7 @@ const RUN_RECORDS_MAX = 256;
 const RUN_RECORDS_MIN = 32;
 /** With short keys, this covers about ten million dead records. */
 const BYTES_MAX = 16 * 1024 * 1024;
+/** The estimated memory of a run's objects, without the bytes of its bounds. */
 const RUN_OVERHEAD_BYTES = 400;
 /** A scan that overlaps more writes in its range adds no runs. */
 const OVERLAPPING_WRITES_MAX = 1_024;
@@ -25,13 +26,15 @@ interface Interval {
   readonly high: Uint8Array;
 }
 
+/** A range of keys in which every stored record is dead. */
 interface Run extends Interval {
   /** No record in it is live at this timestamp or a later one. */
   readonly deadSince: HlcTimestamp;
   readonly records: number;
   /**
-   * It reaches from the start of a listing to at most its first record. Keys that are used as a stack are added there,
-   * and each push drops this run, so it is never merged with a longer one.
+   * The run covers only the space from the start of a listing up to its first record, and at most that record. A client
+   * that uses its keys as a stack writes into that space, and each push drops the run there. So that run is never
+   * merged, and the long runs behind it survive the push.
    */
   readonly isEdge: boolean;
   /** The number of the last scan that added or skipped it. */
@@ -94,6 +97,7 @@ export class DeadRuns implements WriteObserver {
     this.#batch = [];
   }
 
+  /** Drops all runs, for when any record may have changed unobserved, as after a failed batch. */
   clear(): void {
     for (const scan of this.#scans) scan.invalidate();
     this.#runs.clear();
@@ -110,6 +114,7 @@ export class DeadRuns implements WriteObserver {
    */
   add(partition: number, run: Run, aliveAt: HlcTimestamp): void {
     const runs = this.#runs.get(partition) ?? [];
+    // The runs from `at` up to, but not including, `end` are replaced. At first, those are the overlapping ones.
     let at = firstAbove(runs, run.low);
     let end = at;
     for (let old = runs[end]; old && compareBytes(old.low, run.high) < 0; old = runs[++end]) {
@@ -164,7 +169,10 @@ interface OpenRun {
 }
 
 /**
- * One listing's pass over a partition. The caller reads each gap between the runs, and reports every record in order.
+ * One listing's pass over a partition. It skips the cached runs, and adds new ones from the dead records it passes.
+ * The caller reads the gaps between the runs: `nextGap`, then `passLive` or `passDead` for each record in order, then
+ * `endGap`, and so on.
+ *
  * A position lies between keys: position `p` separates the keys below `p` from all others.
  */
 export class DeadScan {
@@ -172,10 +180,13 @@ export class DeadScan {
   readonly #facts: ScanFacts;
   readonly #isReverse: boolean;
   readonly #range: Interval;
-  /** Where the scan is, unless it has passed `#last` since. */
+  /** The scan's position. It is out of date while `#last` is set; `#here` updates it. */
   #position: Uint8Array;
+  /** The last key reported, until it is folded into `#position`. */
   #last: Uint8Array | undefined;
+  /** Where the current gap meets the next run; undefined if it extends to the end of the range. */
   #gapEnd: Uint8Array | undefined;
+  /** Nothing has been passed or skipped yet, so a run that opens now is an edge (`Run.isEdge`). */
   #isAtStart = true;
   #open: OpenRun | undefined;
   /** The keys in the range that got a value during the scan; undefined if any key may have. */
@@ -205,6 +216,7 @@ export class DeadScan {
     this.endRun();
     const runs = this.#cache.runsOf(partition);
     this.#gapEnd = undefined;
+    // `at` may start one past the last run. A reverse scan then steps back to the runs below its position.
     for (let at = firstAbove(runs, this.#here()); at >= 0 && at <= runs.length; at += step) {
       const run = runs[at];
       if (run === undefined || !isBefore(this.#position, run[far])) continue;
@@ -248,9 +260,11 @@ export class DeadScan {
     if (deadSince > open.deadSince) open.deadSince = deadSince;
     open.records += 1;
     this.#last = key;
+    // An edge ends with its first record, so that the following ones form a run that a push does not drop.
     if (open.isEdge || open.records === RUN_RECORDS_MAX) this.endRun();
   }
 
+  /** Offers the open run to the cache, unless it is empty or a concurrent write may have put a value into it. */
   endRun(): void {
     if (this.#open === undefined) return;
     const { from, deadSince, records, isEdge } = this.#open;
@@ -261,7 +275,7 @@ export class DeadScan {
     assert(order <= 0, "a scan passes its records in order");
     const isOutdated = this.#written?.some((key) => contains({ low, high }, key)) ?? true;
     if (isOutdated || order === 0) return;
-    // The copies keep no pooled buffer alive.
+    // Copied, because the keys may be views that would keep a large pooled buffer alive.
     const bounds = { low: Uint8Array.from(low), high: Uint8Array.from(high) };
     this.#cache.add(partition, { ...bounds, deadSince, records, isEdge, usedBy }, aliveAt);
   }
@@ -274,6 +288,7 @@ export class DeadScan {
     this.#written?.push(written.key);
   }
 
+  /** From now on, this scan adds no runs. */
   invalidate(): void {
     this.#written = undefined;
   }
@@ -297,7 +312,10 @@ export class DeadScan {
   }
 }
 
-/** Expired values count too, because a listing may be evaluated at an earlier time. */
+/**
+ * Whether the write leaves anything but a tombstone. Expired values count too, because a listing may be evaluated at an
+ * earlier time; so liveness is checked at the lowest timestamp.
+ */
 function hasValue({ merged }: WrittenRecord): boolean {
   return merged !== undefined && isLive(merged, NO_TIMESTAMP);
 }

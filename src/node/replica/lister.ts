@@ -22,18 +22,23 @@ import type { ReplicaModules } from "./replica-modules.ts";
 /** The concurrency limit for listings across all callers, and how many more may be queued. */
 const LISTS_MAX = 4;
 const LISTS_WAITING_MAX = 256;
-/** The same for range reads of one partition. They have their own queue, so that they never wait behind a full scan. */
+/**
+ * The same for range reads, which list keys of a single partition. They have their own queue, so that they never wait
+ * behind a scan of many partitions.
+ */
 const RANGE_READS_MAX = 8;
 const RANGE_READS_WAITING_MAX = 2_048;
 /** The limit on record metadata in one response. A response always has room for one entry. */
 const RESPONSE_BYTES_MAX = 256 * 1024;
 /**
- * After this time, a response is sent with the records read so far. A coordinator that waits much longer considers the
- * replica unresponsive, and asks another one for the same records. If finding the keys was slow, reading may take
- * several times as long as that, because the next page must search again; but never more than half of the remaining
- * time.
+ * After reading records for this long, a response is sent with those read so far. A coordinator that waits much longer
+ * considers the replica unresponsive, and asks another one for the same records.
  */
 const READ_MS = 200;
+/**
+ * Reading may instead take this multiple of the time spent finding the keys, because each further page repeats that
+ * search.
+ */
 const READ_PER_SEARCH = 4;
 
 interface ReadPage extends ListPage {
@@ -58,7 +63,7 @@ interface PageLimits {
 
 /**
  * Lists the keys that this replica stores, page by page, in key order across many partitions. It serves client listings
- * and the scrub. There are two ways to build a page:
+ * and the scrub, the background job that compares the replicas of every key. There are two ways to build a page:
  *
  * - A listing of live keys (`aliveAt`) normally scans the records themselves, with `LiveFinder`.
  * - If deleted keys are wanted too, or the bucket's records are large, `KeyFinder` first finds the page's keys, and
@@ -121,7 +126,10 @@ export class Lister {
     return this.#scans.running + this.#rangeReads.running === 0;
   }
 
-  /** A range read lists the keys under one partition key, which all lie in one partition. */
+  /**
+   * In a bucket with `partitionSegments`, a key's leading segments determine its partition. A range read lists the keys
+   * that share them.
+   */
   #queueOf({ range, partitions }: ListRequest): ListQueue {
     return range.partitionSegments !== undefined && partitions.length === 1
       ? this.#rangeReads
@@ -144,13 +152,15 @@ export class Lister {
 
   async #respond(request: ListRequest, deadline: Instant): Promise<ReplicaResponse<ListPage>> {
     try {
-      const before = this.#quarantined(request);
+      const quarantinedBefore = this.#quarantined(request);
       const page = await this.#pageFor(request, deadline);
+      // Here and below, only a `Failure` has a `kind`.
       if ("kind" in page) return page;
       // The last key that the page covers; undefined if it covers the rest of the range.
       const end = page.ended ? undefined : (page.through ?? page.entries.at(-1)?.key);
-      // A key that was repaired meanwhile may have been scanned while it was still missing.
-      const mayLackKey = [...before, ...this.#quarantined(request)].some(
+      // The quarantine is checked both before and after the scan: a key that was repaired meanwhile may have been
+      // scanned while it was still missing.
+      const mayLackKey = [...quarantinedBefore, ...this.#quarantined(request)].some(
         (key) => end === undefined || orderOf(request.range)(key, end) <= 0,
       );
       return mayLackKey ? DAMAGED : { kind: "ok", value: page };
@@ -193,6 +203,7 @@ export class Lister {
     // Without `aliveAt`, the timestamp at which keys must be live, the caller wants deleted and expired keys too.
     if (aliveAt === undefined) return this.#findThenRead(request, deadline);
     if (!this.#bucketsWithLargeRecords.has(range.bucket)) {
+      // With values, each entry may also carry a small record in full.
       const valueBytesMax = withValues === true ? keysMax * LISTED_RECORD_BYTES_MAX : 0;
       const live = await this.#liveFinder.find({
         range,
@@ -207,6 +218,7 @@ export class Lister {
         refusal,
       });
       if (live !== "heavy") return live;
+      // `heavy`: the scan gave up, because the records are so large that finding the keys first is cheaper.
       this.#bucketsWithLargeRecords.add(range.bucket);
     }
     const page = await this.#findThenRead(request, deadline);
@@ -242,7 +254,10 @@ export class Lister {
     }
   }
 
-  /** When to stop reading records for a response, given how long it took to find its keys. */
+  /**
+   * When to stop reading records for a response, given how long it took to find its keys. At least half of the
+   * remaining time is left for the response to reach the coordinator and be used.
+   */
   #readUntil(deadline: Instant, searchMs = 0): Instant {
     const now = this.#modules.clock.now();
     return now + Math.min(Math.max(READ_MS, READ_PER_SEARCH * searchMs), (deadline - now) / 2);
@@ -260,6 +275,7 @@ export class Lister {
     for await (const metadata of this.#metadata.read(keys, withRecent)) {
       for (const recordMetadata of metadata) {
         read += 1;
+        // The key has no record, for example because it was garbage-collected after it was found.
         if (recordMetadata === "nothing") continue;
         if ("kind" in recordMetadata) return FAILURES[recordMetadata.kind];
         const entry = { key: keyOfRecordKey(recordMetadata.key), value: recordMetadata.record };
@@ -277,7 +293,7 @@ export class Lister {
     return { entries, ended: ended && read === keys.length, recordBytes };
   }
 
-  /** The quarantined keys in the range. Their records may be missing from the storage. */
+  /** The keys in the range whose records were found corrupt and await repair. They may be missing from the storage. */
   #quarantined({ range, partitions, keys }: ListRequest): readonly Key[] {
     // Keys that are requested individually are checked individually.
     if (keys !== undefined) return [];
@@ -294,4 +310,5 @@ export class Lister {
 }
 
 const STORAGE_ERROR: Failure = { kind: "unknown", reason: "storage-error" };
+/** The response for each kind of unreadable record. `newer`: a newer release wrote it. */
 const FAILURES = { failed: STORAGE_ERROR, newer: NEWER, quarantined: DAMAGED } as const;

@@ -12,6 +12,15 @@ import type { AcceptedLoss, ResyncEntry } from "./resync-entry.ts";
  *      │ contradicted            contradicted │    (inherited only)    ▼   │ (the last one)
  *      └──────────────────────────────────────┴──────────────────────▶ copying
  * ```
+ *
+ * Peers remember the id and the progress of this node's data directory. They confirm a new directory if they remember
+ * no other, and contradict one that lacks what they remember. The phase follows from `entry.cause`:
+ *
+ * | `cause`   | Phase                                                               |
+ * | --------- | ------------------------------------------------------------------- |
+ * | `new`     | `unconfirmed`; `confirming` while the confirmation is being written |
+ * | `lost`    | `copying`                                                           |
+ * | undefined | `in-sync`                                                           |
  */
 export interface MachineState {
   readonly phase: ResyncPhase;
@@ -49,7 +58,10 @@ export type ResyncEvent =
   | { readonly kind: "partition-copied"; readonly partition: number }
   /** The cluster configuration has changed so that earlier copies of these partitions may be incomplete. */
   | { readonly kind: "copies-outdated"; readonly partitions: readonly number[] }
-  /** A peer is up, for the first time since the data loss was accepted. */
+  /**
+   * A peer is up for the first time since the operator accepted the data loss (`--accept-data-loss`). The resync may
+   * then end without the peers that are lost, but no longer without this one.
+   */
   | { readonly kind: "survivor-found"; readonly peer: string }
   | Contradiction;
 
@@ -81,6 +93,7 @@ export function nextState(state: MachineState, event: ResyncEvent): MachineState
     case "partition-copied": {
       const missing = entry.missing.filter((partition) => partition !== event.partition);
       if (missing.length > 0) return withEntry(state, { ...entry, missing });
+      // The resync is complete. The operator's acceptance covered only this loss, so it is dropped.
       const { acceptedLoss: _ended, ...rest } = entry;
       return withEntry(state, { ...rest, cause: undefined, missing });
     }
@@ -105,15 +118,20 @@ export function awaitsConfirmation({ phase }: MachineState): boolean {
 
 function afterContradiction(state: MachineState, event: Contradiction): MachineState {
   const { entry, generation, identity } = state;
-  // Keep all of these ids: a peer whose own disk was rolled back may report an older one later.
+  // `predecessors` are the ids of the directories that this one replaces. Keep all of them: a peer whose own disk was
+  // rolled back may report an older one later.
   const predecessors = event.rememberedIds.reduce(withId, entry.predecessors);
+  // The directory is either new, with all partitions missing already, or this run has handled its loss. So nothing that
+  // was copied must be copied again. A new directory only learns that it replaces a lost one.
   if (identity === "fresh") {
     const cause = awaitsConfirmation(state) ? "lost" : entry.cause;
-    // Data that was kept under an earlier id is no longer trusted, so later reports about that id need no check.
+    // `renamed` holds this directory's progress under the ids that `--accept-data-loss` replaced, to detect a rollback
+    // of the data from then. That data is no longer trusted, so there is nothing left to detect.
     const { renamed: _distrusted, ...rest } = entry;
     return withEntry(state, { ...rest, cause, predecessors });
   }
   return {
+    // The directory was rolled back or copied. It gets a new id, and every partition is copied again.
     phase: "copying",
     identity: "fresh",
     generation: generation + 1,

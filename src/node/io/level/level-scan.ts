@@ -24,7 +24,8 @@ interface Range {
  * the entries of that last step are lost with the error.
  *
  * A page that reaches its entry limit ends its iterator. A page that reaches its byte limit does not, so its keys are
- * read again by an iterator that ends at the last key. A page that fails is read again one entry at a time.
+ * read again by an iterator that ends at the last key. A page that fails is read again one entry at a time, so that
+ * the intact entries can be returned.
  */
 export async function scanLevel(
   db: Database,
@@ -45,10 +46,11 @@ export async function scanLevel(
 }
 
 /**
- * Reads keys only. Tables are memory-mapped, so the values are never loaded.
+ * Reads keys only, without copying their values out of LevelDB's memory-mapped tables.
  *
- * An iterator reports a skipped block only when it ends, which includes reaching its limit. `nextv` stops one step
- * before the limit; the following `next` reads ahead and so ends it.
+ * An iterator reports a skipped block only when it ends, which includes reaching its limit. Hence the limit of
+ * `keysMax + 2`. `nextv` reads the page and one more key, which shows whether more follow. The `next` after it reads
+ * ahead into the limit, and so ends the iterator.
  */
 export async function scanLevelKeys(
   db: Database,
@@ -144,6 +146,7 @@ async function pageOneByOne(
   }
 }
 
+/** Whether LevelDB skips no block in the range. It runs an iterator to its end only to get that report. */
 async function isIntact(
   db: Database,
   range: Partial<Record<"gt" | "gte" | "lt" | "lte", Uint8Array>>,
@@ -160,6 +163,7 @@ async function isIntact(
   }
 }
 
+/** `openIterators` releases the snapshot at once, so that a long scan does not hold one. The view stays fixed. */
 function iteratorOf(
   db: Database,
   options: IteratorOptions<Uint8Array, Uint8Array>,

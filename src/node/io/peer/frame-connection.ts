@@ -7,6 +7,7 @@ import { appendFrame, FrameSplitter } from "../../../core/encoding/frames.ts";
 const GATHER_BYTES_MAX = 256 * 1024;
 /** Turns of the event loop for which a frame may wait for others. */
 const GATHER_TURNS_MAX = 4;
+/** The socket uses a writer's buffer until its write completes. Up to this many are then kept for reuse. */
 const FREE_WRITERS_MAX = 4;
 /** A writer that has grown beyond this, in a burst of large values, is not kept for reuse. */
 const FREE_WRITER_BYTES_MAX = 64 * 1024;
@@ -76,7 +77,7 @@ export class FrameConnection {
     return this.leavingBytes + this.#largeBytes;
   }
 
-  /** Like {@link queuedBytes}, without the queued large frames. */
+  /** Like {@link queuedBytes}, without the queued large frames: what a new small frame would wait behind. */
   get leavingBytes(): number {
     return this.#writer.length + this.#socket.writableLength;
   }
@@ -91,6 +92,7 @@ export class FrameConnection {
     if (this.#closed) return;
     const start = this.#writer.length;
     appendFrame(this.#writer, correlation, encode);
+    // A frame's size is known only once it is encoded, so even a large one starts in the writer.
     if (this.#writer.length - start > SMALL_FRAME_BYTES_MAX) this.#queueLarge(correlation, start);
     if (this.#writer.length >= GATHER_BYTES_MAX) this.#write();
     if (!this.#paused && this.queuedBytes >= this.#pauseAboveBytes) {
@@ -120,6 +122,7 @@ export class FrameConnection {
     this.#large.push({ correlation, bytes });
     this.#largeBytes += bytes.length;
     if (this.#largeInFlight) return;
+    // The small frames gathered so far go first, so that they do not wait behind the large one.
     if (this.#writer.length > 0) this.#write();
     this.#sendLarge();
   }
@@ -179,6 +182,7 @@ export class FrameConnection {
     });
   }
 
+  /** Resumes reading once the send queue is below the limit, starting with the frames that were already received. */
   #resume(): void {
     if (!this.#paused || this.#closed || this.queuedBytes >= this.#pauseAboveBytes) return;
     this.#paused = false;

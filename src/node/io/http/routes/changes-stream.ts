@@ -16,8 +16,8 @@ export const STREAM_TYPE = "text/event-stream";
 /** Proxies close idle connections; the supplied configurations do so after 31 s. */
 const HEARTBEAT_MS = 15_000;
 /**
- * Send a fresh cursor after ten minutes without changes. An old cursor could force a new initial snapshot once members
- * have been replaced.
+ * Send a fresh cursor after this many empty pages, which is ten minutes at one per `HEARTBEAT_MS`. An old cursor could
+ * force a new initial snapshot once members have been replaced.
  */
 const QUIET_PAGES_MAX = 40;
 /** How long a client waits before it connects again. */
@@ -53,8 +53,10 @@ export async function streamChanges(
   const stream = exchange.openStream(headers);
   const events = new ChangeEvents(requested.withValues);
   // A client that reconnects during the first page must resume from before it: starting again without a cursor would
-  // miss the keys deleted meanwhile. No empty line follows this id, so it becomes part of the first event.
+  // miss the keys deleted meanwhile. So the first id is the position at which the stream starts: the cursor that the
+  // client sent, or else the start of the initial snapshot. With `now`, that is the page's own cursor.
   const firstId = since === "now" ? firstPage?.cursor : (since ?? firstPage?.startCursor);
+  // No empty line follows the id, so it becomes part of the first event.
   await stream.send(`retry: ${RECONNECT_MS}\n${firstId === undefined ? "" : `id: ${firstId}\n`}`);
   try {
     // If the first page failed temporarily, this throws again, and the client gets the error as an event.
@@ -89,9 +91,12 @@ async function nextPage(
   const begun = performance.now();
   for (;;) {
     try {
+      // Each page counts as one request towards the user's rate limit.
       exchange.access.charge(1);
+      // Fail before reading values if the byte budget for responses is exhausted.
       if (requested.withValues) exchange.checkCapacity();
       const page = await operations.changes({ ...requested, timeoutMs: undefined });
+      // The user may have lost access during the long poll.
       exchange.access.recheck();
       return page;
     } catch (error) {
@@ -115,7 +120,8 @@ class ChangeEvents {
 
   /** Yields a page as text chunks. Only events end with an empty line, because some clients treat each as an event. */
   *of({ changes, cursor, isCurrent }: ChangesResult): Generator<string, void, undefined> {
-    // Each replica logs a change separately, so the feed repeats it. `add` is false for a state that was just sent.
+    // Each replica logs a change separately, so the feed repeats it. `add` is false for a state that was just sent. The
+    // change's JSON without the value identifies the state.
     const undelivered = changes
       .map((change) => ({ change, key: latin1Text(change.key) }))
       .filter(({ change, key }) =>
@@ -132,7 +138,8 @@ class ChangeEvents {
     }
     if (undelivered.length === 0 && this.#quietPages !== undefined) this.#quietPages += 1;
     // A `current` event tells the client that it has caught up. It is sent once, and then only to refresh the cursor.
-    if (isCurrent && (this.#quietPages ?? QUIET_PAGES_MAX) >= QUIET_PAGES_MAX) {
+    const isCursorDue = this.#quietPages === undefined || this.#quietPages >= QUIET_PAGES_MAX;
+    if (isCurrent && isCursorDue) {
       this.#quietPages = 0;
       text += eventText({ id: cursor, type: "current", data: { cursor } });
     }

@@ -25,6 +25,7 @@ export async function handleList(
   const { request, requestId, traceparent, span, user } = exchange;
   const { bucket, query } = parseListTarget(request.url ?? "");
   exchange.access.authorize({ role: "reader", bucket });
+  // A listing counts as one operation towards the user's rate limit now, and for the records that it scanned later.
   exchange.access.charge(1);
   checkKvHeaders(request);
   checkConditionals(request, "read");
@@ -55,6 +56,7 @@ export async function handleList(
     start,
     end,
     reverse,
+    // One of several disjoint parts of the bucket, for clients that list in parallel.
     segment: parameters.segment,
     cursor,
     limit,
@@ -64,6 +66,7 @@ export async function handleList(
     withValues,
     withMetadata,
   });
+  // `work` is the number of records scanned. This charge never rejects, but delays the user's next requests.
   exchange.access.surcharge(Math.floor((page.work ?? 0) / RECORDS_PER_OPERATION));
   const headers = ["Content-Type", "application/json", "Cache-Control", "no-store"];
   headers.push("KV-Quorum", quorumText(page.quorum));
@@ -79,6 +82,7 @@ export async function handleList(
 
 /** @throws KvError `parameter-invalid` if the parameters contradict each other */
 function selectionOf(parameters: ReturnType<typeof parseQuery>): KeySelection {
+  // `from` is like `start`, but only for the first page of an ascending listing; `start` is repeated with each cursor.
   const { prefix = EMPTY_BYTES, from, start = from, end, reverse, cursor } = parameters;
   if (from !== undefined && cursor !== undefined) {
     throw invalid("from cannot be combined with cursor: use from for the first page only");
@@ -112,6 +116,7 @@ function listedJson(key: Key, metadata: ListedMetadata | undefined): object {
 function foundJson(key: Key, found: ReadResult | undefined): object {
   const json: EntryJson = keyJson(key);
   if (found !== undefined) addValue(json, found);
+  // The causal context, which the client sends with its next write of the key.
   json.context = found?.context;
   return json;
 }

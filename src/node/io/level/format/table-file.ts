@@ -21,6 +21,7 @@ export const KEY_SUFFIX_BYTES = 8;
 /** The checksums of one read take about a millisecond, so requests are not held up. */
 const READ_BYTES = 512 * 1024;
 
+/** The location of a block in the file, stored as two varints. */
 interface BlockHandle {
   readonly offset: number;
   /** Without the trailer. */
@@ -28,7 +29,7 @@ interface BlockHandle {
 }
 
 export interface DataBlock extends BlockHandle {
-  /** No key of this block is greater, and no key of the next one is smaller. */
+  /** The block's key in the index, as Latin-1 text. The block has no greater key, and the next one no smaller key. */
   readonly limit: string;
 }
 
@@ -88,6 +89,7 @@ export class TableFile {
     let chunkOffset = 0;
     for (const block of [...this.blocks, ...filters]) {
       if (endOf(block) > chunkOffset + chunk.length) {
+        // Report the previous chunk, which is now verified. The first time, it is empty.
         if (!(await onRead(chunk.length))) return;
         chunkOffset = block.offset;
         // Read many blocks at once, up to the metaindex, where they end. A larger block is still read whole.
@@ -157,6 +159,7 @@ async function readIntact(file: FileHandle, block: BlockHandle): Promise<Buffer>
 }
 
 function hasValidChecksum(chunk: Buffer, start: number, { bytes }: BlockHandle): boolean {
+  // The checksum also covers the compression type, the first byte of the trailer.
   const end = start + bytes + 1;
   return chunk.readUInt32LE(end) === maskedCrc32c(chunk, start, end);
 }
@@ -165,11 +168,16 @@ function wrongChecksum({ offset }: BlockHandle): DecodeError {
   return new DecodeError(`the block at byte ${offset} has a wrong checksum`);
 }
 
-/** The keys and values of a block with its trailer. Each key omits the prefix that it shares with the one before. */
+/**
+ * The keys and values of a block with its trailer. Each key omits the prefix that it shares with the one before:
+ *
+ *     entry    shared key bytes, varint │ other key bytes, varint │ value bytes, varint │ rest of the key │ value
+ *     block    entry … │ offset of a restart point, 4 … │ number of restart points, 4
+ */
 function* pairsOf(stored: Buffer): Generator<readonly [key: string, value: Uint8Array]> {
   const raw = stored.subarray(0, -TRAILER_BYTES);
   const block = stored.at(-TRAILER_BYTES) === 0 ? raw : uncompress(raw);
-  // The block ends with the offsets of its restart points, and their count.
+  // Restart points serve only to seek within the block, so they are skipped.
   const end = block.length < 4 ? -1 : block.length - 4 * (1 + block.readUInt32LE(block.length - 4));
   if (end < 0) throw new DecodeError("a block has no restart points");
   const reader = new ByteReader(block, 0, end);
