@@ -67,11 +67,16 @@ interface MaintenanceModules {
 }
 
 /**
- * Creates, starts and stops a member's background tasks: repair (hints, tree exchange and scrub), the sweep of tombstones,
- * rebalancing, and the configuration changes that need no operator. Each task is a `Worker` in a file of its own, and this
- * file only wires them. "Background work" in docs/contribute/architecture.md lists them.
+ * Creates, starts and stops a member's background tasks: repair (hints, tree exchange and scrub), the sweep of
+ * tombstones, rebalancing, and the configuration changes that need no operator. Each task is a `Worker` in a file of
+ * its own, and this file only wires them. "Background work" in docs/contribute/architecture.md lists them.
+ *
+ * Two kinds of recovery affect several tasks. A resync copies partitions from the other replicas after this member has
+ * lost data. A salvage (`--salvage`) keeps what is readable of a damaged database, which may be a bucket's records
+ * without its definition. `resync.soleCopies` reports such losses.
  */
 export class Maintenance {
+  /** The slow anti-entropy pass that compares the replicas' records. */
   readonly scrub: Scrub;
   /** Completes a configuration change whose proposer has died. */
   readonly changeRecovery: ChangeRecovery;
@@ -89,8 +94,10 @@ export class Maintenance {
   /** Tells whether the current stage of a rebalance is finished. `transfers` then starts the next. */
   readonly stage: Stage;
   readonly transfers: Transfers;
+  /** The fast anti-entropy, which compares hash trees with the peers. */
   readonly treeExchange: TreeExchange;
   readonly usage: UsageCounter;
+  /** Has the members flush their disks, so that a crash cannot undo what the scrub has compared. */
   readonly #barrier: SyncBarrier;
   readonly #hints: Hints;
   readonly #sweeper: Sweeper;
@@ -187,6 +194,7 @@ export class Maintenance {
   async respondToGc(action: CompactionAction | "flush"): Promise<ReplicaResponse<Report>> {
     const result =
       action === "flush" ? await this.#barrier.flush() : this.compaction.handle(action);
+    // The flush has failed with a storage error.
     if (result === undefined) return { kind: "refused", reason: "no-space" };
     return { kind: "ok", value: utf8(JSON.stringify(result)) };
   }
@@ -212,18 +220,19 @@ export class Maintenance {
   }
 }
 
-/** Reads the key from this many replicas, which triggers read repair. */
+/** The function reads a key from this many replicas, which triggers read repair. It returns the record's size. */
 function repairOf({
   coordinator,
   ownership,
 }: MaintenanceModules): (key: RecordKey, replicas: number) => Promise<number> {
   return (key, replicas) => {
+    // Deducts the repair's requests from the measured client load, so that background work does not yield to itself.
     ownership.clientLoad.onRepair();
     return coordinator.repair(key, replicas);
   };
 }
 
-/** The tasks that each find and repair one kind of key. */
+/** The tasks that repair single keys: those with corrupt records, and ended leases, which need a tombstone. */
 function createKeyRepairs(options: MaintenanceOptions, modules: MaintenanceModules): Worker[] {
   const repair = repairOf(modules);
   return [createDamageRepair(options, modules), new LeaseRevoker(options, { ...modules, repair })];
@@ -279,6 +288,7 @@ function createPurger(modules: MaintenanceModules): BucketPurger {
   return purger;
 }
 
+/** The task that releases the name of a removed bucket for reuse, once all members have purged its records. */
 function createRemovedNames(
   self: NodeId,
   modules: MaintenanceModules,
@@ -323,6 +333,7 @@ function createTreeBuilder(
   treeExchange: TreeExchange,
 ): TreeBuilder {
   const { clientLoad, inboundTransfers, resync } = ownership;
+  // Building the trees would slow down a resync or a rebalance that is copying partitions to this member.
   const isCopying = (): boolean => !resync.isFullyInSync || !inboundTransfers.isFullyInSync;
   const onRebuilt = (): void => treeExchange.onRebuilt();
   return new TreeBuilder({ clientLoad, clock, isCopying, onRebuilt, store, telemetry });
@@ -333,6 +344,7 @@ function createDamageRepair(
   { clock, clusterConfig, replicas, running, store, telemetry }: MaintenanceModules,
 ): DamageRepair {
   return new DamageRepair(options, {
+    // The actor is this node's identity in the version vectors of `siblings` buckets.
     actor: () => store.directory.actor,
     clock,
     commits: store.commits,
@@ -387,6 +399,7 @@ function createTransfers(
     clock,
     configManager,
     isUp,
+    // What this node knows of the member's current and earlier data directories.
     remembered: (member) => ownership.resync.remembered(member),
     stage,
     telemetry,

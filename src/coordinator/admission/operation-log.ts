@@ -22,7 +22,7 @@ export interface OperationLogOptions {
 }
 
 interface EndedOperation {
-  /** `mint`: a forwarded operation, as the replica that sequences it has run it. */
+  /** `mint`: an operation that a coordinator has forwarded to this replica, which orders the key's writes. */
   readonly op: OperationLabel | "transaction" | "explain" | "list" | "changes" | "mint";
   readonly mode: Mode | undefined;
   /** undefined: the operation concerned many keys. */
@@ -78,6 +78,7 @@ export class OperationLog {
   }
 }
 
+/** Includes 429: a client that is refused by a limit has sent nothing invalid. */
 function isServerError(error: unknown): boolean {
   if (!(error instanceof KvError)) return true;
   return error.status === TOO_MANY_REQUESTS || error.status >= SERVER_ERRORS;
@@ -101,7 +102,10 @@ function fieldsOf(operation: EndedOperation): LogFields {
   };
 }
 
-/** Log stores cannot group by the replicas in `phases`, because their ids are field names there. */
+/**
+ * The replicas that delayed the operation. `phases`, one per round, has the same information, but with the replicas'
+ * ids as field names, by which log stores cannot group.
+ */
 function slowReplicasOf(phases: readonly Phase[], durationMs: number): readonly string[] {
   const slow = phases.flatMap(({ ms, replicas = {} }) =>
     Object.entries(replicas).flatMap(([replica, response]) => {

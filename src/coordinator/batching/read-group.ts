@@ -15,7 +15,7 @@ type Found = ReadResponse | DigestResponse;
 /**
  * Reads a group of a batch's keys in one round, with one message per node: each key's record from one replica, and its
  * digest from R − 1 others. A key whose responses differ, or whose value is too large for a group's response, is then
- * read as a single operation.
+ * read as a single operation. A subgroup is the keys that have the same replicas, and so can share one quorum.
  */
 export function readGroup(
   { first, subgroups, quorumSize: r }: Group<ReadItem>,
@@ -24,6 +24,7 @@ export function readGroup(
 ): Promise<void> {
   const { deadline } = run;
   const protocol = PROTOCOLS[first.target.properties.mode];
+  // Each subgroup queries its replicas in the order of these costs, the cheapest first.
   const costs = cachedCosts(modules.replicas);
   const quorums = [...subgroups.values()].map(
     (keys) => new SubgroupRead(keys, queryOrder(costs, keys[0].target.preferenceList), r),
@@ -34,6 +35,7 @@ export function readGroup(
     end,
     selector,
   }: EndedSubgroup<SubgroupRead>): void {
+    // The subgroup has not reached its quorum, so all of its keys fail.
     if (end !== "met") {
       const error = readFailure(end, { needed: tally.needed, acked: tally.yes }, selector);
       for (const key of keys) run.settle(key, { kind: "failed", error });
@@ -47,7 +49,7 @@ export function readGroup(
       const operation = { request: key.item, target: key.target, r, deadline };
       const result = protocol.readFrom(operation, responses, modules);
       if (result !== undefined) return run.settle(key, { kind: "read", result });
-      // In a group's response, a replica sends a digest in place of a large record.
+      // A replica sends a digest in place of a large record, so any record in a response proves that it is small.
       const isSmall = responses.some(
         ({ response }) => response.kind === "ok" && "record" in response.value,
       );
@@ -78,6 +80,7 @@ class SubgroupRead implements SubgroupQuorum<RecordKey, Found> {
   readonly keys: Subgroup<ReadItem>;
   readonly items: readonly RecordKey[];
   readonly replicas: readonly NodeId[];
+  /** How many replicas are queried at the start, which is also the size of the quorum. */
   readonly first: number;
   readonly tally: Tally;
   readonly messages: { readonly node: NodeId; readonly response: GroupResponse<Found> }[] = [];

@@ -77,16 +77,18 @@ export async function runStep(
     } catch (error) {
       failure = error instanceof KvError ? error.code : "internal";
       if (!(error instanceof KvError) || error.retry === "no") throw error;
-      // Waiting for a lock is limited only by the timeout.
+      // The step has waited in the proposer's queue for another transaction's lock. That does not count as a failure,
+      // so only the time limit ends such retries.
       hasWaited = error instanceof KeyLockedError;
       if (!hasWaited) failures += 1;
+      // Another try needs time for the pause, and at least as long again for itself.
       const isLate = clock.now() + 2 * PAUSE_MS >= (scope.triesUntil ?? scope.until);
       if (failures >= FAILURES_MAX || isLate) throw error;
     } finally {
       deadline.cancel();
       span?.end(failure);
     }
-    // A waiter that paused could miss its turn.
+    // A step that waits for a lock is sent again at once, or it could miss its turn in that queue.
     if (!hasWaited) await sleep(clock, PAUSE_MS);
   }
 }
@@ -106,11 +108,12 @@ async function tryStep(
   const bucket = buckets.get(name);
   // The bucket is missing, or is another one of the same name: it has another mode, or partitions its keys differently.
   if (bucket?.mode !== "strong" || !isPlacedBy(key, bucket)) {
+    // With an older configuration than the transaction's, this node cannot conclude that the bucket was removed.
     if (version < configVersion)
       throw new KvError("write-unavailable", `this node does not know the bucket '${name}' yet`);
     // `reject` is the lookup: it searches the key's history for earlier attempts of a transaction whose check failed.
     if (step.kind === "lock" || step.kind === "reject") throw bucketNotFound(name);
-    // The bucket was removed, and its intents with it.
+    // The bucket was removed, and with it the transaction's locks, so the other steps have nothing left to do.
     return { isApplied: false };
   }
   const { list, extra, r, w } = layout.replicaSet(partitionOfRecordKey(key), bucket);
@@ -127,6 +130,8 @@ async function tryStep(
     sentAfter,
     ttlSeconds,
     update,
+    // Not a transaction's intent: it tells `forward` whether a try without a response has an unknown outcome (`write`),
+    // or can safely be repeated on another replica (`read`).
     intent: step.kind === "lock" && step.writes ? "write" : "read",
     attempt: 1,
     context: undefined,
@@ -136,6 +141,7 @@ async function tryStep(
     extra,
     r,
     w,
+    // The proposer takes the bucket's W from its own configuration.
     usesBucketW: true,
   };
   const ended = await forward(plan, proposingOrder(modules.replicas, list), modules);

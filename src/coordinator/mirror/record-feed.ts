@@ -49,6 +49,10 @@ type FeedPage = Pick<ChangesPage, "isCurrent" | "missingMembers"> & { readonly n
  * Snapshots include tombstones, and run in storage order. And a cursor never gets too old, because this site keeps each
  * tombstone until the peer has it.
  *
+ * The feed has two sources: the replicas' change logs, and a snapshot of the bucket for a peer without a usable cursor.
+ * `snapshotStart` creates the cursor of a snapshot or, with `isNow`, one at the end of the logs. `hasCopy` makes a
+ * snapshot include tombstones.
+ *
  * The functions that build a page append its records to a shared `records` array, and return only the cursor.
  */
 export class RecordFeed {
@@ -79,10 +83,12 @@ export class RecordFeed {
   ): Promise<RecordPage> {
     const { clock, clusterWatermark } = this.#modules;
     const { inbound, role } = mirror;
-    // A site's inbound fence is the timestamp up to which it has all of the other's writes. The peer raises its own to
-    // the GC watermark that this site reports. That watermark is normally capped by this site's fence (by `settled`,
-    // the part on which all replicas agree). In a two-way mirror, where both sites send, each fence would then wait for
-    // the other. So the cap is lifted there, once the fence with which this site began to receive has settled.
+    // At the end of the feed this site reports a GC watermark, and the peer raises its inbound fence to it: the
+    // timestamp up to which it has all of this site's writes. `inbound` is this site's fence for the other direction.
+    // `inbound.start` is its initial value, and `inbound.settled` the value up to which all local replicas are equal.
+    //
+    // The watermark is normally capped at `inbound.settled`. In a two-way mirror, where both sites send, each fence
+    // would then wait for the other and neither would advance. So there the cap applies only until `start` has settled.
     const isUncapped =
       role === "two-way" && inbound !== undefined && inbound.settled >= inbound.start;
     const records: KeyedRecord[] = [];
@@ -92,9 +98,11 @@ export class RecordFeed {
     const until = clock.now() + RESPONSE_MS_MAX;
     do {
       const watermark = bucketWatermark(isUncapped ? undefined : mirror, clusterWatermark());
+      // Taken before the read, so that a page that reaches the end of the logs (`isCurrent`) covers these times.
       const end = { wallMs: clock.wallMs(), watermark, isDrain };
       const page = await this.#page(bucket, isDrain, next, records);
-      // A new snapshot starts at the end of the logs, so the latest changes would wait until it reaches their keys.
+      // The feed has just fallen back to a snapshot, whose cursor skips to the end of the logs. Send the skipped
+      // changes from the old cursor now, or they would wait until the snapshot reaches their keys.
       if (next !== undefined && !isInSnapshot(next) && isInSnapshot(page.next))
         await this.#newChanges(bucket, next, records);
       next = page.next;
@@ -124,6 +132,7 @@ export class RecordFeed {
           records,
           this.#modules,
         );
+        // The page ends with the last key whose record was read.
         return changes.slice(0, count);
       };
       const { page, unresponsive } = await snapshotPage(
@@ -172,7 +181,7 @@ export class RecordFeed {
     } catch (error) {
       if (!hasCode(error, "read-unavailable") || unresponsive.length === 0 || since === undefined)
         throw error;
-      // Drop what the failed page has appended. A response in a snapshot has begun with the new changes already.
+      // Drop what the failed page has appended, and send the available changes. In a snapshot, `changes` has done so.
       records.length = earlier;
       const next = isInSnapshot(since) ? since : await this.#newChanges(bucket, since, records);
       if (records.length === 0) throw error;
@@ -210,6 +219,7 @@ export class RecordFeed {
     await awaitLease(outcome, until);
     const config = clusterConfig();
     const deadline = new Deadline(clock, PAGE_TIMEOUT_MS);
+    // Registers the read as a running operation, for which a rebalance waits.
     const cohort = running.begin();
     try {
       const feed = { bucket, prefix: EMPTY_BYTES };
@@ -217,6 +227,8 @@ export class RecordFeed {
       const basePlan = planOf(config, { feed, limit: LOG_ENTRIES_MAX, deadline, addValues });
       const plan = { ...basePlan, deletesKeptMs: Infinity };
       const result = await read(plan);
+      // The result counts only if the configuration is still confirmed, and no rebalance has gone ahead without
+      // waiting.
       await checkLease({ version: config.version, outcome, until: deadline.endsAt }, this.#modules);
       running.checkNotOvertaken(cohort, outcome);
       return result;
@@ -240,6 +252,7 @@ function withQuorums(basePlan: ChangesPlan, quorum: "majority" | "complete" | "a
     const replicas = basePlan.replicasOf(partition);
     if (quorum === "all") return { ...replicas, r: replicas.n };
     const majority = Math.floor(replicas.n / 2) + 1;
+    // `extra` counts the additional replicas of a moving partition. It is added to `r` later, so is left out here.
     const needed = quorum === "complete" ? membersNeeded(replicas) - replicas.extra : 0;
     return { ...replicas, r: Math.max(majority, needed), w: majority };
   };
@@ -262,6 +275,7 @@ function usableCursor(plan: ChangesPlan, since: string | undefined): ChangeCurso
   if (text === undefined || partition >= PARTITION_COUNT) return undefined;
   try {
     const cursor = parseCursor(plan, text);
+    // These are the configuration versions that enabled the feed. If they differ, the cursor is from an earlier feed.
     if (cursor.since !== plan.since) return undefined;
     return { ...cursor, snapshot: cursor.snapshot && { ...cursor.snapshot, partition } };
   } catch (error) {

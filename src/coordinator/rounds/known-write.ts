@@ -28,6 +28,9 @@ import { fenceAttempts } from "./fence-attempts.ts";
  * - One witness does not make the write durable. With N=3, R=W=2, the first attempt may have reached only n1. If the
  *   retry were acknowledged on n1's word, a read from n2 and n3 would miss an acknowledged write.
  *
+ * `attempt` is what the query announced to the replicas, so that the attempts of one write can find each other. It is
+ * undefined if nothing was announced, for example because R + W ≤ N, and the steps that rely on it are then skipped.
+ *
  * @throws KvError `write-id-reused` if the id was used for different content; `write-unknown`
  */
 export async function confirmKnown(
@@ -40,11 +43,13 @@ export async function confirmKnown(
   modules: RoundModules,
 ): Promise<Written> {
   const { writeId, contentHash } = plan.identity;
-  // A replica that finds the id only on a sibling, no longer among the key's recent writes, reports the second hash.
+  // A replica may find the id only on a sibling, and no longer in the record's list of recent writes. It then computes
+  // the hash from that sibling, without the TTL (`unlistedHashOf`).
   const hasSameContent = ({ write }: Witness): boolean =>
     write.contentHash === contentHash ||
     write.contentHash === unlistedHashOf({ writeId, content: plan.content });
   const same = witnesses.filter(hasSameContent);
+  // Concurrent attempts may have been stored under different timestamps. The newest is the one to confirm.
   const newest = same.toSorted((a, b) => b.write.timestamp - a.write.timestamp)[0];
   if (newest === undefined) {
     const detail = `the write id '${writeId}' was already used for a write with different content`;
@@ -60,7 +65,8 @@ export async function confirmKnown(
   // of this attempt therefore does not prove that the write was not applied.
   const asRetry = { ...plan, attempt: 2 };
   const acked = await replicate(asRetry, order, { record, timestamp, purpose: "repair" }, modules);
-  // A third attempt may still be in flight, and must not supersede the writes that follow this acknowledgement.
+  // A third attempt may still be in flight, and must not supersede the writes that follow this acknowledgement. If
+  // the replicas have noted one, `fenceAttempts` stores a guard against it.
   if (attempt !== undefined)
     await fenceAttempts(plan, order, { tag: attempt.tag, stored: { record, timestamp } }, modules);
   return { version: { timestamp, writeId }, acked };

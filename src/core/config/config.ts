@@ -124,6 +124,7 @@ export const OPTIONS = {
   slowOperationMs: milliseconds(500, { min: 1, max: 300_000 }),
   requestTimeoutMs: milliseconds(2_000, { min: 1, max: 30_000 }),
   requestTimeoutMaxMs: milliseconds(30_000, { min: 1, max: 300_000 }),
+  // The longest and the shortest wait for a replica before a hedged request is sent to another.
   spareDelayMs: milliseconds(50, { min: 1, max: 30_000 }),
   spareDelayMinMs: milliseconds(5, { min: 1, max: 30_000 }),
   operationsMax: count(4_096, { min: 1, max: 1_000_000 }),
@@ -138,10 +139,12 @@ export const OPTIONS = {
   commitBatchBytesMax: internal(bytes(8 * MiB, { min: 1, max: 256 * MiB })),
   readQueueMax: internal(count(65_536, { min: 1, max: 10_000_000 })),
   storageMemoryBytes: bytes(STORAGE_MEMORY_BYTES, { min: 16 * MiB, max: 16 * 1024 * MiB }),
+  // Unless it is given, `parseConfig` replaces this default with a share of the actual `storageMemoryBytes`.
   recordCacheBytes: bytes(divideStorageMemory(STORAGE_MEMORY_BYTES).recordCacheBytes, {
     min: 0,
     max: 64 * 1024 * MiB,
   }),
+  // By default, it is derived from the sizes of the database and of the disk.
   diskFreeBytesMin: option<number | undefined>({
     default: undefined,
     parse: byteSize({ min: 0, max: 1024 * 1024 * MiB }),
@@ -153,6 +156,7 @@ export const OPTIONS = {
   peerConnectTimeoutMs: milliseconds(1_000, { min: 10, max: 60_000 }),
   peerSilenceMs: milliseconds(1_000, { min: 50, max: 60_000 }),
   heartbeatEveryMs: internal(milliseconds(200, { min: 10, max: 10_000 })),
+  // The time without requests or changes after which a member sends fewer heartbeats.
   restAfterMs: internal(milliseconds(30_000, { min: 10, max: 86_400_000 })),
   peerSuspectAfterMinMs: internal(milliseconds(300, { min: 10, max: 60_000 })),
   peerSuspectAfterMaxMs: internal(milliseconds(600, { min: 10, max: 60_000 })),
@@ -162,11 +166,14 @@ export const OPTIONS = {
   resyncBytesPerSecond: { ...bytes(256 * MiB, TRANSFER_LIMITS), parse: byteRate(TRANSFER_LIMITS) },
   antiEntropyKeysPerSecond: count(1_000, { min: 0, max: 1_000_000 }),
   antiEntropyEveryMs: milliseconds(600_000, { min: 10, max: 86_400_000 }),
+  // The minimum age at which tombstones are garbage-collected; 0: never. The lower limit of 15 minutes must exceed the
+  // 10 minutes for which a retried write is recognised, or a retry could bring back a deleted value.
   forgetAfterMs: option<number>({
     default: 3_600_000,
     parse: orZero(integer({ min: 900_000, max: 30 * 86_400_000 })),
     placeholder: "MS",
   }),
+  // How long after an upgrade a rollback remains possible; 0: until an operator finalises the upgrade.
   finaliseAfterMs: option<number>({
     default: 86_400_000,
     parse: orZero(integer({ min: 1_000, max: 365 * 86_400_000 })),
@@ -195,6 +202,7 @@ export function variableOf(name: OptionName): string {
   return `KV_${name.replace(/[A-Z]/g, (letter) => `_${letter}`).toUpperCase()}`;
 }
 
+/** Only gives the entry its type, from which {@link Config} infers the type of the value. */
 function option<T>(spec: OptionSpec<T>): OptionSpec<T> {
   return spec;
 }

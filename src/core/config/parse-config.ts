@@ -56,12 +56,13 @@ export function parseConfig(sources: {
       );
     }
   }
+  // The record cache defaults to a share of the storage memory, which may itself have been set.
   if (!layers.some(({ texts }) => texts.has("recordCacheBytes"))) {
     const { recordCacheBytes } = divideStorageMemory(Number(values.get("storageMemoryBytes")));
     values.set("recordCacheBytes", recordCacheBytes);
   }
   if (values.get("role") === "coordinator") {
-    // A deployment may turn workers off for all of its nodes at once.
+    // `--workers 0` is accepted, because a deployment may turn workers off for all of its nodes at once.
     const isOff = (name: OptionName): boolean => name === "workers" && values.get(name) === 0;
     const unused = UNUSED_BY_COORDINATORS.find(
       (name) => !isOff(name) && layers.some(({ texts }) => texts.has(name)),
@@ -207,10 +208,12 @@ function checkWithoutCa({ peers, role, tlsCert, tlsClients, workers }: Config): 
   if (tlsClients === "verified") {
     throw new KvError("option-invalid", `${flagOf("tlsClients")} verified needs ${ca}`);
   }
+  // `auto` passes, because it starts no worker processes if there is a certificate but no CA.
   if (tlsCert !== undefined && workers !== 0 && workers !== "auto") {
     const why = "the member and its workers verify each other's certificates";
     throw new KvError("option-invalid", `${flagOf("workers")} with TLS needs ${ca}: ${why}`);
   }
+  // Only the member of a single-node cluster has no peer to verify.
   if (tlsCert !== undefined && (peers.length > 1 || role === "coordinator")) {
     const why = "the members verify each other's certificates";
     throw new KvError("option-invalid", `${flagOf("tlsCert")} needs ${ca}: ${why}`);

@@ -25,16 +25,27 @@ interface ClusterConfigJson {
   /** Absent: the first layout, which every node derives from its peer list. */
   readonly layout?: unknown;
   readonly buckets: Readonly<Record<string, unknown>>;
+  /** The names of removed buckets, which stay reserved while a member may still store their records. */
   readonly removed: readonly string[];
+  /** For those names, the `partitionSegments` property that the bucket had, if any. */
   readonly removedSegments?: Readonly<Record<string, number>>;
+  /** The numbering of removals, which tells a bucket from an earlier one of the same name. */
   readonly removals?: unknown;
-  /** `ClusterConfig.finalisation`. Absent until then, so that the JSON is identical to that of release 0.1.0. */
+  /**
+   * `ClusterConfig.finalisation`: the record that an upgrade can no longer be rolled back. Absent until the first one,
+   * so that the JSON is identical to that of release 0.1.0.
+   */
   readonly finality?: unknown;
-  /** These three are absent until majority voting is enabled, because release 0.2.0 does not know them. */
+  /**
+   * The members whose majority decides the next configuration. This field and the next two are absent until majority
+   * voting is enabled, because release 0.2.0 does not know them.
+   */
   readonly voters?: unknown;
+  /** The version that introduced `voters`, until every member has received it. */
   readonly votedSince?: unknown;
-  /** `ClusterConfig.removedDirectories`. */
+  /** `ClusterConfig.removedDirectories`: the data directory ids of removed members, which are never readmitted. */
   readonly gone?: unknown;
+  /** The rate limit for copying partitions, in bytes per second and member. */
   readonly transferLimit?: number;
   readonly mirrors?: Readonly<Record<string, Mirror>>;
 }
@@ -53,6 +64,7 @@ export function clusterConfigJson({
   transferLimit,
   mirrors,
 }: ClusterConfig): ClusterConfigJson {
+  // Buckets with equal properties share one object, so its identity serves as the key.
   const jsonOf = memoised(bucketJson, (bucket: Bucket) => bucket);
   const properties = [...buckets].map(([name, bucket]) => [name, jsonOf(bucket)]);
   return {
@@ -76,7 +88,10 @@ export function clusterConfigText(config: ClusterConfig): string {
   return JSON.stringify(clusterConfigJson(config));
 }
 
-/** A bucket as it appears in the configuration's JSON. */
+/**
+ * A bucket as it appears in the configuration's JSON. `changesSince` is the configuration version that enabled its
+ * change feed. A property that earlier releases do not know is omitted while it has its default (`isLeftOut`).
+ */
 function bucketJson({ changesSince, ...bucket }: Bucket): unknown {
   const entries = Object.entries(propertiesJson(bucket));
   return {
@@ -170,8 +185,10 @@ function parseBuckets(
   const named = fieldsOf(json);
   // The default bucket always exists. Accepting a configuration without it would remove it from every node.
   if (named?.has(DEFAULT_BUCKET) !== true) return undefined;
+  // The N, R and W that buckets will have after a rebalance are stored with the layout; see `transferJson`.
   const sizes = parseSizes(fieldsOf(layoutFields?.get("transfer"))?.get("sizes"));
   if (sizes === undefined) return undefined;
+  // `fullMembers` excludes those that are still joining. Their number determines the defaults of a bucket.
   const members = fullMembers.length;
   const bucketOf = memoised(
     ([raw, next]: readonly [unknown, ReplicaSizes | undefined]): Bucket => {
@@ -182,7 +199,7 @@ function parseBuckets(
         ...(next && { next: { ...next } }),
       };
     },
-    (raw) => JSON.stringify(raw),
+    (rawAndNext) => JSON.stringify(rawAndNext),
   );
   const entries = [...named].map(([text, raw]) => {
     const name = parseBucketName(text);
@@ -207,7 +224,10 @@ function memoised<I, O>(convert: (input: I) => O, keyOf: (input: I) => unknown):
   };
 }
 
-/** Includes the hash of the resulting placement, so that the reader can verify that it computes the same one. */
+/**
+ * The placement of partitions is not stored: every node computes it from the members and from `kept`, the exceptions
+ * (see `parseKept`). The epoch includes its hash, so that the reader can verify that it computes the same one.
+ */
 function layoutJson(
   { epoch, fullMembers, kept, transfer }: Layout,
   buckets: ClusterConfig["buckets"],
@@ -246,6 +266,7 @@ function parseLayout(fields: ReadonlyMap<string, unknown>, known: Layout): Layou
   if (hasTransfer && transfer === undefined) return undefined;
   const hash = fields.get("hash");
   // Computing the placement is expensive, and most configuration changes leave the layout alone.
+  // The epoch identifies a layout: its number counts the layouts, and its hash covers the placement of partitions.
   const isSamePlacement = known.epoch.number === number && known.epoch.hash === hash;
   if (isSamePlacement && hasSameAddresses(known, [...members, ...(transfer?.to ?? [])]))
     return known;

@@ -20,9 +20,13 @@ import { sizesAfter, type WantedSizes } from "./quorum-resize.ts";
 import { withRemovedDirectories } from "./voters.ts";
 
 // How a rebalance changes the cluster configuration. An operator's plan (members that join, leave or are dead, new
-// zones and weights, a new N) becomes the layout's `transfer` in `planned`. `advanced` takes it to the stage `moving`,
-// and then makes its target the current layout. All functions are pure; `node/transfer/transfers.ts` decides when to
-// advance.
+// zones and weights, a new N) is stored as the layout's `transfer`. All functions are pure;
+// `node/transfer/transfers.ts` decides when to advance.
+//
+//     function     resulting stage
+//     `planned`    "planned": joining members connect, but no partition has moved
+//     `advanced`   "moving": a partition belongs to its previous and its next replicas, while the next ones copy it
+//     `advanced`   no `transfer`: the target has become the current layout
 //
 // Invariant: until the last step, every acknowledged write is on a quorum of the previous replicas, because they remain
 // replicas and keep their data. So a rebalance can be cancelled, or restarted with another target, without copying
@@ -97,7 +101,8 @@ export function planned(
   const others = (transfer?.to ?? fullMembers).filter(({ id }) => !leaving.has(id));
   const joining = change.join.map((member) => withKnownWeight(member, fullMembers));
   const to = adjusted(joined(others, joining), change.adjust, config);
-  // Only a previous replica needs the mark: a joining member is simply dropped, and one that is added again is alive.
+  // `dead` lists only current members that are not in the target. A joining member that has died is simply dropped from
+  // the target, and a dead one that the plan adds again counts as alive.
   const dead = [...new Set([...(transfer?.dead ?? []), ...change.dead])]
     .filter((id) => fullMembers.some((member) => member.id === id) && !to.some((m) => m.id === id))
     .toSorted();
@@ -110,6 +115,7 @@ export function planned(
   const buckets = resized(config, change.sizes, to.length);
   const isMoving = !isSameList(to, fullMembers) || [...buckets.values()].some(({ next }) => next);
   if (!isMoving) return planCancelled(config);
+  // A repeated request must not restart the rebalance.
   const isUnchanged =
     transfer !== undefined &&
     isSameList(to, transfer.to) &&
@@ -118,6 +124,7 @@ export function planned(
   if (isUnchanged) return config;
   if (!change.acceptsLoss) checkDataAtRisk(config, change.dead);
   // Partitions that would move to a member that is down stay in place (`kept`), or the rebalance would wait for it.
+  // Which ones would move depends on the buckets' N, before and after.
   const sizes = [...new Set(buckets.values())].map(({ n, next }): SizeChange => [n, next?.n ?? n]);
   const stayingUnreachable = unreachable.filter((id) => to.some((member) => member.id === id));
   const kept = config.layout.keptFor(to, { unreachable: stayingUnreachable, sizes });
@@ -143,7 +150,12 @@ export function planCancelled(config: ClusterConfig): ClusterConfig {
   return { ...withLayout(config, fullMembers), buckets };
 }
 
-/** Advances the rebalance to its next stage. After the last stage, the planned layout becomes the current one. */
+/**
+ * Advances the rebalance to its next stage. After the last stage, the planned layout becomes the current one.
+ *
+ * `epoch` is the number of the layout whose stage has finished. If the layout has changed since, nothing happens, so a
+ * repeated or late request cannot skip a stage.
+ */
 export function advanced(
   config: ClusterConfig,
   { epoch, gone: reportedDirectories = [] }: AdvanceChange,
@@ -207,6 +219,7 @@ function adjusted(
       return {
         ...others,
         zone: zone === undefined ? previousZone : (zone ?? undefined),
+        // 1 is the default weight, which is not stored.
         ...(newWeight !== undefined && newWeight !== 1 && { weight: newWeight }),
       };
     }, member);
@@ -225,7 +238,12 @@ function checkMembers(current: readonly Member[], to: readonly Member[]): void {
   }
 }
 
-/** @throws KvError `data-at-stake` */
+/**
+ * Refuses a plan that would lose writes: those that only the newly `dead` members have, or those that exist only on the
+ * next replicas of the rebalance in progress.
+ *
+ * @throws KvError `data-at-stake`
+ */
 function checkDataAtRisk(config: ClusterConfig, dead: readonly NodeId[]): void {
   const risks = dataAtRisk(config, dead);
   if (risks.length > 0) throw new KvError("data-at-stake", riskText(risks, dead));
@@ -235,6 +253,7 @@ function checkDataAtRisk(config: ClusterConfig, dead: readonly NodeId[]): void {
   throw new KvError("data-at-stake", detail);
 }
 
+/** @param dead the members that would be dead after the change; any other that is dead now would be readmitted */
 function checkDeadStayDead(config: ClusterConfig, dead: readonly NodeId[]): void {
   const readmitted = config.layout.transfer?.dead?.filter((id) => !dead.includes(id)) ?? [];
   if (readmitted.length === 0 || !servesWithoutQuorum(config)) return;
@@ -257,6 +276,7 @@ function resized(
   }
   return mapBuckets(config.buckets, (bucket, name) => {
     const { next: before, ...current } = bucket;
+    // This plan's request takes precedence over that of the rebalance in progress (`before`), and then the default.
     const sizes = wanted.get(name) ?? before ?? grownDefault(config, name, members);
     const next =
       sizes === undefined || sizes.n === current.n ? undefined : sizesAfter(name, current, sizes);
@@ -275,7 +295,8 @@ function resized(
 }
 
 /**
- * When a cluster grows to three members, `default` is raised to three replicas if it had fewer, with majority quorums.
+ * When a cluster grows to three members, `default` is raised to three replicas. That requires it to have fewer, and R
+ * and W to be majorities: other quorums are an operator's choice, and are left alone.
  */
 function grownDefault(
   { buckets, layout }: ClusterConfig,

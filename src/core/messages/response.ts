@@ -34,13 +34,24 @@ import { encodeSized } from "./key-group.ts";
 // request was not executed) and `RESPONSE_UNKNOWN` (it may have been) are followed by a reason, and mean the same in
 // every response. What any other status means depends on the request, so the requester chooses the decoder.
 //
-// Votes, sequencer results and configuration responses define further statuses in their own files. The layouts that are
-// defined here, with sizes in bytes:
+// Three responses define further statuses in their own files: votes, configuration responses, and the results of a
+// sequencer, the replica to which a `siblings` or `strong` operation is forwarded. That explains the gaps in the
+// numbers below. A new status must differ from 0, 1, 2 and the other statuses of the same response.
 //
-//     failure          status | index of the reason in `REFUSALS` or `UNKNOWN_REASONS`, 1
-//     read             OK or ABSENT | clock, 8 | [record]
-//     digest           OK | clock, 8 | digest
-//     timestamp query  [WITH_REPORT | report] OK or ABSENT | newest, 8 | [timestamp, 8 | content hash, 4] | [seen]
+// The layouts that are defined here, with sizes in bytes:
+//
+//     failure           status | index of the reason in `REFUSALS` or `UNKNOWN_REASONS`, 1
+//     write             OK
+//     read              OK or ABSENT | clock, 8 | [record]
+//     digest            OK | clock, 8 | digest
+//     record or digest  a read, or DIGEST_INSTEAD | a digest
+//     timestamp query   [WITH_REPORT | attempts] OK or ABSENT | newest, 8 | [timestamp, 8 | content hash, 4] | [seen]
+//       attempts        knownMs, varint | rival, varint | hasAllAttempts, 1
+//     group             OK | for each key: length, 4 | that key's response
+//     scan, list, log   OK | the page, which the request's own file encodes
+//     report            OK | opaque bytes
+//
+// A `record` and `seen` have no length: they extend to the end of the payload.
 
 /** A replica's record of a key, and its clock for checking expiry. */
 export interface ReadResponse {
@@ -65,7 +76,8 @@ export interface TimestampQueryResponse {
   readonly recent?: RecentWrites | undefined;
   /**
    * What the replica knows of other attempts of the same write, if the query announced its own. `newest` is then at
-   * least `rival`, the highest timestamp that another attempt has announced.
+   * least `rival`, the highest timestamp that another attempt has announced. `knownMs` says how far back the replica's
+   * memory of write ids reaches, and `hasAllAttempts` is false if it may have forgotten an attempt.
    */
   readonly report?: AttemptReport | undefined;
 }
@@ -184,18 +196,18 @@ export function decodeReadResponse(
   key: RecordKey,
 ): ReplicaResponse<ReadResponse> {
   const reader = new ByteReader(payload);
-  const kind = reader.u8();
-  if (kind !== RESPONSE_OK && kind !== RESPONSE_ABSENT) return decodeFailure(reader, kind);
+  const status = reader.u8();
+  if (status !== RESPONSE_OK && status !== RESPONSE_ABSENT) return decodeFailure(reader, status);
   const clock = reader.u64() as HlcTimestamp;
-  if (kind === RESPONSE_ABSENT) return finished(reader, ok({ record: undefined, clock }));
+  if (status === RESPONSE_ABSENT) return finished(reader, ok({ record: undefined, clock }));
   return ok({ record: recordOf(key, copyBytes(reader.rest())), clock });
 }
 
 /** @throws DecodeError */
 export function decodeDigestResponse(payload: Uint8Array): ReplicaResponse<DigestResponse> {
   const reader = new ByteReader(payload);
-  const kind = reader.u8();
-  if (kind !== RESPONSE_OK) return decodeFailure(reader, kind);
+  const status = reader.u8();
+  if (status !== RESPONSE_OK) return decodeFailure(reader, status);
   const clock = reader.u64() as HlcTimestamp;
   return finished(reader, ok({ clock, digest: reader.shortText() as Digest }));
 }
@@ -206,11 +218,11 @@ export function decodeTimestampQueryResponse(
 ): ReplicaResponse<TimestampQueryResponse> {
   const reader = new ByteReader(payload);
   const report = payload[0] === RESPONSE_WITH_REPORT ? decodeAttemptReport(reader) : undefined;
-  const kind = reader.u8();
-  if (kind !== RESPONSE_OK && kind !== RESPONSE_ABSENT) return decodeFailure(reader, kind);
+  const status = reader.u8();
+  if (status !== RESPONSE_OK && status !== RESPONSE_ABSENT) return decodeFailure(reader, status);
   const newest = reader.u64() as HlcTimestamp;
   const known =
-    kind === RESPONSE_ABSENT
+    status === RESPONSE_ABSENT
       ? undefined
       : { timestamp: reader.u64() as HlcTimestamp, contentHash: reader.u32() };
   const seen = reader.ended ? undefined : decodeContext(reader.rest());
@@ -240,6 +252,7 @@ export function decodeSequencerResponse(
   return decodeSequencerResult(new ByteReader(payload), key, decodeFailure);
 }
 
+/** Adds the failures to `encodeConfigResponse`, which encodes only a successful response. */
 export function encodeConfigReply(
   writer: ByteWriter,
   response: ReplicaResponse<ConfigResponse>,
@@ -256,9 +269,9 @@ export function decodeConfigReply(payload: Uint8Array): ReplicaResponse<ConfigRe
 /** @throws DecodeError */
 export function decodeWriteResponse(payload: Uint8Array): ReplicaResponse<"applied"> {
   const reader = new ByteReader(payload);
-  const kind = reader.u8();
-  if (kind === RESPONSE_OK) return finished(reader, ok("applied"));
-  return decodeFailure(reader, kind);
+  const status = reader.u8();
+  if (status === RESPONSE_OK) return finished(reader, ok("applied"));
+  return decodeFailure(reader, status);
 }
 
 /** @throws DecodeError */
@@ -269,9 +282,9 @@ export function decodeVoteResponse(payload: Uint8Array, key: RecordKey): Replica
 /** @throws DecodeError */
 export function decodeScanResponse(payload: Uint8Array): ReplicaResponse<ScanResponse> {
   const reader = new ByteReader(payload);
-  const kind = reader.u8();
-  if (kind === RESPONSE_OK) return { kind: "ok", value: decodeScanned(reader) };
-  return decodeFailure(reader, kind);
+  const status = reader.u8();
+  if (status === RESPONSE_OK) return { kind: "ok", value: decodeScanned(reader) };
+  return decodeFailure(reader, status);
 }
 
 /** @throws DecodeError */
@@ -280,9 +293,9 @@ export function decodeListResponse(
   request: ListRequest,
 ): ReplicaResponse<ListResponse> {
   const reader = new ByteReader(payload);
-  const kind = reader.u8();
-  if (kind === RESPONSE_OK) return { kind: "ok", value: decodeListPage(reader, request) };
-  return decodeFailure(reader, kind);
+  const status = reader.u8();
+  if (status === RESPONSE_OK) return { kind: "ok", value: decodeListPage(reader, request) };
+  return decodeFailure(reader, status);
 }
 
 /** @throws DecodeError */
@@ -291,17 +304,17 @@ export function decodeLogResponse(
   request: LogRequest,
 ): ReplicaResponse<LogResponse> {
   const reader = new ByteReader(payload);
-  const kind = reader.u8();
-  if (kind === RESPONSE_OK) return { kind: "ok", value: decodeLogPage(reader, request) };
-  return decodeFailure(reader, kind);
+  const status = reader.u8();
+  if (status === RESPONSE_OK) return { kind: "ok", value: decodeLogPage(reader, request) };
+  return decodeFailure(reader, status);
 }
 
 /** @throws DecodeError */
 export function decodeReportResponse(payload: Uint8Array): ReplicaResponse<Report> {
   const reader = new ByteReader(payload);
-  const kind = reader.u8();
-  if (kind === RESPONSE_OK) return ok(reader.rest());
-  return decodeFailure(reader, kind);
+  const status = reader.u8();
+  if (status === RESPONSE_OK) return ok(reader.rest());
+  return decodeFailure(reader, status);
 }
 
 /** A failure of the whole request, or each key's response as for a single key, after its length. */
@@ -322,13 +335,14 @@ export function decodeGroupResponse<I, T>(
   decode: (payload: Uint8Array, item: I) => ReplicaResponse<T>,
 ): GroupResponse<T> {
   const reader = new ByteReader(payload);
-  const kind = reader.u8();
-  if (kind !== RESPONSE_OK) return decodeFailure(reader, kind);
+  const status = reader.u8();
+  if (status !== RESPONSE_OK) return decodeFailure(reader, status);
   const value = items.map((item) => decode(reader.bytes(reader.u32()), item));
   reader.finish();
   return { kind: "ok", value };
 }
 
+/** One key of a group read, in which a replica sends the digest of a record that is too large. */
 export function encodeRecordOrDigest(
   writer: ByteWriter,
   response: ReplicaResponse<ReadResponse | DigestResponse>,
@@ -354,18 +368,18 @@ function ok<const T>(value: T): ReplicaResponse<T> {
   return { kind: "ok", value };
 }
 
-/** @throws DecodeError */
-export function decodeFailure(reader: ByteReader, kind: number): Failure {
+/** Decodes the rest after a status that the caller has read and does not handle. @throws DecodeError */
+export function decodeFailure(reader: ByteReader, status: number): Failure {
   const index = reader.u8();
-  if (kind === RESPONSE_REFUSED) {
+  if (status === RESPONSE_REFUSED) {
     const reason = REFUSALS[index];
     if (reason !== undefined) return finished(reader, { kind: "refused", reason });
   }
-  if (kind === RESPONSE_UNKNOWN) {
+  if (status === RESPONSE_UNKNOWN) {
     const reason = UNKNOWN_REASONS[index];
     if (reason !== undefined) return finished(reader, { kind: "unknown", reason });
   }
-  throw new DecodeError(`invalid response for this request: kind ${kind}, ${index}`);
+  throw new DecodeError(`invalid response for this request: kind ${status}, ${index}`);
 }
 
 /** Returns the decoded message after checking that no bytes are left over. @throws DecodeError */

@@ -26,6 +26,7 @@ interface HeartbeatsModules extends HeartbeatSenderModules {
   readonly onHeartbeatRequest: (heartbeat: Heartbeat) => void;
 }
 
+/** The progress of `announceStop`. */
 interface Stopping {
   /** How many more heartbeats are expected from each peer. */
   readonly awaited: Map<NodeId, number>;
@@ -33,9 +34,12 @@ interface Stopping {
 }
 
 /**
- * Sends heartbeats to all other members, and responds to theirs. Heartbeats do more than show liveness. A request says what
- * its sender remembers of the receiver's data directory, which reveals a lost or rolled-back disk. A response carries the
- * configuration version, which extends the requester's lease, and the clock and the GC watermarks.
+ * Sends heartbeats to all other members, and responds to theirs. Heartbeats do more than show liveness. A request says
+ * what its sender remembers of the receiver's data directory, which reveals a lost or rolled-back disk. A response
+ * carries the clock, the GC watermarks and the configuration version. That version extends the requester's
+ * configuration lease: a node serves only while a majority has recently confirmed that its configuration is current.
+ *
+ * `HeartbeatSender` has the timers. `IdleMode` lowers their rate while there are no requests and no state changes.
  */
 export class Heartbeats {
   readonly #self: NodeId;
@@ -94,6 +98,7 @@ export class Heartbeats {
         resolve,
       };
     });
+    // Leaving idle mode sends the postponed heartbeats now, which prompts idle peers to send theirs.
     this.#idleMode.close();
     await Promise.race([allConfirmed, sleep(clock, STOP_MS_MAX)]);
   }
@@ -112,6 +117,7 @@ export class Heartbeats {
     // Version 0 means that this node does not know yet whether its configuration is current. That extends no lease.
     if (ownState.configVersion > 0) membership.propagation.recordLeaseGrant(heartbeat.from);
     this.#idleMode.recordState(this.#self, ownState);
+    // In idle mode, send a heartbeat back now: the peer may have sent this one because its state has changed.
     this.#sender.echo(heartbeat.from);
     return ownState;
   }
@@ -125,6 +131,7 @@ export class Heartbeats {
   }
 }
 
+/** Counts down the heartbeats awaited from the peer, and resolves once none is awaited from any peer. */
 function countHeartbeat(peer: NodeId, { awaited, resolve }: Stopping): void {
   const left = awaited.get(peer) ?? 0;
   if (left > 1) awaited.set(peer, left - 1);

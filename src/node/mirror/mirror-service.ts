@@ -37,6 +37,12 @@ const LEASE_MS_MAX = 2_000;
 /**
  * The API of mirrors, on any node. It runs the operator's commands (`kv mirror`), and `serve` responds to the other
  * site, the peer, which polls this site's state and pulls its records. `MirrorWorker` is the side that polls and pulls.
+ *
+ * A mirror's role and phase (`Mirror`) are in the cluster configuration. Its replication progress (`Checkpoint`) and
+ * its worker's report are kept by the members, and `localSite` combines theirs into a `SiteSummary`.
+ *
+ * A planned promotion swaps the roles. The target first drains the source: it reads every replica's log to its end. The
+ * source then enters the phase `demoting`, in which it is read-only, and the target drains it once more.
  */
 export class MirrorService implements Mirrors {
   readonly #modules: MirrorModules;
@@ -56,6 +62,7 @@ export class MirrorService implements Mirrors {
     // No majority has confirmed this node's configuration since it started. It may be from before a promotion, so even
     // the role is unknown.
     if (!configLease.hasHeld) return [];
+    // A bucket is reported as writable only while the configuration that says so is known to be current.
     const isConfirmed = configLease.holds && !configManager.isBehind;
     return this.#all().flatMap(([bucket, mirror]) => {
       const summary = localSite.cached(bucket, mirror);
@@ -104,8 +111,8 @@ export class MirrorService implements Mirrors {
     const page = await this.#limit.run(bucket, () =>
       peerSite.compare(bucket, localSite.mirror(bucket), after),
     );
-    // A reseed is refused if the peer is not the site that this one was paired with. This comparison is also the
-    // preview of a reseed, so its first page makes the same check.
+    // This comparison is also the preview of a reseed, which replaces this site's copy with a writable peer's. A reseed
+    // is refused if the peer is not the site that this one was paired with, so the first page makes the same check.
     if (after === undefined && isWritable(page.peer))
       await checkOrigin(
         bucket,
@@ -116,6 +123,7 @@ export class MirrorService implements Mirrors {
       ...pair,
       key: keyOfRecordKey(pair.key),
     }));
+    // `hidden` counts the keys that were not compared, because they have expired by only one site's clock.
     return { differences, compared: page.compared, hidden: page.hidden, next: page.next };
   }
 
@@ -139,13 +147,13 @@ export class MirrorService implements Mirrors {
     // The peer relies on this node's clock: to choose the timestamps of its own writes, and to tell up to when its copy
     // is complete.
     this.#modules.checkClock();
-    // In a planned promotion the peer drains this site: it reads every replica's log to its end. That needs a barrier
-    // on all members. If that fails, the request is served as a normal one for changes, so replication continues while
-    // the promotion waits.
+    // A drain needs a barrier on all members. If that fails, the request is served as a normal one for changes, so
+    // replication continues while the promotion waits.
     const afterBarrier =
       request.kind === "drain"
         ? await this.#drainBarrier(bucket, mirror).catch(() => undefined)
         : undefined;
+    // Without a barrier, a member uses its own state. A coordinator-only node has none, and queries a majority.
     const { checkpoint, report, timestamp } =
       afterBarrier ??
       localSite.cached(bucket, mirror) ??
@@ -169,7 +177,7 @@ export class MirrorService implements Mirrors {
         timestamp,
         checkpoint: await this.#checkpointForPeer(bucket, checkpoint),
         problem,
-        // undefined if the worker's last poll has failed.
+        // Whether the worker's last poll was answered by the paired site; undefined if that poll has failed.
         reachesPeer: report?.peer && report.peer.id === mirror.peerId,
         ...page,
       },
@@ -178,8 +186,11 @@ export class MirrorService implements Mirrors {
   }
 
   /**
-   * Waits until no member can commit an earlier write. On a demoting source, the barrier also ends open transactions.
-   * That can copy a transaction's intent to a member that has already responded, so it runs twice.
+   * Waits until no member can commit an earlier write. With `settled`, a member also refuses while a resync or a
+   * rebalance is copying records to it.
+   *
+   * On a demoting source, each member also ends the transactions that have an intent (a lock with a staged write) on
+   * it. Doing so can copy an intent to a member that has already responded, so a second barrier ends those copies.
    */
   async #drainBarrier(bucket: BucketName, mirror: Mirror): Promise<SiteSummary> {
     const { localSite } = this.#modules;
@@ -188,9 +199,9 @@ export class MirrorService implements Mirrors {
   }
 
   /**
-   * Hides that this bucket is ready for its promotion until all buckets of that promotion are. The source stops
-   * accepting writes when it sees `drainedRevision`, and would otherwise be read-only while the slowest bucket catches
-   * up.
+   * Hides that this bucket is ready for its promotion until all buckets of that promotion are. A bucket is ready
+   * when its `drainedRevision` is the mirror's current revision: the first drain has ended in this phase. The source
+   * stops accepting writes when it sees that, and would otherwise be read-only while the slowest bucket catches up.
    */
   async #checkpointForPeer(bucket: BucketName, checkpoint: Checkpoint): Promise<Checkpoint> {
     const { clusterConfig, localSite } = this.#modules;
@@ -204,6 +215,9 @@ export class MirrorService implements Mirrors {
     return areReady.includes(false) ? { ...checkpoint, drainedRevision: undefined } : checkpoint;
   }
 
+  /**
+   * The records for a request. `after` is a key in base64url for a `scan`, and otherwise a cursor of the change feed.
+   */
   async #page(
     bucket: BucketName,
     mirror: Mirror,

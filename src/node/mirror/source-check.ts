@@ -32,8 +32,8 @@ type Sites = Pick<MirrorModules, "localSite" | "peerSite">;
 /**
  * Keeps a mirror's old source from accepting writes after a failover that it has missed. Suppose that this site loses
  * power, an operator promotes the other site by force, and this site comes back. Its configuration still says "source",
- * so until its worker's first poll it would accept writes that a reseed must discard, and grant locks that the new
- * source grants too.
+ * so until the mirror's worker first polls the other site, it would grant locks that the new source grants too. It
+ * would also accept writes that are lost when this site is reseeded, which replaces its copy with the new source's.
  *
  * So whenever a node was down, frozen or without its configuration lease, it polls the other site once before it
  * coordinates writes or `strong` reads of a source's bucket. Every node polls for itself, because it cannot tell
@@ -48,12 +48,14 @@ export class SourceCheck extends Worker {
   #lastObserved = { at: -Infinity, wallMs: -Infinity };
   /** At the last observation, this node had its configuration lease and was not waiting for a missed configuration. */
   #isConfirmed = false;
+  /** The time limit of a poll. It drops to `ATTEMPT_MS` once the configuration has first been confirmed. */
   #attemptMs = START_ATTEMPT_MS;
 
   constructor(modules: SourceCheckModules) {
     super(modules.clock, {
       run: async () => {
         this.#observe();
+        // The delay until the next run. Without mirrors, the worker sleeps until it is woken.
         return modules.clusterConfig().mirrors === undefined ? Infinity : TICK_MS;
       },
     });
@@ -107,15 +109,18 @@ export class SourceCheck extends Worker {
       configLease.holds &&
       configManager.hasClusterConfig &&
       (wasConfirmed || !configManager.isBehind);
+    // Both clocks are read, because the monotonic one may stand still while the machine is suspended.
     const gapMs = Math.max(
       this.#lastObserved.at - before.at,
       this.#lastObserved.wallMs - before.wallMs,
     );
-    // Poll after a long gap, which includes the first call, and when the configuration has just become confirmed.
-    if (gapMs < FROZEN_MS && (wasConfirmed || !this.#isConfirmed)) return;
+    // The first call also counts as a long gap.
+    const isShortGap = gapMs < FROZEN_MS;
+    const isNewlyConfirmed = !wasConfirmed && this.#isConfirmed;
+    if (isShortGap && !isNewlyConfirmed) return;
     for (const [bucket, mirror] of clusterConfig().mirrors ?? []) {
       if (!isPairedSource(mirror)) continue;
-      // An earlier poll may have seen a promotion that this one cannot.
+      // Requests also keep waiting for an earlier poll: it may have seen a promotion, while this one may time out.
       const checks = [
         this.#pending.get(bucket) ?? Promise.resolve(),
         this.#check(bucket, mirror, sites),
@@ -142,13 +147,15 @@ export class SourceCheck extends Worker {
     const state = await first.catch(() => undefined);
     if (state === undefined) return;
     // Requests wait while this loop runs. If the peer was promoted, it retries without a time limit until this site is
-    // marked as diverged, because the node must never serve the bucket as its source again.
+    // marked as diverged (read-only until a reseed), because the node must never serve the bucket as its source again.
+    // That mark makes `current()` return undefined, which ends the loop.
     for (let local = current(); local !== undefined; local = current()) {
       if (reactionTo(local, state.mirror) === "diverge")
         await localSite.change(bucket, local, markDiverged(local, state.mirror)).catch(() => {});
       else {
-        // If the peer remembers a later state of this site, the site may have been restored from a backup. The mirror's
-        // worker decides that, which needs every member, so wait for it only until the time limit.
+        // A checkpoint is a site's stored replication progress. If the peer's shows a later state of this site than its
+        // own does, this site may have been restored from a backup. The mirror's worker decides that, which needs every
+        // member, so wait for it only until the time limit. With no sign of a restore, the check has passed.
         const checkpoint = await localSite.checkpoint(bucket, local).catch(() => undefined);
         if (this.clock.now() >= until || !checkpoint || !isRolledBack(checkpoint, state.checkpoint))
           return;
@@ -170,6 +177,10 @@ export class SourceCheck extends Worker {
   }
 }
 
+/**
+ * Whether this site is a source that accepts writes, and has a peer that could have been promoted. It accepts writes in
+ * two phases: `active`, and `waiting`, in which no peer follows it at present.
+ */
 function isPairedSource(mirror: Mirror | undefined): boolean {
   if (mirror?.role !== "source" || mirror.peerId === undefined) return false;
   return mirror.phase === "active" || mirror.phase === "waiting";

@@ -37,7 +37,7 @@ const GROWTH = 3;
 const RUN_BYTES_MAX = 4 * 1024 * 1024;
 /** Partitions scanned concurrently. Scans share a thread pool with single reads, and must not starve them. */
 const SCANS_MAX = 4;
-/** The same while most partitions have no key of the range. Such scans are brief, and then share thread wake-ups. */
+/** The same while most partitions have no key of the range. Such scans are brief, so thread wake-ups dominate. */
 const EMPTY_SCANS_MAX = 16;
 /** Above this mean record size, finding the keys first is cheaper than reading records that are not needed. */
 const MEAN_BYTES_MAX = 16 * 1024;
@@ -123,6 +123,7 @@ export class LiveFinder {
       done < partitions.length;
       count = Math.min(2 * count, cost.scansMax(done))
     ) {
+      // The replica may have to refuse the request at any point, so this is checked before each batch.
       const failure = refusal();
       if (failure !== undefined) return failure;
       const some = partitions.slice(done, done + count);
@@ -133,6 +134,7 @@ export class LiveFinder {
         some.map((partition) => this.#readPartition({ partition, through, readsAhead }, query)),
       );
       for (const run of runs) {
+        // Only a `Failure` has a `kind`.
         if ("kind" in run) return run;
         keys.add(run);
         cost.add(run.entries);
@@ -140,6 +142,7 @@ export class LiveFinder {
       if (cost.isHeavy) return "heavy";
       done += some.length;
       // Move the end of the page to an earlier key if it is on course to have too many keys, or to cost too much.
+      // `fit` extrapolates from the share of partitions done. With 1, it counts only the keys found so far.
       const share = done / partitions.length;
       keys.fit(isUniform ? share : 1);
       const end = cost.isOverBudget(share) ? cost.halfway() : undefined;
@@ -148,23 +151,29 @@ export class LiveFinder {
     return { ...keys.page(listEntryBytes, responseBytesMax), scanned: cost.records };
   }
 
-  /** Reads the partition's records between the known dead runs, until it has enough live keys or has read too many. */
+  /**
+   * Reads the partition's run, until it has enough live keys or has read too many records. It scans only the gaps
+   * between the stretches that are known to be dead (deleted or expired). `dead` supplies those gaps, and is told about
+   * each record so that it learns new stretches.
+   *
+   * @returns a run whose `reach` is the last key scanned if it is incomplete, and undefined if it is complete
+   */
   async #readPartition(scan: PartitionScan, query: LiveKeyQuery): Promise<ReadRun | Failure> {
     const { range, aliveAt, keysMax, partitions } = query;
     const { partition, through } = scan;
     // An ascending listing whose keys are placed by hash, so that each partition has about the same share of the page.
     const isSpread = range.partitionSegments === undefined && range.reverse !== true;
-    // The first partitions determine where the page ends. The others have about as many records up to that key.
-    const share =
+    // One of the first partitions, which are read before the end of the page is known, and so determine it. Only these
+    // need to keep to their share of the page's limits: the others have about as many records up to that key.
+    const recordShare =
       isSpread && through === undefined ? PAGE_RECORDS_MAX / partitions.length : Infinity;
-    const recordsMax = Math.min(Math.ceil(share), RUN_RECORDS_MAX);
-    // One of the first partitions, which are read before the end of the page is known.
-    const isFirst = share !== Infinity;
-    const fairShare = Math.max(
+    const recordsMax = Math.min(Math.ceil(recordShare), RUN_RECORDS_MAX);
+    const isFirst = recordShare !== Infinity;
+    const keyShare = Math.max(
       FIRST_RECORDS_MIN,
       Math.ceil((FIRST_SLACK * keysMax) / partitions.length),
     );
-    const liveMax = isFirst ? Math.min(keysMax, fairShare) : keysMax;
+    const liveMax = isFirst ? Math.min(keysMax, keyShare) : keysMax;
     const live: PageEntry<KvRecord>[] = [];
     const entries: StoragePage["entries"][number][] = [];
     const dead = this.#dead.begin(partition, boundsIn(range, partition, through), aliveAt);
@@ -173,7 +182,9 @@ export class LiveFinder {
       for (let gap = dead.nextGap(); gap !== undefined; gap = dead.nextGap()) {
         if (live.length >= liveMax || entries.length >= recordsMax)
           return { live, entries, reach: keyOf(entries.at(-1)) };
-        // More records than the page has keys are read only if some were dead, so the partition's size does not matter.
+        // The size of the next scan. In a later partition of a spread listing, `through` ends the scan, so it can ask
+        // for the maximum. Any other scan might run to the partition's end. It asks for `least`, which suffices if all
+        // records are live, and for more only after dead ones.
         const least = isFirst ? Math.max(liveMax, FIRST_RECORDS_MIN) : keysMax;
         const wanted = isSpread && !isFirst ? recordsMax : Math.max(least, GROWTH * entries.length);
         const entriesMax = Math.min(wanted, recordsMax - entries.length);
@@ -201,6 +212,7 @@ export class LiveFinder {
     }
   }
 
+  /** The gap's records from the read-ahead cache, filling it if the scan allows. undefined: scan the storage. */
   async #fromReadAhead(
     { partition, through, readsAhead }: PartitionScan,
     gap: ScanRange,
@@ -229,6 +241,7 @@ export class LiveFinder {
       }
       const address = parseRecordKey(key);
       if (address === undefined) return DAMAGED;
+      // If the bytes do not decode, `#readAgain` returns the record, undefined if it is gone, or a failure.
       const stored = decodeMetadataRecord(address, value);
       const record = stored.kind === "metadata" ? stored.record : await this.#readAgain(address);
       if (record !== undefined && record.kind !== "record") return record;
@@ -300,6 +313,7 @@ class PageCost {
    * @param done the number of partitions that have been read
    */
   scansMax(done: number): number {
+    // With fewer records than half the partitions, more than half of them were empty.
     return 2 * this.#records < done ? EMPTY_SCANS_MAX : SCANS_MAX;
   }
 
@@ -316,7 +330,10 @@ class PageCost {
     return Math.max(ms / this.#msMax, this.#bytes / PAGE_BYTES) > share + this.#margin;
   }
 
-  /** The key up to which the remaining partitions cost half as much. Each call also widens the budget's margin. */
+  /**
+   * The median key of the sample: ending the page there halves the cost of the remaining partitions. Each call also
+   * widens the margin, or the cost that is already spent would halve the page again after every batch.
+   */
   halfway(): Key | undefined {
     this.#margin += BUDGET_MARGIN;
     return keyOf(this.#sample[(this.#sample.length - 1) >> 1]);

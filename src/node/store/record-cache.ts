@@ -7,6 +7,7 @@ import { MetadataRecord } from "../../core/version/metadata-record.ts";
 import { decodeSound, type KvRecord } from "../../core/version/record.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 
+/** The number of commit counters. Keys share them by hash; see `slotOf`. */
 const SLOT_COUNT = 4096;
 
 /** The stored record with its values; `record` is undefined if the key is known to be absent. */
@@ -97,7 +98,7 @@ export class RecordCache {
     return (key) => commits[slotOf(key)] ?? 0;
   }
 
-  /** One ticket for all keys of a partition. */
+  /** One ticket for all keys of a partition, for other caches that keep whole ranges of its records. */
   partitionTicket(partition: number): ReadTicket {
     return this.#partitionCommits[partition] ?? 0;
   }
@@ -117,7 +118,7 @@ export class RecordCache {
     for (const observer of this.#observers) observer.beginWrite(records);
   }
 
-  /** Call this when the batch has succeeded and each of its changes has been entered or dropped. */
+  /** Call this when the batch has succeeded and each of its records has been passed to `addCommitted` or `drop`. */
   endWrite(): void {
     this.#beingWritten.fill(0);
     for (const observer of this.#observers) observer.endWrite();
@@ -141,7 +142,7 @@ export class RecordCache {
     this.#entries.delete(id);
   }
 
-  /** Does the same for all keys. */
+  /** Like `drop`, for all keys. Needed after a failed batch, which may have reached the storage nevertheless. */
   clear(): void {
     for (const counts of [this.#commits, this.#partitionCommits]) {
       for (const [at, count] of counts.entries()) counts[at] = count + 1;
@@ -165,6 +166,7 @@ export class RecordCache {
  *     metadata only:  the record's size, 4 bytes  | its checksum, 4 bytes | the record without its values
  */
 const PACKING: Packing<KnownRecord> = {
+  // An upper bound suffices, so the checksum is counted for both forms.
   sizeOf: (known) => 4 + CHECKSUM_BYTES + (recordIn(known)?.bytes.length ?? 0),
   write(writer, known) {
     const record = recordIn(known);
@@ -192,6 +194,7 @@ function recordIn(known: KnownRecord): KvRecord | undefined {
  */
 function slotOf(key: RecordKey): number {
   const n = key.length;
+  // A polynomial hash with base 31. `key[2]` is the low byte of the partition number.
   const tail = (key[n - 1] ?? 0) + 31 * (key[n - 2] ?? 0) + 961 * (key[n - 3] ?? 0);
   return (tail ^ ((key[2] ?? 0) << 4)) % SLOT_COUNT;
 }

@@ -12,6 +12,10 @@ import type { Increment } from "../update.ts";
 //
 // Applied increments are remembered in two places. The window is part of the key's Paxos value, and lists the latest.
 // Each replica moves those that the window evicts into its own write history, for 10 minutes.
+//
+// A client may send an increment several times under one write id, and marks each attempt as `first` or `retry`, or
+// leaves it `unmarked`. Even a first attempt can be a duplicate: if it is delayed, its retry may overtake it and be
+// applied before it. A client may also send `after`, the timestamp of a version that it saw before its first attempt.
 
 /** A longer value is not parsed: the longest counter has 17 characters. */
 const VALUE_BYTES_MAX = 32;
@@ -48,8 +52,12 @@ export type WindowVerdict =
   | { readonly kind: "new" }
   | ({ readonly kind: "known" } & Counted)
   /**
-   * `evicted`: it may have been applied. `retries-full`: it was not, but its first attempt could not be recognised.
-   * `unverified`: the proposer cannot tell whether a retry has overtaken this attempt, but may for the next one.
+   * The increment must not be applied now.
+   * - `reused`: its write id belongs to a different increment.
+   * - `evicted`: it may have been applied, but nothing remembers that for certain.
+   * - `retries-full`: it was not applied, but the window has no room to keep this retry. A delayed first attempt would
+   *   then count again.
+   * - `unverified`: the proposer cannot tell whether a retry has overtaken this attempt. It may for the next attempt.
    */
   | { readonly kind: "reused" | "evicted" | "retries-full" | "unverified" };
 
@@ -73,30 +81,41 @@ export function lookUp(
   if (found === "reused") return { kind: "reused" };
   if (found !== undefined) return { kind: "known", timestamp: found.timestamp, value: found.value };
   if (unknownSince !== undefined && !window.isCompleteAfter((unknownSince - 1) as HlcTimestamp)) {
-    // An earlier round may have applied it, or have found it in the history.
+    // An earlier Paxos round of this attempt may have applied it, at `unknownSince` or later, and the window has
+    // evicted entries from that time. Only a hit in the histories settles the question.
     const earlier = history?.();
     if (earlier?.kind !== "applied") return { kind: "evicted" };
     return lookUpEvicted(window, { identity, increment }, earlier);
   }
   const { attempt, after } = increment;
-  // Any other attempt was applied after the version that the client had already seen.
+  // Whether the window would list any other attempt: it has evicted nothing that may still be retried, or nothing
+  // newer than `after`, which precedes every attempt.
   const isCovered = window.isComplete || (after !== undefined && window.isCompleteAfter(after));
   if (history !== undefined)
     return isCovered ? { kind: "new" } : lookUpEvicted(window, { identity, increment }, history());
   // The rest applies until this node knows that the upgrade which brought the histories is finalised. Another proposer
   // may know already, and may have evicted the retry that overtook this attempt into the histories. This proposer must
-  // then add nothing at all: it would encode the window without the flag that says so.
+  // then add nothing at all: it would encode the window without the flag `reliesOnHistory`, which records that.
   if (window.reliesOnHistory) return { kind: "unverified" };
   // Only a retry can have overtaken a first attempt, and without histories the window keeps what retries applied.
   if (attempt === "first") return { kind: "new" };
   if (!isCovered) return { kind: "evicted" };
   // An entry that a retry applies is kept until it ages out, so the number of those is limited.
-  // A caller that marks every call as a retry sends no `after`, and so cannot use up the room for real retries.
+  // Retries with `after` have a higher limit. A caller that marks every call as a retry sends no `after`, and so cannot
+  // use up that reserve.
   const hasRoom = after === undefined ? window.acceptsRetries : window.hasRetryReserve;
   return { kind: attempt === "retry" && !hasRoom ? "retries-full" : "new" };
 }
 
-/** The verdict on an increment that the window may have evicted, from what the write histories say (`earlier`). */
+/**
+ * The verdict on an increment that the window may have evicted, from what the write histories say (`earlier`):
+ *
+ *     earlier                                       first attempt   any other attempt
+ *     applied                                       known or reused, by its operands
+ *     in-doubt (stored, but perhaps never decided)  evicted         evicted
+ *     absent                                        new             new if nothing since `after` is lost, else evicted
+ *     forgotten (the histories begin too late)      unverified      evicted
+ */
 function lookUpEvicted(
   window: IncrementWindow,
   { identity, increment }: Omit<PendingIncrement, "unknownSince">,

@@ -45,6 +45,7 @@ export interface SpanSource {
 export class RecordedSpan implements Span, ReadableSpan {
   readonly traceId: string;
   readonly spanId = IDS.generateSpanId();
+  /** The W3C `tracestate` header, which is passed on to child spans. */
   readonly state: string | undefined;
   readonly traceFlags = TraceFlags.SAMPLED;
   readonly parentSpanContext?: SpanContext;
@@ -57,6 +58,7 @@ export class RecordedSpan implements Span, ReadableSpan {
   readonly droppedLinksCount = 0;
   ended = false;
   readonly #source: SpanSource;
+  /** Merged only during the export. Later entries win. */
   readonly #attributes: SpanAttributes[];
   #startMs = performance.now();
   #endMs = this.#startMs;
@@ -71,6 +73,7 @@ export class RecordedSpan implements Span, ReadableSpan {
     this.#attributes = [attributes];
     if (parent === undefined) return;
     const { traceId, traceFlags } = this;
+    // A server span's parent came with a request, so its `tracestate` has not been validated yet.
     const isRemote = kind === SpanKind.SERVER;
     this.parentSpanContext = { traceId, spanId: parent.spanId, traceFlags, isRemote };
     this.state = isRemote ? validState(parent.state) : parent.state;
@@ -83,6 +86,7 @@ export class RecordedSpan implements Span, ReadableSpan {
     return new RecordedSpan({ name, parent: this, attributes, kind }, this.#source);
   }
 
+  /** Adds a child span for work that has already ended. */
   record(
     name: string,
     { startedAgoMs, endedAgoMs }: Parameters<Span["record"]>[1],
@@ -109,6 +113,7 @@ export class RecordedSpan implements Span, ReadableSpan {
 
   spanContext(): SpanContext {
     const { traceId, spanId, traceFlags, state } = this;
+    // The span has the fields of a `SpanContext` itself, which saves an allocation.
     if (state === undefined) return this;
     return { traceId, spanId, traceFlags, traceState: new TraceState(state) };
   }
@@ -156,7 +161,10 @@ export class RecordedSpan implements Span, ReadableSpan {
   }
 }
 
-/** The SDK drops invalid entries and those beyond the size limit. Of a repeated key it would keep the last, the oldest. */
+/**
+ * Cleans a `tracestate` header. The SDK's `TraceState` drops invalid entries and those beyond the size limit. Repeated
+ * keys are removed first: the header lists the newest entry first, but the SDK would keep the last.
+ */
 function validState(header: string | undefined): string | undefined {
   if (header === undefined) return undefined;
   const newest = new Map<string, string>();

@@ -22,6 +22,7 @@ interface KnownUsersModules extends WatchedFilesModules {
   readonly secret: ClusterSecret;
 }
 
+/** Names the file in the messages of the file watcher. */
 const WHAT = "users";
 const BEARER = /^bearer +([\w.~+/-]+=*)$/i;
 
@@ -46,7 +47,7 @@ export class KnownUsers {
       apply: (renewed: string) => this.#reload(renewed),
     };
     this.#apply(text);
-    // The file may have changed while the node was stopped.
+    // The audit log gets all names, because changes made while the node was stopped have no audit lines of their own.
     this.#log.info(
       { audit: "users-loaded", userNames: [...this.#byName.keys()] },
       "the users were loaded",
@@ -132,6 +133,7 @@ export class KnownUsers {
     return name;
   }
 
+  /** @returns the fields for the file watcher's log line */
   #reload(text: string): LogFields {
     const before = this.#byName;
     this.#apply(text);
@@ -142,6 +144,7 @@ export class KnownUsers {
 
   #apply(text: string): void {
     this.#byName = parseUsers(text);
+    // A cluster without a secret uses the empty string as the key.
     this.#fingerprints = this.#secret.textsOr("").map((secret) => markOf(this.#byName, secret));
     this.#byToken = new Map(
       [...this.#byName.values()].flatMap((user) =>

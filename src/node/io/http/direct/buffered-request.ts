@@ -87,12 +87,14 @@ export class RequestReader {
     );
     const lineEnd = text.indexOf("\r\n");
     const headersEnd = text.indexOf(EMPTY_LINE, lineEnd) + EMPTY_LINE.length;
+    // The second test means that `indexOf` has found no empty line.
     if (lineEnd < 0 || headersEnd < EMPTY_LINE.length) return undefined;
     const [, method, url] = REQUEST_LINE.exec(text.slice(0, lineEnd)) ?? [];
     if (method === undefined || url === undefined) return undefined;
     const parsed = this.#headersOf(text.slice(lineEnd + 2, headersEnd));
     if (parsed === undefined) return undefined;
     // Left to node:http: a large body, one of unknown length, and one that is missing or unexpected.
+    // Only bodies up to `UNCOUNTED_BYTES_MAX` are exempt from the byte budget for clients.
     // A POST to a key is an increment, which has no body.
     const hasBody = method === "PUT" || (method === "POST" && !url.startsWith("/v1/kv"));
     if (parsed.bodyBytes > 0 !== hasBody || parsed.bodyBytes > UNCOUNTED_BYTES_MAX) {
@@ -133,6 +135,7 @@ function parseHeaders(text: string): ParsedHeaders | undefined {
   if (!PLAIN.test(text)) return undefined;
   const headers: Record<string, string> = {};
   const rawHeaders: string[] = [];
+  // One line per iteration, up to the empty one. `PLAIN` guarantees the form `name: value\r\n`.
   for (let at = 0, end: number; (end = text.indexOf("\r", at)) > at; at = end + 2) {
     const colon = text.indexOf(":", at);
     const name = text.slice(at, colon);
@@ -150,8 +153,10 @@ function parseHeaders(text: string): ParsedHeaders | undefined {
 }
 
 /**
- * Java's HttpClient offers an upgrade to HTTP/2 with every request. Ignoring the offer here keeps its connection open,
- * which is not safe with node:http.
+ * Whether the connection remains an ordinary keep-alive connection after this request.
+ *
+ * Java's HttpClient offers an upgrade to HTTP/2 (`h2c`) with every request, and the fast path ignores the offer. If
+ * node:http got the request, the connection would have to be closed: it drops pipelined bytes after such an offer.
  */
 function keepsConnection(headers: Readonly<Record<string, string>>): boolean {
   const connection = headers["connection"]?.toLowerCase() ?? "keep-alive";

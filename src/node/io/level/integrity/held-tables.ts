@@ -40,6 +40,7 @@ export async function findTableDamage(
 export class HeldTables {
   readonly #database: string;
   readonly #folder: string;
+  /** The file names of the linked tables, by LevelDB's file number. */
   readonly #held = new Map<number, string>();
 
   private constructor(database: string) {
@@ -51,6 +52,7 @@ export class HeldTables {
   static async open(database: string): Promise<HeldTables> {
     const tables = new HeldTables(database);
     const found = await orDamage(filesIn(tables.#folder, "table"));
+    // The folder is missing or unreadable. It does not exist until the first table is held.
     if (found instanceof DecodeError) return tables;
     for (const [number, name] of found) tables.#held.set(number, name);
     return tables;
@@ -65,7 +67,7 @@ export class HeldTables {
   }
 
   /**
-   * The table must be complete, or it would later count as damaged.
+   * Links a table. LevelDB must have finished writing it, or it would later count as damaged.
    * @throws if the disk is full, or the file system has no hard links
    */
   async hold(number: number, name: string): Promise<void> {
@@ -75,15 +77,16 @@ export class HeldTables {
       await link(join(this.#database, name), join(this.#folder, name));
       this.#held.set(number, name);
     } catch (error) {
-      // A compaction has just deleted it.
+      // ENOENT is expected: a compaction may have just deleted the table.
       if (!hasErrno(error, "ENOENT")) throw error;
     }
   }
 
   /**
    * Verifies the tables that LevelDB has deleted, and frees their space.
-   * @param manifest Pass it before LevelDB opens the database, to release all tables that it does not name. Recovery
-   * reuses the numbers of a failed compaction's output, and overwrites those files in place, under their links too.
+   * @param manifest Pass it before LevelDB opens the database. A table that it does not name then counts as deleted,
+   * even if the file still exists, as a failed compaction's output does. LevelDB's recovery reuses such a file's number
+   * and overwrites it in place, which would also change the content behind the link.
    * @returns a description of the damage, if any
    */
   async releaseDeleted(manifest?: Manifest): Promise<string | undefined> {
