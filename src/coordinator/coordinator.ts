@@ -65,11 +65,12 @@ import { Transactions } from "./transactions/transactions.ts";
 import { assert } from "../core/assert.ts";
 import { hex } from "../core/encoding/bytes.ts";
 
+/** Each process draws a random prefix for its write ids. With 96 bits, no two draw the same in practice. */
 const WRITE_ID_PREFIX_BYTES = 12;
 
 export interface CoordinatorOptions extends AdmissionOptions {
   readonly backgroundRepairsMax: number;
-  /** How many processes coordinate for this node: a member and its workers. Default: 1. */
+  /** How many processes coordinate for this node: the main one and its worker processes. Default: 1. */
   readonly processes?: number | undefined;
 }
 
@@ -176,22 +177,24 @@ export class Coordinator implements Operations {
     const admitted = quota?.request ?? request;
     let { timeoutMs } = admitted;
     let budget: BudgetReservation | undefined;
-    let isDone = false;
+    let hasSucceeded = false;
     try {
       const size = content?.value.length ?? 0;
-      // A write that has waited for its key does not queue again.
+      // A write with `wait` has already queued for its key, and its value is limited in size, so it skips the budget.
       if (wait === undefined && this.#writeBudget.appliesTo(size)) {
         const refused = refusedOutcome(request);
         budget = await this.#writeBudget.acquire({ size, timeoutMs, refused, user });
         ({ timeoutMs } = budget);
       }
       const result = await this.#coordinate(keyWriteOf(admitted, timeoutMs));
-      isDone = true;
+      hasSucceeded = true;
       return result;
     } catch (error) {
+      // `errorOf` adds the bucket's sizes to a `quota-exceeded` error, and returns any other unchanged.
       throw quota === undefined ? error : this.#quotas.errorOf(quota, error);
     } finally {
-      if (budget !== undefined) this.#writeBudget.release(budget, { isDone });
+      // The budget adapts to how its writes fare, so it is told whether this one succeeded.
+      if (budget !== undefined) this.#writeBudget.release(budget, { isDone: hasSucceeded });
       if (quota !== undefined) this.#quotas.release(quota);
     }
   }
@@ -212,7 +215,8 @@ export class Coordinator implements Operations {
     // 1. Wait for a newer cluster configuration, if this node knows of one.
     const configWait = admission.caughtUp(refused, until, operation);
     if (configWait !== undefined) await configWait;
-    // Just after a bucket's name was reused, a write waits to see whether its client has abandoned it.
+    // If the bucket was just removed and created again, a delayed write may be meant for the old one. A closed
+    // connection reveals that its client has given up, so wait briefly for such a close to be read.
     const closeWait = op === "read" ? undefined : reusedNames.settled(request);
     if (closeWait !== undefined) await closeWait;
 
@@ -269,6 +273,7 @@ export class Coordinator implements Operations {
             modules,
           );
     if (!needsLease) return result;
+    // The replicas have stored a write by now, so it may take effect even if this check fails.
     const outcome = op === "read" ? "not-applied" : "unknown";
     const leaseWait = checkLease({ version, outcome, until: deadline.endsAt }, modules);
     if (leaseWait !== undefined) await leaseWait;
@@ -307,7 +312,10 @@ export class Coordinator implements Operations {
     return this.#changeFeed.changes(request);
   }
 
-  /** The change feeds as mirrors read them. Their repairs wait for no more replicas than they read. */
+  /**
+   * The change feeds as mirrors (copies of a bucket in another cluster) read them. Their repairs wait for no more
+   * replicas than they read. Otherwise one failed replica would stall a mirror of a bucket with W = N.
+   */
   recordFeed(scan: RecordFeedModules["scan"]): RecordFeed {
     const readAndRepair: RecordFeedModules["readAndRepair"] = (key, replicas) =>
       this.#readAndRepair(key, replicas, { wMax: replicas });
@@ -336,19 +344,28 @@ export class Coordinator implements Operations {
     return this.#transactions.readAtomically(request);
   }
 
-  /** Aborts or completes the transaction that the intent belongs to. @throws KvError if one of its keys is unavailable */
+  /**
+   * Aborts or completes the transaction that holds this intent, its lock on the key.
+   *
+   * @throws KvError if one of its keys is unavailable
+   */
   resolve(key: RecordKey, intent: Intent): Promise<void> {
     const until = this.#admission.endOf(this.#modules.clock.now(), undefined);
     return resolveIntent(key, intent, { until }, this.#modules);
   }
 
-  /** For an operator's change of a bucket. @throws KvError if it may have been meant for an earlier one of that name */
+  /**
+   * Guards an operator's change of a bucket against delay, as step 1 of `#coordinate` does for a write.
+   *
+   * @throws KvError if the request may have been meant for an earlier bucket of the same name
+   */
   async checkNotDelayed(request: SentRequest): Promise<void> {
     const { reusedNames } = this.#modules;
     await reusedNames.settled(request);
     if (reusedNames.isDelayed(request)) throw newerBucketError(request.bucket);
   }
 
+  /** Waits for the newest configuration that this node knows of. Returns undefined if it has that already. */
   caughtUp(outcome: Outcome, timeoutMs?: number): Promise<void> | undefined {
     const until = this.#admission.endOf(this.#modules.clock.now(), timeoutMs);
     return this.#admission.caughtUp(outcome, until);
@@ -394,7 +411,7 @@ export class Coordinator implements Operations {
     const { mode } = bucket;
     const set = clusterConfig().layout.replicaSet(partitionOfRecordKey(key), bucket);
     const { extra, list: preferenceList, w } = set;
-    // N may have been lowered since the caller counted the replicas.
+    // A quorum adds `extra` to R by itself. The cap is there because N may have been lowered since the caller counted.
     const r = Math.min(set.n, Math.max(1, replicas - extra));
     const timeoutMs = this.#admission.timeoutMs(undefined);
     const deadline = new Deadline(clock, Math.min(timeoutMs, until - clock.now()), timeoutMs);

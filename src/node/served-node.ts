@@ -29,7 +29,9 @@ export interface ServedNode {
   readonly operations: Operations;
   /** The clock by which `operations` reads instants. */
   readonly clock: Clock;
+  /** Manages the buckets that are replicated to or from another cluster. */
   readonly mirrors: Mirrors;
+  /** Briefly pauses writes to `strong` buckets, and ends the transactions in flight. */
   readonly writePause: Pauses;
   /** The status reports of all nodes, including this one. */
   readonly reports: Reports;
@@ -49,7 +51,7 @@ export interface ServedNode {
   member(node: NodeId): MemberView;
   /** How many keys and bytes each member stores. */
   usage(timeoutMs?: number): Promise<readonly UsageResponse[]>;
-  /** Requests from all members whether they are behind. Takes at most 1.5 seconds. */
+  /** Asks all members whether they have missed writes, and may start a repair. Takes at most 1.5 seconds. */
   convergence(action: ConvergenceAction, timeoutMs?: number): Promise<RepairStatus>;
   /** Requests the progress of a compaction from all members, and may start one. Takes at most 1.5 seconds. */
   compaction(action: CompactionAction, timeoutMs?: number): Promise<CompactionStatus>;
@@ -57,7 +59,10 @@ export interface ServedNode {
   showState(): void;
   /** Resolves when the node has heard enough from its peers to serve clients safely. */
   startupChecked(): Promise<void>;
-  /** Resolves when the node has tried the peers of its mirrors' sources once. Takes at most 5 seconds. */
+  /**
+   * Resolves when the node has tried once to poll each cluster to which a bucket is mirrored. Such a bucket accepts no
+   * writes before that. Takes at most 5 seconds.
+   */
   sourcesChecked(): Promise<void>;
   /** Ends all watches: each waiting client gets the current value at once. */
   endWatches(): void;
@@ -86,14 +91,18 @@ export interface MemberStatus {
   readonly readOnly: boolean;
   /** Why the node is read-only. */
   readonly diskLacks: DiskLack | undefined;
+  /** The disk is too full even for repairs and copied partitions. */
   readonly diskRefusesCopies: boolean;
+  /** How much space must be freed on the disk. */
   readonly diskShortfall: DiskShortfall | undefined;
+  /** How many keys a transaction has kept locked for longer than `STUCK_INTENT_MS`. */
   readonly stuckIntents: number;
+  /** The replicas from which copying the partitions in `arriving` has failed, and why. */
   readonly arrivingBlockers: readonly CopyBlocker[];
   readonly tombstoneGc: TombstoneGcView;
   /** Why this replica does not serve some partitions; undefined if it is in sync. */
   readonly resync: ResyncView | undefined;
-  /** undefined unless a salvage has left something for an operator to decide. */
+  /** undefined unless a salvage (the recovery of a corrupt store) may have lost data that no other replica has. */
   readonly salvageLoss: SalvageLoss | undefined;
   /** The HLC: no timestamp assigned so far is higher, and no later one lower. */
   readonly timestamp: number;

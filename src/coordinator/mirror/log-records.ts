@@ -22,6 +22,9 @@ const STRAGGLER_MS = 1_000;
  * Unlike `readLogs` for clients, it takes only key names from the logs and then reads the full records. It takes many
  * names at a time, so that a key is sent once although the replicas have logged it at different positions.
  *
+ * The cursor is the other site's progress: a position in each member's log. If the logs do not reach back to it, the
+ * site needs a snapshot, a scan of the whole bucket. A partition is covered if a quorum of its logs are usable.
+ *
  * Two quorums apply. The smaller one, in `plan`, suffices to send changes. But the page claims to be current only if it
  * has reached the end of enough logs to include every acknowledged write.
  *
@@ -44,12 +47,16 @@ export async function readLogRecords(
   if (uncoveredPartitions(replicasOf, coverage).length > 0)
     return { page: undefined, queried, unresponsive };
   const uncovered = uncoveredPartitions(completeQuorums, coverage);
-  const haveResponded = uncovered
+  const haveEnoughResponded = uncovered
     .map(completeQuorums)
     .every((set) => set.list.filter((node) => responses.has(node)).length >= membersNeeded(set));
   // Enough members are up and in sync, but some of their logs do not reach back to the cursor. No page would ever be
   // current, so have the caller start a snapshot, which takes them into the cursor.
-  if (uncovered.length > 0 && haveResponded && (await areInSync(plan, completeQuorums, modules)))
+  if (
+    uncovered.length > 0 &&
+    haveEnoughResponded &&
+    (await areInSync(plan, completeQuorums, modules))
+  )
     return { page: undefined, queried, unresponsive };
 
   const { consumed, unreadable } = await readEntries(cursor, responses, plan, records, modules);
@@ -66,13 +73,14 @@ export async function readLogRecords(
   // The fence is the timestamp up to which everything has been delivered. `watermark` was read before the logs.
   const fence = isCurrent && watermark > cursor.fence ? watermark : cursor.fence;
   const next = { since: plan.since, fence, members: positionsAfter(cursor, responses, consumed) };
+  // `changes` is for clients. A mirror gets `records` instead.
   return { page: { changes: [], cursor: next, isCurrent, missingMembers }, queried, unresponsive };
 }
 
 /**
  * Appends the next changes to `records` while the cursor is in a snapshot, or has too few logs. Whichever logs respond
- * advance, because the cursor's guarantee holds for each member separately. No member enters or leaves the cursor: a
- * snapshot relies on having read the same members throughout.
+ * advance, because a position says only that this one member's changes up to it have been delivered. No member enters
+ * or leaves the cursor: a snapshot relies on having read the same members throughout.
  *
  * @throws KvError as a read does
  */
@@ -104,6 +112,7 @@ function requestNames(
   const { members, mirror, replicasOf } = plan;
   return requestLogs(cursor, plan, modules, {
     // Each key is in N logs, so this yields about `LOG_NAMES_MAX` distinct keys, however many members there are.
+    // Partition 0 stands for all, because this needs only an estimate of N.
     entriesMax: Math.ceil(LOG_NAMES_MAX * Math.min(1, replicasOf(0).n / members.length)),
     withMetadata: false,
     // If both sites accept writes, do not send the peer's own changes back to it.
@@ -125,6 +134,7 @@ async function areInSync(
   modules: ChangesModules,
 ): Promise<boolean> {
   try {
+    // Only a probe, whose cursor is discarded. It requests no log entries, and throws if it finds no quorum.
     await snapshotStart({ plan: { ...plan, replicasOf }, hasCopy: true, isNow: true }, modules);
     return true;
   } catch (error) {
@@ -166,6 +176,8 @@ async function readEntries(
   }
 
   const first = records.length;
+  // What each replica has for each key. `deliveredRecords` infers from that, and from a further look at the logs, which
+  // records an earlier page has already carried.
   const stored = new Map<RecordKey, ReplicaRecords>();
   const count = await readRecords(
     keys(),
@@ -173,7 +185,7 @@ async function readEntries(
     records,
     modules,
   );
-  // `readRecords` may take more keys from the generator than it reads.
+  // `readRecords` may take more keys from the generator than it reads. It has read the first `count`.
   const read = new Set([...requested].slice(0, count));
   const consumed = new Map<NodeId, LogSlice>();
   for (const [node, { entries, through, ended }] of responses) {

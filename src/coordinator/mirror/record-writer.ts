@@ -69,7 +69,7 @@ interface RecordWrite {
   /** The mirror as it was when the records were requested. */
   readonly mirror: Mirror;
   /**
-   * `peer`: the records are checked against the inbound fence instead of the write fence, and are not sent back.
+   * `peer`: the records come from the other site. They may be of any age, and are not sent back to it.
    * `local`: a reseed, which reconciles two diverged sites, has given them new timestamps, so they count as this site's
    * own writes.
    */
@@ -78,24 +78,26 @@ interface RecordWrite {
 }
 
 /**
- * What the writer needs to know about the response that carried the records, to tell late writes from superseded
- * versions.
+ * The response that carried the records. Some versions can be stored only when the peer has sent them a second time, so
+ * this state outlives a request: see `#areLate`.
  */
 export interface PeerPage {
   readonly requestedAt: Instant;
   /**
-   * For each version up to the fence of which this site has no trace, when it found that. The writer adds to it, and
-   * the caller keeps it until the page is complete.
+   * When this site first found no trace of each such version. The writer adds to it, and the caller keeps it until the
+   * page is complete.
    */
   readonly unknownSince: Map<string, Instant>;
   /** The writer clears it if it has left out a record. The page must then be requested again. */
   isComplete: boolean;
 }
 
+/** The inbound fence, and its value when this site began to receive. Nothing up to `start` counts as a late write. */
 type Fences = Pick<InboundFence, "start" | "fence">;
 
 interface RecordWriterOptions {
   readonly requestTimeoutMaxMs: number;
+  /** How long a tombstone is kept at least; 0 if tombstones are never collected. */
   readonly forgetAfterMs: number;
 }
 
@@ -124,7 +126,6 @@ export class RecordWriter {
   constructor(options: RecordWriterOptions, modules: RecordWriterModules) {
     // Tombstone GC waits this long for copies in flight.
     this.#timeoutMs = Math.min(TIMEOUT_MS, options.requestTimeoutMaxMs);
-    // Zero turns collection off.
     this.#forgetAfterMs = options.forgetAfterMs || Infinity;
     this.#modules = modules;
   }
@@ -139,13 +140,18 @@ export class RecordWriter {
       for (const group of groups) {
         const begun = clock.now();
         await this.#writeGroup(group, write);
-        const next = clock.now() - begun < GROUP_MS_MAX ? 2 * group.length : group.length / 2;
+        const isInTime = clock.now() - begun < GROUP_MS_MAX;
+        const next = isInTime ? 2 * group.length : group.length / 2;
         size = Math.min(BATCH_ITEMS_MAX, Math.max(GROUP_RECORDS_MIN, next));
       }
     };
     await allFinished(Array.from({ length: GROUPS_MAX }, work));
   }
 
+  /**
+   * Takes the same steps as a client's write. It waits for the newest configuration and for the configuration lease,
+   * counts as running so that a rebalance waits for it, and checks afterwards that the lease is still valid.
+   */
   async #writeGroup(group: readonly KeyedRecord[], write: RecordWrite): Promise<void> {
     const { awaitLease, caughtUp, clock, clusterConfig, running } = this.#modules;
     const [outcome, until] = ["unknown", clock.now() + this.#timeoutMs] as const;
@@ -154,6 +160,7 @@ export class RecordWriter {
     const { version } = clusterConfig();
     const cohort = running.begin();
     try {
+      // All records are of one bucket, so they have the same mode.
       await (group[0]?.record.mode === "strong"
         ? allFinished(group.map((each) => this.#propose(each, write)))
         : this.#merge(group, write));
@@ -173,6 +180,7 @@ export class RecordWriter {
     const deadline = new Deadline(this.#modules.clock, this.#timeoutMs);
     const { layout } = this.#modules.clusterConfig();
     const properties = propertiesOf(this.#modules.clusterConfig(), write.bucket);
+    // Records with the same replicas and quorum are written together.
     const bySet = new Map<string, { plan: SequencerPlan; writes: PlannedRecord[] }>();
     for (const { key, record } of group) {
       const { list, n, w } = layout.replicaSet(partitionOfRecordKey(key), properties);
@@ -203,6 +211,7 @@ export class RecordWriter {
     const deadline = new Deadline(clock, this.#timeoutMs);
     const group: KeyedRecord[] = [];
     const filter = async ({ key, record }: KeyedRecord): Promise<void> => {
+      // Only narrows the type: `strong` records go through `#propose`.
       if (record.mode === "strong") return;
       const local = needsLocalRecord(record, inbound)
         ? await this.#readMajority(this.#plan(key, write, deadline))
@@ -221,6 +230,9 @@ export class RecordWriter {
   /**
    * Whether these versions are late writes: the page was requested after this site had found no trace of them. If not,
    * this notes the time and marks the page as incomplete, so that it is requested again.
+   *
+   * The second request decides it, because this site collects a tombstone only after a majority of the peer's replicas
+   * have it. From then on, the peer cannot send the deleted version. If it still sends one, that was never deleted.
    *
    * Such a note expires when the fence rises, which is part of its id, and after `forgetAfterMs`. By then another
    * worker could have stored the version, a client deleted it, and this site collected the tombstone.
@@ -296,6 +308,7 @@ export class RecordWriter {
   #inbound({ bucket, mirror: { id, epoch }, origin }: RecordWrite): Fences {
     const mirror = this.#modules.clusterConfig().mirrors?.get(bucket);
     if (mirror?.id === id && mirror.epoch === epoch) {
+      // This site's own writes pass the ordinary write fence, so nothing is filtered.
       if (origin === "local") return { start: NO_TIMESTAMP, fence: NO_TIMESTAMP };
       if (isReceiving(mirror) && mirror.inbound !== undefined) return mirror.inbound;
     }

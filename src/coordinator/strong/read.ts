@@ -22,8 +22,11 @@ import { isUndecided } from "../intents/resolve.ts";
 const QUERIES_MAX = 2;
 
 /**
- * Coordinates a read of a `strong` key. If a transaction has staged a write of the key, it may have committed already,
- * so the read asks the transaction's primary key. If the transaction has ended, the key is read once more.
+ * Coordinates a read of a `strong` key, which is a Paxos register.
+ *
+ * If a transaction has staged a write of the key, it may have committed already. The read then asks the transaction's
+ * primary key, which records the outcome. If the transaction has ended, `isUndecided` applies or drops the staged
+ * write, and the key is read once more.
  */
 export async function read(
   { request, target, deadline }: ReadOperation,
@@ -31,6 +34,8 @@ export async function read(
 ): Promise<ReadResult> {
   const session = KeySession.of(request, target, modules);
   const { key, preferenceList, extra, replicas } = target;
+  // Reads use W too, which is a majority here. `extra` counts the replicas beyond N while the partition moves. Each
+  // raises the quorum by one, but is left out of the counts in the result.
   const plan = { key, preferenceList, extra, w: replicas.w, deadline };
   let found = await readRegister(plan, target, modules);
   // An intent is a transaction's lock on the key, with the version that it has staged.
@@ -82,7 +87,8 @@ function resultOf(
   session: KeySession | undefined,
   timestamps: Timestamps,
 ): ReadResult {
-  // A proposal has already replaced an expired value with a tombstone, except in a read-only mirror.
+  // `NO_TIMESTAMP` makes the view ignore expiry, because a proposal has already replaced an expired value with a
+  // tombstone. The read-only copy of a mirrored bucket cannot write one, so there the local clock decides.
   const { version, siblings } = viewOf(record, NO_TIMESTAMP);
   const expired = !isWritable(mirror) && hidesExpiredLease(mirror, record, timestamps.reading());
   const quorum = { needed, acked, epoch };
@@ -133,8 +139,8 @@ function needsProposal(
 }
 
 /**
- * Whether no other proposal can still replace the decided one as if it had never existed. One may be in flight if the
- * replicas have promised any ballot but the one that came with the accepted proposal.
+ * Whether no other proposal can still replace the decided one as if it had never existed. Accepting a proposal also
+ * promises its proposer's next ballot. Any other promise may belong to a proposal that builds on an older value.
  */
 function isUncontested({ decided }: RegisterQuorum): boolean {
   const register = asRegister(decided.record);
@@ -143,7 +149,10 @@ function isUncontested({ decided }: RegisterQuorum): boolean {
 
 /**
  * Whether some clock says that the value has expired. A proposal then has to decide, because others may say otherwise.
- * A replica on which a lease has ended reports its expiry as the clock reading, however far ahead that is.
+ *
+ * `clock` comes from the replicas' responses. A value with a lease (as in etcd) expires by a timer on each replica. A
+ * replica whose timer has ended reports the value's expiry time as its clock reading, however far ahead that is. So a
+ * lease is checked against the raw reading first.
  */
 function mayHaveExpired({ decided, clock }: RegisterQuorum, timestamps: Timestamps): boolean {
   const version = asRegister(decided.record)?.version;

@@ -54,6 +54,7 @@ export class Watcher {
   ): Promise<ReadResult> {
     const { admission, clusterConfig, operations } = this.#modules;
     const timeoutMs = admission.timeoutMs(request.timeoutMs);
+    // If the bucket does not exist, the first read reports that.
     const properties = clusterConfig().buckets.get(request.bucket);
     const key = recordKey(request.bucket, request.key, properties?.partitionSegments);
     const { r = "", session = "" } = request;
@@ -97,8 +98,10 @@ export class Watcher {
         }
         previous = found;
         const leftMs = deadline.at - clock.now() - LAST_READ_MS;
+        // `isEnded`: the node is stopping.
         if (isChanged(found) || leftMs <= 0 || watches.isEnded) return found;
         const isNotified = await notifications.wait(clock, Math.min(leftMs, pauseMs));
+        // The next read follows at once. This is the pause after it, in case it does not show the change yet.
         pauseMs = isNotified ? READ_AGAIN_MS : Math.min(2 * pauseMs, READ_EVERY_MS);
       }
     } finally {

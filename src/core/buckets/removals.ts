@@ -41,6 +41,7 @@ export interface BucketNames {
 export interface RemovalStamp {
   /** The version of its configuration. */
   readonly version: number;
+  /** `Removals.released` in that configuration. */
   readonly released: number;
   /** All its running operations began after the removals up to this number. */
   readonly drained: number;
@@ -59,6 +60,7 @@ export function generationOf(
  * that began earlier may carry a record of its predecessor.
  */
 export function isCurrentFor(config: BucketNames, name: BucketName, drained: number): boolean {
+  // If there is no such bucket, no operation is current for it.
   return (generationOf(config, name) ?? Infinity) <= drained;
 }
 
@@ -77,10 +79,12 @@ export function numberedRemovals(
   if (after.removals === undefined && after.removed.size === 0) return undefined;
   const { last = 0, released = 0, reserved: known, recent = [] } = after.removals ?? {};
   const reserved = new Map([...after.removed].map((name) => [name, known?.get(name) ?? last + 1]));
+  // An existing bucket keeps its generation, and a new one gets `released`. Generation 0 is not stored.
   const generations = [...after.buckets.keys()]
     .map((name) => [name, generationOf(before, name) ?? released] as const)
     .filter(([, generation]) => generation > 0);
   return {
+    // The next number is used up only if this change has removed a name.
     last: [...reserved.values()].includes(last + 1) ? last + 1 : last,
     released,
     reserved,

@@ -2,8 +2,8 @@ import { ByteReader, DecodeError, type ByteWriter } from "../encoding/codec.ts";
 import type { HlcTimestamp } from "../hlc.ts";
 import { isNodeId, type NodeId } from "../ids.ts";
 
-// The heartbeat that each member sends to every other member, and its response. Besides showing liveness, they reveal lost
-// disks, extend configuration leases, measure clock offsets and spread the GC watermarks.
+// The heartbeat that each member sends to every other member, and its response. Besides showing liveness, they reveal
+// lost disks, extend configuration leases, measure clock offsets and spread the GC watermarks.
 
 /**
  * Identifies a node's data directory and its progress. A node that reports less progress than its peers have recorded
@@ -49,13 +49,21 @@ export interface WatermarkState {
   readonly local: HlcTimestamp;
   /** The highest write fence that the node has seen from any node, in any run. */
   readonly highestFence: HlcTimestamp;
-  /** Only a watermark above this applies to `siblings` records; undefined until the upgrade is finalised. */
+  /**
+   * Only a GC watermark above this applies to `siblings` records, because releases up to 0.7.0 did not fence or always
+   * compare them. undefined until the upgrade from such a release is finalised.
+   */
   readonly siblingsAbove?: HlcTimestamp | undefined;
 }
 
 /**
- * The oldest layout epoch that an operation may still use, on a member or on a coordinator-only node that it serves.
- * `cause` says whose operation that is. `restarted`: the member no longer knows which nodes it served.
+ * The oldest layout (assignment of partitions to members, numbered by epoch) that an operation may still use, on a
+ * member or on a coordinator-only node that it serves. A rebalance waits for those operations before it copies data.
+ * `cause` says whose operation that is:
+ *
+ * - `requests`: the member's own.
+ * - `coordinator`: that of the named coordinator-only node.
+ * - `restarted`: unknown, because the member no longer knows which nodes it served.
  */
 export type DrainReport = { readonly oldestEpoch: number } & (
   | { readonly cause: "requests" | "restarted" }
@@ -75,7 +83,10 @@ export interface HeartbeatResponse {
   readonly readOnly: boolean;
   /** The node still has partitions to copy or drop in the current stage of a rebalance. */
   readonly transferring: boolean;
-  /** After `--accept-data-loss`: its data directory votes on configurations in place of the lost one. */
+  /**
+   * A member's vote on configuration changes is bound to its data directory. After `--accept-data-loss`, its new
+   * directory claims the vote of the lost one.
+   */
   readonly claims?: boolean | undefined;
   /** This configuration is in effect: no node uses an earlier one any more. */
   readonly isConfigInEffect?: boolean | undefined;
@@ -91,7 +102,10 @@ export interface HeartbeatResponse {
   readonly watermark: WatermarkState;
   /** The oldest layout that its operations still use. Every supported release sends it. */
   readonly drain?: DrainReport | undefined;
-  /** Its monotonic clock at the time of the response. Only with `drain`, and with the feature `heartbeat-clock`. */
+  /**
+   * Its monotonic clock at the time of the response, by which the receiver translates its own instants to that clock.
+   * Only with `drain`, and only to a node whose release has the feature `heartbeat-clock`.
+   */
   readonly now?: number | undefined;
 }
 
@@ -100,6 +114,7 @@ const DIRECTORY_ID_BYTES = 8;
 export const SUCCEEDED_MAX = 16;
 /** By their codes on the wire. */
 const DRAIN_CAUSES = ["requests", "restarted", "coordinator"] as const;
+// The response's flags. All eight bits are taken.
 const FLAG_RESYNCHRONISING = 1;
 const FLAG_READ_ONLY = 2;
 const FLAG_TRANSFERRING = 4;
@@ -119,6 +134,11 @@ const FLAGS_KNOWN =
   FLAG_LAGGING |
   FLAG_WANTS_REPORT;
 
+/**
+ * The layout, with sizes in bytes. A directory is: directoryId, 8 | startEpoch, 4 | position, 8.
+ *
+ *     from | directory, 20 | has `remembered`, 1 | [remembered directory, 20 | count, 1 | succeeded ids, 8 each]
+ */
 export function encodeHeartbeat(writer: ByteWriter, heartbeat: Heartbeat): void {
   const { from, directory, remembered } = heartbeat;
   writer.shortText(from);
@@ -202,12 +222,12 @@ function flagsOf(response: HeartbeatResponse): number {
   );
 }
 
-/** Whether the responses are equal apart from the time. */
+/** Like `isSameStatus`, and the node has also committed nothing between the two responses. */
 export function isSameState(a: HeartbeatResponse, b: HeartbeatResponse): boolean {
   return a.directory.position === b.directory.position && isSameStatus(a, b);
 }
 
-/** Whether the responses are equal apart from the time and the commit position. */
+/** Whether the responses are equal apart from the clock readings, the commit position and the drain's cause. */
 export function isSameStatus(a: HeartbeatResponse, b: HeartbeatResponse): boolean {
   return (
     a.directory.startEpoch === b.directory.startEpoch &&

@@ -8,9 +8,21 @@ import type { ReplicaResponse } from "../response.ts";
 import { decodeKey, encodeKey } from "./key-group.ts";
 import { decodeFailure, encodeFailure, RESPONSE_OK } from "./response.ts";
 
-// The messages of a tree exchange, in which a member compares its Merkle trees with a peer's to find the writes that it has
-// missed (`node/repair/tree-exchange.ts`). Each bucket has one tree in each partition. The member descends only where
-// hashes differ: from the partitions, to the buckets of one partition, to the leaves of one tree, to the keys under them.
+// The messages of a tree exchange, in which a member compares its Merkle trees with a peer's to find the writes that it
+// has missed (`node/repair/tree-exchange.ts`). Each bucket has one tree in each partition. The member descends only
+// where hashes differ: from the partitions, to the buckets of one partition, to the leaves of one tree, to their keys.
+//
+// The layouts, with sizes in bytes. A request starts with its kind, 1, and a response with its status, 1. Texts, keys
+// and cursors follow their length. A part in braces repeats until the message ends.
+//
+//     kind        request                                             response
+//     partitions  from                                                {partition, 1 | hash, 4}
+//     buckets     partition, 1                                        {bucket | root, 4}
+//     leaves      partition, 1 | bucket                               see `MerkleTree.encode`
+//     keys        partition, 1 | bucket | first, 2 | end, 2 | after   next | {entry}
+//     behind      nothing                                             nothing
+//
+//     entry       key | hash, 4 | changedAt, 8 | recordBytes, 4 | isCollectable, 1
 
 export interface TreeId {
   readonly partition: number;
@@ -19,6 +31,7 @@ export interface TreeId {
 
 export interface TreeKeysRequest extends TreeId {
   readonly kind: "keys";
+  /** Each key hashes to one of `SLOT_COUNT` slots. A segment is a range of slots, such as that of one leaf. */
   readonly segment: Segment;
   /** The `next` of the previous page. */
   readonly after: Uint8Array | undefined;
@@ -26,6 +39,7 @@ export interface TreeKeysRequest extends TreeId {
 
 /** The steps of a tree exchange, from the top down. */
 export type TreeRequest =
+  /** `from` is the sender. The response covers only the trees that both nodes replicate. */
   | { readonly kind: "partitions"; readonly from: NodeId }
   | { readonly kind: "buckets"; readonly partition: number }
   | ({ readonly kind: "leaves" } & TreeId)
@@ -36,6 +50,7 @@ export type TreeRequest =
 export interface TreeEntry {
   readonly key: RecordKey;
   readonly hash: number;
+  /** When the record last changed. If the hashes differ, it shows which side is behind. */
   readonly changedAt: HlcTimestamp;
   readonly recordBytes: number;
   /** The record is a tombstone or expired, and so old that a replica without it has garbage-collected it. */
@@ -148,7 +163,7 @@ function decodeBody(reader: ByteReader, kind: TreeRequest["kind"]): TreeResponse
     case "behind":
       return { kind };
     case "partitions":
-      return { kind, hashes: new Map(all(() => [reader.u8(), reader.u32() | 0 || undefined])) };
+      return { kind, hashes: new Map(all(() => [reader.u8(), decodePartitionHash(reader)])) };
     case "buckets":
       return { kind, roots: new Map(all(() => [decodeBucket(reader), reader.u32() | 0])) };
     case "leaves":
@@ -156,6 +171,12 @@ function decodeBody(reader: ByteReader, kind: TreeRequest["kind"]): TreeResponse
     case "keys":
       return { kind, next: decodeCursor(reader), entries: all(() => decodeEntry(reader)) };
   }
+}
+
+/** @returns undefined for 0, which means that the partition is unavailable */
+function decodePartitionHash(reader: ByteReader): number | undefined {
+  const hash = reader.u32() | 0;
+  return hash === 0 ? undefined : hash;
 }
 
 function encodeEntry(writer: ByteWriter, entry: TreeEntry): void {

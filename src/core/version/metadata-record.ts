@@ -23,7 +23,10 @@ import { encodeSiblings } from "./siblings/siblings-record.ts";
 import type { Version } from "./version.ts";
 import { withoutStaged } from "./strong/intent.ts";
 
-/** The first byte of a metadata entry, distinct from that of records (1, 2) and unconfirmed records (0xff). */
+/**
+ * The first byte of a metadata entry. Records start with 1 or 2. Unconfirmed records, which were written over a corrupt
+ * one and are not served yet, start with 0xff.
+ */
 const MARK = 0xfe;
 /** Mark, size, checksum. */
 const HEAD_BYTES = 1 + 4 + CHECKSUM_BYTES;
@@ -35,8 +38,10 @@ const HEAD_BYTES = 1 + 4 + CHECKSUM_BYTES;
  *     mark 0xfe | size of the record, 4 | its checksum, 4 | its metadata, with recent writes
  *     | CRC-32 of record key and everything before, 4
  *
- * Like a record, it starts with a byte that says how to read it, and ends with a checksum. A small record has no such
- * entry, and this class wraps the record itself.
+ * The recent writes are the key's latest write ids, by which a replica recognises a retry.
+ *
+ * Like a record, the entry starts with a byte that says how to read it, and ends with a checksum. A small record has no
+ * such entry, and this class wraps the record itself.
  */
 export class MetadataRecord {
   readonly kind = "metadata";
@@ -77,7 +82,8 @@ export class MetadataRecord {
 
   #computeDigest(): Digest {
     const digest = digestOf(this.record);
-    // The digest of a `strong` record has no checksum; those of other records end in it.
+    // The digest of an `lww` or `siblings` record ends in its checksum. Here that is the checksum of the metadata, so
+    // swap in that of the full record. The digest of a `strong` record has none.
     if (this.#checksum === undefined || this.record.mode === "strong") return digest;
     return (digest.slice(0, -CHECKSUM_BYTES) + latin1Text(this.#checksum)) as Digest;
   }
@@ -85,7 +91,8 @@ export class MetadataRecord {
 
 /** Encodes the entry stored under the key of a record whose values are stored separately. */
 export function metadataBytes(key: RecordKey, record: KvRecord): Uint8Array {
-  const metadata = metadataOf(key, record, true);
+  const withRecent = true;
+  const metadata = metadataOf(key, record, withRecent);
   const writer = new ByteWriter(HEAD_BYTES + metadata.bytes.length + CHECKSUM_BYTES);
   writer.u8(MARK);
   writer.u32(record.bytes.length);
@@ -128,7 +135,8 @@ export function decodeMetadataRecord(
  * @param withRecent keeps the recent writes and increments; two such results are equal exactly when the records are
  */
 export function metadataOf(key: RecordKey, record: KvRecord, withRecent = false): KvRecord {
-  // A listing does this for every key.
+  // A fast path that copies bytes without decoding them, because a listing does this for every key. It cannot handle
+  // record format 1, in which `recentAt`, the offset of the recent writes, is 0.
   if (record.mode === "lww" && record.recentAt > 0 && !withRecent)
     return lwwMetadataOf(key, record);
   const recent = withRecent ? record.recent : EMPTY_BYTES;
@@ -137,12 +145,14 @@ export function metadataOf(key: RecordKey, record: KvRecord, withRecent = false)
     const { promised, accepted, registerValue } = record;
     const metadata =
       registerValue && encodeRecord(key, withoutValue(registerValue.version), recent);
+    // `window` holds a counter's recent increments.
     const window = withRecent ? record.window : undefined;
     return encodeStrong(key, {
       promised,
       accepted,
       registerValue: metadata,
       window,
+      // A transaction's lock stays, but without the value that it has staged.
       intent: withoutStaged(record.intent),
     });
   }

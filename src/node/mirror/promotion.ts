@@ -19,6 +19,9 @@ import { FEATURES } from "../../core/releases/features.ts";
 import type { MirrorModules } from "./modules.ts";
 import type { MirrorUpdate } from "./local-site.ts";
 
+// A mirror replicates a bucket from one cluster (site), the source, to another, the target. The other site is the peer.
+// The target's checkpoint, which a majority of its members store, records how far it has received.
+//
 // Promotion makes a mirror's read-only target the writable source. This file has the operator's actions. Each is one
 // change of the cluster configuration, so it applies to all of its buckets or to none. In a planned promotion, the
 // workers of the two sites do the rest (`Controller` and `Puller`):
@@ -54,6 +57,7 @@ export async function startPromotion(
     return { name, local };
   });
   const started = targets.filter(({ local }) => local.phase === "promoting");
+  // Nothing is left to start, as when the command is repeated.
   if (started.length === targets.length) return;
   if (started.length > 0)
     throw mirrorRefused(
@@ -62,6 +66,7 @@ export async function startPromotion(
   const isGroup = targets.length > 1;
   if (isGroup && !isFinal(clusterConfig(), FEATURES["site-promotions"].since))
     throw notFinal("several buckets can be promoted together", "site-promotions");
+  // A shared id and their number mark the buckets as one group, which is promoted or cancelled as a whole.
   const promotion = isGroup ? { id: hex(rng.bytes(8)), size: targets.length } : undefined;
   await localSite.changeAll(
     targets.map(({ name, local }) => ({
@@ -99,6 +104,7 @@ export async function cancelPromotion(
   buckets: readonly BucketName[],
   { clusterConfig, localSite }: Pick<MirrorModules, "clusterConfig" | "localSite">,
 ): Promise<void> {
+  // `demoting`: this site is the old source, and cannot know whether the target has become writable already.
   if (buckets.some((bucket) => localSite.mirror(bucket).phase === "demoting"))
     throw mirrorRefused(
       "cancel the promotion at the target; if that site is gone, run 'kv mirror promote --force' here",
@@ -121,7 +127,8 @@ function needsPromotion(local: Mirror): boolean {
   if (local.role === "two-way")
     throw mirrorRefused("both sites of a two-way mirror already accept writes");
   if (isWritable(local)) return false;
-  // A read-only source, which is demoting or has diverged, has its own data. A target needs a finished first copy.
+  // A source that is read-only, because it is demoting or may have writes that the peer lacks, has its own data. A
+  // target needs a finished first copy. A site that is `joining` has asked the peer for a new copy to replace its own.
   const hasCopy = local.role === "source" || local.completeUpToMs !== undefined;
   if (hasCopy && local.phase !== "joining") return true;
   throw mirrorRefused(
@@ -146,11 +153,12 @@ async function checkCaughtUp(
       `a planned promotion needs a running mirror, but ${obstacleOf(bucket, local, source) ?? why}`,
     );
   }
-  // Expiry already allows for this offset between the members of one site.
+  // Expiry tolerates `clockOffsetMaxMs` between the members of one site, so the same offset is safe between sites.
   if (certainlyExceeds(clockOffset, clockOffsetMaxMs))
     throw mirrorRefused(
       `${promotionRiskText(clockOffset.offsetMs)}; correct the clocks to within ${clockOffsetMaxMs} ms, and run 'kv mirror verify' before you retry`,
     );
+  // This site has every write that the source acknowledged before `complete`. Without one, the lag counts as 0.
   const lagMs = clock.wallMs() - (checkpoint.complete?.localMs ?? clock.wallMs());
   if (lagMs > PROMOTION_LAG_MS_MAX)
     throw mirrorRefused(

@@ -9,7 +9,7 @@ import type { Store } from "../store/store.ts";
 import { repairOnLiveReplicas, Repairs, type RepairModules } from "./repairs.ts";
 
 const SWEEP_INTERVAL_MS = 500;
-/** How long a drain lets running transactions finish before it aborts them. */
+/** How long `drain` lets running transactions finish before it aborts them. */
 const DRAIN_GRACE_MS = 100;
 const DRAIN_MS_MAX = 1_000;
 const DRAIN_POLL_MS = 5;
@@ -37,7 +37,9 @@ export class IntentRecovery extends Worker {
   }
 
   /**
-   * Ends the transactions that have an intent on this replica now, in one bucket or in all.
+   * Ends the transactions that have an intent on this replica now, in one bucket or in all. A write pause and a
+   * mirror's promotion call this, so that no earlier transaction applies a write afterwards.
+   *
    * @returns false if one has not ended in time
    */
   async drain(bucket?: BucketName): Promise<boolean> {
@@ -45,8 +47,9 @@ export class IntentRecovery extends Worker {
     const { intents } = store;
     if (!intents.isComplete) await this.#loadIndex();
     const begun = clock.now();
-    // During the grace period, this returns early only if no intent at all is left. After it, only the intents from
-    // before the call count. Their recovery is started once and not awaited, so that the time limit holds.
+    // `keysUpTo` lists the keys whose intent was stored by an instant. During the grace period, the loop ends only if
+    // no intent at all is left. After it, only the intents from before the call count. Their recovery is started once
+    // and not awaited, so that the time limit holds.
     let recovery: Promise<void> | undefined;
     while (intents.isComplete && !this.isStopped && clock.now() < begun + DRAIN_MS_MAX) {
       const isInGracePeriod = clock.now() < begun + DRAIN_GRACE_MS;
@@ -62,6 +65,7 @@ export class IntentRecovery extends Worker {
     const { clock, store, telemetry } = this.#modules;
     const { intents } = store;
     if (!intents.isComplete) await this.#loadIndex();
+    // No transaction may make others wait for longer than `PATIENCE_MS_MAX`, so an older intent counts as abandoned.
     const overdueAt = clock.now() - PATIENCE_MS_MAX;
     await this.#recoverAll(intents.keysUpTo(overdueAt));
     telemetry.metrics.stuckIntents.with().set(intents.keysUpTo(overdueAt).length);
@@ -91,7 +95,7 @@ export class IntentRecovery extends Worker {
     }
   }
 
-  /** @returns the size of the record */
+  /** @returns the size of the record, by which `Repairs` limits how many run at once; 0 if nothing was resolved */
   async #recover(key: RecordKey): Promise<number> {
     const { clock, resolve, store } = this.#modules;
     const readAt = clock.now();
@@ -100,7 +104,8 @@ export class IntentRecovery extends Worker {
     if (found?.kind !== "full") return 0;
     const { record } = found;
     if (record?.mode !== "strong" || record.intent === undefined) {
-      // The index is out of date. The rewrite removes its stored entry.
+      // The index is out of date. `dismiss` drops the key from memory, unless it has got a new intent since `readAt`.
+      // Rewriting the record drops the entry on disk.
       store.intents.dismiss(key, readAt);
       await store.commits.maintain({ kind: "rewrite", key });
       return 0;

@@ -14,6 +14,7 @@ import { rangeOf } from "../resync/scan-server.ts";
 import type { Store } from "../store/store.ts";
 import { scanTrees, TREE_PAGE } from "../store/trees/tree-scan.ts";
 
+/** The delay before a run, which lets one run serve several partitions that need work at about the same time. */
 const START_AFTER_MS = 100;
 const RETRY_MS = 5_000;
 /** The limit of the delay between two rebuilds of a partition, which starts at `RETRY_MS` and doubles. */
@@ -35,8 +36,10 @@ interface TreeBuilderModules {
 /**
  * Builds Merkle trees by scanning records. Commits normally keep the trees up to date, so this is needed in two cases.
  * A partition's trees are stale, for example after a gap in their journal, and cannot be compared until they are
- * rebuilt. Or a tree is overfull: it has too many keys per leaf (segment), and grows to more segments. A tree with
- * several segments also needs the segment index, which lists its keys by segment.
+ * rebuilt. Or a tree is overfull: it has too many keys per leaf, and grows to more leaves.
+ *
+ * Each key hashes to a slot, and each leaf covers a range of slots, its segment. A tree with several segments is
+ * indexed: the segment index on disk lists its keys by slot, so that the keys of one leaf can be found.
  */
 export class TreeBuilder extends Worker {
   readonly #modules: TreeBuilderModules;
@@ -48,11 +51,13 @@ export class TreeBuilder extends Worker {
   constructor(modules: TreeBuilderModules) {
     super(modules.clock, {
       run: () => this.#run(),
+      // The same delay as after a run that has left work: see `#run`.
       retryMs: RETRY_MS + START_AFTER_MS,
       onError: (err) =>
         modules.telemetry.log.warn({ err }, "could not build a Merkle tree; will retry"),
     });
     this.#modules = modules;
+    // Urgent work may take a third of the time while clients are busy, and work that can wait a tenth.
     const pace = { clientLoad: modules.clientLoad, isUrgent: () => true };
     // Growing can wait for clients: an overfull tree still finds every difference, and only compares more keys for it.
     this.#pacers = {
@@ -67,6 +72,7 @@ export class TreeBuilder extends Worker {
     if (trees.unbuilt.length > 0) this.wake(START_AFTER_MS);
   }
 
+  /** @returns the delay before the next run; `Infinity` waits for `wake` */
   async #run(): Promise<number> {
     const { onRebuilt, store } = this.#modules;
     const isComplete = await this.#buildAll().finally(() => {
@@ -97,16 +103,18 @@ export class TreeBuilder extends Worker {
         else await this.#grow(partition, bucket, tree);
       }
       // A commit stores the unsaved trees, even if it has no writes.
-      const isLong = clock.now() - begun >= CHECKPOINT_EVERY_MS;
-      if (isLong && trees.hasUnsaved) await commits.put({ kind: "local", writes: [] });
+      const isSaveDue = clock.now() - begun >= CHECKPOINT_EVERY_MS;
+      if (isSaveDue && trees.hasUnsaved) await commits.put({ kind: "local", writes: [] });
     }
     if (trees.hasUnsaved) await commits.put({ kind: "local", writes: [] });
     return isComplete;
   }
 
   /**
-   * Each repair of a quarantined record makes its partition stale again, and one bad disk block holds many records.
-   * @returns false if the rebuild was postponed.
+   * Rebuilds with exponential backoff. Each repair of a corrupt record makes its partition stale again, and one bad
+   * disk block holds many records, so the partition would otherwise be scanned once for each.
+   *
+   * @returns false if the rebuild was postponed
    */
   async #rebuildWithBackoff(partition: number): Promise<boolean> {
     const { clock } = this.#modules;
@@ -143,9 +151,11 @@ export class TreeBuilder extends Worker {
   async #grow(partition: number, bucket: BucketName, tree: MerkleTree): Promise<void> {
     const { store } = this.#modules;
     const { fittingSegmentCount, isIndexed, isOverfull } = tree;
+    // Commits may have removed keys while the partition's other trees grew.
     if (!isOverfull) return;
     const range = rangeOf(partition, bucket);
-    // An interrupted attempt may have indexed keys that have been removed since.
+    // The tree's first growth builds its index, and later ones reuse it. Start from an empty one, because an
+    // interrupted attempt may have indexed keys that have been removed since.
     if (!isIndexed) await this.#clearIndex(range);
     await scanTrees(
       {

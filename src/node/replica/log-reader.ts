@@ -30,6 +30,9 @@ type ChangedKeys = Pick<LogResponse, "ended"> & {
  * Serves pages of this replica's change log to the coordinators of change feeds. A log entry has only a sequence number
  * and a key, so a page lists the keys that changed after the subscriber's position, each with its current record
  * metadata. The coordinator merges the pages of several replicas. See docs/design/009-changes.md.
+ *
+ * A request also has a `fence`: the timestamp up to which the subscriber already has every change. A resync or a
+ * rebalance copies records here without logging them all. `changeLog.copiedTo` is an upper bound on their timestamps.
  */
 export class LogReader {
   readonly #modules: ReplicaModules;
@@ -60,6 +63,7 @@ export class LogReader {
     if (this.#isClosed) return { kind: "refused", reason: "stopping" };
     const { changeLog, clock, telemetry } = this.#modules;
     const logged = changeLog.buckets.get(request.bucket);
+    // The log is ready once it covers every write to the bucket since its logging began.
     const isReady = changeLog.isReady(request.bucket);
     // `since` is the configuration version that enabled the bucket's feed. Another value means another log.
     if (!isReady || logged?.since !== request.since) return OTHER_CONFIG;
@@ -78,8 +82,8 @@ export class LogReader {
     // Computed before reading, so that a partition copied meanwhile counts only from the next page.
     const covered = this.#coveredPartitions(request);
     const begin = this.#startNumber(request, logged);
-    // A new subscriber takes its `fence` from the reported watermark. So that is raised to cover the records that were
-    // copied here without a log entry, or their partitions would not count for the subscriber (`#coveredPartitions`).
+    // A new subscriber takes its `fence` from the reported GC watermark. So that is raised to cover the records that
+    // were copied here without a log entry, or `#coveredPartitions` would exclude their partitions.
     const copied = Array.from({ length: PARTITION_COUNT }, (_, at) =>
       changeLog.copiedTo(at, request.bucket),
     );
@@ -89,8 +93,10 @@ export class LogReader {
         ...copied,
       ) as HlcTimestamp,
       directory: directoryId,
+      // The partitions for which this response counts towards the coordinator's quorum.
       counts: covered,
     };
+    // `through`, the position after the page, is undefined to report that the log does not reach back far enough.
     if (begin === undefined) {
       return { ...common, clock: clockReading(), through: undefined, ended: false, entries: [] };
     }
@@ -149,8 +155,8 @@ export class LogReader {
         if (entries.size >= entriesMax)
           return { through, ended: false, entries: [...entries.values()] };
         const number = parseChangeKey(name)?.number;
-        // The checksum of an entry that came from a mirror's other site is computed over `mirroredName`. So an entry
-        // that parses under its plain storage key is a local change.
+        // In a mirrored bucket, a change is either local or came from the other cluster. Only the entry's checksum
+        // tells which: it is computed over the storage key for a local change, and over `mirroredName` otherwise.
         const local = parseChangeValue(name, value);
         const key = local ?? parseChangeValue(mirroredName(name), value);
         if (number === undefined || key === undefined) throw new Error(DAMAGED);
@@ -171,24 +177,27 @@ export class LogReader {
     const entries: LogEntry[] = [];
     const keys = changed.entries.map(({ key }) => recordKey(bucket, key, partitionSegments));
     let bytes = 0;
-    for await (const metadata of this.#metadata.read(keys, false)) {
+    const withRecentWrites = false;
+    for await (const metadata of this.#metadata.read(keys, withRecentWrites)) {
       for (const decoded of metadata) {
-        const name = changed.entries[entries.length];
-        if (name === undefined) break;
+        const change = changed.entries[entries.length];
+        if (change === undefined) break;
         const recordMetadata = metadataIn(decoded);
         bytes +=
-          name.key.length + (typeof recordMetadata === "object" ? recordMetadata.bytes.length : 0);
+          change.key.length +
+          (typeof recordMetadata === "object" ? recordMetadata.bytes.length : 0);
         if (bytes > RESPONSE_BYTES_MAX && entries.length > 0) {
           // The page ends just before the entry that does not fit.
-          return { through: name.number - 1, ended: false, entries };
+          return { through: change.number - 1, ended: false, entries };
         }
-        entries.push({ ...name, metadata: recordMetadata });
+        entries.push({ ...change, metadata: recordMetadata });
       }
     }
     return { through: changed.through, ended: changed.ended, entries };
   }
 }
 
+/** undefined if the key has no record; `unknown` if its record cannot be read. */
 function metadataIn(decoded: MetadataResult): LogEntry["metadata"] {
   if (decoded === "nothing") return undefined;
   return "recordBytes" in decoded ? decoded.record : "unknown";
@@ -199,7 +208,7 @@ function withoutMetadata({
   ended,
   entries,
 }: ChangedKeys): Pick<LogResponse, "through" | "ended" | "entries"> {
-  return { through, ended, entries: entries.map((name) => ({ ...name, metadata: "unknown" })) };
+  return { through, ended, entries: entries.map((entry) => ({ ...entry, metadata: "unknown" })) };
 }
 
 function beginsWith(bytes: Uint8Array, prefix: Uint8Array): boolean {

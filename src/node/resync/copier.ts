@@ -104,12 +104,15 @@ interface Range {
  *
  * 1. It reads enough in-sync sources from their first key to their last (`areEnough`).
  * 2. It purges the local keys that the sources have deleted and garbage-collected (`LocalOnlyKeys`).
- * 3. It calls `beforeInSync`, which stores the sources' write fence, and then marks the partition as copied.
+ * 3. It calls `beforeInSync`, which stores the sources' write fence (the timestamp up to which they reject client
+ *    writes), and then marks the partition as copied.
  *
  * A resync starts only `requestTimeoutMaxMs` after the loss was detected. Take N = 3 and W = 2: n1 acknowledges a write
  * and loses its disk, while the write is still on its way to n2. If n1 copied from n2 at once, it would miss the write.
  * n2 would then acknowledge it, and the coordinator would report success for a write that only n2 has. After the delay,
- * either n2 has the write or the coordinator has given up. An inbound transfer waits for `EpochDrain` instead.
+ * either n2 has the write or the coordinator has given up.
+ * An inbound transfer needs no such delay: it starts only when the operations that used the previous replicas have
+ * ended (`EpochDrain`).
  */
 export class Copier extends Worker {
   readonly #options: CopierOptions;
@@ -147,7 +150,7 @@ export class Copier extends Worker {
     };
   }
 
-  /** Called when there may be something to copy. */
+  /** Called when there may be something to copy. A run that is in progress or scheduled finds it by itself. */
   override wake(): void {
     if (!this.isPending && this.#modules.missingPartitions.checkToCopy().length > 0) super.wake();
   }
@@ -223,6 +226,7 @@ export class Copier extends Worker {
       acceptedLoss === undefined
         ? await this.#copyEnough(copy, localOnly)
         : await this.#copySurviving(copy, localOnly);
+    // Each early return leaves the partition missing, so the next pass tries it again.
     if (copied === undefined) return;
     const isPurged = await (localOnly?.purge(copied, copy) ?? true);
     if (!isPurged) return;
@@ -248,6 +252,7 @@ export class Copier extends Worker {
     const sources = sourcesOf(copy);
     // The sources on which earlier attempts at this partition failed, each with the time of its first failure.
     const earlierFailures = this.#blockedSince.get(partition);
+    // An inbound transfer normally reads every previous replica. It may go on without these (see `RESTART_MS_MAX`).
     const skippable = this.#unreachableTooLong(copy.clusterConfig, earlierFailures);
     // The same for this attempt.
     const failedSince = new Map<NodeId, Instant>();
@@ -263,12 +268,12 @@ export class Copier extends Worker {
       )
         break;
       // The fewest sources that would be enough are read together; one that failed earlier is tried alone.
-      const last = untried.findIndex(
+      const lastOfGroup = untried.findIndex(
         (peer, i) =>
           rank(peer) === 0 ||
           areEnough(new Set([...copied, ...untried.slice(0, i + 1)]), copy, skippable),
       );
-      const peers = untried.splice(0, last < 0 ? untried.length : last + 1);
+      const peers = untried.splice(0, lastOfGroup < 0 ? untried.length : lastOfGroup + 1);
       const reasons = await this.#copyFrom(peers, partition, localOnly);
       for (const peer of peers) if (!reasons.has(peer)) copied.add(peer);
       for (const [peer, reason] of reasons) {
@@ -310,6 +315,7 @@ export class Copier extends Worker {
       !isResponding(peer) && missingPartitions.acceptedLoss?.survivors.includes(peer) === false;
     const sources = sourcesOf(copy).filter((peer) => !isLost(peer));
     const down = sources.filter((peer) => !isResponding(peer));
+    // A surviving source is down, and the others are not enough without it. Wait for it to return.
     if (down.length > 0 && !areEnough(new Set(sources.filter(isResponding)), copy)) {
       for (const peer of down) this.#blockerReasons.set(peer, "unreachable");
       return undefined;
@@ -344,6 +350,8 @@ export class Copier extends Worker {
     watermarks: ReadonlyMap<NodeId, HlcTimestamp>,
   ): Promise<string | undefined> {
     const { siblingsLimit } = this.#modules;
+    // The watermarks of releases up to 0.7.0 prove nothing about `siblings` records. `applied` replaces a watermark
+    // that may date from such a release with `NO_TIMESTAMP`.
     const siblingsWatermarks = new Map(
       [...watermarks].map(([node, local]) => [node, siblingsLimit.applied(local)]),
     );
@@ -446,6 +454,7 @@ export class Copier extends Worker {
         ...range,
         peer,
         after,
+        // If another source is ahead, the page ends at its last key, which brings the two level.
         through: next.through,
         expected,
       });

@@ -34,7 +34,7 @@ interface MetadataEntry {
  * The read side of `ValueSeparatingStorage`. A large record is stored as two entries: its metadata under the record
  * key, and the full record under a value key. This class replaces the first with the second.
  *
- * A batch may replace both between the two reads. The metadata has the full record's size and checksum, which reveals
+ * A write may replace both between the two reads. The metadata has the full record's size and checksum, which reveals
  * that, and both are then read again in one call. If they still do not match, the record is corrupt.
  */
 export class ValueReader {
@@ -52,7 +52,8 @@ export class ValueReader {
       try {
         return await this.#readTogether(keys, isWanted);
       } catch (error) {
-        // The unreadable block may have been touched only by the speculative lookup of a value.
+        // The unreadable block may have been touched only by the speculative lookup of a value, so fall back to reading
+        // just what is needed.
         if (storageErrorKind(error) !== "corruption") throw error;
       }
     }
@@ -78,13 +79,13 @@ export class ValueReader {
       else mismatched.push(recordMetadata);
     }
     if (mismatched.length === 0) return joined;
-    // A batch may have replaced them between the two reads.
+    // A write may have replaced them between the two reads.
     const reread = await this.#readTogether(mismatched.map(({ key }) => key));
     for (const [i, { at }] of mismatched.entries()) joined[at] = reread[i];
     return joined;
   }
 
-  /** Like `join`, but an unreadable block affects only the records in it. */
+  /** Like `join`, but an unreadable block affects only the records in it, which are found by bisection. */
   async joinIntact(keys: readonly Uint8Array[], found: Found): Promise<Found> {
     try {
       return await this.join(keys, found);
@@ -97,11 +98,12 @@ export class ValueReader {
     }
   }
 
-  /** Reads metadata and values in one call, so that no batch can come between them. */
+  /** Reads metadata and values in one call, so that no write can come between them. */
   async #readTogether(keys: readonly Uint8Array[], isWanted = ALL): Promise<Found> {
     const wanted = keys.filter(isRecordKey).filter(isWanted);
     const found = await this.#storage.getMany([...keys, ...wanted.map(valueKey)]);
     const joined = found.slice(0, keys.length);
+    // Keyed by object identity. That works because `metadataAmong` returns the same arrays as are in `keys`.
     const values = new Map(wanted.map((key, i) => [key, found[keys.length + i]]));
     const metadata = metadataAmong(keys, joined).filter(({ key }) => isWanted(key));
     for (const { at, key, metadataRecord } of metadata) {

@@ -11,6 +11,9 @@ import type { Version } from "../version.ts";
 
 // The rules by which the sequencer of a `siblings` key (the replica that orders its writes) turns a client's write into
 // the key's next record: its timestamp, the limits on siblings, and the causal context for the response.
+//
+// An actor is the identity under which a node creates versions. A node gets a new one after each crash. A record is a
+// version vector with one entry per actor, which holds that actor's remaining versions.
 
 /** Limit on the total size of a key's siblings, as known to the sequencer of a new one. */
 const SIBLINGS_BYTES_MAX = 4 * 1024 * 1024;
@@ -24,13 +27,18 @@ const VERSIONS_MAX = 1_024;
  * key reaches it only if it is written after each of this many crashes while the GC watermark stands still.
  */
 export const ACTORS_MAX = 16_384;
+/** How many replicas the limit below allows for. Each may fill `SIBLINGS_BYTES_MAX` without seeing the others. */
 const REPLICAS_MAX = 7;
 /**
  * Limit on the merged size of siblings that replicas created during a network partition; it must fit into one message.
  */
 export const MERGED_SIBLINGS_BYTES_MAX = REPLICAS_MAX * SIBLINGS_BYTES_MAX;
 
-/** The key's highest timestamp from any source. A new version's timestamp must be above it. */
+/**
+ * The key's highest timestamp from any source. A new version's timestamp must be above it.
+ *
+ * @param queried the highest timestamp that the replicas have reported
+ */
 export function highestTimestamp(
   queried: HlcTimestamp,
   before: SiblingsRecord | undefined,
@@ -60,6 +68,7 @@ export function checkSiblings(
   },
 ): void {
   const { siblingsMax, writeId } = write;
+  // A fast path: there is room even if the write supersedes nothing.
   if ((before?.siblings.length ?? 0) < siblingsMax) return;
   const remaining = survivors(before, write);
   if (remaining.length < siblingsMax) return;
@@ -99,6 +108,7 @@ export function successor(
       `${count - 1} versions would remain in addition to the new value, mostly tombstones or expired values that are newer than a live one`,
     );
   }
+  // A single value is subject only to the bucket's limit on value size.
   if (record.bytes.length > SIBLINGS_BYTES_MAX && count > 1) {
     throw refuse(`the siblings of the key would have ${record.bytes.length} bytes together`);
   }
@@ -133,8 +143,11 @@ export function contextAfterWrite(
   const entryIn = (of: SiblingsRecord | undefined): ActorEntry | undefined =>
     of?.entries.find((entry) => entry.actor === actor);
   const [only, ...others] = entryIn(record)?.siblings ?? [];
+  // The actor's versions up to this timestamp had been superseded before this write.
   const superseded = entryIn(before)?.discarded ?? NO_TIMESTAMP;
   const isAlone = only?.timestamp === timestamp && others.length === 0;
+  // The writer has seen those, or reads no longer report them: they are below the watermark, or their actor is omitted,
+  // as it is when a record has many actors without a version.
   const knowsOlder =
     superseded <= Math.max(context.get(actor) ?? NO_TIMESTAMP, watermark) ||
     !clientContext(before).has(actor);

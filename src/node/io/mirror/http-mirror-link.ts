@@ -65,8 +65,9 @@ interface Attempt {
 }
 
 /**
- * Sends a mirror's requests to the other site, as HTTP POSTs to its client port. A site has several URLs. The link
- * starts with the one that last worked for the bucket, and keeps idle connections for reuse.
+ * Sends the requests of a mirror, which replicates a bucket between two clusters (sites), as HTTP POSTs to the other
+ * site's client port. A site has several URLs. The link starts with the one that last worked for the bucket, and keeps
+ * idle connections for reuse.
  */
 export class HttpMirrorLink implements MirrorLink {
   readonly #modules: LinkModules;
@@ -117,6 +118,7 @@ export class HttpMirrorLink implements MirrorLink {
     body: Uint8Array,
     timeoutMs: number,
   ): Promise<Uint8Array> {
+    // Start at the first URL if none is preferred, or the preferred one is no longer listed.
     const first = Math.max(0, urls.indexOf(this.#preferredUrls.get(bucket) ?? ""));
     const urlsByCause = new Map<string, readonly string[]>();
     for (const url of [...urls.slice(first), ...urls.slice(0, first)]) {
@@ -164,6 +166,7 @@ export class HttpMirrorLink implements MirrorLink {
 
   /** If a direct connection could not be made although a proxy variable is set, adds why the proxy was not used. */
   #withProxyAdvice(error: unknown, { client, url }: Connection): unknown {
+    // A TLS failure shows that the host was reached, so a proxy would not help.
     const isTls = error instanceof Error && tlsFailureOf(error) !== undefined;
     if (client.hasConnected || client.proxy !== undefined || isTls) return error;
     const advice = unusedProxyAdvice(url, this.#modules.env ?? {}, this.#proxies);
@@ -212,6 +215,7 @@ async function post(
   let length = 0;
   for await (const chunk of response.body as AsyncIterable<Uint8Array>) {
     length += chunk.length;
+    // An error's body is merely truncated. A successful response that is too large fails below.
     if (length > bytesMax) break;
     chunks.push(chunk);
     onProgress();

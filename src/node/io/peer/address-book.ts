@@ -2,8 +2,8 @@ import { assert } from "../../../core/assert.ts";
 import { addressText, type Address } from "../../../core/address.ts";
 
 /**
- * The candidate addresses of one peer. Any source can be out of date, so all are tried in turn, starting with the most
- * recently learned. Dialling a wrong address is harmless, because the handshake authenticates the peer.
+ * The candidate addresses of one peer. Any source can be out of date, so all are tried in turn, and a newly learned
+ * one is tried next. Dialling a wrong address is harmless, because the handshake authenticates the peer.
  */
 export class AddressBook {
   /** From this node's options and the cluster configuration. Never empty. */
@@ -13,7 +13,7 @@ export class AddressBook {
   /** The address that another member has gossiped. */
   #gossiped: Address | undefined;
   #next: Address;
-  /** The peer's last known address, advertised or found. */
+  /** The best guess while the peer is up: `#found`, or an address that it has newly advertised since. */
   #last: Address | undefined;
   /** Where the last successful dial reached the peer. Its advertised address may not be reachable from here. */
   #found: Address | undefined;
@@ -54,6 +54,7 @@ export class AddressBook {
 
   /** Records that the peer is up, and the address that it advertises. */
   advertise(advertised: Address | undefined): void {
+    // Only a new address is news. A repeated one must not displace the address at which a dial has succeeded.
     if (advertised !== undefined && !isSameAddress(advertised, this.#advertised))
       this.#last = advertised;
     this.#advertised = advertised;
@@ -86,6 +87,7 @@ export class AddressBook {
    */
   missed(at: Address, { isUnreachable }: { readonly isUnreachable: boolean }): void {
     const all = this.#all;
+    // After any other failure, such as a timeout, a process may be listening there.
     if (isUnreachable) this.#unreachable.add(addressText(at));
     else this.#unreachable.delete(addressText(at));
     // Forget the addresses that are no longer candidates.

@@ -52,6 +52,9 @@ interface PeerLinkModules extends DialModules {
  *
  * A request fails as `not-sent` only if no byte of it can have left this process. Any other failure is `unknown`, because
  * the peer may have executed it, and a client must not be told that its write was not applied.
+ *
+ * The connection writes small frames at once. Large frames wait in a queue, where small ones overtake them, and can be
+ * withdrawn until their first byte is written.
  */
 export class PeerLink {
   readonly #options: PeerLinkOptions;
@@ -66,6 +69,7 @@ export class PeerLink {
   #state: PeerState = { kind: "unreachable", reason: "not connected yet" };
   /** Since when the peer has sent nothing although requests other than long polls are in flight. */
   #silentSince: Instant | undefined;
+  /** When the sweep timer was last armed. */
   #sweptAt: Instant = 0;
   #sweepTimer: Timer | undefined;
   #redialTimer: Timer | undefined;
@@ -124,6 +128,7 @@ export class PeerLink {
     const { peerInFlightMax, peerQueueBytesMax } = this.#options;
     if (this.#pending.size >= peerInFlightMax)
       return this.#refuseAsBusy("peerInFlightMax", request);
+    // `leavingBytes` are being written, and delay every request. `queuedBytes`, below, adds the waiting large frames.
     if (connection.leavingBytes >= peerQueueBytesMax) {
       return this.#refuseAsBusy("peerQueueBytesMax", request);
     }
@@ -131,7 +136,8 @@ export class PeerLink {
     if (request.isLongPoll === true) this.#longPolls += 1;
     else this.#silentSince ??= this.#modules.clock.now();
     connection.append(correlation, request.encode);
-    // Only a large frame can be withdrawn. Small ones overtake the queued large frames, so they are not rejected here.
+    // A frame's size is known only once it is encoded, so a large one is appended first and withdrawn if it exceeds the
+    // limit. A small one cannot be withdrawn, and need not be, because it overtakes the queue.
     if (connection.queuedBytes > peerQueueBytesMax && connection.withdraw(correlation)) {
       this.#take(correlation);
       this.#refuseAsBusy("peerQueueBytesMax", request);
@@ -172,7 +178,7 @@ export class PeerLink {
     }
   }
 
-  /** Closes the connection if this node would now reject the peer. */
+  /** Repeats the handshake's check of the peer, and closes the connection if this node would now reject it. */
   closeIfRejected(): void {
     const refusal = this.#connection && this.#refusalOf(this.#nodeInfo);
     if (refusal !== undefined) this.#connection?.destroy(refusal);
@@ -212,7 +218,8 @@ export class PeerLink {
       this.#redialDelayMs = peerReconnectDelayMs;
       this.#addressBook.found(at);
       this.#reachedAt = at;
-      // During a secret rotation, tokens are signed with the previous secret while any member has only that one.
+      // Record which cluster secret the peer has. During a rotation, tokens are signed with the previous secret while
+      // any member has only that one.
       this.#options.identity.secret.found(peer.id, responder.secret);
       this.#peerRun = responder.run;
       this.#nodeInfo = responder.nodeInfo;
@@ -296,6 +303,7 @@ export class PeerLink {
     if (this.#closed) return;
     const { clock, rng } = this.#modules;
     const { peerReconnectDelayMs } = this.#options;
+    // Jitter of 50% either way, so that the nodes do not all redial a restarted peer together.
     const delayMs = this.#redialDelayMs * (0.5 + rng.fraction());
     this.#redialDelayMs = Math.min(
       this.#redialDelayMs * 2,
@@ -311,6 +319,7 @@ export class PeerLink {
     this.#sweepTimer = this.#modules.clock.after(everyMs, () => {
       this.#sweepTimer = undefined;
       this.#sweep(everyMs);
+      // Sweeping stops when only long polls are left, and resumes with the next `send`.
       if (this.#silentSince !== undefined && !this.#closed) this.#armSweep();
     });
   }
@@ -319,8 +328,8 @@ export class PeerLink {
   #sweep(everyMs: number): void {
     const { peerSilenceMs } = this.#options;
     const now = this.#modules.clock.now();
-    // A sweep this late means that this node was paused. Responses may be unread in the socket, so nothing is timed
-    // out.
+    // A sweep that is a whole interval late means that this node was paused. Responses may be unread in the socket, so
+    // nothing is timed out.
     if (now - this.#sweptAt > 2 * everyMs) return;
     if (this.#silentSince !== undefined && now - this.#silentSince > peerSilenceMs) {
       this.#connection?.destroy(`no response for ${peerSilenceMs} ms with requests in flight`);

@@ -14,7 +14,9 @@ const TICKS_AFTER_PAUSE = 5;
 interface Arrival {
   /** When the first of the node's processes got it. */
   readonly receivedAt: Instant;
+  /** A lower bound on when the client sent it: see `SendTimes`. */
   readonly sentAfter: Instant;
+  /** A process was paused meanwhile, so it may really be as old as `sentAfter` allows. */
   readonly showsDelay: boolean;
 }
 
@@ -66,6 +68,7 @@ function machineMonotonicMs(): number {
  * a new write, and overwrite a later value. So a proxy's timeouts must keep it from holding a request for that long.
  */
 export class SendTimes extends Worker {
+  /** For each connection, the time after which its next request must have been sent. */
   readonly #connections = new WeakMap<Duplex, Instant>();
   /** Everything that had reached this machine by then has been read. */
   #readAt: Instant;
@@ -83,7 +86,7 @@ export class SendTimes extends Worker {
     this.#connections.set(socket, this.#readAt);
   }
 
-  /** The arrival of a connection that this process accepts now, for a worker. */
+  /** The arrival of a connection that this process accepts now and hands to one of the node's worker processes. */
   share(): SharedArrival {
     const now = this.now();
     return sharedArrival(
@@ -92,7 +95,10 @@ export class SendTimes extends Worker {
     );
   }
 
-  /** A worker's connections wait in its member's listener, so a pause of the member counts as one of the worker. */
+  /**
+   * Called in a worker process with the result of `share`. Its connections wait in the main process's listener first,
+   * so a pause of that process counts as one of its own.
+   */
   inherit(shared: SharedArrival): void {
     const { sentAfter, showsDelay } = receivedArrival(shared, this.now());
     this.#readAt = Math.min(this.#readAt, sentAfter);
@@ -105,8 +111,9 @@ export class SendTimes extends Worker {
   }
 
   /**
-   * The time of the connection's previous response. For a connection that has been idle for long, the bound is raised
-   * to `RETRY_HORIZON_MS` before the sockets were last read, which allows for that much delay in the network.
+   * The time of the connection's previous response. On a connection that has been idle for long, that would make a
+   * fresh request look very old. So the bound is raised to `RETRY_HORIZON_MS` (a minute) before the sockets were last
+   * read, which allows for that much delay in the network.
    */
   sentAfter(socket: Duplex): Instant {
     const usedAt = this.#connections.get(socket) ?? this.#readAt;
