@@ -21,9 +21,10 @@ export type Key = Uint8Array & { readonly __brand: "Key" };
 export const KEY_BYTES_MAX = 1024;
 export const BUCKET_NAME_LENGTH_MAX = 63;
 export const WRITE_ID_LENGTH_MAX = 64;
-/** Length of the random cluster identity, which distinguishes clusters of the same name. */
+/** Length of the random cluster identity. It distinguishes clusters that have the same `ClusterId`, a chosen name. */
 export const IDENTITY_BYTES = 8;
 
+// `BUCKET_NAME` and `WRITE_ID` repeat the length limits above, so change them together.
 const NODE_ID = /^[a-z0-9][a-z0-9-]{0,30}$/;
 const CLUSTER_ID = /^[a-z0-9][a-z0-9-]{0,62}$/;
 const ZONE = /^[a-zA-Z0-9][a-zA-Z0-9._-]{0,62}$/;

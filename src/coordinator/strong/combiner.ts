@@ -14,8 +14,8 @@ import { StepBatch } from "./step-batch.ts";
  */
 const COMBINED_MAX = 256;
 /**
- * Limit on the puts, deletes and touches in one proposal. A register lists the ids of its last 16 writes. With 8, a
- * preempted proposal still finds its ids there after a full proposal of another node.
+ * Limit on the puts, deletes and touches in one proposal. A key's Paxos state, its register, lists the ids of its last
+ * 16 writes. With 8, a preempted proposal still finds its ids there after a full proposal of another node.
  */
 const COMBINED_WRITES_MAX = RECENT_MAX / 2;
 /** A write joins a leader only if their deadlines differ by at most this share of its remaining time. */
@@ -48,9 +48,10 @@ interface Group {
  * Only the leader responds to those that joined it, even if their deadline passes. An operation that timed out by
  * itself could be reported as not applied, and be proposed all the same.
  *
- * An operation arrives with its deadline halved (`Deadline.halve`), so that the coordinator has time to try another
- * replica if this one is stuck. One that joins a group gets its full time back (`extend`), and is halved again whenever
- * it has to wait or propose by itself.
+ * A plan describes one operation. Its deadline has a fixed `endsAt`, the end of the full timeout, but may count as
+ * `passed` earlier: an operation arrives with its deadline halved (`Deadline.halve`), so that the coordinator has time
+ * to try another replica if this one is stuck. One that joins a group gets its full time back (`extend`), and is halved
+ * again whenever it has to wait or propose by itself.
  */
 export class Combiner {
   readonly #modules: CombinerModules;
@@ -62,6 +63,7 @@ export class Combiner {
     this.#modules = modules;
   }
 
+  /** Runs the operation, alone or in a group, and resolves to its response. */
   sequence(plan: SequencerPlan): Promise<SequencerResponse> {
     const isIncrementing = isIncrement(plan);
     // Repairs and the steps of transactions are never combined. Nor is a conditional increment: its response reports
@@ -83,11 +85,15 @@ export class Combiner {
   }
 
   #canJoin({ leader, joined, writes }: Group, plan: SequencerPlan): boolean {
+    // One proposal has one set of replicas and one write quorum.
     if (plan.configVersion !== leader.configVersion || plan.w !== leader.w) return false;
     if (joined.length + 1 >= COMBINED_MAX) return false;
+    // Increments have their own, longer list of write ids, so `COMBINED_WRITES_MAX` does not apply to them.
     if (isIncrement(plan)) return true;
     if (plan.intent === "write" && writes >= COMBINED_WRITES_MAX) return false;
-    // A lease's short renewal must be refused in time for another replica, and not run long after its client gave up.
+    // A group waits by its leader's deadline, and proposes by the latest one, so the deadlines must be similar.
+    // Otherwise an operation with a short timeout, such as a lock's renewal, could fail too late to try another
+    // replica, or be applied long after its client gave up.
     const { endsAt } = plan.deadline;
     const spreadMs = Math.abs(endsAt - leader.deadline.endsAt);
     return spreadMs <= (endsAt - this.#modules.clock.now()) * DEADLINE_SPREAD_MAX;
@@ -128,7 +134,10 @@ export class Combiner {
     return this.#finish(leader, response, group);
   }
 
-  /** A read must not fail because of the writes in its group, which a nearly full disk refuses. */
+  /**
+   * Returns the response, but retries a failed read alone. It may have failed only because of the writes in its group,
+   * which a nearly full disk refuses.
+   */
   #finish(
     plan: SequencerPlan,
     response: SequencerResponse,
@@ -154,6 +163,7 @@ export class Combiner {
     if (joined.length === 0) return joined;
     const now = this.#modules.clock.now();
     return joined.filter(({ plan, resolve }) => {
+      // `passed` may wait for a timer that is late, so the clock is checked too.
       if (!plan.deadline.passed && now < plan.deadline.endsAt) return true;
       const error = notSequenced(plan, "is still busy with earlier writes of the key");
       resolve({ kind: "failed", error });
@@ -162,10 +172,12 @@ export class Combiner {
   }
 
   #propose(plans: readonly SequencerPlan[]): Promise<readonly SequencerResponse[]> {
-    // One client's short timeout must not fail the others.
+    // The latest deadline applies, so that one client's short timeout does not fail the others. The first plan's is
+    // already halved.
     const plan = plans.reduce((a, b) => (b.deadline.endsAt > a.deadline.endsAt ? b : a));
     if (plan !== plans[0]) plan.deadline.halve();
     const { proposer, telemetry } = this.#modules;
+    // A transaction's step is always alone in `plans`.
     if (plan.step !== undefined)
       return proposer.propose(plan, new StepBatch(plan, plan.step, this.#modules));
     const areIncrements = plans.every(isIncrement);

@@ -31,11 +31,11 @@ export interface ProposerModules extends Omit<ProposalModules, "votes"> {
 type ProposerPlan = ForwardPlan & Pick<SequencerPlan, "configVersion" | "keyId">;
 
 /**
- * Updates the registers of `strong` buckets with CASPaxos (Rystsov, "CASPaxos: Replicated State Machines without logs",
- * 2018). In the prepare phase, a majority promises to accept no lower ballot and reports what it has accepted. In the
- * accept phase, this node proposes the next value, which is decided once a majority accepts it. Accepting also promises
- * the proposer's next ballot (section 2.2.1 of the paper), so a write takes one round and one fsync as long as the key
- * has a single proposer.
+ * Updates the register, the Paxos state of one key in a `strong` bucket, with CASPaxos (Rystsov, "CASPaxos: Replicated
+ * State Machines without logs", 2018). In the prepare phase, a majority promises to accept no lower ballot and reports
+ * what it has accepted. In the accept phase, this node proposes the next value, which is decided once a majority
+ * accepts it. Accepting also promises the proposer's next ballot (section 2.2.1 of the paper). With that pre-promised
+ * ballot, a write takes one round and one fsync as long as the key has a single proposer.
  */
 export class Proposer {
   readonly #modules: ProposerModules & ProposalModules;
@@ -47,18 +47,20 @@ export class Proposer {
   }
 
   /**
-   * Runs the batch, and returns a response for each member. The caller must hold the key's lock.
+   * Runs a batch of operations on one key, and returns a response for each. The caller must hold the key's lock.
    *
-   * @param plan the plan of the member whose deadline applies
+   * @param plan the key, replicas and deadline, from the operation whose deadline applies to the batch
    */
   async propose(plan: ProposerPlan, batch: OperationBatch): Promise<readonly SequencerResponse[]> {
     const modules = this.#modules;
     try {
       checkConnected(plan, modules);
+      // This node's last decided proposal for the key, with its pre-promised ballot. Taking it removes it from the
+      // cache, because a ballot must never be sent with two different values.
       const last = this.#prePromised.take(plan);
       const proposal = new Proposal(plan, modules, last?.preemptedBy ?? NO_BALLOT, batch);
-      // A replica that has promised a higher ballot to another proposer would reject the pre-promised one. In that
-      // case, start with a prepare phase above that ballot.
+      // If a replica rejected that proposal for another proposer's higher ballot (`preemptedBy`), it would reject the
+      // pre-promised one too. In that case, start with a prepare phase above the higher ballot.
       let prepared = last?.preemptedBy === NO_BALLOT ? this.#preparedOf(last, batch) : undefined;
       // A batch that writes nothing, such as a read or a failed condition, needs no proposal if a majority still has
       // the last one. The ballot then stays unused, and can serve the next batch.
@@ -69,10 +71,12 @@ export class Proposer {
         }
       }
       for (let round = 0; round < ROUNDS_MAX; round++) {
+        // Either phase returns undefined if it is preempted, and throws if no majority responds.
         prepared ??= await proposal.prepare(last);
         const decided = prepared && (await proposal.decide(prepared));
         if (decided !== undefined) {
           this.#prePromised.keep(plan, decided);
+          // While the partition moves, it has `extra` replicas beyond N. The count that clients see excludes them.
           return batch.responses(decided.record, decided.votes.acked - plan.extra);
         }
         prepared = undefined;
@@ -97,15 +101,20 @@ export class Proposer {
   ): Prepared | undefined {
     const { clock, evictedWrites, windowLimits } = this.#modules;
     const { record, leaseEndsAt, proposerSince } = last;
-    // A register lists only its latest write ids. Once that list is full, a retry's id may have been evicted, and
-    // without a prepare phase only this node's own write history can say so.
-    const [members, historyOf] = increments
+    // `history` says whether a write is a retry that was applied before. A register lists only its latest write ids.
+    // Once that list is full, a retry's id may have been evicted, and without a prepare phase only this node's own
+    // write history can say so. Increments have a separate list, `window`, whose evictions `localIncrementHistory`
+    // checks itself.
+    const [operations, historyOf] = increments
       ? [increments, localIncrementHistory]
       : [writes, localHistory];
+    // `agedUpTo` is the write fence: replicas reject client writes up to that timestamp.
     const history =
       increments !== undefined || isFull(record.recent)
-        ? historyOf(members, last, { evictedWrites, clock, fence: windowLimits().agedUpTo })
+        ? historyOf(operations, last, { evictedWrites, clock, fence: windowLimits().agedUpTo })
         : NOTHING_EVICTED;
+    // The rest carries over: `intent` is a transaction's lock on the key, `leaseEndsAt` the end of the value's TTL, and
+    // `proposerSince` the instant since which this node has made every proposal for the key.
     const { promised: ballot, registerValue, window, intent } = record;
     return (
       history && {
@@ -132,5 +141,6 @@ async function isStillDecided(
   modules: WriteModules,
 ): Promise<boolean> {
   const { quorum, end } = await queryRegister(plan, modules);
+  // `met`: the quorum was reached.
   return end === "met" && digestOf(quorum.decided.record) === digest;
 }

@@ -19,7 +19,10 @@ import { TURN_MS } from "./wait-queue.ts";
 import { WAITERS_MAX } from "./wait-queues.ts";
 import { checkWritable } from "../../core/mirror/mirror.ts";
 
-/** The least rate of a client's clock relative to this node's. A reported wait must be a lower bound on both. */
+/**
+ * The lowest assumed rate of a client's clock relative to this node's. The reported wait is scaled by it, so that it is
+ * not too long by either clock.
+ */
 const CLOCK_RATE_MIN = 0.9;
 /** The part of the timeout that is reserved for the last attempt to write. */
 const LAST_WRITE_MS = 500;
@@ -38,12 +41,15 @@ interface WaitingWritesModules {
 
 type Identified = WriteRequest & { readonly writeId: WriteId };
 
-/** A turn that a replica has given. It is passed on unless the write takes the key. */
+/**
+ * A turn that a replica has given. `pass` hands it to the next waiter, if the write fails while the key may be free.
+ */
 type Turn = { readonly pass: () => void };
 
 /**
  * The coordinator's side of writes with `wait`, which wait for a `strong` key to have no value, as for a lock. It
- * queues at the key's proposer for a turn, then makes an ordinary conditional write, and queues again if that fails.
+ * queues at the key's proposer for a turn: a signal that the key looks free and this waiter is first. It then makes an
+ * ordinary conditional write, and queues again if that fails. So turns affect only the order, never who holds the key.
  * The wait changes nothing and holds no admission slot, and the write is as short as any other.
  */
 export class WaitingWrites {
@@ -66,11 +72,15 @@ export class WaitingWrites {
       checkWaiting(request);
       return await this.#limit.run(request.user, () => this.#writeInTurn({ ...request, writeId }));
     } catch (error) {
+      // On a client's retry, an earlier attempt may have been applied, so the outcome is reported as unknown.
       throw request.attempt > 1 ? inDoubt(error) : error;
     }
   }
 
-  /** Sends the clients to other nodes, through which they keep their places. */
+  /**
+   * Ends all waits with an error that sends the clients to other nodes. They keep their places in the queues, which
+   * know them by write id.
+   */
   end(): void {
     this.#isEnded = true;
     for (const end of this.#waits) end();
@@ -84,15 +94,18 @@ export class WaitingWrites {
     const until = begun + totalMs - Math.min(LAST_WRITE_MS, totalMs / 2);
     for (;;) {
       const turn = await this.#awaitTurn(request, until);
-      // The client counts its lease from this, so a forward step of the wall clock must not add to it.
+      // The client assumes that its value's TTL began no earlier than `waitedMs` after its request, so this must not be
+      // too long. `awakeNow` omits suspends and forward steps of the wall clock.
       const waitedMs = Math.floor((awakeNow(clock) - awakeBegun) * CLOCK_RATE_MIN);
       try {
         this.#checkClientStillWaits(request);
         const leftMs = Math.max(1, begun + totalMs - clock.now());
+        // However long the wait may be, the write itself gets at most the default timeout.
         const timeoutMs = Math.min(leftMs, admission.timeoutMs(undefined));
-        // Also without a turn, because only a majority can say that the condition failed.
+        // Write even if no turn was given, because only a majority can say that the condition failed.
         const written = await write({ ...request, timeoutMs });
-        // No `waitedMs` means that an earlier attempt was applied, so this wait says nothing about the lease.
+        // The write returns a placeholder for `waitedMs`, or none if an earlier attempt was applied. In that case this
+        // wait says nothing about when the TTL began.
         return written.waitedMs === undefined ? written : { ...written, waitedMs };
       } catch (error) {
         if (!isStillHeld(error)) {
@@ -117,15 +130,20 @@ export class WaitingWrites {
     throw new KvError("write-unavailable", detail, { writeId });
   }
 
-  /** Waits at the key's proposer, or at the next replica if that one fails. `refused`: all have failed. */
+  /**
+   * Waits at the key's proposer, or at the next replica if that one fails. The result is `expired` at `until` or after
+   * `end()`, and `refused` if all replicas have failed.
+   */
   async #awaitTurn(request: Identified, until: Instant): Promise<Turn | "expired" | "refused"> {
     const { clock, clusterConfig, replicas } = this.#modules;
     const { key, preferenceList } = targetOf(clusterConfig(), request);
+    // Do not queue for a bucket that is a read-only mirror of another cluster.
     checkWritable(clusterConfig(), request.bucket, "not-applied");
     for (const node of proposingOrder(replicas, preferenceList)) {
       if (this.#isEnded || clock.now() >= until) return "expired";
       const end = await this.#waitAt(node, { key, writeId: request.writeId }, until);
       if (typeof end === "object" || end === "expired") return end;
+      // A full queue is reported to the client. After any other failure, try the next replica.
       if (end !== "overloaded") continue;
       const detail = `node '${node}', which queues the waiters of this key, has no capacity for more; retry later`;
       throw new KvError("overloaded", detail, { retryAfterMs: OVERLOAD_RETRY_AFTER_MS });

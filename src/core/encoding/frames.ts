@@ -15,6 +15,9 @@ export interface Frame {
   readonly payload: Uint8Array;
 }
 
+/** The offset of the CRC-32 in a frame. */
+const CRC_AT = 4;
+const CRC_SEED = 0;
 /** The offset of the bytes that the length and the CRC-32 cover: the correlation and the payload. */
 const CHECKED_AT = 8;
 const CORRELATION_BYTES = 4;
@@ -33,7 +36,7 @@ export function appendFrame(
   encode(writer);
   const checkedAt = start + CHECKED_AT;
   writer.patchU32(start, writer.length - checkedAt);
-  writer.patchU32(start + 4, writer.crc32(0, checkedAt));
+  writer.patchU32(start + CRC_AT, writer.crc32(CRC_SEED, checkedAt));
 }
 
 /**
@@ -81,7 +84,7 @@ export class FrameSplitter {
     const head = this.#head(frameBytes);
     const checkedAt = this.#at + CHECKED_AT;
     const end = this.#at + frameBytes;
-    if (crc32(head, 0, checkedAt, end) !== u32At(head, this.#at + 4)) {
+    if (crc32(head, CRC_SEED, checkedAt, end) !== u32At(head, this.#at + CRC_AT)) {
       throw new DecodeError("a frame is corrupt");
     }
     const payload = head.subarray(checkedAt + CORRELATION_BYTES, end);

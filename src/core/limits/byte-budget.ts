@@ -7,14 +7,18 @@ interface Waiting {
 }
 
 /**
- * A semaphore weighted by bytes, with fair queueing. Each tenant's callers are admitted in order of arrival, and freed
- * capacity goes to the tenant that holds the least. A tenant within its share does not wait for the others at all; see
- * {@link TenantShares}. With one tenant, this is a FIFO queue.
+ * A semaphore weighted by bytes, with fair queueing between tenants, which are usually users. Each tenant's callers are
+ * admitted in order of arrival, and freed capacity goes to the tenant that holds the least. With one tenant, this is a
+ * FIFO queue.
+ *
+ * A tenant's share is `bytesMax` divided by the number of tenants that hold bytes or wait. The limit is soft in two
+ * ways. A tenant within its share does not wait for the others, and may use some headroom above `bytesMax` (see
+ * {@link TenantShares}). And a tenant that holds nothing may reserve more than its share, or than `bytesMax` (`#fits`).
  */
 export class ByteBudget {
   #bytesMax: number;
   readonly #taken = new TenantShares();
-  /** No queue is empty. The tenant that was served last comes last, which breaks ties round-robin. */
+  /** The waiters of each tenant that has any. The tenant that was served last comes last, to break ties round-robin. */
   readonly #queues = new Map<Tenant, Set<Waiting>>();
 
   constructor(bytesMax: number) {
@@ -38,8 +42,9 @@ export class ByteBudget {
    */
   enter(bytes: number, tenant?: Tenant): boolean {
     if (this.#queues.has(tenant)) return false;
-    // The caller's tenant counts too. It may pass waiting tenants only within its fair share.
+    // A tenant that neither holds nor waits is not counted yet.
     const tenants = this.#tenants + (this.#taken.heldBy(tenant) === 0 ? 1 : 0);
+    // The caller may overtake waiting tenants only within its share.
     const isAdmitted =
       (this.#queues.size === 0 && this.#fits({ bytes, tenant }, tenants)) ||
       this.#taken.isWithinShare(tenant, bytes, { max: this.#bytesMax, tenants });
@@ -73,7 +78,10 @@ export class ByteBudget {
     return tenants;
   }
 
-  /** An unused share admits any size. Otherwise the small reservations of others could starve a large one. */
+  /**
+   * Whether the reservation fits under `bytesMax`. A tenant that holds nothing needs only one share to be free, however
+   * much it asks for. Otherwise the small reservations of others could starve a large one.
+   */
   #fits({ bytes, tenant }: Omit<Waiting, "onAdmit">, tenants: number): boolean {
     const isUnused = this.#taken.heldBy(tenant) === 0;
     const needed = isUnused ? Math.min(bytes, this.#bytesMax / tenants) : bytes;

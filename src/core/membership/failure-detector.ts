@@ -19,6 +19,7 @@ export interface FailureDetectorOptions {
   readonly peerSuspectAfterMaxMs: number;
 }
 
+/** The number of recent response times from which `overdueAfterMs` is computed. */
 const WINDOW = 64;
 /** With fewer samples, the maximum timeout applies. */
 const SAMPLES_MIN = 8;
@@ -31,7 +32,7 @@ const OVERDUE_DEVIATIONS = 5.6;
  * The minimum assumed deviation, as a fraction of the mean, since response times that were constant so far may vary.
  */
 const DEVIATION_SHARE_MIN = 0.25;
-/** How long a slow peer is queried last. It may respond to heartbeats but not to reads, so one response is no proof. */
+/** How long a peer stays `late`. It may respond to heartbeats but not to reads, so one response does not clear it. */
 const LATE_MS = 5_000;
 
 interface Request {
@@ -52,8 +53,8 @@ interface Request {
  * - `late`: responses arrive, but one request took longer than `peerSuspectAfterMaxMs`, or timed out. This lasts for
  *   {@link LATE_MS}.
  *
- * Times are the caller's monotonic milliseconds. Suspecting a healthy peer only costs time. Tombstone GC relies on the
- * reverse, that a stalled connection is suspected within `peerSuspectAfterMaxMs` (`TombstoneGc`).
+ * Times are the caller's monotonic milliseconds. Suspecting a healthy peer only costs time. But failing to suspect one
+ * is unsafe: `TombstoneGc` relies on a stalled connection being suspected within `peerSuspectAfterMaxMs`.
  */
 export class FailureDetector {
   readonly #options: FailureDetectorOptions;
@@ -94,16 +95,16 @@ export class FailureDetector {
   }
 
   /**
-   * Records that the peer committed batches quickly at this moment. Until then, a request that waits for its key was
-   * queued behind other writes of that key, which says nothing against the peer.
+   * Records that the peer's disk was fast up to this moment. A request that waits for its `key` is then timed only from
+   * here: so far it was queued behind other writes of that key, which says nothing against the peer.
    */
   recordFastCommit(at: number): void {
     this.#fastCommitAt = at;
   }
 
   /**
-   * Records that the peer committed a batch at this moment. Until then, a large value was queued behind other writes on
-   * a disk that works.
+   * Records that the peer's disk was making progress, at any speed, up to this moment. A request that waits for the
+   * `disk` is then timed only from here: so far it was queued behind other writes.
    */
   recordCommit(at: number): void {
     this.#commitAt = at;
@@ -138,6 +139,7 @@ export class FailureDetector {
     const request = this.#pending.take(id);
     if (request === undefined) return;
     if (this.#silent || request.sentAt < this.#assessedSince) return;
+    // A request that may queue is not sampled, so the adaptive limit says nothing about it.
     const overdueAfterMs =
       request.waitsFor === undefined ? this.overdueAfterMs() : this.#options.peerSuspectAfterMaxMs;
     if (this.#attributableMs(request, now) > overdueAfterMs) this.#lateUntil = now + LATE_MS;
@@ -151,13 +153,14 @@ export class FailureDetector {
     this.#assessedSince = now;
   }
 
-  /** Must be called frequently, because only this method marks a peer as unresponsive. */
+  /** Must be called frequently, because only this method marks a peer as `silent`. */
   evaluate(now: number): void {
+    // Resetting an ended `late` lets `isUnsuspected` answer without a clock.
     if (now >= this.#lateUntil) this.#lateUntil = Number.NEGATIVE_INFINITY;
     if (this.#silentSince !== undefined && now - this.#silentSince > this.overdueAfterMs()) {
       this.#silent = true;
     }
-    // An unresponsive peer is not also marked as slow: it becomes prompt again with its next response.
+    // A `silent` peer is not also marked as `late`, so that its next response can make it `prompt` again.
     if (this.#silent) return;
     const isLate = this.#pending
       .entries()

@@ -57,6 +57,7 @@ export class Finaliser extends Worker {
   }
 
   async #check(): Promise<void> {
+    // Only a new release needs another finalisation, and that restarts the process.
     if (isFinal(this.#modules.configManager.current)) return this.stop();
     const release = this.#dueRelease();
     if (release !== undefined) await this.#finalise(release);
@@ -66,13 +67,17 @@ export class Finaliser extends Worker {
   #dueRelease(): string | undefined {
     const { changes, clock, configManager, isClockSafe, releases } = this.#modules;
     const { current, isBehind } = configManager;
+    // This node's configuration may be out of date.
     if (isBehind) return undefined;
     const memberReleases = releases();
     // Only the member that sequences configuration changes proposes this one.
     if (!changes.isSequencer) return undefined;
+    // Every member must be connected and run `FORMAT_RELEASE`, this build's release without its patch number, or a
+    // later one. No rebalance may be in progress.
     if (finalisationBlocker(FORMAT_RELEASE, current, memberReleases) !== undefined)
       return undefined;
     const atMs = finalAtMs(memberReleases, this.#options);
+    // Finalisation is left to an operator, or it is not known since when a member has run the release.
     if (atMs === undefined) return undefined;
     // Time 0 means a new cluster, which has no earlier release to roll back to.
     if (atMs === 0) return FORMAT_RELEASE;

@@ -55,11 +55,14 @@ export class VoterEnrolment extends Worker {
     const { changes, configManager, isUp, self, store } = this.#modules;
     const { layout, votedSince, voters } = configManager.current;
     const { directory } = store;
-    // A cluster has no voters until it is first finalised. A directory that has lost data must get its new id first.
+    // Voters are first recorded when the cluster is finalised, which rules out a rollback to an earlier release. A node
+    // that is behind may have an outdated configuration. A directory that has lost data must get its new id first.
     if (voters === undefined || configManager.isBehind || directory.isAwaitingNewId)
       return undefined;
+    // `claims`: an operator has let this directory take over the vote of a lost one, with `--accept-data-loss`.
     const { claims, state } = directory;
     const { directoryId } = state;
+    // This node is neither joining nor leaving in a rebalance.
     const shouldVote = layout.isFullMember(self) && remainsMember(layout, self);
     if (shouldVote && voters.get(self) !== directoryId) {
       return { kind: "introduce", id: self, directory: directoryId, claims, address: undefined };
@@ -68,13 +71,15 @@ export class VoterEnrolment extends Worker {
     // `votedSince` is the version that introduced voters. It stays set until `settle` records that all members have it.
     if (votedSince !== undefined) return { kind: "settle" };
     const id = nextToRetire(configManager.current, isUp);
-    // A leaving voter that is up keeps its vote until the last stage of the rebalance begins; see `Transfers`.
-    const isDue = id !== undefined && (layout.transfer === undefined || !isUp(id));
-    return isDue ? { kind: "retire", id } : this.#addressChange();
+    // `layout.transfer` is the rebalance in progress. During it, a leaving voter that is up is not retired here: it
+    // keeps its vote until the last stage begins (see `Transfers`).
+    const isRetirementDue = id !== undefined && (layout.transfer === undefined || !isUp(id));
+    return isRetirementDue ? { kind: "retire", id } : this.#addressChange();
   }
 
   /**
-   * Finds a member whose address has changed. The cluster secret and its directory id prove that it is the same node.
+   * Finds a member whose address has changed, and introduces it again with the same directory and the new address. The
+   * cluster secret and its directory id prove that it is the same node.
    */
   #addressChange(): VoterChange | undefined {
     const { configManager, membership } = this.#modules;
@@ -97,7 +102,7 @@ export class VoterEnrolment extends Worker {
     const { voters } = await changes.enqueue(change, clock.now() + CHANGE_MS_MAX);
     const { directory } = store;
     const isAdmitted = voters?.get(self) === directory.state.directoryId;
-    // After `--accept-data-loss`, the directory has claimed the vote of the lost one. It now has a vote of its own.
+    // The directory now has a vote of its own. If it kept its claim, it could replace a later directory.
     if (isAdmitted && directory.claims) await directory.dropClaim((writes) => store.put(...writes));
   }
 }

@@ -44,12 +44,17 @@ export interface PeerTableModules {
 /**
  * What this node knows about one peer: its latest heartbeat response, its clock, its failure detector, and when each of
  * the two last extended the other's configuration lease. `Membership` updates it, and its parts decide from it.
+ *
+ * A node may coordinate requests only while it has that lease: a majority has recently confirmed, in heartbeat
+ * responses, that it knows no newer cluster configuration.
  */
 export class KnownMember {
   detector: FailureDetector;
+  /** On the current connection. */
   #hasResponded = false;
   /** The peer has announced its shutdown on the current connection. */
   isStopping = false;
+  /** At any time since this node started, so a new connection does not reset it. */
   #hasSentHeartbeat = false;
   /** The peer's latest heartbeat response, on any connection. */
   response: HeartbeatResponse | undefined;
@@ -59,11 +64,11 @@ export class KnownMember {
   suspectSince: number | undefined;
   /** When this node sent the latest heartbeat whose response confirmed that the peer has no newer configuration. */
   confirmed: DualClockTime | undefined;
-  /** When this node first saw the peer report its current configuration version. */
+  /** When this node first saw the peer report the configuration version that is in `response`. */
   versionSeenAt: Instant = 0;
   /** When this node last reported its configuration version to the peer, which extends the peer's lease. */
   leaseGrantedAt: Instant | undefined;
-  /** When this node last reported the previous configuration version to the peer. */
+  /** `leaseGrantedAt` as of this node's last configuration change. It limits how long the peer may use the old one. */
   previousLeaseGrantedAt: Instant | undefined;
   /** The smoothed round-trip time of heartbeats on the current connection. */
   roundTripMs: number | undefined;
@@ -110,7 +115,8 @@ export class KnownMember {
   /**
    * Translates an instant of this node's monotonic clock to the peer's, erring on the early side. If the peer's last
    * response said 5,000 and arrived 300 ms after the instant, its clock showed at least 4,700 at the instant.
-   * @returns undefined if the peer sends no readings
+   *
+   * @returns undefined if the peer's response has no reading of its monotonic clock
    */
   readingBefore(instant: Instant): number | undefined {
     const reading = this.response?.now;
@@ -123,20 +129,24 @@ export class KnownMember {
     version: number,
   ): void {
     const { configVersion } = response;
-    // The peer knows no newer configuration, which extends this node's lease. With version 0 it cannot tell yet.
+    // The peer knows no newer configuration, which extends this node's lease. A peer reports version 0 while it does
+    // not know whether its own is current.
     if (configVersion > 0 && configVersion <= version) {
       this.confirmed = { at: sentAt, wallMs: sentWallMs };
     }
     if (configVersion !== this.response?.configVersion) this.versionSeenAt = respondedAt;
     const before = this.response?.directory;
     const { directory } = response;
+    // A restarted peer may have a different clock, so its offset is measured again.
     if (before === undefined || !isSameRun(before, directory)) this.clock = new PeerClock();
     else {
       // The position counts the batches that the peer has synced, so its progress shows how fast the disk is.
-      const quickMs = (directory.position - before.position) * QUICK_BATCH_MS;
-      if (quickMs > 0) this.detector.recordCommit(sentAt);
+      // `quickAllowanceMs` is the longest that the new batches would have taken on a fast disk.
+      const quickAllowanceMs = (directory.position - before.position) * QUICK_BATCH_MS;
+      if (quickAllowanceMs > 0) this.detector.recordCommit(sentAt);
       // It has synced at least one batch per `QUICK_BATCH_MS` since its previous response.
-      if (quickMs >= respondedAt - this.#respondedAt) this.detector.recordFastCommit(sentAt);
+      if (quickAllowanceMs >= respondedAt - this.#respondedAt)
+        this.detector.recordFastCommit(sentAt);
     }
     this.#hasResponded = true;
     this.response = response;
@@ -148,7 +158,7 @@ export class KnownMember {
   }
 }
 
-/** A restarted peer may have a different clock, so its offset is measured again. */
+/** Whether both states are from the same process: `startEpoch` rises with every start. */
 function isSameRun(before: DirectoryState, now: DirectoryState): boolean {
   return before.directoryId === now.directoryId && before.startEpoch === now.startEpoch;
 }

@@ -30,8 +30,8 @@ import { siteOf } from "../../core/mirror/site-report.ts";
 import type { MirrorWorkerModules } from "./modules.ts";
 
 /**
- * The inbound fence and `peerFence` each rise at most this many times per `forgetAfterMs`, the retention time of
- * tombstones. Each step is a configuration change, which clears the proposers' caches.
+ * The inbound fence and `peerFence` (see {@link Controller}) each rise at most this many times per `forgetAfterMs`, the
+ * retention time of tombstones. Each rise is a configuration change, which clears the proposers' caches.
  */
 const FENCE_STEPS = 4;
 /** A long merge is interrupted this often, so that the worker polls the peer again. */
@@ -40,11 +40,24 @@ const MERGE_MS_MAX = 1_000;
 const DRAINED_MS_MAX = 30_000;
 
 /**
- * Drives one site's state machine of a mirror (`core/mirror/transitions.ts`). The mirror's worker calls `react` after
- * each poll of the other site, the peer, and `advance` periodically. Both do the work that must precede a change of
- * state, and return the next state, which the worker stores by compare-and-set. Any member can repeat that work.
+ * Drives one site's state machine of a mirror (`core/mirror/transitions.ts`). A mirror replicates a bucket between two
+ * clusters, the sites: from a source to a read-only target, or two-way, with both writable. The mirror's worker calls
+ * `react` after each poll of the other site, the peer, and `advance` periodically. Both do the work that must precede a
+ * change of state, and return the next state, which the worker stores by compare-and-set. Any member can repeat that
+ * work.
  *
- * In this file, `local` is this site's current state of the mirror.
+ * `local` is this site's state. Its `revision` rises with each change of phase. There are two main sequences:
+ *
+ * - A first copy, or a reseed, which replaces an old copy: `joining`, `clearing`, `copying`, `active`.
+ * - A planned promotion, which swaps the roles: the target is `promoting`, and the source `demoting` (read-only), until
+ *   the target has drained the source, that is, received its last write.
+ *
+ * Four timestamps recur:
+ *
+ * - The checkpoint's `watermark`: a site has received all of its peer's writes up to it.
+ * - The inbound fence, `inbound.fence`: this site no longer stores the peer's records up to it.
+ * - `peerFence`: the peer has all of this site's tombstones up to it.
+ * - A member's write fence: it rejects client writes up to it. Mirrored records may be older, and are exempt.
  */
 export class Controller {
   readonly #bucket: BucketName;
@@ -68,14 +81,15 @@ export class Controller {
   }
 
   /**
-   * The steps that the peer's state does not trigger. Mostly they advance the inbound fence: the timestamp up to which
-   * this site has all of the peer's writes. It keeps a delayed record from resurrecting a deleted key, and so lets this
-   * site collect the bucket's tombstones. Advancing it is a cycle of three changes:
+   * The steps that the peer's state does not trigger. Mostly they advance the inbound fence. It keeps a delayed record
+   * from resurrecting a deleted key, and so lets this site collect the bucket's tombstones. Advancing it is a cycle of
+   * three changes:
    *
    * 1. Raise `fence` to the checkpoint's watermark. Older records from the peer are no longer stored.
    * 2. Once every member knows that, set `settlesAt` above all of their write fences.
-   * 3. When the cluster GC watermark reaches `settlesAt`, a complete scrub pass has run since step 1. All
-   *    replicas are then equal up to `fence`, so it becomes `settled`, and tombstones up to it can be collected.
+   * 3. When the cluster GC watermark reaches `settlesAt`, a complete scrub pass (a comparison of all replicas) has run
+   *    since step 1. All replicas are then equal up to `fence`, so it becomes `settled`, and tombstones up to it can be
+   *    collected.
    *
    * @returns `local` if no step is due, and undefined to delete a removed mirror
    */
@@ -87,8 +101,8 @@ export class Controller {
     const site = siteOf(clusterConfig(), this.#bucket);
     if (local.site !== site && local.phase !== "removed") return { ...local, site };
     const { inbound } = local;
-    // This site receives nothing, so it has no fence to advance. A removed mirror stays until the watermark has passed
-    // its `timestampFloor`, because until then client writes must still be assigned timestamps above that floor.
+    // This site receives nothing, so it has no fence to advance. A removed mirror stays until the GC watermark has
+    // passed its `timestampFloor`, because until then client writes must still get timestamps above that floor.
     if (inbound === undefined)
       return local.phase === "removed" && clusterWatermark() >= local.timestampFloor
         ? undefined
@@ -107,11 +121,12 @@ export class Controller {
       return { ...local, inbound: expectsRecords ? settled : undefined };
     }
     try {
-      // Step 2. The watermark can pass every current write fence only by a pass that begins after this barrier.
+      // Step 2. A barrier waits until every member has the current configuration, and has finished its earlier writes.
+      // The GC watermark can pass the write fences that they report only by a scrub pass that begins afterwards.
       const { fence } = await localSite.barrier(this.#bucket, local);
       return { ...local, inbound: { ...inbound, settlesAt: highest(fence + 1) } };
     } catch (error) {
-      // Collection waits for a missing member anyway, and replication does not.
+      // Not worth failing the worker: collection waits for a missing member anyway, and replication can go on.
       if (hasCode(error, "members-missing")) return local;
       throw error;
     }
@@ -135,12 +150,16 @@ export class Controller {
     switch (reactionTo(local, peer.mirror)) {
       case "accept":
         if (!(await this.#mergeFrom(local, peer.mirror))) return local;
+        // The current timestamp, from a majority of the members, starts the inbound fence of a two-way site.
         return acceptPeer(local, peer, (await localSite.quorum(local, { bucket })).timestamp);
       case "clear":
+        // The last argument is `keepsOldCopy`: the bucket has records, which `#clear` must purge.
         return startClearing(local, peer, !(await localSite.isEmpty(bucket, local, "check")));
       case "demote": {
-        // Writes continue until the target has shown that it can read every replica's log, so that the drain is short.
+        // With "settled", the barrier fails while a resync or a rebalance is copying records to a member.
         const { timestamp } = await localSite.barrier(bucket, local, "settled");
+        // Writes continue until the target has read to the end of every replica's log once in this promotion, so that
+        // the read-only time is short.
         const isReady = peer.checkpoint.drainedRevision === peer.mirror.revision;
         return isReady ? startDemoting(local, peer.mirror, timestamp) : local;
       }
@@ -149,12 +168,14 @@ export class Controller {
       case "follow":
         return {
           ...becomeTarget(local, peer),
+          // Remember the peer's cluster identity, which its change feed cursors contain.
           peerIdentity: peerIdentityOf(local, peer.mirror.startCursor),
         };
       case "diverge":
         return markDiverged(local, peer.mirror);
       case undefined: {
-        // The peer may have recorded its site later, or a member of release 0.7.0 may have moved only `peerId`.
+        // No change of phase is due. Keep `peerSite` equal to the peer's `site`, which the peer may have recorded late.
+        // Also, a member of release 0.7.0 changes `peerId` without it.
         const { id, site = local.peerSite } = peer.mirror;
         if (id === local.peerId && site !== local.peerSite) return { ...local, peerSite: site };
         // The peer has everything up to its watermark, so this site need not keep older tombstones for it.
@@ -175,6 +196,7 @@ export class Controller {
     const { clock, clusterConfig, member } = this.#modules;
     // One of the buckets has left the promotion, for example because an operator promoted it by force.
     if (promotedWith(clusterConfig(), this.#bucket).size < promotion.size) return true;
+    // The time limit starts only when this bucket has drained its source, and so waits just for the others.
     if (member.state(this.#bucket).checkpoint?.drained?.revision !== revision) return false;
     if (this.#drainedSince?.revision !== revision)
       this.#drainedSince = { revision, since: clock.now() };
@@ -199,11 +221,13 @@ export class Controller {
         : local;
     }
     const { forgetAfterMs, requestTimeoutMaxMs } = this.#options;
+    // The wait starts once all members reject writes. `awakeNow` keeps suspends and clock steps from shortening it.
     const id = `${local.id} ${local.revision}`;
     if (this.#clearingSince?.id !== id) {
       await localSite.barrier(this.#bucket, local);
       this.#clearingSince = { id, since: awakeNow(clock) };
     }
+    // A `forgetAfterMs` of 0 sets no limit.
     const waitMs = Math.min(requestTimeoutMaxMs, forgetAfterMs || Infinity);
     if (awakeNow(clock) < this.#clearingSince.since + waitMs) return local;
     const source = await peerSite.request(this.#bucket, local).then(
@@ -225,14 +249,17 @@ export class Controller {
    * @returns whether the merge is complete, or none is needed
    */
   async #mergeFrom(local: Mirror, frozen: Mirror): Promise<boolean> {
-    // Set when the peer begins a reseed. It tells which of the keys that the peer lacks were deleted there.
+    // Set when the peer begins a reseed. It says which of the keys that the peer lacks were deleted there, although
+    // their tombstones are gone.
     const { collected } = frozen;
-    // Without a common epoch the changes are already merged, or there is no way to distinguish them from stale keys.
+    // Sites are paired only within one epoch, which each reseed and promotion raises. In different epochs, the changes
+    // are already merged, or there is no way to distinguish them from stale keys.
     if (local.role !== "two-way" || collected === undefined || !arePaired(local, frozen))
       return true;
-    // A restored site's old values would undo the deletes whose tombstones this site has collected.
+    // The peer was restored from older disks. Its values would undo deletes whose tombstones this site has collected.
     if (frozen.isRestored === true) return true;
-    // Neither field is set at a site whose last reseed did not finish. It has had no writes since that reseed's merge.
+    // A site has one of these fields if it has completed a copy, or was the origin of one. With neither, its last
+    // reseed did not finish, so it has had no writes since that reseed's merge.
     if (frozen.completeUpToMs === undefined && frozen.seededUpTo === undefined) return true;
     const { clock, localSite, peerSite, writer } = this.#modules;
     const bucket = this.#bucket;
@@ -240,12 +267,14 @@ export class Controller {
     if (this.#merge?.id !== id) this.#merge = { id, after: undefined, unknownSince: new Map() };
     const until = clock.now() + MERGE_MS_MAX;
     do {
+      // The writer's notes on the records that it has left out of this page, kept while the page is repeated.
       const { unknownSince } = this.#merge;
       const received = { requestedAt: clock.now(), unknownSince, isComplete: true };
       const scanned = await peerSite.scan(bucket, local, this.#merge.after);
       if (scanned.mirror.id !== frozen.id || scanned.mirror.revision !== frozen.revision)
         return false;
-      // Read before the local keys, so that every client write that the comparison misses is above this fence.
+      // Read before the local keys, so that every client write that the comparison misses is above `summary.fence`, the
+      // write fence.
       const summary = await localSite.quorum(local, { bucket });
       const page = await peerSite.compare(bucket, local, this.#merge.after, scanned);
       if (localSite.mirror(bucket).revision !== local.revision) return false;
@@ -258,7 +287,8 @@ export class Controller {
         const record = reconcile(pair, limits);
         return record === undefined ? [] : [{ key: pair.key, record }];
       });
-      // Siblings keep their timestamps, so they must pass the mirror's fence instead of the write fence.
+      // Merged records get new timestamps, and count as this site's own writes. Only siblings keep theirs, which may be
+      // below the write fence, so they count as the peer's and are checked against the inbound fence.
       const origin = scanned.properties.mode === "siblings" ? "peer" : "local";
       await writer.write(records, { bucket, mirror: local, origin, page: received });
       // The writer clears `isComplete` if it has left out a record that it can judge only in a fresh copy of the page

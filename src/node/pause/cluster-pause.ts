@@ -14,6 +14,7 @@ import { requestPeer, type PeerRequestModules } from "../request-peer.ts";
 import { decodeMeta } from "../store/meta.ts";
 import type { DrainState, PauseMember, PauseRequest } from "./pause-member.ts";
 
+/** The limit on each wait: for the members' responses, or for the configuration. Members time the pause themselves. */
 const TIMEOUT_MS = 1_500;
 
 interface ClusterPauseModules
@@ -25,7 +26,7 @@ interface ClusterPauseModules
   readonly member: PauseMember | undefined;
 }
 
-/** By member. Text says why it has not responded. */
+/** Each member's response, or a text that says why there is none. */
 type Responses = ReadonlyMap<NodeId, DrainState | string>;
 
 /**
@@ -36,9 +37,9 @@ type Responses = ReadonlyMap<NodeId, DrainState | string>;
  *
  * Invariant: once a majority of every partition's replicas has drained, each transaction that had locked a key before
  * the request is complete, or can no longer commit. A transaction is decided at its first key, the primary, whose
- * intent is on a majority of that key's replicas. So one of the drained replicas had that intent. It has drained only
- * when the intent is gone, and that takes an abort, or the removal of the commit record after all other keys have been
- * written.
+ * intent (its lock, and later its commit record) is on a majority of that key's replicas. So one of the drained
+ * replicas had that intent. It has drained only when the intent is gone, and that takes an abort, or the removal of the
+ * commit record after all other keys have been written.
  */
 export class ClusterPause implements Pauses {
   readonly #modules: ClusterPauseModules;
@@ -50,6 +51,7 @@ export class ClusterPause implements Pauses {
   async pause(): Promise<Paused> {
     const { clock, checkClock } = this.#modules;
     const config = await this.#currentConfig();
+    // Throws if this node's clock is too far from the members', because `atMs` is reported as the time of the pause.
     checkClock();
     const atMs = clock.wallMs();
     const strong = [...config.buckets].filter(([, { mode }]) => mode === "strong");
@@ -78,7 +80,7 @@ export class ClusterPause implements Pauses {
 
   /**
    * Runs the removal of a bucket once it holds no commit record, without which the transaction's other keys would count
-   * as aborted. Members that do not respond are no obstacle, because a bucket that has lost its quorum must be removable.
+   * as aborted. Members that do not respond are no obstacle: a bucket that has lost its quorum must be removable.
    *
    * @throws KvError `members-missing` if a transaction cannot be ended, and as `remove`
    */
@@ -90,7 +92,9 @@ export class ClusterPause implements Pauses {
     const isEnough = (responses: Responses): boolean =>
       this.#havePromptResponded(responses) && isQuorum(config, [properties], responses);
     try {
-      // One member may let a transaction commit after another has drained. The second round finds it.
+      // `close` stops a member from proposing locks and commits in the bucket, and then drains it. In the first round,
+      // a member that is still open may let a transaction commit after another has drained. The second round finds that
+      // transaction, and no new one can appear at the members that the first has closed.
       await this.#query({ action: "close", bucket }, isEnough);
       const responses = await this.#query({ action: "close", bucket }, isEnough);
       if ([...responses.values()].some((each) => typeof each !== "string" && !each.isDrained)) {
@@ -99,13 +103,18 @@ export class ClusterPause implements Pauses {
       }
       return await remove();
     } catch (error) {
-      // After any other failure the removal may still take effect, so the bucket stays closed until that times out.
+      // Reopen only if the removal certainly did not happen. Otherwise it may still take effect, so the bucket stays
+      // closed until that times out. The timeout also covers a lost `reopen`, so any one response is enough.
       if (error instanceof KvError && error.outcome === "not-applied")
         await this.#query({ action: "reopen", bucket }, () => true);
       throw error;
     }
   }
 
+  /**
+   * Waits for any newer configuration that this node has heard of, and for the configuration lease: a majority's recent
+   * confirmation that there is none newer. A timeout throws an error with the outcome `not-applied`.
+   */
   async #currentConfig(): Promise<ClusterConfig> {
     const { awaitLease, caughtUp, clock, clusterConfig } = this.#modules;
     const until = clock.now() + TIMEOUT_MS;
@@ -115,6 +124,7 @@ export class ClusterPause implements Pauses {
     throw notFinal("consistent backups are available", "transactions");
   }
 
+  /** Whether every member has responded, except those that the failure detector suspects. */
   #havePromptResponded(responses: Responses): boolean {
     const { clusterConfig, isPrompt } = this.#modules;
     return clusterConfig().layout.members.every(({ id }) => responses.has(id) || !isPrompt(id));
@@ -125,6 +135,7 @@ export class ClusterPause implements Pauses {
     const { clock, clusterConfig, member, self } = this.#modules;
     const request = { kind: "pause", json: utf8(JSON.stringify(query)) } as const;
     const members = clusterConfig().layout.members.map(({ id }) => id);
+    // A member responds only after its drain. As a long poll, that wait does not count in the failure detector.
     const sending = { request, deadline: clock.now() + TIMEOUT_MS, isLongPoll: true };
     const responses = new Map<NodeId, DrainState | string>();
     return new Promise((resolve, reject) => {
@@ -142,6 +153,7 @@ export class ClusterPause implements Pauses {
           ? member.respond(request.json)
           : requestPeer({ ...sending, peer }, this.#modules));
         if (response.kind !== "ok") return reasonText(response.reason);
+        // The response is JSON with a checksum, like stored metadata, but without a storage key.
         const state = decodeMeta(EMPTY_BYTES, response.value) as DrainState | undefined;
         return state ?? reasonText("damaged-answer");
       };
@@ -171,5 +183,6 @@ function problemsOf(responses: Responses): string {
     if (typeof state === "string") return `${node} ${state}`;
     return state.isDrained ? [] : `${node} could not end a transaction in time`;
   });
+  // If all have drained and that is no quorum, they have left out partitions that were out of sync or moving.
   return problems.join(", ") || "a resync or a rebalance is copying their partitions";
 }

@@ -36,8 +36,11 @@ export interface Opening {
 }
 
 /**
- * Makes what the scrub has compared count across restarts. The scrub works in segments, and encloses each in `open` and
- * `close`.
+ * Keeps the scrub's progress valid across restarts. The scrub compares all replicas, and tombstones are collected only
+ * after a complete pass of it. It works in segments, and encloses each in `open` and `close`.
+ *
+ * A member's commit position counts its synced batches that other members depend on. Peers store it. A member that
+ * turns out to be behind its stored position has lost data, and takes a new directory id.
  *
  * Invariant: a segment counts only if everything that it read from any member is on that member's disk, and stays there
  * unless the member gets a new directory id. Three events would break it, and each could resurrect a deleted value:
@@ -55,7 +58,7 @@ export interface Opening {
  */
 export class SyncBarrier {
   readonly #modules: SyncBarrierModules;
-  /** The write fence at the last flush. */
+  /** The write fence, the timestamp up to which this node rejects client writes, as of the last flush. */
   #trackedFence: HlcTimestamp | undefined;
 
   constructor(modules: SyncBarrierModules) {
@@ -73,6 +76,7 @@ export class SyncBarrier {
       if (response === undefined || !membership.isInSync(peer)) return undefined;
       runs.set(peer, response.directory);
     }
+    // Before finalisation, the scope names each member's run, not only its directory, so that a restart changes it.
     const members = [...runs.values()].map((run) => (this.#isFinal ? run.directoryId : idOf(run)));
     return { scope: [layout.epoch.number, layout.epoch.hash, ...members].join(), runs };
   }
@@ -90,9 +94,10 @@ export class SyncBarrier {
     const { fence } = store.watermark;
     try {
       await store.commits.flush();
-      // Either empty write advances the commit position past the unsynced batches, so peers can detect a rollback to
-      // before them. `putTracked` advances it even if there were none. A write fence that has risen since the last
-      // flush needs that, because the scrub relies on the fence.
+      // An empty write now advances the commit position past the batches that were unsynced, so peers can detect a
+      // rollback to before them. `put` leaves the position alone if there were none, whereas `putTracked` always
+      // advances it. That is needed if the write fence has risen since the last flush: the scrub relies on the fence,
+      // so a rollback to a lower one must be detectable too.
       await (fence === this.#trackedFence ? store.put() : store.putTracked());
     } catch (error) {
       if (error instanceof StorageError) return undefined;
@@ -102,6 +107,7 @@ export class SyncBarrier {
     return store.directory.state;
   }
 
+  /** Whether the upgrade is finalised, so that all members support flush requests. */
   get #isFinal(): boolean {
     return isFinal(this.#modules.clusterConfig(), FEATURES["sync-barriers"].since);
   }
@@ -119,6 +125,7 @@ export class SyncBarrier {
     );
     const flushed = response.kind === "ok" ? stateOf(response.value) : undefined;
     if (flushed === undefined || idOf(flushed) !== idOf(run)) return false;
+    // Only a position from a heartbeat is stored, so wait until one has reported the flush.
     while (!(await resync.storeHistory(member, flushed))) {
       if (worker.isStopped || clock.now() >= deadline || !membership.isInSync(member)) return false;
       await worker.pause(POLL_MS);

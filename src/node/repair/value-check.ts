@@ -19,8 +19,8 @@ const FIRST_AFTER_MS = 3_600_000;
 const CHECK_EVERY_MS = 7 * 86_400_000;
 /** Low enough to leave the disk to clients: 2.4 TB a week. */
 const BYTES_PER_SECOND = 4 * 1024 * 1024;
-const PAGE_KEYS = 100;
-const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
+const VALUE_KEYS_PER_PAGE = 100;
+const METADATA_PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
 
 interface ValueCheckModules {
   readonly clock: Clock;
@@ -39,10 +39,10 @@ interface Cursor extends KeyCursor {
 type Page = KeyCursor & { readonly keys: readonly RecordKey[] };
 
 /**
- * Periodically reads the large values, which are stored separately from their record metadata. The scrub reads only the
- * metadata, so a corrupt value would otherwise be found only when it is needed, perhaps as the last copy. Reading a
- * corrupt value quarantines it, and it is then repaired from the other replicas. A value without metadata is an orphan
- * and is removed.
+ * Periodically reads the large values, which are stored separately from their record metadata. The scrub, the
+ * background comparison of all replicas, reads only the metadata. So a corrupt value would otherwise be found only when
+ * it is needed, perhaps as the last copy. Reading a corrupt value quarantines it, and it is then repaired from the
+ * other replicas. A value without metadata is an orphan and is removed.
  */
 export class ValueCheck extends Worker {
   readonly #modules: ValueCheckModules;
@@ -63,6 +63,7 @@ export class ValueCheck extends Worker {
 
   async #run(): Promise<void> {
     await this.#scan.run({}, async (cursor) => {
+      // List the values' keys directly. From the first corrupt page on, use the metadata instead.
       const { keys, after } =
         (cursor.usesMetadata ? undefined : await this.#nextValues(cursor)) ??
         (await this.#nextMetadata(cursor));
@@ -76,23 +77,33 @@ export class ValueCheck extends Worker {
   /** @returns undefined if the page is corrupt */
   async #nextValues(cursor: Cursor): Promise<Page | undefined> {
     const after = Uint8Array.of(...VALUE_RANGE.after, ...latin1(cursor.after ?? ""));
-    const page = await this.#modules.storage.scanKeys({ ...VALUE_RANGE, after }, PAGE_KEYS);
+    const page = await this.#modules.storage.scanKeys(
+      { ...VALUE_RANGE, after },
+      VALUE_KEYS_PER_PAGE,
+    );
     // A value's storage key is the one-byte prefix `VALUE_RANGE.after`, followed by the record key.
     const keys = page.keys.flatMap((key) => parseRecordKey(key.subarray(1)) ?? []);
+    // A key that does not parse is corruption too.
     if (page.damaged || keys.length < page.keys.length) return undefined;
     const last = page.ended ? undefined : keys.at(-1);
     return { keys, after: last && latin1Text(last) };
   }
 
   /**
-   * The fallback that finds the values through their record metadata. An unreadable block hides the keys in and after
-   * it, and a corrupt block may contain wrong keys.
+   * The fallback that finds the values through their record metadata, for the rest of the pass. The list of values
+   * cannot be trusted then: an unreadable block hides the keys in and after it, and a corrupt one may have wrong keys.
    */
   async #nextMetadata(cursor: Cursor): Promise<Page> {
     cursor.usesMetadata = true;
     const range = { after: recordKeyPrefix(0), before: recordKeyPrefix(PARTITION_COUNT) };
-    const { entries, after } = await nextMetadataPage(this.#modules.storage, range, PAGE, cursor);
+    const { entries, after } = await nextMetadataPage(
+      this.#modules.storage,
+      range,
+      METADATA_PAGE,
+      cursor,
+    );
     await this.#pacer.pace(entries.reduce((sum, { value }) => sum + value.length, 0));
+    // A metadata entry stands for a record whose value is stored separately.
     const separated = entries.filter(({ value }) => isMetadataEntry(value));
     return { keys: separated.flatMap(({ key }) => parseRecordKey(key) ?? []), after };
   }
@@ -103,7 +114,8 @@ export class ValueCheck extends Worker {
     for (const [i, key] of keys.entries()) {
       if (this.isStopped) return;
       const found = metadata[i];
-      // The key has no record, or one with an inline value. So the separate value is an orphan, which a rewrite removes.
+      // `full`: the key has no record, or one with an inline value. So the separate value is an orphan, which a rewrite
+      // removes.
       if (found?.kind === "full") await commits.maintain({ kind: "rewrite", key });
       if (found?.kind !== "metadata") continue;
       // The read verifies the checksum.

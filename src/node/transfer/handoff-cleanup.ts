@@ -62,6 +62,9 @@ interface Cursor extends KeyCursor {
 /**
  * Deletes the records of partitions that a rebalance has moved to other members. It leaves no tombstones.
  *
+ * The layout, which assigns partitions to members, has a version: its epoch. A rebalance (`layout.transfer`) raises it
+ * three times: for the stage `planned`, for `moving`, in which the new replicas copy, and when it completes.
+ *
  * Invariant: a record is deleted only if this node is not a replica of its key, both in the configuration with which
  * the run began and in the current one at the time of the commit. While a partition moves, its previous replicas remain
  * replicas, so nothing is deleted until the new ones have copied it. The run also waits until the configuration is in
@@ -95,6 +98,7 @@ export class HandoffCleanup extends Worker {
     });
     this.#options = options;
     this.#modules = modules;
+    // `canWait`: the cleanup restores no redundancy, so it yields more to clients than a transfer does.
     this.#pacer = transferPacer(this, { ...options, canWait: true }, modules);
     this.#scan = new ResumableScan("handoff", this, modules);
     this.#clearedEpoch = cleared;
@@ -117,8 +121,9 @@ export class HandoffCleanup extends Worker {
   }
 
   /**
-   * Whether the cleanup has to wait for operations of earlier layouts, which may still use the records. That is so after
-   * partitions have moved, even if the next rebalance was planned before this node could clean up.
+   * Whether the cleanup has to wait for the drain: the end of all operations of earlier layouts, which may still use
+   * the records. Between rebalances it always does. During one, it does only if it is overdue, that is, has not
+   * completed for the previous epoch. That happens if the next rebalance was planned before this node could clean up.
    */
   get needsDrain(): boolean {
     const { layout } = this.#modules.clusterConfig();
@@ -129,7 +134,7 @@ export class HandoffCleanup extends Worker {
     return layout.transfer === undefined || isOverdue;
   }
 
-  /** Runs whenever there may be something to delete. */
+  /** Woken by heartbeats and configuration changes, so a run that returns early is repeated. */
   async #run(): Promise<void> {
     const { checkDrained, checkInEffect, clusterConfig, put, telemetry } = this.#modules;
     const configAtStart = clusterConfig();
@@ -137,11 +142,13 @@ export class HandoffCleanup extends Worker {
     if (this.isDone || configAtStart.layout.isDead(this.#options.id)) return;
     if (!checkInEffect() || (this.needsDrain && !checkDrained())) return;
     const epoch = epochToClear(configAtStart.layout);
+    // The arguments are the initial cursor, the step, and whether a saved cursor may be resumed.
     const cleared = await this.#scan.run(
       { epoch, partition: 0, dropped: 0 },
       (cursor) => this.#clearPage(cursor, configAtStart),
       (cursor) => cursor.epoch === epoch,
     );
+    // The worker was stopped.
     if (cleared === undefined) return;
     const { dropped, failure } = cleared;
     if (failure !== undefined) throw new Error(`could not delete a record: ${failure}`);
@@ -169,6 +176,7 @@ export class HandoffCleanup extends Worker {
     const page = { ...PAGE, entriesMax: Math.min(entriesMax, this.#options.commitQueueMax) };
     const range = { after: recordKeyPrefix(partition), before: recordKeyPrefix(partition + 1) };
     const { entries, after } = await nextMetadataPage(this.#modules.storage, range, page, cursor);
+    // The invariant's two checks: in the configuration with which the run began, and in the current one.
     const keys = entries
       .flatMap(({ key }) => parseRecordKey(key) ?? [])
       .filter((key) => this.#hasMovedAway(key, configAtStart) && this.#hasMovedAway(key));
@@ -199,6 +207,7 @@ export class HandoffCleanup extends Worker {
   }
 
   #purge(key: RecordKey): ReturnType<CommitQueue["maintain"]> {
+    // The commit queue checks once more, because the configuration may change while the deletion waits there.
     const canPurge = (): boolean => this.#hasMovedAway(key);
     return this.#modules.commits.maintain({ kind: "purge", key, canPurge });
   }

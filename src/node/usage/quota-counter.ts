@@ -39,6 +39,7 @@ interface QuotaCounterModules {
  */
 export class QuotaCounter extends Worker {
   readonly #modules: QuotaCounterModules;
+  /** Urgent, so it does not pause between pages as routine work does: a quota needs the count. */
   readonly #pacer = new Pacer(this, { isUrgent: () => true, perSecond: () => RECORDS_PER_SECOND });
   readonly #scan: ResumableScan<SavedSizes>;
 
@@ -71,12 +72,15 @@ export class QuotaCounter extends Worker {
 
   /**
    * The bytes per partition; null unless this member is an in-sync replica and has counted it. Empty without a quota.
+   *
+   * @param part `leases` counts only the keys of locks and the like, which have a small allowance in a full bucket
    */
   sizesOf(name: BucketName, part: QuotaPart = "all"): PartitionSizes {
     const { clusterConfig, isInSync, self, store } = this.#modules;
     const { buckets, layout } = clusterConfig();
     const [bucket, count] = [buckets.get(name), store.commits.sizes.of(name)];
     if (bucket === undefined || count === undefined) return [];
+    // Make sure that the scan of the missing partitions is running.
     if (count.covers.some((covers) => covers !== "all")) this.wake();
     return count.covers.map((covers, partition) => {
       const isReplica =
@@ -85,7 +89,10 @@ export class QuotaCounter extends Worker {
     });
   }
 
-  /** This member's response to a peer, as JSON: the partitions' sizes, and then those of their leases, which 0.7.0 ignores. */
+  /**
+   * This member's response to a peer, as one JSON array: the partitions' sizes, and then the sizes of their leases.
+   * Release 0.7.0 reads only the first half.
+   */
   respond(name: BucketName): ReplicaResponse<Report> {
     const sizes = [...this.sizesOf(name), ...this.sizesOf(name, "leases")];
     return { kind: "ok", value: utf8(JSON.stringify(sizes)) };
@@ -99,7 +106,10 @@ export class QuotaCounter extends Worker {
     store.commits.sizes.track(new Set(withQuota.map(([name]) => name)));
   }
 
-  /** A Merkle tree is stored in the same batches as its records, so it tells after any restart whether they changed. */
+  /**
+   * Identifies a partition's records by their Merkle tree; undefined if its trees are not available. A tree is stored
+   * in the same batches as its records, so after any restart it shows whether a saved sum is still valid.
+   */
   readonly #fingerprintOf: Fingerprint = (bucket, partition) => {
     const trees = this.#modules.store.trees.of(partition);
     const { keys = 0, root = 0 } = trees?.get(bucket) ?? {};
@@ -158,6 +168,7 @@ export class QuotaCounter extends Worker {
       const key = parseRecordKey(entry.key);
       if (key === undefined) continue;
       const stored = decodeMetadataRecord(key, entry.value);
+      // Every readable record decodes as `metadata`. The others, such as corrupt ones, count as 0 bytes.
       if (stored.kind === "metadata") count.add(partition, chargeOf(key, stored));
     }
     count.covers[partition] = ended ? "all" : (entries.at(-1)?.key ?? "all");

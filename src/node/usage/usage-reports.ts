@@ -63,6 +63,7 @@ export class UsageReports {
     return Promise.all(members.map(({ id }) => this.#poll(id, withinMs)));
   }
 
+  /** `latest` also schedules a new count if the figures are outdated, so a later poll gets newer ones. */
   #localState(): CountState {
     const { counter } = this.#modules;
     return { usage: counter?.latest(), delayMs: counter?.delayMs ?? 0 };
@@ -81,8 +82,10 @@ export class UsageReports {
       const state = node === self ? this.#localState() : await this.#request(node, deadline);
       if ("reason" in state) return { node, reason: state.reason };
       const { delayMs, usage } = state;
-      // The count began after this call did, or nothing has changed since it.
+      // `ageMs` is the time since the count began, or 0 if nothing has changed since. If this call was at least that
+      // old when it sent the request, the count began after the call did.
       const isFresh = usage !== undefined && usage.ageMs <= sentAfterMs;
+      // Return old figures if the member would have too little time to respond to another poll.
       if (isFresh || clock.now() + delayMs + POLL_MS > deadline - RESPONSE_MS_MIN) {
         return usage === undefined ? { node, reason: "it is still counting" } : { node, usage };
       }
@@ -94,7 +97,7 @@ export class UsageReports {
 
   async #request(node: NodeId, deadline: Instant): Promise<CountState | { reason: string }> {
     const { clock, clusterConfig, membership } = this.#modules;
-    // A peer's release is known only while it is connected.
+    // Tests for a connection: a peer's release is known only while it is connected.
     if (membership.view(node).release === undefined) return { reason: "it is unreachable" };
     const response = await requestPeer(
       { peer: node, request: { kind: "usage" }, deadline },

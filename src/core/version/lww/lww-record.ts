@@ -30,8 +30,8 @@ import { FORMAT, FORMAT_WITHOUT_RECENT, MODE_LWW } from "../record-format.ts";
  *     | CRC-32 of record key and everything before, 4
  *
  * Sizes in bytes follow a comma; `format` and `mode` are one byte each, shown with their values. A field
- * with `?` is present only if its flag is set. The recent writes are the key's latest write ids, by which a retry is
- * recognised.
+ * with `?` is present only if its flag is set. The actor identifies the writer, and breaks ties between timestamps. The
+ * recent writes are the key's latest write ids, by which a retry is recognised.
  *
  * Format 1 had neither expiry nor recent writes; it is still read.
  *
@@ -97,13 +97,14 @@ export class LwwRecord {
 }
 
 const FLAGS_OFFSET = 2;
-/** The end of the flags, timestamp and actor. */
+/** The end of the flags (1 byte), the timestamp (8) and the actor. */
 const IDENTITY_END = FLAGS_OFFSET + 1 + 8 + ACTOR_BYTES;
+/** What every record has: those fields, the count of recent writes (1 byte) and the checksum. */
 const FIXED_BYTES = IDENTITY_END + 1 + CHECKSUM_BYTES;
 
 /**
- * The most bytes that a record adds to its value: fixed fields, three short texts, expiry, lease, recent writes and one
- * that a retry adds.
+ * The most bytes that a record adds to its value: the fixed fields, expiry, lease, write id, content type and encoding,
+ * a full list of recent writes, and one more entry that a retry adds.
  */
 export const LWW_OVERHEAD_BYTES_MAX =
   FIXED_BYTES + FIELDS_BYTES_MAX + (RECENT_MAX + 1) * RECENT_ENTRY_BYTES;
@@ -175,7 +176,7 @@ export function decodeLww(bytes: Uint8Array, reader: ByteReader): LwwRecord {
   return new LwwRecord(bytes, timestamp, recentAt);
 }
 
-/** Whether the bytes of a record are a tombstone in the current format. */
+/** Whether the bytes of a record are a tombstone in the current format, with no other flag set. */
 export function isTombstone(bytes: Uint8Array): boolean {
   return bytes[0] === FORMAT && bytes[1] === MODE_LWW && bytes[FLAGS_OFFSET] === FLAG_TOMBSTONE;
 }
@@ -201,6 +202,7 @@ function decodeVersion(bytes: Uint8Array): Version {
   if (bytes[0] !== FORMAT_WITHOUT_RECENT) reader.skip(reader.u8() * RECENT_ENTRY_BYTES);
   const content =
     flags & FLAG_TOMBSTONE ? undefined : { value: reader.rest(), contentType, contentEncoding };
+  // A version without a lease has no `lease` property at all.
   if (lease !== undefined) return { timestamp, actor, writeId, content, expiresAt, lease };
   return { timestamp, actor, writeId, content, expiresAt };
 }

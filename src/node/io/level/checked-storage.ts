@@ -65,7 +65,7 @@ interface Parts {
 export class CheckedStorage implements Storage {
   readonly #path: string;
   readonly #modules: CheckedStorageModules;
-  /** Slows the verifier down while clients are busy. Every lookup counts as a request, and a write begins with one. */
+  /** Slows the verifier down while clients are busy. Only `getMany` reports load, since a write begins with a read. */
   readonly #clientLoad: ClientLoad;
   readonly #level: LevelStorage;
   readonly #verifier: TableVerifier;
@@ -81,7 +81,8 @@ export class CheckedStorage implements Storage {
    * more of it, until a reopen begins a new log.
    */
   #isLogTorn = false;
-  #damage: StorageError | undefined;
+  /** Once set, every read and write fails with this error. */
+  #fatalError: StorageError | undefined;
 
   private constructor(path: string, parts: Parts, modules: CheckedStorageModules) {
     this.#path = path;
@@ -93,6 +94,7 @@ export class CheckedStorage implements Storage {
     const { rng = systemRng() } = modules;
     this.#growthCheckMs = GROWTH_CHECK_MS + Math.floor(rng.fraction() * GROWTH_JITTER_MS);
     this.#growth = new Worker(modules.clock ?? systemClock, {
+      // `enlargeTables` calls back only if the database has outgrown its table size.
       run: () => this.#level.enlargeTables(() => this.#writes.run(() => this.#reopenForGrowth())),
       onError: (err) => modules.telemetry.log.warn({ err }, "could not switch to larger tables"),
     });
@@ -105,7 +107,8 @@ export class CheckedStorage implements Storage {
     modules: CheckedStorageModules,
   ): Promise<CheckedStorage> {
     const { clock = systemClock, telemetry } = modules;
-    const onDamage = (damage: string): void => storage.#fail(damage);
+    // `storage` is assigned below, before `verifier.start` lets the verifier report anything.
+    const onDamage = (damage: string): void => storage.#failAsCorrupt(damage);
     const clientLoad = new ClientLoad(clock);
     const verifier = await TableVerifier.open(path, options.tables, {
       clientLoad,
@@ -123,7 +126,7 @@ export class CheckedStorage implements Storage {
   }
 
   getMany(keys: readonly Uint8Array[]): Promise<readonly (Uint8Array | undefined)[]> {
-    if (this.#damage !== undefined) return Promise.reject(this.#damage);
+    if (this.#fatalError !== undefined) return Promise.reject(this.#fatalError);
     this.#clientLoad.onRequest(keys.length);
     return this.#level.getMany(keys).catch((error: unknown) => {
       if (storageErrorKind(error) === "corruption") this.#verifier.verifyUrgently();
@@ -131,6 +134,7 @@ export class CheckedStorage implements Storage {
     });
   }
 
+  /** Whether a scan has skipped unreadable data. Unlike `#fatalError`, that alone does not stop reads and writes. */
   get isDamaged(): boolean {
     return this.#level.isDamaged;
   }
@@ -145,7 +149,7 @@ export class CheckedStorage implements Storage {
 
   batch(writes: readonly StorageWrite[], options: BatchOptions): Promise<void> {
     return this.#writes.run(async () => {
-      if (this.#damage !== undefined) throw this.#damage;
+      if (this.#fatalError !== undefined) throw this.#fatalError;
       try {
         await this.#level.batch(writes, options);
       } catch (error) {
@@ -170,7 +174,9 @@ export class CheckedStorage implements Storage {
   }
 
   compact(request: CompactRequest): Promise<string | undefined> {
-    return this.#damage === undefined ? this.#level.compact(request) : Promise.reject(this.#damage);
+    return this.#fatalError === undefined
+      ? this.#level.compact(request)
+      : Promise.reject(this.#fatalError);
   }
 
   stats(): LevelStats {
@@ -194,16 +200,17 @@ export class CheckedStorage implements Storage {
   async #reopen(): Promise<void> {
     try {
       await this.#verifier.prepareReopen();
-      // A flush that completes during the check deletes a log, so a finding counts only if it is repeated.
+      // LevelDB is still running, and deletes a log when a flush completes, which can look like damage. So check again
+      // until there is no finding, or the same one twice in a row.
       let damage = await this.#findLogDamage();
       for (let before: string | undefined; damage !== undefined && damage !== before;) {
         [before, damage] = [damage, await this.#findLogDamage()];
       }
-      if (damage !== undefined) this.#fail(damage);
+      if (damage !== undefined) this.#failAsCorrupt(damage);
     } catch (error) {
       throw storageError(error);
     }
-    if (this.#damage !== undefined) throw this.#damage;
+    if (this.#fatalError !== undefined) throw this.#fatalError;
     await this.#level.reopen();
     this.#isLogTorn = false;
   }
@@ -214,14 +221,15 @@ export class CheckedStorage implements Storage {
     try {
       await this.#reopen();
     } catch (error) {
-      if (!this.#level.isUsable) this.#end(storageError(error));
+      // A reopen that failed after closing LevelDB is fatal: a power cut could then lose even fsynced writes.
+      if (!this.#level.isUsable) this.#failWith(storageError(error));
       throw error;
     }
     this.#modules.telemetry.log.info({}, "the database has grown, and now writes larger tables");
   }
 
   async #scanned<T extends { readonly damaged: boolean }>(scan: () => Promise<T>): Promise<T> {
-    if (this.#damage !== undefined) throw this.#damage;
+    if (this.#fatalError !== undefined) throw this.#fatalError;
     const page = await scan();
     if (page.damaged) this.#verifier.verifyUrgently();
     return page;
@@ -233,13 +241,13 @@ export class CheckedStorage implements Storage {
     return findLogDamage(this.#path, manifest);
   }
 
-  #fail(damage: string): void {
-    this.#end(new StorageError("corruption", damage));
+  #failAsCorrupt(damage: string): void {
+    this.#failWith(new StorageError("corruption", damage));
   }
 
-  #end(error: StorageError): void {
-    if (this.#damage !== undefined) return;
-    this.#damage = error;
+  #failWith(error: StorageError): void {
+    if (this.#fatalError !== undefined) return;
+    this.#fatalError = error;
     this.#growth.stop();
     this.#modules.onDamage?.(error);
   }

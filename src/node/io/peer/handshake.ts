@@ -11,9 +11,12 @@ import { PROTOCOL_VERSION } from "../../../core/messages/request.ts";
  *     GET /peer                →  200 with a challenge, or 403 with the reason for a refusal
  *     GET /peer, Upgrade       →  101 with the listener's proof; frames follow
  *
- * A proof is HMAC-SHA-256 under the shared secret over both sides' nonces and the dialler's hello
- * headers, so a recorded handshake cannot be replayed and neither side can be impersonated. It does not
- * encrypt: a network that others can write to needs TLS below it.
+ * The dialler opens the connection, and the listener accepts it. Both requests carry the dialler's `Hello` as headers,
+ * and the second adds its proof.
+ *
+ * A proof is HMAC-SHA-256 under the shared secret over both sides' nonces and the hello, so a recorded handshake cannot
+ * be replayed and neither side can be impersonated. It does not encrypt: a network that others can write to needs TLS
+ * below it.
  */
 export const PEER_PATH = "/peer";
 export const UPGRADE_PROTOCOL = "quorate-peer";
@@ -95,6 +98,7 @@ export function refusalOf(headers: Headers, self: PeerIdentity): string | undefi
 interface ProofOptions {
   readonly challenge: string;
   readonly headers: Headers;
+  /** The listener's `RUN_HEADER`, only in its own proof. The dialler's is among `headers`. */
   readonly run?: string;
 }
 
@@ -106,6 +110,7 @@ export function proofOf(
   side: "dialler" | "listener",
   opts: ProofOptions & { readonly secret: Secret },
 ): string {
+  // The headers of `helloHeaders`. This list and its order are part of the protocol: both sides must hash the same.
   const hello = [
     "kv-peer-version",
     "kv-peer-from",
