@@ -12,15 +12,23 @@ import type { Deadline } from "../rounds/deadline.ts";
 import { leaveToRecovery, resolveIntent } from "./resolve.ts";
 import type { StepModules } from "./steps.ts";
 
+// As in Percolator, a transaction locks each of its keys with an intent, which is stored in the key's record. It
+// commits by replacing the intent on one of them, its primary key, with a commit record. A step is one request of a
+// transaction for one key, such as `lock`. A key's proposer, or sequencer, is the replica that runs Paxos for its
+// writes.
+
 /**
  * After this long, the proposer responds with `locked`, and the coordinator asks again. It is below the time after
  * which the failure detector suspects a silent node.
  */
 const WAIT_MS_MAX = 200;
+/** The time limit for ending an overdue transaction. */
 const RESOLVE_MS_MAX = 2_000;
+/** The `sinceMs` of a plain write, one outside transactions. It sorts first, because it holds up no one. */
+const PLAIN_WRITE = -Infinity;
 
 interface Waiter {
-  /** When its transaction began; -Infinity for a write outside transactions, which holds up no one. */
+  /** When its transaction began, or {@link PLAIN_WRITE}. */
   readonly sinceMs: number;
   /** Set while it sleeps. */
   wake: (() => void) | undefined;
@@ -74,7 +82,7 @@ export class IntentQueues {
   /**
    * Runs the operation whenever it has a chance, until no intent blocks it or the wait is over.
    *
-   * @param blocked its response, if it has just run
+   * @param blocked its `locked` response, if the caller has already run it once
    */
   async wait(
     { key, step }: SequencerRequest,
@@ -83,8 +91,9 @@ export class IntentQueues {
     blocked?: SequencerResponse,
   ): Promise<SequencerResponse> {
     const { clock } = this.#modules;
+    // A quarter of the time left ends the wait well before the deadline passes, even if that has been halved.
     const until = clock.now() + Math.min(WAIT_MS_MAX, (deadline.endsAt - clock.now()) / 4);
-    const sinceMs = (step?.kind === "lock" ? step.waitsSinceMs : undefined) ?? -Infinity;
+    const sinceMs = (step?.kind === "lock" ? step.waitsSinceMs : undefined) ?? PLAIN_WRITE;
     const waiter: Waiter = { sinceMs, wake: undefined };
     const id = keyTextOf(key);
     const queue = this.#queues.get(id) ?? { waiters: [], holder: undefined };
@@ -95,7 +104,7 @@ export class IntentQueues {
     try {
       // The first in the queue tries without being woken, so it also notices a release that another proposer has made.
       // Plain writes never wait for their turn.
-      const isTurn = at === 0 || sinceMs === -Infinity;
+      const isTurn = at === 0 || sinceMs === PLAIN_WRITE;
       let response = blocked ?? (isTurn ? await run() : LOCKED);
       while (response.kind === "locked") {
         queue.holder = response.intent?.id ?? queue.holder;
@@ -139,8 +148,9 @@ export class IntentQueues {
     queue.holder = intent?.id;
     if (locksKey(intent)) return;
     for (const { sinceMs, wake } of queue.waiters) {
-      if (sinceMs === -Infinity || intent === undefined) wake?.();
-      if (sinceMs > -Infinity) return;
+      if (sinceMs === PLAIN_WRITE || intent === undefined) wake?.();
+      // Stops at the oldest transaction: only one can get the lock.
+      if (sinceMs > PLAIN_WRITE) return;
     }
   }
 
@@ -159,4 +169,5 @@ export class IntentQueues {
   }
 }
 
+/** Says that the operation still has to wait, without naming an intent. */
 const LOCKED: SequencerResponse = { kind: "locked", intent: undefined };

@@ -22,7 +22,10 @@ import {
 } from "./round.ts";
 import { labelOf } from "./round-monitor.ts";
 
-/** A key joins a group only if its deadline differs from the first key's by at most this share of the time left. */
+/**
+ * A key joins a group only if its deadline differs from the first key's by at most this share of the time left. The
+ * earliest deadline applies to all, so this limits the time that a key loses by joining.
+ */
 const DEADLINE_SPREAD_MAX = 1 / 16;
 
 /** One key's part of a shared round. */
@@ -53,6 +56,7 @@ interface Recipient {
   readonly deadline: Instant;
 }
 
+/** A key in a group, with its progress. It is not a cluster member. */
 interface Member<K> {
   readonly key: K;
   readonly resolve: (result: KeyResult | undefined) => void;
@@ -103,8 +107,10 @@ export class SharedRounds<K extends KeyRound<T>, T> {
   }
 
   /**
-   * @returns undefined if the key needs a round of its own. Nothing was sent for it then, except perhaps a query that
-   * some replica refused; its quorum has counted that.
+   * Adds the key to a group.
+   *
+   * @returns undefined, at once or through the promise, if the caller must run a round for this key alone. Nothing was
+   * sent for it then, except perhaps a query that some replica refused; its quorum has counted that.
    */
   run(key: K): Promise<KeyResult | undefined> | undefined {
     const { bytes, deadline } = key;
@@ -133,6 +139,7 @@ export class SharedRounds<K extends KeyRound<T>, T> {
     // Microtasks run in order, so this group is the oldest.
     this.#open.shift();
     const { members } = group;
+    // No other key has joined, so there is nothing to share.
     if (members.length === 1) return members[0]?.resolve(undefined);
     const { clock } = this.#modules;
     const deadline = new Deadline(clock, group.until - clock.now());
@@ -159,6 +166,7 @@ export class SharedRounds<K extends KeyRound<T>, T> {
       if (byFirst === undefined) subgroups.set(id, (byFirst = []));
       (byFirst[first] ??= new Subgroup(this.#orderOf(member.key), first, round)).include(member);
     }
+    // `timestamp` and `promise` (the Paxos prepare) store no value; a write phase follows them.
     const isWrite = !HAS_NEXT_ROUND.has(name);
     // Fault injection for the simulator.
     let sendsLeft = isWrite && buggify("write-reaches-one-replica") ? 1 : Infinity;
@@ -178,7 +186,10 @@ export class SharedRounds<K extends KeyRound<T>, T> {
     ).run();
   }
 
-  /** If all replicas are contacted, the local one is first: failures may end the round before the last is. */
+  /**
+   * The order in which to contact the replicas. If all are contacted initially, the local one goes first, because
+   * failures of the others may end the round before the last request is sent.
+   */
   #orderOf({ first, preferenceList }: K): readonly NodeId[] {
     const { replicas } = this.#modules;
     const order = queryOrder(replicas, preferenceList);
@@ -240,7 +251,10 @@ class Subgroup<K extends KeyRound<T>, T> implements SubgroupQuorum<K, T> {
     this.#pending += 1;
   }
 
-  /** A write that was reported as not applied must reach no further replica. */
+  /**
+   * The keys to send to this node. It omits those whose quorum has become unreachable: a write that is reported as not
+   * applied must reach no further replica.
+   */
   sendTo(node: NodeId): readonly K[] {
     const members = this.#members.filter(({ key }) => key.quorum.wantsMore?.() !== false);
     this.#sent.set(node, members);
@@ -263,6 +277,7 @@ class Subgroup<K extends KeyRound<T>, T> implements SubgroupQuorum<K, T> {
     if (!this.#delaysResults) this.#resolveEnded(now);
   }
 
+  /** Called once responses are long overdue. A quorum may then settle for fewer, and ended keys wait no longer. */
   noteLongDelay(): void {
     const now = this.#round.clock.now();
     for (const member of this.#members) {
@@ -274,6 +289,7 @@ class Subgroup<K extends KeyRound<T>, T> implements SubgroupQuorum<K, T> {
     this.#resolveEnded(now);
   }
 
+  /** The subgroup's verdict, for the `GroupRound`. Callers get that of their own key. */
   verdict(): Verdict {
     if (this.#pending > 0) return "pending";
     return this.#hasFailed ? "unreachable" : "met";
@@ -285,6 +301,7 @@ class Subgroup<K extends KeyRound<T>, T> implements SubgroupQuorum<K, T> {
     this.#resolveEnded(this.#round.clock.now());
   }
 
+  /** Ends the key if its quorum has a verdict or its time is up. If not, the key's end is `otherwise`. */
   #decide(member: Member<K>, now: Instant, otherwise: "alone" | undefined): void {
     const { deadline, name } = this.#round;
     member.end = endOf(name, member.key.quorum.verdict(), deadline, now) ?? otherwise;
@@ -300,7 +317,8 @@ class Subgroup<K extends KeyRound<T>, T> implements SubgroupQuorum<K, T> {
       const { end, failed = NO_FAILURES } = member;
       if (end === undefined || member.isResolved) continue;
       member.isResolved = true;
-      // For the key's log line: the replicas' times from the shared round, with the key's own duration and end.
+      // For the key's log line: the replicas' times from the shared round, which is the only phase of the group's
+      // deadline, with the key's own duration and end.
       member.key.deadline.recordPhase(() => ({
         ...deadline.phases()[0],
         phase: labelOf(name),

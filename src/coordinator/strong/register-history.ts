@@ -20,8 +20,9 @@ import type { ForwardPlan } from "../rounds/forward.ts";
 
 /**
  * Tells a proposer whether a write of a `strong` key was applied before, if the register does not list its write id.
- * The register lists only its last 16 writes. Each replica moves the ids that leave the list into its write history
- * (docs/design/017-write-ids.md).
+ * The register is the key's Paxos-replicated record, and lists only its last 16 writes. Each replica moves the ids that
+ * leave the list (are evicted) into its write history (docs/design/017-write-ids.md). A `ForwardPlan` is one client
+ * request, as it was forwarded to the proposer.
  *
  * Invariant: `absent` means that no attempt of the write is among the register's ancestors. The proposer then applies
  * it. Suppose that a retry of PUT A was acknowledged, 16 other writes followed, and the first attempt arrives only now.
@@ -35,6 +36,8 @@ import type { ForwardPlan } from "../rounds/forward.ts";
  *
  * No attempt can be applied between the lookup and the write, because both belong to one ballot. Another proposal in
  * between preempts that ballot, and the next round looks the id up again.
+ *
+ * A counter lists its increments separately, in a longer list that is called its window.
  */
 export type RegisterHistory = (plan: ForwardPlan) => EarlierVerdict;
 
@@ -55,6 +58,7 @@ export function reportedHistory(
   { recent, clock }: { readonly recent: RecentWrites; readonly clock: WallAndNow },
 ): RegisterHistory {
   if (!isFull(recent)) return NOTHING_EVICTED;
+  // `listedAfter` is the timestamp of the list's oldest entry.
   return fromReports(lookedUp, reports, { evictedBelow: listedAfter(recent), clock });
 }
 
@@ -88,6 +92,7 @@ function fromReports(
     // A replica has the write, but cannot say that its proposal was decided.
     if (evicted.length > 0 || mayPredatePromotion(plan, clock)) return { kind: "in-doubt" };
     const neededMs = lookBackMs(plan, clock);
+    // A report is conclusive if it reaches back far enough. `w + extra` is the quorum, which grows in a rebalance.
     const conclusive = reports.filter(({ knownMs }) => knownMs >= neededMs);
     return conclusive.length >= plan.w + plan.extra ? ABSENT : { kind: "forgotten" };
   };
@@ -118,6 +123,7 @@ export function localHistory(
     const write = evictedWrites.find(key, plan.identity.idHash);
     if (write?.isDecided === true) applied.set(plan, { kind: "applied", write });
     else if (write !== undefined || mayPredatePromotion(plan, clock)) return undefined;
+    // Another attempt may have been applied before the period that this node's history covers.
     else if (earliestAttemptOf(plan) < since && !isProvenByCondition(plan)) return undefined;
   }
   return (plan) => applied.get(plan) ?? ABSENT;
@@ -130,6 +136,7 @@ export function localIncrementHistory(
   { evictedWrites, clock, fence }: Parameters<typeof localHistory>[2],
 ): RegisterHistory | undefined {
   const key = increments[0]?.key;
+  // The window lists every increment above the fence. Older ids are never checked: no history reaches back that far.
   if (key === undefined || evictedUpToOf(record.window) <= fence) return NOTHING_EVICTED;
   const knownMs = Math.min(
     clock.now() - proposerSince,
@@ -148,7 +155,8 @@ export function localIncrementHistory(
 /** How long ago another attempt of the write may have been applied. */
 function lookBackMs(plan: ForwardPlan, clock: WallAndNow): number {
   const ms = clock.now() - earliestAttemptOf(plan);
-  // A retried increment is checked against the entire history, because a queue may redeliver it minutes later.
+  // A retried increment is checked against the entire history (`RECENT_MS`), because a queue may redeliver it minutes
+  // later. So is an increment whose send time (`sentAfter`) is unknown.
   const needsAll =
     isRetriedIncrement(plan) || (plan.update?.kind === "increment" && plan.sentAfter === undefined);
   return needsAll ? Math.max(ms, RECENT_MS) : ms;
@@ -159,14 +167,15 @@ function isRetriedIncrement({ update }: ForwardPlan): boolean {
 }
 
 /**
- * Whether a mirror's old source may have applied an earlier attempt, before a promotion made this site writable. A
- * mirror sends only the latest state of a key, so the replicas here have never seen the ids that the source evicted
- * between two pulls.
+ * Whether an earlier attempt may have been applied by the cluster that this one mirrored, before a promotion made this
+ * one writable. A mirror sends only the latest state of a key, so the replicas here have never seen the ids that the
+ * source evicted between two pulls.
  */
 function mayPredatePromotion(plan: ForwardPlan, clock: WallAndNow): boolean {
   const promotedAtMs = plan.mirror?.promotedAtMs;
   if (promotedAtMs === undefined) return false;
   if (plan.isRetry !== true && !isRetriedIncrement(plan)) return false;
+  // The margin allows for the offset between this node's clock and the one that dated the promotion.
   return clock.wallMs() - lookBackMs(plan, clock) < promotedAtMs + CLOCK_MARGIN_MS;
 }
 

@@ -4,9 +4,10 @@ import type { Clock, Instant, Timer } from "../../ports/clock.ts";
 
 /** How long the other waiters are held back for one that was given its turn. Its coordinator may have crashed. */
 export const TURN_MS = 250;
-/** How long a waiter keeps its place between two requests. */
+/** A long wait takes several requests from the coordinator. A waiter keeps its place for this long between two. */
 export const PLACE_KEPT_MS = 2_000;
 
+/** The response that gives a waiter its turn. Despite `applied`, nothing has been written. */
 const TURN = { kind: "ok", value: "applied" } as const;
 const EXPIRED: Failure = { kind: "refused", reason: "expired" };
 
@@ -14,7 +15,9 @@ const EXPIRED: Failure = { kind: "refused", reason: "expired" };
 export interface KeyState {
   /** Identifies the key's last version, including a tombstone. */
   readonly timestamp: number;
-  /** undefined: the key has no value. */
+  /**
+   * The write that stored the key's value, and the time until that value expires; undefined if the key has no value.
+   */
   readonly holder: { readonly writeId: WriteId; readonly leftMs: number } | undefined;
 }
 
@@ -65,6 +68,7 @@ export class WaitQueue {
     const timer = clock.after(deadline - clock.now(), () => this.#respond(writeId, EXPIRED));
     this.#waiters.set(writeId, { respond, timer });
     if (earlier === undefined) onResize(1);
+    // The new request replaces the earlier one, which still needs a response. `set` has kept the waiter's place.
     earlier?.respond?.(EXPIRED);
     refresh();
   }

@@ -11,6 +11,9 @@ import type { LogPosition } from "../messages/changes.ts";
 // The cursor of a change feed, and its encoding for clients. Nodes keep no state for a subscriber, so the cursor holds
 // all of its progress: a position in each member's change log, and a timestamp for the logs in which it has no
 // position. `coordinator/changes/change-feed.ts` explains why that misses no change.
+//
+// A snapshot delivers the bucket's current keys in order, for a subscriber that the logs cannot bring up to date. The
+// cluster identity is an id that a cluster gets when it first finalises a release, that is, gives up the rollback.
 
 /** A subscriber's position in a change feed. */
 export interface ChangeCursor {
@@ -29,7 +32,10 @@ export interface SnapshotProgress {
   readonly fence: HlcTimestamp;
   /** All keys up to this one have been delivered. */
   readonly after: Key | undefined;
-  /** In a mirror's snapshot, the partition to which `after` refers. It is not part of the cursor's text. */
+  /**
+   * In the snapshot for a mirror (a copy in another cluster), the partition to which `after` refers. `cursorText` does
+   * not encode it: the mirror appends it to the text.
+   */
   readonly partition?: number;
   /** The subscriber already has data from the bucket, so the snapshot must include tombstones. */
   readonly hasCopy: boolean;
@@ -52,6 +58,9 @@ export interface CursorScope {
 /** Has no cluster identity, and spells out member ids and the prefix. Releases before 0.6.0 read no other format. */
 const FORMAT_WITHOUT_IDENTITY = 1;
 const FORMAT_WITH_IDENTITY = 2;
+/** The format byte and the flags byte. */
+const HEADER_BYTES = 2;
+const CHECKSUM_BYTES = 4;
 const DIRECTORY_BYTES = 8;
 /** Two of 128 members share a hash in one of 3 × 10^10 clusters. */
 const MEMBER_HASH_BYTES = 6;
@@ -73,6 +82,7 @@ const HAS_COPY = 2;
  */
 export function cursorText({ feed, clusterConfig }: CursorScope, cursor: ChangeCursor): string {
   const { since, fence, members, snapshot } = cursor;
+  // Undefined until all nodes can read a cursor that has an identity.
   const identity = tokenIdentityOf(clusterConfig).issued;
   const hasIdentity = identity !== undefined;
   const writer = new ByteWriter(256);
@@ -121,22 +131,25 @@ export function cursorTooOld(why: string): KvError {
 /** The identity of the cluster that issued a cursor; undefined if the cursor does not carry one. */
 export function identityOfCursor(text: string): string | undefined {
   const bytes = fromBase64url(text);
-  const end = 2 + IDENTITY_BYTES;
+  const end = HEADER_BYTES + IDENTITY_BYTES;
   return bytes?.[0] === FORMAT_WITH_IDENTITY && bytes.length > end
-    ? hex(bytes.subarray(2, end))
+    ? hex(bytes.subarray(HEADER_BYTES, end))
     : undefined;
 }
 
 /** The field `since` of a cursor; undefined if the cursor carries no cluster identity. */
 export function sinceOfCursor(text: string): number | undefined {
   const bytes = fromBase64url(text);
-  const at = 2 + IDENTITY_BYTES;
+  const at = HEADER_BYTES + IDENTITY_BYTES;
   return bytes?.[0] === FORMAT_WITH_IDENTITY && bytes.length > at + 8
     ? new ByteReader(bytes, at).u64()
     : undefined;
 }
 
-/** The ids of the data directories that a cursor names; none if it is malformed or in the middle of a snapshot. */
+/**
+ * The ids of the data directories that a cursor names, which tell whether two backups are of the same cluster. It finds
+ * none in a cursor that is malformed or in the middle of a snapshot.
+ */
 export function directoriesOfCursor(text: string): readonly string[] {
   const bytes = fromBase64url(text);
   const hasIdentity = bytes?.[0] === FORMAT_WITH_IDENTITY;
@@ -148,9 +161,9 @@ export function directoriesOfCursor(text: string): readonly string[] {
   )
     return [];
   try {
-    const reader = new ByteReader(bytes, 0, bytes.length - 4);
+    const reader = new ByteReader(bytes, 0, bytes.length - CHECKSUM_BYTES);
     // The format, the flags, the identity, `since` and the fence.
-    reader.bytes(2 + (hasIdentity ? IDENTITY_BYTES : 0) + 8 + 8);
+    reader.bytes(HEADER_BYTES + (hasIdentity ? IDENTITY_BYTES : 0) + 8 + 8);
     return [...positionsIn(reader, { hasIdentity }).values()].map(({ directory }) => directory);
   } catch (error) {
     if (error instanceof DecodeError) return [];
@@ -160,7 +173,7 @@ export function directoriesOfCursor(text: string): readonly string[] {
 
 /** @throws DecodeError, KvError `cursor-too-old` */
 function decode({ feed, clusterConfig, members }: CursorScope, bytes: Uint8Array): ChangeCursor {
-  const end = bytes.length - 4;
+  const end = bytes.length - CHECKSUM_BYTES;
   if (end < 0 || new ByteReader(bytes, end).u32() !== crc32(bytes, seedOf(feed), 0, end)) {
     throw new DecodeError("the checksum is wrong");
   }
@@ -238,6 +251,7 @@ function timestampIn(reader: ByteReader): HlcTimestamp {
   return timestamp;
 }
 
+/** Reads the rest of a key. `shared` is its start, which it has in common with the feed's prefix. */
 function keyIn(reader: ByteReader, shared: Uint8Array): Key | undefined {
   const bytes = concatBytes([shared, reader.bytes(reader.u16())]);
   return bytes.length === 0 ? undefined : (bytes as Key);

@@ -82,7 +82,7 @@ export class Layout {
   /** Cache for {@link others}, which a node calls with its own id for every heartbeat. */
   #others: { readonly of: NodeId; readonly ids: readonly NodeId[] } | undefined;
 
-  /** The same for every permutation of `members`, so every node computes the same from its peer list. */
+  /** The order of `members` does not matter, so nodes that list their peers differently get the same layout. */
   constructor({ number, members, kept = NOTHING_KEPT, transfer }: LayoutParts) {
     this.kept = kept;
     this.#current = new PreferenceLists(members, kept);
@@ -117,7 +117,8 @@ export class Layout {
 
   /**
    * The member that orders changes to the cluster configuration: the lowest id among those that are members both before
-   * and after any rebalance, so that no member decides on its own joining or leaving.
+   * and after any rebalance, so that no member decides on its own joining or leaving. Once the members decide changes
+   * by majority, another member takes over while this one is down (`ConfigChanges.isSequencer`).
    */
   get sequencer(): NodeId {
     const to = this.transfer?.to ?? this.fullMembers;
@@ -176,6 +177,7 @@ export class Layout {
   }
 
   #replicaSet(partition: number, bucket: Bucket): ReplicaSet {
+    // A bucket has `next` only if the rebalance changes its N, R or W.
     const { n, r, w, next = { n, r, w } } = bucket;
     const previous = { list: this.#current.list(partition, n), n, r, w };
     if (this.#next === undefined || this.transfer?.stage !== "moving") return replicaSet(previous);
@@ -231,9 +233,9 @@ export function isFarFrom(a: Epoch, b: Epoch): boolean {
 }
 
 /**
- * Whether nodes in these epochs may count each other's responses. Adjacent epochs are compatible, because their
- * quorums intersect as those of one epoch do; {@link isFarFrom} covers larger gaps. Equal numbers with different
- * hashes come from different peer lists.
+ * False only for equal numbers with different hashes, which come from different peer lists. Such nodes must not count
+ * each other's responses. Nodes in adjacent epochs may, because their quorums intersect as those of one epoch do.
+ * Larger gaps also pass here, so callers check them with {@link isFarFrom}.
  */
 export function areCompatible(a: Epoch, b: Epoch): boolean {
   return a.number !== b.number || a.hash === b.hash;

@@ -26,7 +26,10 @@ export type MemberChange =
 export interface AdvanceChange {
   readonly kind: "advance";
   readonly epoch: number;
-  /** The data directory ids of the leaving members, as far as their peers know them. Sent under this name. */
+  /**
+   * The data directory ids of the leaving members, as far as their peers know them. Only `plan.ts` uses them, to keep
+   * those directories from rejoining. The name is that of the serialised field.
+   */
   readonly gone?: readonly string[] | undefined;
 }
 
@@ -51,6 +54,7 @@ export function changedMembers(config: ClusterConfig, change: MemberChange): Clu
 function withMember(config: ClusterConfig, member: Member): ClusterConfig {
   if ((member.weight ?? 1) !== 1) {
     // Release 0.2.0 does not support weights, and would place keys on different members.
+    // `majority-decides` is the feature whose release the error message names.
     throw notFinal("weights are available", "majority-decides");
   }
   const { fullMembers, transfer } = config.layout;
@@ -102,7 +106,10 @@ function advanced(config: ClusterConfig, epoch: number): ClusterConfig {
     : withLayout(config, transfer.to);
 }
 
-/** The configuration with a new layout in the next epoch. */
+/**
+ * The configuration with a new layout in the next epoch. `kept` has the partitions that a rebalance left in place,
+ * because they would have moved to a member that was down.
+ */
 export function withLayout(
   config: ClusterConfig,
   members: readonly Member[],

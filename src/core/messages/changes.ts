@@ -11,6 +11,9 @@ import { readPartitionSegments } from "./list.ts";
 // member numbers its log entries by itself, so a position is valid only for one data directory. See
 // docs/design/009-changes.md.
 //
+// A mirror replicates a bucket to another cluster (site), and reads the log too. "Requires the feature" means that
+// earlier releases do not understand the field.
+//
 // The layouts, with sizes in bytes. Texts (bucket, directory) and other variable fields follow their length.
 //
 //     request   bucket | prefix | since, 8 | fence, 8 | entriesMax, 2 | flags, 1 | [partitionSegments, 1] |
@@ -28,7 +31,7 @@ export interface LogPosition {
 /** Requests a page of a member's change log for a bucket. */
 export interface LogRequest extends PlacedBucket {
   readonly prefix: Uint8Array;
-  /** The version of the cluster configuration that enabled the bucket's change feed. */
+  /** The configuration version that enabled the bucket's change feed. A member whose log has another one refuses. */
   readonly since: number;
   /** The requester already has all changes up to this timestamp. */
   readonly fence: HlcTimestamp;
@@ -43,7 +46,7 @@ export interface LogRequest extends PlacedBucket {
 }
 
 export const LOG_ENTRIES_MAX = 1_000;
-/** The limit without metadata. Requires the feature `mirrors`. */
+/** The limit for a page without metadata, which only names the keys. Requires the feature `mirrors`. */
 export const LOG_NAMES_MAX = 4_000;
 
 export interface LogEntry {
@@ -77,7 +80,8 @@ const WITH_METADATA = 1;
 /** Requires the feature `partition-keys`. */
 const HAS_SEGMENTS = 2;
 const WITHOUT_MIRRORED = 4;
-// The kinds of an entry's metadata.
+// The kinds of an entry's metadata. Here and below, any two codes differ in four bits, so a flipped bit gives an
+// invalid code.
 const RECORD = 0x33;
 const ABSENT = 0x55;
 const UNKNOWN = 0x66;
@@ -101,7 +105,7 @@ export function encodeLogRequest(writer: ByteWriter, request: LogRequest): void 
       (partitionSegments === undefined ? 0 : HAS_SEGMENTS),
   );
   if (partitionSegments !== undefined) writer.u8(partitionSegments);
-  // The codes are indices into `POSITION_KINDS`.
+  // The codes are indices into `POSITION_KINDS`: 0 for a known position, 1 for `end`, and 2 for none.
   if (typeof position !== "object") return writer.u8(position === "end" ? 1 : 2);
   writer.u8(0);
   writer.shortText(position.directory);

@@ -12,7 +12,7 @@ import { recordOf, type KvRecord } from "../version/record.ts";
 //     request   partition and flags, 2 bytes | after | [bucket] | [hint: through, digest]
 //     response  [SOURCE_BUSY] PAGE_SAME, or PAGE_CONTINUES or PAGE_ENDS and each entry's key and record
 //
-// Variable fields follow their length. An empty key or digest means none.
+// Variable fields follow their length, which has 4 bytes for keys and records. An empty key or digest means none.
 
 /** Requests the records of one partition in key order, starting after the key `after`. */
 export interface ScanRequest {
@@ -51,12 +51,13 @@ export interface ScanPage {
   readonly ended: boolean;
 }
 
-/** Set in the partition field if a bucket name follows at the end. */
+/** The flags are the high bits of the partition field. This one is set if a bucket name follows `after`. */
 const FLAG_BUCKET = 0x8000;
 /** Set in the partition field if a hint follows after that. */
 const FLAG_HINT = 0x4000;
 const FLAG_PARTIAL = 0x2000;
-/** Precedes the page. */
+// The tags of a response. Any two differ in four bits, so a flipped bit gives an invalid tag.
+/** An optional prefix to one of the other three. */
 const SOURCE_BUSY = 0x66;
 const PAGE_SAME = 0x0f;
 const PAGE_CONTINUES = 0x33;
@@ -118,7 +119,10 @@ export function pageBytes({ entries }: ScanPage): number {
 /** Reused, because a buffer per page causes frequent full garbage collections. */
 let digestWriter: ByteWriter | undefined;
 
-/** SHA-256, not a CRC: each record ends in its own CRC, so the CRC of the page would not depend on the values. */
+/**
+ * SHA-256, not a CRC. Each record ends in its own CRC, and data followed by its CRC always leaves the same remainder,
+ * so a CRC of the page would not depend on the values.
+ */
 export function pageDigest(page: ScanPage): string {
   const writer = (digestWriter ??= new ByteWriter());
   writer.clear();

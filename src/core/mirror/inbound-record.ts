@@ -25,9 +25,12 @@ import type { InboundFence } from "./mirror.ts";
 // late write if the peer sends it in response to a request that was made after this site had found no trace of it. This
 // file finds such versions, and `coordinator/mirror/record-writer.ts` has them requested again.
 
-/** `start` is the fence when this site began to receive. Nothing up to it counts as a late write. */
+/**
+ * `fence` is the inbound fence. `start` is its value when this site began to receive; nothing up to it counts as a late
+ * write.
+ */
 interface InboundLimits extends Pick<InboundFence, "start" | "fence"> {
-  /** Up to which this site prunes the bucket's version vectors. */
+  /** This site removes (prunes) the version vector entries that were superseded up to this timestamp, if any. */
   readonly pruneUpTo: HlcTimestamp | undefined;
 }
 
@@ -41,7 +44,8 @@ interface FilteredRecord {
 const NOTHING: FilteredRecord = { record: undefined, unknown: [] };
 
 /**
- * Whether {@link filterInbound} depends on the local record. It does not for a record that is entirely above the fence.
+ * Whether {@link filterInbound} depends on the local record. It does not for a record that is entirely above the
+ * fence and has nothing to prune, nor for one whose last write is at or below `start`.
  */
 export function needsLocalRecord(
   record: LwwRecord | SiblingsRecord,
@@ -51,6 +55,7 @@ export function needsLocalRecord(
   return (
     record.lastWriteAt > start &&
     (record.lastWriteAt <= fence ||
+      // Without a local record, this gives all of the record's values up to the fence.
       staleSiblings(record, undefined, fence).length > 0 ||
       prunedEntries(record, pruneUpTo).length > 0)
   );
@@ -84,7 +89,8 @@ function filterSiblings(
   local: SiblingsRecord | undefined,
   { start, fence, pruneUpTo }: InboundLimits,
 ): FilteredRecord {
-  // The peer's values up to the fence that are not here. Those for whose absence this site knows no reason are unknown.
+  // The peer's values up to the fence that are not here. Such a value is unknown unless this site can explain its
+  // absence: it is no newer than `start`, it had expired by the fence, or the local version vector supersedes it.
   const missing = staleSiblings(record, local, fence);
   const unknown = missing.filter(
     (value) =>
@@ -100,8 +106,8 @@ function filterSiblings(
   // The other missing values are known to be superseded or dead, and are left out so that they do not come back.
   const omitted = missing.filter((value) => !unknown.includes(value));
   const remaining = withOmitted(key, record, omitted);
-  // A late write's version vector entry may be old enough to prune. Keep it if it discards a local value, which would
-  // otherwise survive the merge.
+  // A record without `prunedUpTo` has a format that cannot be pruned. Pruning is also skipped if it would remove a late
+  // write's entry that discards a local value, because that value would then survive the merge.
   if (remaining.prunedUpTo === undefined || discardsLocal(prunedEntries(remaining, pruneUpTo)))
     return { record: remaining, unknown };
   // Version vectors are normally pruned by client writes. A read-only site has none, so it prunes here.
@@ -111,7 +117,7 @@ function filterSiblings(
   };
 }
 
-/** The version vector entries that pruning would remove: those whose values were all superseded by `pruneUpTo`. */
+/** The version vector entries that pruning would remove: those whose values were all superseded up to `pruneUpTo`. */
 function prunedEntries(
   { entries }: SiblingsRecord,
   pruneUpTo: HlcTimestamp = NO_TIMESTAMP,

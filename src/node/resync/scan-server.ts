@@ -57,6 +57,8 @@ export class ScanServer {
   async scan(request: ScanRequest, deadline: Instant): Promise<ReplicaResponse<ScanResponse>> {
     const response = await this.#read(request, deadline);
     if (response.kind !== "ok") return response;
+    // A hint describes the page that the peer has from another replica. Only a response to one reports `isBusy`, which
+    // asks the peer to yield to this node's clients.
     const { hint } = request;
     if (hint === undefined) return { kind: "ok", value: { page: response.value, isBusy: false } };
     const isBusy = this.#modules.clientLoad.checkBusy();
@@ -87,6 +89,7 @@ export class ScanServer {
         if (response.kind !== "ok" || response.value.ended || response.value.entries.length > 0)
           return response;
         const last = page.entries.at(-1);
+        // Storage could not read even a key, so there is no position from which to go on.
         if (last === undefined) return DAMAGED;
         from = last.key;
       }
@@ -114,6 +117,7 @@ export class ScanServer {
       if (bytes > SCAN_BYTES_MAX && entries.length > 0) break;
       // The record's checksum covers the key, so a valid record has a valid key.
       const record = decode(key as RecordKey, value);
+      // A newer release wrote the record, in a format that this one cannot read.
       if (record.kind === "newer") return NEWER;
       if (record.kind === "damaged") {
         const address = parseRecordKey(key);
@@ -125,11 +129,10 @@ export class ScanServer {
       const intact = record.kind === "unconfirmed" ? record.record : record;
       entries.push({ key: key as RecordKey, record: intact });
     }
+    // Storage itself has skipped something unreadable.
     if (damaged && !isPartial) return DAMAGED;
-    return {
-      kind: "ok",
-      value: { entries, ended: ended && entries.length + skipped === stored.length },
-    };
+    const isCutByByteLimit = entries.length + skipped !== stored.length;
+    return { kind: "ok", value: { entries, ended: ended && !isCutByByteLimit } };
   }
 }
 

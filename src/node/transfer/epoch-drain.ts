@@ -48,7 +48,7 @@ export class EpochDrain {
   readonly #modules: EpochDrainModules;
   /** The newest epoch that was found to be drained. */
   #drainedEpoch = 0;
-  /** When the wait for an epoch times out, by `awakeNow`: a step of the wall clock must not shorten it. */
+  /** When the wait for an epoch times out. It uses the monotonic `awakeNow`, which a clock step cannot advance. */
   #timeout: { readonly epoch: number; readonly at: number } | undefined;
 
   constructor(options: EpochDrainOptions, modules: EpochDrainModules) {
@@ -61,13 +61,17 @@ export class EpochDrain {
    */
   get report(): DrainReport {
     const { coordinators, running } = this.#modules;
+    // `cause` tells operators whose operations use that epoch; `requests` means this node's own.
     return coordinators.drainReports.reduce(
       (oldest, other) => (other.oldestEpoch < oldest.oldestEpoch ? other : oldest),
       { oldestEpoch: running.oldestEpoch, cause: "requests" },
     );
   }
 
-  /** Checks whether the current epoch is drained, and records it if so. The timeout counts from the first such call. */
+  /**
+   * Checks whether the current epoch is drained, and records it if so. The timeout starts with the first call that
+   * finds the epoch in effect.
+   */
   checkDrained(): boolean {
     const { checkInEffect, clock, clusterConfig, telemetry } = this.#modules;
     const epoch = clusterConfig().layout.epoch.number;
@@ -79,6 +83,7 @@ export class EpochDrain {
     const awaited = this.#undrainedNodes();
     if (awaited.length > 0 && awakeNow(clock) < this.#timeout.at) return false;
     this.#drainedEpoch = epoch;
+    // The first epoch has no earlier layout, so there is nothing to log.
     if (epoch > FIRST_EPOCH_NUMBER) {
       const unreported = awaited.map(({ node, why }) => `${node} ${why}`);
       const how = awaited.length === 0 ? "all nodes have reported" : "the timeout has passed";
@@ -93,6 +98,7 @@ export class EpochDrain {
     const awaited = this.checkDrained() ? [] : this.#undrainedNodes();
     if (awaited.length === 0) return undefined;
     const { epoch, at = 0 } = this.#timeout ?? {};
+    // The timeout has not started while the current epoch is not yet in effect.
     const isTimed = epoch === clusterConfig().layout.epoch.number;
     return { awaited, leftMs: isTimed ? Math.max(0, at - awakeNow(clock)) : undefined };
   }

@@ -74,6 +74,7 @@ export class Transfers extends Worker {
     this.#doneSince = isDone ? (this.#doneSince ?? clock.now()) : undefined;
     const next = isDone && this.#isDriving ? this.#nextChange() : undefined;
     if (next === undefined) return;
+    // Restarts the takeover delay, for the next stage or for another attempt at this change.
     this.#doneSince = undefined;
     await changes.enqueue(next, clock.now() + ADVANCE_MS_MAX);
   }
@@ -104,6 +105,7 @@ export class Transfers extends Worker {
     const { layout, voters } = configManager.current;
     const { epoch, fullMembers, transfer } = layout;
     const advance = { kind: "advance", epoch: epoch.number } as const;
+    // Only the step from `moving` to the last stage removes members, and only with voters is there more to do.
     if (voters === undefined || transfer?.stage !== "moving") return advance;
     if ([...voters.keys()].some((id) => !remainsMember(configManager.current.layout, id))) {
       const id = nextToRetire(configManager.current, isUp);

@@ -6,8 +6,9 @@
 export interface Place {
   /** The members eligible for this position. */
   readonly candidates: readonly number[];
-  /** The cost of each member; cheaper candidates are preferred. */
+  /** By member, its inverted rendezvous hashing score for the partition. Cheaper candidates are preferred. */
   readonly costs: readonly number[];
+  /** The member that has the position now. */
   chosen: number;
 }
 
@@ -38,6 +39,7 @@ export function balanceLoad(
       if (paths.length === 0) break;
       const moved = new Set<Place>();
       for (const path of paths) {
+        // A path lists its steps backwards, so the last one takes a position from the overloaded member.
         const overloaded = path.at(-1)?.place.chosen ?? 0;
         // An earlier path in this round may have invalidated this one.
         if (path.some(({ place }) => moved.has(place)) || (surplus[overloaded] ?? 0) <= 0) continue;
@@ -62,6 +64,7 @@ function shortestPaths(
   surplus: readonly number[],
 ): readonly (readonly Step[])[] {
   if (!surplus.some((it) => it < 0)) return [];
+  // A breadth-first search from all overloaded members at once. It ends at the first level with an underloaded one.
   const isSeen = surplus.map((it) => it > 0);
   const stepTo = new Map<number, Step>();
   let from: readonly number[] = surplus.flatMap((it, member) => (it > 0 ? [member] : []));

@@ -1,7 +1,7 @@
 // Finds and repairs misordered keys when a database is opened. LevelDB's lookup tries the levels from the top, and
 // returns the first version that it finds. A fault in LevelDB 1.20 can move a key's newer version below an older one,
-// so that a lookup returns an overwritten or deleted value. `SnapshotGate` prevents that, but releases up to 0.7.0 had
-// no gate. See docs/design/016-leveldb.md.
+// so that a lookup returns an overwritten or deleted value. The fault needs a snapshot that is older than a table's
+// entries. `SnapshotGate` prevents that, but releases up to 0.7.0 had no gate. See docs/design/016-leveldb.md.
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Level } from "level";
@@ -20,6 +20,7 @@ import { openIterators } from "./snapshot-gate.ts";
  * open, so the copy is outdated as soon as an earlier release has opened the database, as in a rollback.
  */
 const ORDERED = "ORDERED";
+/** The search logs its progress each time it has read this much. */
 const PROGRESS_BYTES = 1024 ** 3;
 
 /** Call this after each open of a database that has no misordered key. A failure only repeats the search. */
@@ -43,6 +44,7 @@ export async function findMisorderedKeys(
 ): Promise<readonly Uint8Array[] | undefined> {
   if ((await textOf(database, ORDERED)) === (await textOf(database, "CURRENT"))) return [];
   const keys = await orDamage(search(database, telemetry));
+  // The search handles keys as Latin-1 text, one character per byte, so that `<` and `Set` work on them.
   return keys instanceof DecodeError ? undefined : keys.map(latin1);
 }
 
@@ -57,10 +59,11 @@ export async function repairsOf(
   db: Level<Uint8Array, Uint8Array>,
   keys: readonly Uint8Array[],
 ): Promise<readonly StorageWrite[]> {
-  // All are opened at once, so that they pin the tables before the first compaction ends.
+  // All are opened at once, so that they pin the tables before the first compaction can drop a deletion marker.
   const iterators = openIterators(db, (snapshot) =>
     keys.map((key) => ({ key, values: db.values({ gte: key, lte: key, snapshot }) })),
   );
+  // A deleted key yields no value, which makes its write a delete.
   return Promise.all(
     iterators.map(async ({ key, values }) => ({ key, value: (await values.all())[0] })),
   );
@@ -69,6 +72,7 @@ export async function repairsOf(
 /** @returns an empty string for a missing file, so a database that does not exist yet counts as marked */
 function textOf(database: string, name: string): Promise<string> {
   return readFile(join(database, name), "latin1").catch((error: unknown) => {
+    // An unreadable marker counts as missing, which only repeats the search.
     if (name === ORDERED || hasErrno(error, "ENOENT")) return "";
     throw error;
   });
@@ -108,9 +112,11 @@ async function search(database: string, telemetry: Telemetry | undefined): Promi
 /** The sorted runs that a lookup tries in turn: each table of level 0, newest first, and then each level. */
 function inLookupOrder(places: ReadonlyMap<number, TablePlace>): number[][] {
   const compare = (a: string, b: string): number => Number(a > b) - Number(a < b);
+  // Below level 0, a level's tables are read in key order. `last` orders two tables that begin with the same key.
   const sorted = [...places].toSorted(
     ([, a], [, b]) => a.level - b.level || compare(a.first, b.first) || compare(a.last, b.last),
   );
+  // Level 0 is entered even if it has no table, so that it is always the first value.
   const levels = new Map<number, number[]>([[0, []]]);
   for (const [number, { level }] of sorted) {
     levels.set(level, levels.get(level) ?? []);

@@ -51,7 +51,7 @@ const REFUSAL_REPORTED_MS = 10_000;
 const KEEPALIVE_MS = 100;
 /**
  * A coordinator-only node is disconnected after this long without traffic. Its requests may still be in the network,
- * and must not arrive after the cluster has discarded the state that they relate to.
+ * and must not arrive after the cluster has discarded the state that they relate to, such as a key's tombstone.
  */
 const COORDINATOR_SILENCE_MS = 10_000;
 /** How much of a refused peer's name, and of the reason, is logged. */
@@ -73,8 +73,11 @@ interface PeerListenerModules {
   /** Undefined: peers talk without TLS. */
   readonly certificates?: Certificates | undefined;
   readonly handler: RequestHandler;
+  /** The node info: what this node says about itself in a handshake, such as its role and features. */
   readonly nodeInfo?: TransportEvents["nodeInfo"];
+  /** Why a peer with this node info must not connect; undefined if it may. */
   readonly refusalOfPeer?: TransportEvents["refusalOfPeer"];
+  /** Called when a non-member shows that this node's member list may be outdated; see `#hasLaterEpoch`. */
   readonly onLaterEpoch?: (() => void) | undefined;
   /** Called when a peer has authenticated, which shows that it is up, with its advertised address. */
   readonly onPeer: (peer: NodeId, address: Address | undefined) => void;
@@ -103,7 +106,7 @@ export class PeerListener {
   readonly #challenges = new WeakMap<Socket, string>();
   readonly #connections = new Map<NodeId, Inbound>();
   readonly #sockets = new Set<Socket>();
-  /** For each member id, the last rejection that was caused by the dialler's node info. */
+  /** For `refusalOf`: the last rejection of each member that was caused by its node info. */
   readonly #recentRejections = new Map<
     NodeId,
     { readonly refusal: string; readonly at: Instant }
@@ -112,7 +115,7 @@ export class PeerListener {
   #members: readonly ReachablePeer[] = [];
   /** The highest epoch (version of the partition layout) that an authenticated non-member has reported. */
   #nonMemberEpoch = 0;
-  /** The last logged rejection per member. A member keeps retrying, and each reason is logged once. */
+  /** For `#logRefused`: the last logged rejection per member. It keeps retrying, and each reason is logged once. */
   readonly #loggedRefusals = new Map<
     NodeId,
     { readonly refusal: string; readonly loggedAt: Instant }
@@ -132,6 +135,7 @@ export class PeerListener {
       modules.certificates?.createServer({
         ...limits,
         allowPlaintext: options.tlsOptional === "all",
+        // A bad client certificate still passes the TLS handshake. `#refusal` checks it, and can tell the peer why.
         requestCert: true,
       }) ?? createServer(limits);
     this.#server.maxConnections = CONNECTIONS_MAX;
@@ -143,6 +147,7 @@ export class PeerListener {
     });
     // With TLS the requests come on another socket, which needs a listener of its own.
     this.#server.on("secureConnection", (socket: Socket) => socket.on("error", () => {}));
+    // The first request of the handshake. A sender with a later epoch gets a challenge although it is not a member.
     this.#server.on("request", (request, response) => {
       const refusal = this.#hasLaterEpoch(request) ? undefined : this.#refusal(request);
       if (refusal !== undefined) {
@@ -216,6 +221,7 @@ export class PeerListener {
       const advertised = addressIn(request.headers[ADDRESS_HEADER]);
       const candidates = advertised === undefined ? addresses : [...addresses, advertised];
       const rejections = candidates.map((address) => certificateRejection(request.socket, address));
+      // The certificate must be valid for at least one of the addresses.
       if (!rejections.includes(undefined)) return rejections[0];
     }
     const run = this.#modules.runAt(id);
@@ -227,7 +233,7 @@ export class PeerListener {
       this.#recentRejections.set(id, { refusal: rejection, at: this.#modules.clock.now() });
     }
     const refusal = rejection ?? (isDuplicate ? duplicateIdReason(id) : undefined);
-    // For the process at the peer's own address, the outbound link already logs the same reason.
+    // The outbound link already logs the reason for the process at the member's address, but never sees a duplicate.
     if (refusal !== undefined && isDuplicate) this.#logRefused(id, refusal);
     return refusal;
   }
@@ -262,7 +268,8 @@ export class PeerListener {
     const { identity } = this.#options;
     if (url !== PEER_PATH || refusalOf(headers, identity) !== undefined) return false;
     if (this.#members.some(({ id }) => id === headers["kv-peer-from"])) return false;
-    // Only a sender that counts this node as an established member matters. An invitation may come from any cluster.
+    // A sender that has only invited this node to join proves nothing: an operator may have given this node's address
+    // to another cluster by mistake.
     if (!claimsAsMember(nodeInfoIn(headers))) return false;
     return number > identity.epoch.number && number > this.#nonMemberEpoch;
   }
@@ -308,6 +315,7 @@ export class PeerListener {
       return;
     }
     const from = parseNodeId(String(headers["kv-peer-from"]));
+    // The proof has been checked, so `provenSecret` is defined.
     const secret = accepted[provenSecret ?? 0];
     const response = {
       Connection: "Upgrade",
@@ -373,7 +381,9 @@ export class PeerListener {
     );
   }
 
-  /** Worker processes connect like coordinator-only nodes, but do not count towards the limit. */
+  /**
+   * A member's worker processes (`--workers`) connect like coordinator-only nodes, but do not count towards the limit.
+   */
   #limitConnections(): void {
     const workers = [...this.#connections.keys()].filter(isWorkerId);
     this.#server.maxConnections = CONNECTIONS_MAX + workers.length;

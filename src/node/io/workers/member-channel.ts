@@ -16,8 +16,10 @@ interface WorkerParts {
   readonly api: HttpApi;
   readonly appliedFiles: AppliedFiles;
   readonly hotKeys: HotKeys;
+  /** How many segments of a bucket's keys form the partition key, by which hot keys are also counted. */
   readonly segmentsOf: SegmentsOf;
   readonly telemetry: SystemTelemetry;
+  /** The member is about to stop, so the worker must count as draining. It serves on until `stop`. */
   readonly onStopAnnounced: () => void;
 }
 
@@ -29,7 +31,7 @@ export class MemberChannel {
   readonly start: WorkerStart;
   /** The hot-key counts in progress, by the member's number for each. The function ends one and returns it. */
   readonly #measurements = new Map<number, () => HotKeyCounts>();
-  /** Requests that arrived before `serve`. */
+  /** Messages that arrived before `serve`, including `start`. */
   readonly #early: ToWorker[];
   #unsentLines = 0;
 
@@ -43,8 +45,10 @@ export class MemberChannel {
     if (!process.connected) {
       throw new KvError("option-invalid", "only a member starts workers: use --workers");
     }
-    // The channel closes however the member ends. Its clients then fail over, as they do without workers.
+    // The channel closes however the member ends, even in a crash. The worker then dies at once too, so that clients
+    // fail over as they do without workers.
     process.once("disconnect", () => process.kill(process.pid, "SIGKILL"));
+    // The worker takes a while to start, and a message that arrives without a listener could be lost.
     const early: ToWorker[] = [];
     process.on("message", (message: ToWorker) => early.push(message));
     const [start] = (await once(process, "message")) as [WorkerStart];
@@ -65,6 +69,7 @@ export class MemberChannel {
     void this.send({ kind: "log", line }).then(() => (this.#unsentLines -= 1));
   }
 
+  /** Resolves once the message is sent or has failed. */
   send(message: FromWorker): Promise<void> {
     return new Promise((resolve) => {
       process.send?.(message, undefined, undefined, () => resolve());
@@ -75,6 +80,7 @@ export class MemberChannel {
   serve(parts: WorkerParts): Promise<void> {
     return new Promise((resolve) => {
       const onMessage = (message: ToWorker, socket?: unknown): void => {
+        // `open` has already handled it.
         if (message.kind === "start") return;
         if (message.kind === "stop") resolve();
         const response = this.#respond(message, socket, parts);
@@ -85,6 +91,13 @@ export class MemberChannel {
     });
   }
 
+  /**
+   * Carries out a request. Those whose names do not explain them:
+   *
+   *     totals  report the metrics since the worker started
+   *     shed    close `count` connections after their next response, so that their clients move to another worker
+   *     file    use a new version of the users, certificates or credentials; only the member reads those files
+   */
   #respond(message: ToWorker, socket: unknown, parts: WorkerParts): WorkerResponse {
     const { api, hotKeys, segmentsOf, telemetry } = parts;
     if (message.kind === "totals") return { totals: telemetry.totals() };

@@ -45,9 +45,9 @@ export interface Parameters {
   readonly prefix: Uint8Array | undefined;
   /** For a listing: one of several disjoint parts of the bucket, so that clients can list them in parallel. */
   readonly segment?: ListSegment | undefined;
-  /** For a listing: the first key. */
+  /** For a listing: like `start`, but only for the first page of an ascending listing. */
   readonly from: Key | undefined;
-  /** For a listing: its inclusive lower and exclusive upper bound. */
+  /** For a listing: its inclusive lower and exclusive upper bound. Clients repeat them with each cursor. */
   readonly start: Key | undefined;
   readonly end: Key | undefined;
   readonly reverse: boolean;
@@ -97,7 +97,7 @@ const NONE: Parameters = {
   acceptDataLoss: false,
   seconds: undefined,
 };
-/** The query parameters of the requests that are not key operations. */
+/** The query parameters of each kind of request, except the key operations, which have theirs in `KEY_OPERATIONS`. */
 const ALLOWED = {
   explain: ["explain", "timeout"],
   changes: ["prefix", "since", "limit", "values", "wait", "timeout"],
@@ -147,6 +147,7 @@ const DURATION_ADVICE: ReadonlyMap<string, string> = new Map([
 ]);
 const ATTEMPT_MAX = 1_000;
 const REQUEST_ID = /^[A-Za-z0-9._:-]{1,64}$/;
+/** The `version` of a sibling: the writer's id, a hyphen, and the timestamp. */
 const DOT = /^[0-9a-f]{24}-[0-9a-z]{1,11}$/;
 const HEADER_TEXT = /^[\x20-\x7e]*$/;
 
@@ -346,6 +347,7 @@ function parseLimit(text: string | undefined): number | undefined {
 
 function parseSegment(text: string | undefined): ListSegment | undefined {
   if (text === undefined) return undefined;
+  // The slash may be percent-encoded. Without a match both numbers are NaN, which fails the comparisons.
   const [, index = NaN, count = NaN] =
     /^(\d{1,3})(?:\/|%2f)(\d{1,3})$/i.exec(text)?.map(Number) ?? [];
   if (index < count && count <= PARTITION_COUNT) return { index, count };
@@ -410,6 +412,7 @@ export function sessionOf(request: RequestHead): string | undefined {
   return header === undefined ? undefined : String(header);
 }
 
+/** Which attempt of a write this is, by the client's count. A retry has a number above 1. */
 export function attemptOf(request: RequestHead): number {
   const header = request.headers["kv-attempt"];
   return header === undefined ? 1 : parseAttempt("KV-Attempt", String(header));

@@ -27,6 +27,7 @@ export interface ClusterJson {
  *
  *     documentVersion  the version of the cluster configuration
  *     cutOff           describes the network partition that isolates this node
+ *     diskLacks        what a read-only node's disk is short of; `diskShortfall` says how much must be freed
  *     kept             partitions that a rebalance left in place, because their new replica was down
  *     transfer         the rebalance in progress
  *     drain            the nodes whose earlier operations the rebalance waits for
@@ -37,7 +38,8 @@ export interface ClusterJson {
 export function clusterJson(view: NodeView): ClusterJson {
   const { layout, version } = view.clusterConfig;
   const { arrivingBlockers = [], arrivingProgress, failingWorkers = 0, stuckIntents = 0 } = view;
-  const since = new Map(view.upgrade.releases.map((member) => [member.id, member.since]));
+  // For each member, when an earlier release last used its data directory.
+  const releaseSince = new Map(view.upgrade.releases.map((member) => [member.id, member.since]));
   return {
     clusterId: view.clusterId,
     node: view.id,
@@ -65,6 +67,7 @@ export function clusterJson(view: NodeView): ClusterJson {
     transfer: transferJson(view),
     drain: drainJson(view),
     arriving: view.arriving,
+    // The time left for the copy: 0 if a member has nothing to copy, and null if there is no estimate.
     arrivingMs:
       view.role === "member" && view.arriving === 0 ? 0 : (arrivingProgress?.leftMs ?? null),
     arrivingProgress,
@@ -75,7 +78,7 @@ export function clusterJson(view: NodeView): ClusterJson {
       return {
         ...memberFacts(member),
         release: release ?? null,
-        releaseSince: timeText(since.get(member.id)),
+        releaseSince: timeText(releaseSince.get(member.id)),
         state: state.kind,
         reason: "reason" in state ? state.reason : null,
         refusal: state.kind === "unreachable" ? (refusalKindOf(state.reason) ?? null) : null,
@@ -124,13 +127,14 @@ export function upgradeJson({
   const awaited = isFinal(clusterConfig)
     ? undefined
     : finalisationBlocker(FORMAT_RELEASE, clusterConfig, upgrade.releases);
-  const isWaiting = !isFinal(clusterConfig) && awaited === undefined;
+  const isScheduled = !isFinal(clusterConfig) && awaited === undefined;
   return {
+    // This build's release without the patch number, and the latest release that has been finalised.
     release: FORMAT_RELEASE,
     final: finalisation?.release ?? null,
     identity: finalisation?.identity ?? null,
     awaited: awaited ?? null,
-    finalAt: isWaiting ? timeText(upgrade.finalAtMs) : null,
+    finalAt: isScheduled ? timeText(upgrade.finalAtMs) : null,
   };
 }
 
@@ -150,6 +154,10 @@ function drainJson({ drain }: Pick<NodeView, "drain">): unknown {
   return { awaited, leftMs: leftMs === undefined ? null : Math.round(leftMs) };
 }
 
+/**
+ * The rebalance in progress. `dead` has the leaving members that were declared dead, `adjust` those that get another
+ * zone or weight, and `awaited` those for which the current stage waits.
+ */
 function transferJson({
   awaited,
   clusterConfig,

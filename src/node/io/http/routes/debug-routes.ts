@@ -48,6 +48,7 @@ export async function showActivity(
   { diagnostics: { hotKeys }, telemetry, view, workers }: RouteModules,
 ): Promise<void> {
   const seconds = requestedSeconds(exchange) ?? ACTIVITY_SECONDS;
+  // Adds the worker processes' counts to this process's, now and at the end, so that the difference includes them.
   await workers?.collectMetrics();
   if (hotKeys.isFull) {
     telemetry.metrics.refused.with("measurementsMax").add();
@@ -64,6 +65,7 @@ export async function showActivity(
   const endInWorkers = workers?.measureHotKeys();
   const own = await hotKeys.measure(
     () => measurementEnd(exchange, seconds, view),
+    // How many segments of a key form its partition key, by which requests are also counted.
     (bucket) => view.bucket(bucket)?.partitionSegments,
   );
   const [others = []] = await Promise.all([endInWorkers?.(), workers?.collectMetrics()]);
@@ -87,6 +89,7 @@ export async function showActivity(
   } satisfies Activity);
 }
 
+/** The most requested keys, summed over all processes. A key with a single request is not hot. */
 function hottest(counts: readonly KeyCount[]): readonly HotKey[] {
   return sumOfCounts(counts)
     .filter(({ reads, writes }) => reads + writes > 1)
@@ -97,11 +100,16 @@ function hottest(counts: readonly KeyCount[]): readonly HotKey[] {
 /** `GET /v1/debug/state`: the options without secrets, facts about the process, and recent log lines. */
 export function showDebugState(exchange: Exchange, { diagnostics, view }: RouteModules): void {
   exchange.access.authorize({ role: "operator" });
+  // Rejects any query parameter or unknown KV header.
   checkPlain(exchange);
   respond(exchange, { node: view.id, ...diagnostics.state } satisfies DebugState);
 }
 
-/** @throws KvError `forbidden`, `parameter-invalid`, `header-invalid` */
+/**
+ * Authorises and validates the request, and returns its `seconds` parameter.
+ *
+ * @throws KvError `forbidden`, `parameter-invalid`, `header-invalid`
+ */
 function requestedSeconds({ request, access }: Exchange): number | undefined {
   access.authorize({ role: "operator" });
   checkKvHeaders(request);
@@ -121,6 +129,7 @@ async function measurementEnd(exchange: Exchange, seconds: number, view: NodeVie
 }
 
 function respond(exchange: Exchange, body: object): void {
+  // Exempts the response from the byte budget for clients: diagnostics are needed most when that is exhausted.
   exchange.respondOverBudget();
   const headers = ["Content-Type", "application/json", "Cache-Control", "no-store"];
   exchange.respond(200, headers, `${JSON.stringify(body)}\n`);
