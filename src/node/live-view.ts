@@ -12,8 +12,8 @@ interface LiveViewModules {
 }
 
 /**
- * Implements `NodeView`, from which the HTTP layer renders the node's status. Every property is a getter, so one view
- * always shows current values. A coordinator-only node has no `memberStatus`, and gets the defaults.
+ * Implements `NodeView`, from which the HTTP layer renders the node's status. Whatever can change is a getter, so
+ * one view always shows current values. A coordinator-only node has no `memberStatus`, and gets the defaults.
  */
 export function liveView(config: Config, modules: LiveViewModules): NodeView {
   const { access, isDamaged, isDraining, node } = modules;
@@ -115,6 +115,7 @@ function methodsOf(node: ServedNode): Pick<NodeView, Method> {
 }
 
 function stateOf({ hasClusterConfig, memberStatus }: ServedNode): NodeView["state"] {
+  // A coordinator-only node has no `memberStatus`: it never was a member, and so has not left.
   if (memberStatus?.isMember === false) return "left";
   if (!hasClusterConfig) return "starting";
   return memberStatus?.readOnly === true ? "read-only" : "ready";

@@ -100,6 +100,8 @@ export class Mirroring {
     this.#parts = parts;
     this.member = new MirrorMember({
       ...environment,
+      // A replica's write fence is the timestamp up to which it rejects writes, for tombstone GC. This is the highest
+      // of all replicas.
       fence: () => ownership.tombstoneGc.highestFence,
       // The clock's reading is left out while the clock is known to be wrong.
       timestamp: () =>
@@ -109,6 +111,7 @@ export class Mirroring {
         ),
       isQuiescent: () => {
         const { layout } = clusterConfig();
+        // `prompt` is the failure detector's best level: the peer is likely to respond at once.
         const arePrompt = layout.others(self).every((peer) => membership.isAtLeast(peer, "prompt"));
         return arePrompt && layout.transfer === undefined && ownership.resync.isFullyInSync;
       },
@@ -122,8 +125,10 @@ export class Mirroring {
     this.#modules = {
       ...common,
       self,
+      // Tombstones up to this timestamp can be collected.
       clusterWatermark: () => ownership.tombstoneGc.clusterWatermark,
       isDiskLow: () => store.space.readOnly,
+      // A `late` peer still responds, though not always in time.
       isUp: (node) => node === self || membership.isAtLeast(node, "late"),
       member: this.member,
       writer: new RecordWriter(options, {
@@ -131,12 +136,15 @@ export class Mirroring {
         ...environment,
         ...guards,
         running,
+        // The version vectors of `siblings` records can be pruned up to this timestamp.
         pruningWatermark: () => ownership.tombstoneGc.pruningWatermark,
       }),
     };
   }
 
   start(): void {
+    // After an outage, this check polls the other site before this node accepts writes to a mirrored bucket, because
+    // that site may have taken over meanwhile.
     this.#parts.cluster.sourceCheck.open(this.#modules);
     this.#parts.cluster.configManager.watch(() => this.#onConfig());
     this.#onConfig();
@@ -153,21 +161,24 @@ export class Mirroring {
     if (this.#isClosed) return;
     const { clusterConfig, telemetry } = this.#modules;
     const { mirrors } = clusterConfig();
+    // Stop the workers of mirrors that are gone. A mirror that was removed and added again has a new `id`.
     for (const [bucket, { worker, mirror }] of this.#workers) {
       if (mirrors?.get(bucket)?.id === mirror.id) continue;
       worker.stop();
       this.#workers.delete(bucket);
-      // A checkpoint that remains is ignored, because it names its mirror.
+      // This deletes the stored checkpoint, the mirror's progress. A failure is harmless: a checkpoint has the id of
+      // its mirror, so a later mirror ignores it.
       this.member.drop(bucket).catch(() => {});
     }
     for (const [bucket, mirror] of mirrors ?? []) {
       const known = this.#workers.get(bucket);
+      // The `revision` rises when a mirror changes its phase. A running worker is kept across that.
       if (known?.mirror.revision === mirror.revision) continue;
       const worker = known?.worker ?? new MirrorWorker(bucket, this.#options, this.#modules);
       this.#workers.set(bucket, { worker, mirror });
       if (known === undefined) worker.start();
-      // While a site is read-only, it drops the timers of ended leases without revoking them. The new phase may be
-      // writable, so have the timers restored from the stored leases.
+      // A lease is a `strong` value with a TTL, which a timer revokes. A read-only site cannot revoke one, and just
+      // drops the timer. The new phase may be writable, so have the timers restored from the stored leases.
       this.#parts.store.leases.needsRestore = true;
       const { role, phase, epoch, isDetached } = mirror;
       telemetry.log.info(

@@ -32,7 +32,10 @@ export interface BatchModules extends ProtocolModules, AdmissionModules {
   readonly singleReads: AdmissionQueue;
 }
 
-/** The protocol of a group: `readGroup`, `writeGroup` or `forwardGroup`. */
+/**
+ * The protocol of a group: `readGroup`, `writeGroup` for `lww` writes, or `forwardGroup` for `strong` and `siblings`
+ * writes, which it forwards to the replica that orders each key's writes.
+ */
 type Rounds<I extends BatchItem> = (
   group: Group<I>,
   run: GroupRun,
@@ -52,6 +55,7 @@ export class Batch {
   readonly #deadline: Instant;
   readonly #modules: BatchModules;
   readonly #singles: Promise<void>[] = [];
+  /** A semaphore: each read takes one unit, whatever its bytes. */
   #largeReads: ByteBudget | undefined;
   #responseBytes = 0;
 
@@ -60,6 +64,7 @@ export class Batch {
     this.#modules = modules;
   }
 
+  /** May be called several times, with successive slices of the batch. */
   async run(items: readonly Indexed[]): Promise<void> {
     const { clusterConfig, planner } = this.#modules;
     const { reads, writes, singles } = planner.plan(items, clusterConfig());
@@ -74,12 +79,16 @@ export class Batch {
     ];
     this.#startUngrouped(singles);
     for (const group of groups) await group;
+    // The groups are awaited first, because a running group can still add to `#singles`.
     for (const single of this.#singles.splice(0)) await single;
   }
 
   /**
    * Admits the group as one operation. Nothing is awaited between planning and admission, so the group's replicas are
    * those of the current configuration. Never rejects.
+   *
+   * If the group `needsLease`, its successes count only while this node has the configuration lease: a majority's
+   * confirmation that its configuration is current.
    */
   async #runGroup<I extends BatchItem>(group: Group<I>, rounds: Rounds<I>): Promise<void> {
     const { admission, clock, clusterConfig, telemetry } = this.#modules;
@@ -96,11 +105,13 @@ export class Batch {
     };
     const runAsSingle: GroupRun["runAsSingle"] = (key, size) => {
       dropped.add(key.at);
+      // This decrements `keys.count`, which is therefore the number of keys still in the group.
       admission.release(keys);
       this.#startSingle(key, size);
     };
     const begun = clock.now();
     const timeoutMs = Math.max(1, this.#deadline - begun);
+    // The outcome to report if admission refuses the group.
     const refused = "not-applied";
     const request = first.item;
     let failure: KvError | undefined;
@@ -110,7 +121,9 @@ export class Batch {
         await rounds(group, { deadline, settle, runAsSingle }, this.#modules);
         // The configuration lease must still be valid, unless no key has a success to report.
         if (!needsLease || keys.errors.length === keys.count) return;
+        // A write has been sent to its replicas by now, so it may have been applied.
         const outcome = op === "read" ? refused : "unknown";
+        // The check may wait for the lease until `endsAt`, the end of the operation's full timeout.
         const leaseCheck = checkLease({ version, outcome, until: deadline.endsAt }, this.#modules);
         if (leaseCheck !== undefined) await leaseCheck;
       });
@@ -126,6 +139,7 @@ export class Batch {
       const result = this.results[at];
       if (result?.kind === "failed") continue;
       if (failure !== undefined) {
+        // An earlier attempt of a retry may have been applied, so `inDoubt` changes its outcome to `unknown`.
         const isRetry = item.kind === "write" && item.attempt > 1;
         this.results[at] = { kind: "failed", error: isRetry ? inDoubt(failure) : failure };
       } else if (result?.kind === "read") {
@@ -137,10 +151,8 @@ export class Batch {
 
   /**
    * Whether this node is waiting for a newer cluster configuration or for its lease. Only single operations can wait
-   * for these, so the group is then split up.
-   *
-   * The lease is a majority's confirmation that the configuration is current. The wait is started only to see whether
-   * there is one.
+   * for these, so the group is then split up. `caughtUp` and `awaitLease` return a promise only if there is something
+   * to wait for, and are called just to find that out.
    */
   #mustWait({ first, needsLease, op }: Group): boolean {
     const { awaitLease, caughtUp } = this.#modules;

@@ -20,7 +20,9 @@ import { SharedRounds, type KeyResult, type KeyRound, type SharedPhase } from ".
  * overlap every read and write quorum for the key's highest timestamp, and whether they have seen this write id. The
  * write then goes above that timestamp, so it is ordered after all acknowledged writes whatever the clocks say.
  *
- * @throws KvError `write-unavailable`, or `write-unknown` for a retry
+ * @param order the key's replicas, in the order in which to query them
+ * @param attempt from {@link announcedAttempt}
+ * @throws KvError `write-unavailable`; `write-unknown` for a retry, because an earlier attempt may have been applied
  */
 export async function queryTimestamp(
   plan: WritePlan,
@@ -37,6 +39,7 @@ export async function queryTimestamp(
     {
       name: "timestamp",
       replicas: order,
+      // How many replicas are queried at the start.
       first: needed,
       quorum,
       deadline,
@@ -60,7 +63,10 @@ interface KeyQuery extends KeyRound<TimestampQueryResponse>, TimestampQuery {
   readonly plan: WritePlan;
 }
 
-/** Runs {@link queryTimestamp} for the writes that a sequencer starts together, with one message per node. */
+/**
+ * Runs {@link queryTimestamp} for the writes that a sequencer starts together, with one message per node. A sequencer
+ * is the replica that orders the `siblings` writes of a key, which coordinators forward to it.
+ */
 export class SharedQueries {
   readonly #modules: RoundModules;
   /** Either all queries of a message announce an attempt, or none does. */
@@ -103,6 +109,7 @@ export class SharedQueries {
       first: needed,
       quorum,
       deadline,
+      // A query carries no record.
       bytes: 0,
       key,
       idHash: identity.idHash,
@@ -117,11 +124,15 @@ export class SharedQueries {
 }
 
 /**
- * What a write announces in its timestamp queries. Replicas note it, so that a retry can find the other attempts of its
- * write (`fence-attempts.ts`). A write without overlapping quorums announces nothing, because nothing could be
- * concluded from the responses. Neither does one without `sentAfter`: it is internal, or the upgrade is not finalised.
+ * What a write announces in its timestamp queries. An attempt is one try of a write; all have the same write id.
+ * Replicas note it, so that a retry can find the other attempts (`fence-attempts.ts`).
  *
- * @param reading of this node's clock; it tells the attempt from others on this node
+ * @param reading of this node's clock. Mixed with the node's id, it makes the 32-bit `tag` that tells the attempts of
+ * one write apart.
+ * @param timestamp the attempt will write with this, or just above the key's newest if that is higher
+ * @returns undefined without overlapping quorums, because nothing could be concluded from the responses. Also without
+ * `sentAfter` (the earliest time at which the client can have sent the attempt), which is missing for internal writes,
+ * and until the upgrade that introduced attempts is finalised.
  */
 export function announcedAttempt(
   plan: WritePlan,
@@ -133,7 +144,7 @@ export function announcedAttempt(
   return { tag: (crc32OfText(replicas.self) ^ reading) >>> 0, timestamp };
 }
 
-/** Whether R + W > N. */
+/** Whether R + W > N. While a partition moves, its preference list has `extra` replicas beyond N. */
 export function hasOverlap({ extra, preferenceList, r, w }: WritePlan): boolean {
   return r + w > preferenceList.length - extra;
 }
@@ -151,6 +162,7 @@ export function ifConclusive(
   const { known, report } = response.value;
   // The id was found, or the query announced no attempt and so got no report on the replica's memory.
   if (known !== undefined || report === undefined) return response;
+  // `knownMs` is how far back the replica remembers the key's write ids.
   return report.knownMs >= now - earliestAttemptOf(plan)
     ? response
     : { kind: "refused", reason: "short-history" };

@@ -4,7 +4,10 @@ import type { RecordKey } from "../record-key.ts";
 
 /** Each key hashes to a slot. A segment is a range of slots, so trees of different sizes can be compared. */
 export const SLOT_COUNT = 4_096;
-/** The sizes that a tree can have, in leaves. Each leaf covers one segment. */
+/**
+ * The sizes that a tree can have, in leaves. Each leaf covers one segment. Each size must divide the next, so that a
+ * leaf of a smaller tree is made of entire leaves of a larger one.
+ */
 const SEGMENT_COUNTS = [1, 256, SLOT_COUNT];
 /** A tree grows to the next size when its segments average more keys than this. */
 const SEGMENT_KEYS_MAX = 256;
@@ -63,6 +66,7 @@ export class MerkleTree {
     return this.segmentCount > 1;
   }
 
+  /** Whether to rebuild it from the records with {@link fittingSegmentCount} leaves. A leaf's hash cannot be split. */
   get isOverfull(): boolean {
     return this.keys > this.segmentCount * SEGMENT_KEYS_MAX && this.segmentCount < SLOT_COUNT;
   }

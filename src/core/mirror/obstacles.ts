@@ -1,9 +1,17 @@
 import { isWritable, type Mirror } from "./mirror.ts";
 import { restoreProblem } from "./restore.ts";
 
-// Explains to an operator why a mirror does not replicate, and which commands fix that. `local` is this site's state of
-// the mirror, and `peer` the other site's. A reseed deletes this site's keys, so it is advised only if the peer is the
-// site that they were copied from or to (`isOrigin`), and never if it may be a rebuilt, empty cluster.
+// Explains to an operator why a mirror does not replicate, and which commands fix that.
+//
+// A mirror replicates a bucket between two clusters, the sites: from a writable `source` to a read-only `target`, or
+// `two-way`. `local` is this site's state of the mirror, and `peer` the other site's. A promotion makes the target the
+// source. A reseed replaces a site's keys with a new copy from the other site. Two phases matter here:
+//
+// - `joining`: the site is asking the other one for a new copy.
+// - `diverged`: the site may have writes that the other one lacks, and is read-only until it is reseeded.
+//
+// A reseed deletes keys, so it is advised only if the peer is the site that they were copied from or to (`isOrigin`),
+// and never if the peer may be a rebuilt, empty cluster.
 
 export const LOST_SITE_DOC = "'Replace a lost site' in docs/operate/failover.md";
 /** Begins the problem of a site that waits for a source which does not poll it. */
@@ -29,6 +37,7 @@ export function obstacleOf(
   local: Mirror,
   peer: Mirror | undefined,
 ): string | undefined {
+  // One of the sites was restored from older data directories.
   const restore = restoreProblem(bucket, local, peer);
   if (restore !== undefined) return restore;
   if (peer?.id === local.id) return "the peer's address is this cluster's own";
@@ -40,23 +49,27 @@ export function obstacleOf(
   const reseed = reseedAdvice(bucket);
   if (local.phase === "diverged")
     return `this site may have writes that the peer lacks; ${reseed} here to save them and follow the peer, or 'kv mirror rm ${bucket} --yes' to continue without it`;
-  // A join, by this site or by the peer, completes by itself unless the source is paired with a third site.
+  // This site's join completes by itself, unless the source is paired with a third site.
   if (local.phase === "joining" && peer?.id === local.peerId)
     return peer !== undefined && isPairedElsewhere(peer, local)
       ? pairedElsewhereText(bucket, peer)
       : undefined;
+  // If the peer's join is blocked, the branch above reports that at the peer.
   if (peer?.phase === "joining") return undefined;
   if (peer?.phase === "diverged") return `the peer has diverged; ${reseed} there`;
+  // A site detaches when the tombstones that it keeps for the other one take too much space.
   if (local.isDetached || peer?.isDetached === true) {
     const site = local.isDetached ? "this site" : "the peer";
     const where = local.role === "two-way" ? "at one of the sites" : "at the target";
     return `${site} has discarded tombstones that the other one lacks; ${reseed} ${where}`;
   }
   if (peer === undefined) return undefined;
-  // If one of the two ids does not match by now, only one side of the pairing has changed.
+  // The sites belong together, but one no longer names the other's current `id`. Either the peer's mirror was added
+  // again and has a new one, or (next case) the peer has been paired with another mirror.
   if (local.peerId !== peer.id) return readdedText(bucket, local, "here");
   if (peer.peerId !== local.id)
     return `the peer's mirror no longer follows this site; its peer is ${peer.peerUrls.join(", ")}. To continue without it, run 'kv mirror rm ${bucket} --yes' here, which keeps the keys`;
+  // Every promotion raises the epoch. With equal epochs, neither source supersedes the other.
   if (local.role === "source" && peer.role === "source" && local.epoch === peer.epoch)
     return `both sites were promoted; ${reseed} at the one that should follow`;
   return undefined;
@@ -78,7 +91,7 @@ export function unrelatedPeerText(bucket: string, local: Mirror): string {
   if (local.peerId === undefined)
     return `the peer's mirror was not added from this site, so the peer may have the only copy of its keys. Check the address; then run ${rm} and '${add} --from URLS${twoWay}' at the site that lacks the data (${LOST_SITE_DOC})`;
   // A read-only site must first become writable: by a promotion if it is a one-way site with a complete copy, and
-  // otherwise by adding the mirror again.
+  // otherwise by adding the mirror again. `completeUpToMs` is set once a copy has been complete.
   const hasCopy = local.role === "source" || local.completeUpToMs !== undefined;
   const here =
     local.role !== "two-way" && local.phase !== "joining" && hasCopy

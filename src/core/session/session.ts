@@ -29,8 +29,9 @@ export interface Seen {
 
 interface SessionState {
   /**
-   * The session's clock. It is at least as high as the versions of all evicted keys, all attempts with an unknown
-   * outcome, and all clock readings at which a value was returned as expired.
+   * The session's clock; its next write gets a higher timestamp. So it covers what `seen` does not record: the versions
+   * of all evicted keys, all attempts with an unknown outcome, and all clock readings at which a value was returned as
+   * expired.
    */
   readonly clock: HlcTimestamp;
   /** The highest `staleReplicas` of all evicted keys. */
@@ -94,7 +95,8 @@ export class Session {
   /**
    * Whether the session has seen something newer than this record. If enough replicas were read, it was lost from disk.
    *
-   * @param clusterWatermark a missing record may be a garbage-collected tombstone up to this timestamp
+   * @param clusterWatermark the cluster's GC watermark. A missing record may be a collected tombstone up to this
+   * timestamp, so it counts as that new.
    */
   hasSeenNewer(
     key: Fingerprint,
@@ -107,9 +109,11 @@ export class Session {
   /** @param staleReplicas the maximum number of replicas that may be missing the record */
   afterRead(key: Fingerprint, record: KvRecord | undefined, staleReplicas: number): Session {
     if (record === undefined) return this;
+    // Siblings are concurrent, so a replica with the newest one may still lack the others.
     if (record.mode === "siblings")
       return this.#withSeen({ ...NO_SINGLE_VERSION, key, staleReplicas });
     const { timestamp, version } = record;
+    // A `strong` record can exist, for a Paxos promise, before the key has any version.
     if (version === undefined) return this;
     const writer = writerOf(version.writeId);
     const known = this.#find(key);
@@ -140,6 +144,7 @@ export class Session {
    * may be missing the rest, and later reads must return both.
    */
   afterNonSupersedingWrite(key: Fingerprint, staleReplicas: number): Session {
+    // Either the new version or what was seen before may have more stale replicas.
     const both = Math.max(staleReplicas, this.replicasToRead(key) - 1);
     return this.at(this.timestampOf(key)).#withSeen({
       ...NO_SINGLE_VERSION,
@@ -154,8 +159,9 @@ export class Session {
   }
 
   /**
-   * The session after a failover to the other site of a mirror. That site cannot verify the token, so it keeps only how
-   * many replicas to read, and no timestamp. A promotion puts the site's writes above the old source's anyway.
+   * The session after a failover to another cluster, to which a mirror has replicated the bucket. That cluster cannot
+   * verify the token, so it keeps only how many replicas to read, and no timestamp. The failover puts its writes above
+   * those of the old cluster anyway.
    *
    * @param staleReplicas the maximum number of replicas that may be missing a mirrored write
    */

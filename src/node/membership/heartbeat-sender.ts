@@ -15,8 +15,9 @@ const RESPONSE_MS_MAX = 2_000;
 /** Spreads the heartbeats of nodes that were started together. */
 const JITTER = 0.25;
 /**
- * With more peers than this, heartbeats are handled in rounds: all are sent together, and the routine responses of a round are
- * evaluated together. An evaluation visits every member, so its cost would otherwise be quadratic.
+ * With more peers than this, heartbeats are handled in rounds: all are sent together, and not every response is
+ * followed by an evaluation, which renews the configuration lease and checks the clocks. An evaluation visits every
+ * member, so the cost would otherwise be quadratic.
  */
 const PEERS_WITHOUT_ROUNDS_MAX = 4;
 
@@ -27,14 +28,17 @@ export interface HeartbeatSenderModules {
   readonly membership: Membership;
   /** Called with a response before `Membership` records it. */
   readonly onHeartbeatResponse: (peer: NodeId, response: HeartbeatResponse) => void;
-  /** Called after `Membership` has recorded a response, to wake tasks that wait for other members. */
+  /** Called after `Membership` has recorded and evaluated a response, to wake tasks that wait for other members. */
   readonly onRecorded: () => void;
 }
 
 interface HeartbeatSource {
   /** Builds the heartbeat request at the time of sending. */
   readonly buildRequest: (peer: NodeId) => PeerRequest;
-  /** The interval that replaces `heartbeatEveryMs` in idle mode. */
+  /**
+   * The longer interval that replaces `heartbeatEveryMs` in idle mode, which saves CPU in a cluster that has long been
+   * unused; undefined outside that mode.
+   */
   readonly idleIntervalMs?: () => number | undefined;
 }
 
@@ -47,8 +51,9 @@ interface SentHeartbeat {
 }
 
 /**
- * Sends heartbeats to every peer: immediately on a new connection, then every `heartbeatEveryMs`. It passes the responses to
- * `Membership`. Members (`Heartbeats`) and coordinator-only nodes (`CoordinatorHeartbeat`) differ only in the request.
+ * Sends heartbeats to every peer: immediately on a new connection, then every `heartbeatEveryMs`. It passes the
+ * responses to `Membership`. Members (`Heartbeats`) and coordinator-only nodes (`CoordinatorHeartbeat`) differ only in
+ * the request.
  */
 export class HeartbeatSender {
   readonly #everyMs: number;
@@ -82,7 +87,8 @@ export class HeartbeatSender {
     const everyMs = idleMs ?? this.#everyMs;
     let delayMs = Math.round(everyMs * (1 - JITTER + 2 * JITTER * rng.fraction()));
     if (idleMs === undefined && this.#usesRounds) {
-      // Join the next round, or schedule a new one if that is about to begin.
+      // Join the next round. If that is running or about to begin, this heartbeat counts as part of it, and schedules
+      // the round after it.
       const now = clock.now();
       if (this.#nextRoundAt - now < everyMs * JITTER) this.#nextRoundAt = now + delayMs;
       delayMs = Math.floor(this.#nextRoundAt - now);
@@ -93,14 +99,15 @@ export class HeartbeatSender {
   }
 
   /**
-   * Called when a peer's heartbeat has arrived. In idle mode this node sends one back at once, so that it learns of a change
-   * in the peer's state without waiting for the long idle interval. It does not if it has just sent one: the peer's
-   * heartbeat is then itself such an echo, and the two nodes would never stop.
+   * Called when a peer's heartbeat has arrived. In idle mode this node sends one back at once, so that it learns of a
+   * change in the peer's state without waiting for the long idle interval. It does not if it has just sent one: the
+   * peer's heartbeat is then itself such an echo, and the two nodes would never stop.
    */
   echo(peer: NodeId): void {
     const beat = this.#heartbeats.get(peer);
     if (beat?.isPostponed !== true) return;
     const { clock, membership } = this.#modules;
+    // An echo of this node's last heartbeat takes one round trip. Half an interval is added as a margin.
     const echoMs = (membership.roundTripMs(peer) ?? 0) + this.#everyMs / 2;
     if (clock.now() - beat.at >= echoMs) this.beat(peer);
   }
@@ -123,6 +130,8 @@ export class HeartbeatSender {
     const { clock, clusterConfig, membership, buildRequest } = this.#modules;
     const sentAt = clock.now();
     const sentWallMs = clock.wallMs();
+    // Unlike `send`, `probe` ignores the limit on requests in flight. Only a response clears the suspicion of a peer,
+    // so heartbeats must get through.
     membership.transport.probe(peer, {
       deadline: sentAt + RESPONSE_MS_MAX,
       encode: (writer) =>
@@ -138,12 +147,14 @@ export class HeartbeatSender {
     const { clock, membership, onHeartbeatResponse, onRecorded } = this.#modules;
     const respondedAt = clock.now();
     onHeartbeatResponse(peer, reported.response);
-    const isRoutine =
+    // A routine response repeats the peer's previous one, and no request is waiting for it. Rounds are more than half
+    // an interval apart, so one evaluation per half interval still gives each round about one.
+    const skipsEvaluation =
       this.#usesRounds &&
       respondedAt - this.#evaluatedAt < this.#everyMs / 2 &&
       membership.isRoutine(peer, reported.response);
     membership.recordResponse(peer, { ...reported, respondedAt });
-    if (isRoutine) return;
+    if (skipsEvaluation) return;
     this.#evaluatedAt = respondedAt;
     membership.evaluate();
     onRecorded();

@@ -20,6 +20,9 @@ import { decodeMeta, encodeMeta, metaKey } from "../store/meta.ts";
 import type { Store } from "../store/store.ts";
 import { isPurging, type Mirror } from "../../core/mirror/mirror.ts";
 
+// A mirror replicates a bucket between two clusters, called sites; the other site is the peer. One member, the worker,
+// runs each mirror. Its checkpoint records how far this site has received the peer's changes.
+
 /** The checkpoint of an idle mirror is written only this often. */
 const IDLE_STORE_MS = 30_000;
 /** A worker's report is shown for this long, which covers a request that times out at several of the peer's URLs. */
@@ -37,6 +40,7 @@ interface WorkerReport {
   readonly problem?: string | undefined;
   /** Unlike a problem, it does not make another member take over. */
   readonly warning?: string | undefined;
+  /** What the peer last told the worker: its state of the mirror, its own problem, and its bucket's properties. */
   readonly peer?: Mirror | undefined;
   readonly peerProblem?: string | undefined;
   readonly peerProperties?: CopiedProperties | undefined;
@@ -46,14 +50,14 @@ interface WorkerReport {
 export interface MemberRequest {
   readonly bucket: BucketName;
   /**
-   * A configuration version. The member refuses unless it has that version, and responds once no earlier write can
-   * still be committed.
+   * A configuration version. The member refuses unless it has that version or a later one. It responds once the commit
+   * in progress, which an earlier configuration may have admitted, has ended.
    */
   readonly barrier?: number | undefined;
   /**
    * With any value, the member refuses while a resync or a rebalance is copying records to it.
    *
-   * - `settled` requires only that. Release 0.7.0 takes it for `check`.
+   * - `settled` requires only that. (Release 0.7.0 does not know this value, and treats it as `check`.)
    * - `check` also sets `isEmpty` in the response, which takes a scan of every partition.
    * - `purge` first deletes some of the bucket's records.
    */
@@ -68,6 +72,7 @@ export interface MemberState {
   readonly checkpoint?: Checkpoint | undefined;
   readonly report?: WorkerReport | undefined;
   readonly retainedBytes: number;
+  /** The highest write fence that the member knows of. A replica rejects writes up to its fence, for tombstone GC. */
   readonly fence: HlcTimestamp;
   /** At least `fence` and every timestamp that the member has assigned. */
   readonly timestamp: HlcTimestamp;
@@ -77,10 +82,10 @@ export interface MemberState {
 interface MirrorMemberModules {
   readonly clock: Clock;
   readonly clusterConfig: () => ClusterConfig;
-  /** This member's write fence, below which it rejects writes. */
+  /** As {@link MemberState.fence}. */
   readonly fence: () => HlcTimestamp;
   readonly timestamp: () => HlcTimestamp;
-  /** No resync or rebalance is copying records to this member, and no message to a peer is overdue. */
+  /** No resync or rebalance is copying records to this member, and all other members respond promptly. */
   readonly isQuiescent: () => boolean;
   /** A coordinator-only node may still hold a lease on an earlier cluster configuration. */
   readonly areCoordinatorsLagging: () => boolean;
@@ -107,10 +112,9 @@ interface BucketState {
 }
 
 /**
- * Every member's part in the mirrors of its cluster. One member, the worker, runs each mirror, and sends its requests
- * to all members through `LocalSite`. This class serves them. It stores the worker's checkpoint and remembers its
- * report, so that another member can take over. It confirms barriers. And before a new copy is made, it deletes the
- * bucket's records.
+ * Every member's part in the mirrors of its cluster. The worker sends its requests to all members through `LocalSite`,
+ * and this class serves them. It stores the worker's checkpoint and remembers its report, so that another member can
+ * take over. It confirms barriers. And before a new copy is made, it deletes the bucket's records (a purge).
  */
 export class MirrorMember {
   readonly #modules: MirrorMemberModules;
@@ -176,7 +180,10 @@ export class MirrorMember {
     await this.#modules.store.put({ key: storageKey(bucket), value: undefined });
   }
 
-  /** Never rejects. */
+  /**
+   * Takes a {@link MemberRequest} and returns a {@link MemberState}, both encoded (`Report` is just bytes). Never
+   * rejects.
+   */
   respond(request: Uint8Array): Promise<ReplicaResponse<Report>> {
     const response = this.#respond(request).catch((error: unknown) => {
       this.#modules.telemetry.log.debug({ err: error }, "could not serve a mirror's worker");
@@ -189,17 +196,18 @@ export class MirrorMember {
   async #respond(bytes: Uint8Array): Promise<ReplicaResponse<Report>> {
     if (this.#isClosed) return { kind: "refused", reason: "stopping" };
     const { clock, clusterConfig, isQuiescent, store } = this.#modules;
-    // Not validated further: the peer is authenticated.
+    // Not validated further: the sender is authenticated.
     const { bucket, barrier, records, checkpoint, report } = parseJson(bytes) as MemberRequest;
     if (clusterConfig().version < (barrier ?? 0)) return OUTDATED;
-    // A planned promotion must wait for coordinator-only nodes too. One that still takes this site for the source would
-    // serve stale `strong` reads afterwards.
-    const isDraining =
+    // `demoting`: this site is the source, and has become read-only so that the target can take over without losing a
+    // write. That must wait for coordinator-only nodes too. One that still takes this site for the source would serve
+    // stale `strong` reads afterwards.
+    const isHandingOver =
       records === "settled" && clusterConfig().mirrors?.get(bucket)?.phase === "demoting";
-    if (isDraining && this.#modules.areCoordinatorsLagging()) return OUTDATED;
+    if (isHandingOver && this.#modules.areCoordinatorsLagging()) return OUTDATED;
     // The empty step waits for the commit in progress, which may have been admitted under an earlier configuration.
     if (barrier !== undefined) await store.commits.betweenCommits(async () => {});
-    if (isDraining) {
+    if (isHandingOver) {
       // A committed transaction may still apply its writes to a read-only bucket. End them all now, or one could appear
       // after the target's last read.
       if (!(await this.#modules.drainIntents(bucket))) return BUSY;
@@ -231,7 +239,7 @@ export class MirrorMember {
     return { kind: "ok", value: encodeMeta(EMPTY_BYTES, { ...this.state(bucket), isEmpty }) };
   }
 
-  /** @returns false if the checkpoint belongs to another epoch */
+  /** @returns false if the checkpoint belongs to another mirror or epoch (a promotion or a new copy starts an epoch) */
   async #store(bucket: BucketName, received: Checkpoint): Promise<boolean> {
     const { clock, store } = this.#modules;
     this.remember(bucket, received);
@@ -239,8 +247,10 @@ export class MirrorMember {
     const { checkpoint, stored } = state;
     if (checkpoint?.mirrorId !== received.mirrorId || checkpoint.epoch !== received.epoch)
       return false;
-    // A change of one of these fields is written at once. The others, such as the lag and the clock offset, change even
-    // while the mirror is idle, and wait for `IDLE_STORE_MS`.
+    // A change of one of these fields is written at once, because recovery needs it: `cursor` is the position in the
+    // peer's change feed, `ceiling` bounds the timestamps of the received records, and the marks are counters that
+    // detect a restore from older disks. The others, such as the lag and the clock offset, change even while the mirror
+    // is idle, and wait for `IDLE_STORE_MS`.
     const fields = ["mirrorId", "epoch", "cursor", "ceiling", "mark"] as const;
     const isSame =
       fields.every((name) => stored?.checkpoint[name] === checkpoint[name]) &&
@@ -326,6 +336,7 @@ export class MirrorMember {
   }
 }
 
+/** The worker and this member, or a coordinator-only node, disagree about the configuration. */
 const OUTDATED = { kind: "refused", reason: "epoch-mismatch" } as const;
 const BUSY = { kind: "refused", reason: "overloaded" } as const;
 

@@ -60,7 +60,7 @@ export class Reports {
     return this.#inFlight;
   }
 
-  /** Whether this member is waiting for a report from the coordinator-only node. */
+  /** Whether this member awaits the coordinator-only node's report. Its heartbeat response then requests it. */
   wants(coordinator: NodeId): boolean {
     return this.#awaited.has(coordinator);
   }
@@ -105,6 +105,7 @@ export class Reports {
     failure: Failure,
   ): { state: "not-ready" | "unreachable"; reason: string } {
     const { state } = this.#modules.membership.view(node);
+    // A refusal counts as a response of the node, unless the request was never sent.
     const isReached = failure.kind === "refused" && failure.reason !== "not-sent";
     // Without a connection, the transport has the most precise reason.
     const known = "reason" in state && !isReached ? state.reason : undefined;

@@ -15,14 +15,20 @@ import { TreeDescent, type KnownDifferences } from "./tree-descent.ts";
 import { TreeReader } from "./tree-reader.ts";
 
 const REQUEST_MS_MAX = 10_000;
-/** Long enough for a reconnected peer to respond to a heartbeat, and for a write in flight to arrive. */
+/**
+ * Long enough for a reconnected peer to respond to a heartbeat, and for a write in flight to arrive. It also serves as
+ * the first retry delay, and as the pause for a busy peer.
+ */
 const SETTLE_MS = 1_000;
 const EVERY_MS_MIN = 10_000;
 /** A request waits this long for a peer that is busy. */
 const BUSY_MS_MAX = 600_000;
 /** Having repaired this many keys, a node defers its peers' comparisons, which would mostly list what it lacks. */
 const CATCHING_UP_KEYS = 1_000;
-/** Keys are repaired at up to this multiple of the scrub's rate. */
+/**
+ * Keys are repaired at up to this multiple of `antiEntropyKeysPerSecond`. That is the rate of the scrub, the slow
+ * anti-entropy pass that compares every key on all its replicas without trees.
+ */
 const REPAIR_PACE = 100;
 /**
  * A routine round lists keys at up to this multiple of the scrub's rate. After tombstones were collected, many trees
@@ -56,6 +62,7 @@ export class TreeExchange extends Worker {
   readonly #reader: TreeReader;
   readonly #puller: RecordPuller;
   readonly #peers = new Map<NodeId, PeerConvergence>();
+  /** For each peer, the trees that differed although it had nothing to pull. They are skipped while that lasts. */
   readonly #knownDifferences = new Map<NodeId, KnownDifferences>();
   /** The peers that have writes that this node has missed. */
   readonly #peersAhead = new Set<NodeId>();
@@ -65,7 +72,7 @@ export class TreeExchange extends Worker {
   #repairedKeysTotal = 0;
   /** A further round is wanted, for a reason that arose during this one. */
   #needsAnotherRound = false;
-  /** There is a reason to expect missed writes, or an operator is waiting. */
+  /** There is a reason to expect missed writes, or an operator is waiting. Listing keys is then not rate-limited. */
   #isUrgent = false;
   /** A rebalance has kept an exchange from covering all of this node's partitions. */
   #awaitsRebalance = false;
@@ -89,6 +96,7 @@ export class TreeExchange extends Worker {
     const perSecond = (): number => options.antiEntropyKeysPerSecond || Infinity;
     this.#pacer = new Pacer(this, {
       clientLoad: modules.clientLoad,
+      // Unlike `#isUrgent`, this holds for every round: the pacer leaves time to clients only while they are busy.
       isUrgent: () => true,
       perSecond,
     });
@@ -122,7 +130,10 @@ export class TreeExchange extends Worker {
     if (this.#isEnabled) this.wake(SETTLE_MS);
   }
 
-  /** Schedules a round here and, once no tree is stale, on the peers. Their retries may have backed off for minutes. */
+  /**
+   * Called when stale trees, which may not have matched the records, have been rebuilt. Schedules a round here and,
+   * once no tree is stale, on the peers, whose retries may have backed off for minutes.
+   */
   onRebuilt(): void {
     if (!this.#isEnabled || this.isStopped) return;
     this.onMissed();
@@ -158,6 +169,7 @@ export class TreeExchange extends Worker {
     if (this.isStopped) return { kind: "refused", reason: "stopping" };
     if (request.kind === "behind") {
       this.onMissed();
+      // The peer only looks at whether the response is `ok`, so one reason stands for all three causes.
       const canPull =
         this.#isEnabled && this.#state !== "building" && !this.#modules.store.space.readOnly;
       return canPull
@@ -177,6 +189,7 @@ export class TreeExchange extends Worker {
     return this.#begunRound > this.#completedRound;
   }
 
+  /** `building`: some tree is stale, and cannot be compared until it is rebuilt from the records. */
   get #state(): ConvergenceView["state"] {
     if (this.#modules.store.trees.hasStale) return "building";
     if (this.#isRunning) return "running";
@@ -212,6 +225,7 @@ export class TreeExchange extends Worker {
     const needsRetry = this.view.peers.some(
       ({ id, result }) => result !== "verified" && this.#modules.replicas.isConnected(id),
     );
+    // The urgency lasts until a round leaves nothing to do.
     this.#isUrgent &&= needsRetry || this.#needsAnotherRound;
     const delayMs = needsRetry ? this.#retryMs : everyMs;
     this.#retryMs = needsRetry ? Math.min(2 * this.#retryMs, everyMs) : SETTLE_MS;
@@ -234,7 +248,8 @@ export class TreeExchange extends Worker {
       this.#repairedWithoutWaiting = 0;
       telemetry.metrics.treeExchanges.with(result).add();
     }
-    // A peer may have failed in the middle of a pull. If all that are left are verified, nothing more can be pulled.
+    // A peer that failed in the middle of a pull stays in `#peersAhead`. If it is now unreachable and all reachable
+    // peers are verified, nothing more can be pulled, so this node stops reporting that it is behind.
     const results = new Set(this.view.peers.map(({ result }) => result));
     if (results.has("verified") && !results.has("incomplete")) this.#peersAhead.clear();
     const { repairedKeys: keys } = this.#progress;
@@ -278,6 +293,7 @@ export class TreeExchange extends Worker {
     return isComplete && !isGaining && !this.isStopped ? "verified" : "incomplete";
   }
 
+  /** @returns whether all differences were repaired */
   async #repair(peer: NodeId, differences: readonly Difference[]): Promise<boolean> {
     this.#modules.telemetry.metrics.antiEntropyKeys.with("different").add(differences.length);
     this.#cost += differences.length / REPAIR_PACE;
@@ -290,6 +306,7 @@ export class TreeExchange extends Worker {
     return failed === 0;
   }
 
+  /** Runs a step, and then pauses for the `#cost` that has accumulated and for busy clients. */
   async #throttled<T>(step: () => Promise<T>): Promise<T> {
     const begun = this.clock.now();
     const result = await step();

@@ -12,7 +12,10 @@ import {
 import type { Resync } from "./resync.ts";
 
 interface CopiersModules extends Omit<CopierModules, "missingPartitions" | "onCopied" | "scan"> {
-  /** Called when this node has copied everything that its peers have. It then adopts their GC watermark. */
+  /**
+   * Called when this node has copied everything that its peers have. It then adopts their GC watermark, the timestamp
+   * up to which a replica has every version and tombstones may be collected.
+   */
   readonly onCopied: () => Promise<void>;
   /** The partitions that a rebalance moves to this node. */
   readonly inboundTransfers: MissingPartitions & { readonly left: number };
@@ -36,7 +39,8 @@ export class Copiers {
       ...modules,
       scan: (peer, scan, deadline) => {
         const info = modules.nodeInfoOf(peer);
-        // A partial scan also returns what an out-of-sync or corrupt replica has left. Older releases do not know it.
+        // `Copier` requests a partial scan to get what an out-of-sync or corrupt replica has left. Older releases do
+        // not know the flag, and get an ordinary scan.
         const isPartial = scan.isPartial === true && isKnownTo(info, "partial-scans");
         return requestPeer(
           { peer, request: { kind: "scan", scan: { ...scan, isPartial } }, deadline },
@@ -61,7 +65,8 @@ export class Copiers {
       missingPartitions: inboundTransfers,
       onCopied: async () => {
         telemetry.log.info({}, "inbound transfer complete: all partitions are copied");
-        // A joining node had no data before. Like a resynced node, it has received everything from other replicas.
+        // Only a joining node adopts the watermark: like a resynced node, it has received everything from other
+        // replicas. A full member, one from before this rebalance, also has partitions that it did not copy.
         if (!clusterConfig().layout.isFullMember(options.id)) await onCopied();
       },
     });

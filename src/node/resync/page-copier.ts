@@ -28,11 +28,14 @@ import { rangeOf } from "./scan-server.ts";
 
 /** A page must arrive and be stored within this time. */
 const PAGE_MS_MAX = 10_000;
-/** The attempts per page when a busy node rejects the request. The pause between attempts doubles each time. */
+/** The attempts per page after transient failures, such as a busy node. The pause between them doubles each time. */
 const PAGE_ATTEMPTS_MAX = 4;
 const PAGE_PAUSE_MS = 100;
 
-/** The configuration changed after the page was requested. This is transient, so the page is fetched again. */
+/**
+ * The configuration changed after the page was requested. The reason is not in `PERMANENT_FAILURES`, so the page is
+ * fetched again.
+ */
 const OUTDATED: Failure = { kind: "refused", reason: "expired" };
 
 /** Failures for which retrying the same page from the same peer would give the same result. */
@@ -77,7 +80,7 @@ export interface CopiedPage extends ScanPage {
   readonly digest: string;
   /** False if the source only confirmed the digest. */
   readonly wasSent: boolean;
-  /** The entries that were merged. The others belong to buckets of which this node or the source is no replica. */
+  /** The entries that were merged: those that `isWanted`, in buckets of which both nodes are replicas. */
   readonly merged: ScanPage["entries"];
 }
 
@@ -109,6 +112,8 @@ export class PageCopier {
       const response = await this.pacer.step(
         () => this.#page(request),
         (copied) => {
+          // The page's cost to the pacer. Its size decides the pause for busy clients, but only bytes that were sent
+          // count towards the rate limit.
           if (copied.kind !== "ok") return pageCost(0);
           const { bytes, wasSent } = copied.value;
           return pageCost(bytes, wasSent ? bytes : 0);
@@ -130,14 +135,17 @@ export class PageCopier {
     const { response, deadline } = await this.#fetch(request);
     if (response.kind !== "ok") return response;
     const { page: sent, isBusy } = response.value;
+    // The source has busy clients, so slow down as for this node's own.
     if (isBusy) this.pacer.onBusy();
     // `same` means that the source's page has the digest of `expected`.
     const wasSent = sent !== "same";
     const page = wasSent ? { ...sent, bytes: pageBytes(sent), digest: pageDigest(sent) } : expected;
+    // The source confirmed a digest although none was sent.
     if (page === undefined) return { kind: "unknown", reason: "damaged-answer" };
     const shared = this.#sharedEntries(page, peer);
     const merged = isWanted === undefined ? shared : shared.filter(isWanted);
     const entries = notYetMerged(expected?.merged ?? [], merged);
+    // The key after which the page begins; for the first page, the start of the partition or bucket.
     const after = request.after ?? rangeOf(request.partition, request.bucket).after;
     const failure =
       entries.length === 0
@@ -167,18 +175,22 @@ export class PageCopier {
     });
   }
 
-  /** @param version of the configuration under which the page was requested */
+  /**
+   * @param version of the configuration under which the page was requested
+   * @returns undefined if all entries are stored
+   */
   async #merge(
     range: CopiedRange,
     { deadline, version }: { readonly deadline: Instant; readonly version: number },
   ): Promise<Failure | undefined> {
     const { clock, clusterConfig, commits } = this.#modules;
-    // Once a bucket has been removed (`removals`), any new version may reuse its name. The page's records of the old
-    // bucket must not end up in the new one.
+    // `removals` is set once any bucket has been removed. From then on, any change of configuration may have replaced a
+    // bucket with a new one of the same name, which must not get the old one's records.
     const isOutdated = (): boolean =>
       clusterConfig().removals !== undefined && clusterConfig().version !== version;
     if (isOutdated()) return OUTDATED;
-    // New keys are stored in one batch. The rest exist locally, and are merged one by one.
+    // New keys are stored in one batch. `copy` returns the rest, which are merged one by one: the keys that exist
+    // locally, or all of them if it could not store the batch.
     const rest = await commits.copy(range);
     // Never submit more than the commit queue can hold, or the rest of every page would be rejected forever.
     for (let at = 0; at < rest.length;) {
@@ -226,6 +238,7 @@ export class PageCopier {
         record: detached,
         durability: "sync",
         purpose: "repair",
+        // Lets the change log skip an old version, which the other replicas logged long ago.
         isCopy: true,
       } as const;
       commits.write(write, deadline, (response) =>
@@ -243,6 +256,7 @@ function notYetMerged(
   let at = 0;
   return entries.filter((entry) => {
     for (let other = merged[at]; other !== undefined; other = merged[at]) {
+      // If the source only confirmed the digest, both lists hold the same objects, and no bytes are compared.
       const order = other === entry ? 0 : compareBytes(other.key, entry.key);
       if (order > 0) break;
       at += 1;

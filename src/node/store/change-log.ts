@@ -22,21 +22,21 @@ import { bucketWatermark, type Mirror, type MirrorConfig } from "../../core/mirr
 const STATE_KEY = metaKey("changes");
 /**
  * How many entry numbers are reserved by one write of the state. A restart skips the unused ones, and they count
- * towards the length of the log, so this must be far below the limit on that length.
+ * towards the length of the log, so this must be far below the limit on that length (5 million, in `log-keeper.ts`).
  */
 const RESERVED_NUMBERS = 10_000;
 /** The assumed maximum by which other nodes' clocks are ahead of this one. */
 const CLOCK_SKEW_MS = 60_000;
 
-/** The logging state of one bucket in this data directory. */
+/** The logging state of one bucket in this data directory. The field names are part of the disk format. */
 export interface BucketLog {
   /** The configuration version in which the bucket's change feed was enabled. */
   readonly since: number;
   /** The number of the first entry that is still kept. */
   readonly from: number;
-  /** No change before that entry has a higher timestamp. The field is stored under this name. */
+  /** No change before entry `from` has a higher timestamp, so the log has every change above this one. */
   readonly stamp: HlcTimestamp;
-  /** The expiry index covers all of the bucket's values that will expire. */
+  /** The expiry index, which lists keys by when their TTL ends, also covers the values from before logging began. */
   readonly knowsExpiries: boolean;
 }
 
@@ -45,9 +45,9 @@ interface State {
   /** The highest reserved entry number. No entry has a higher one. */
   readonly lease: number;
   readonly buckets: Readonly<Record<string, BucketLog>>;
-  /** Records up to this timestamp may have been copied into this data directory without a log entry. */
+  /** Records up to this timestamp may have been copied here, by a resync or a rebalance, without a log entry. */
   readonly skipped: HlcTimestamp;
-  /** The same for each partition whose copy has finished. */
+  /** By partition: the value of `skipped` when its copy finished. */
   readonly copied: Readonly<Record<string, HlcTimestamp>>;
   /** Samples that map timestamps to entry numbers, for subscribers that resume by timestamp. */
   readonly marks: readonly LogMark[];
@@ -119,8 +119,8 @@ export class ChangeLog {
   /** @throws KvError `directory-damaged` */
   static async open(modules: ChangeLogModules): Promise<ChangeLog> {
     const [bytes] = await modules.storage.getMany([STATE_KEY]);
-    // The first entries may be stored just before the first state, so numbering must not always start at the same
-    // value.
+    // Without a stored state, numbering starts at the wall clock's milliseconds. A crash may have lost the first state
+    // after entries were numbered, and a fixed start would then repeat their numbers.
     const lease = modules.clock.wallMs();
     const nothing = { lease, buckets: {}, skipped: NO_TIMESTAMP, copied: {}, marks: [] };
     const state = bytes === undefined ? nothing : parseState(bytes);
@@ -163,15 +163,22 @@ export class ChangeLog {
     return number >= logged.from - 1 && number <= this.endOf(logged);
   }
 
-  /** The timestamp up to which records of the partition were copied here without a log entry. */
+  /**
+   * The timestamp up to which records of the partition were copied here without a log entry. This log is complete only
+   * for a subscriber that already has everything up to it.
+   */
   copiedTo(partition: number, bucket: BucketName): HlcTimestamp {
     const copied = this.#copied.get(partition) ?? NO_TIMESTAMP;
-    // Since the bucket began to receive mirrored records, every copy has been logged.
+    // A mirror replicates a bucket between clusters, called sites. Every copy has been logged since this site began to
+    // receive its records, at `inbound.start`.
     const start = this.#mirrorOf(bucket)?.inbound?.start ?? copied;
     return this.watermarkOf(bucket, start < copied ? start : copied);
   }
 
-  /** The bucket's GC watermark, given the cluster's. It is lower while older records can still arrive from a mirror. */
+  /**
+   * The bucket's GC watermark (up to which tombstones may be collected), given the cluster's. It is lower while older
+   * records can still arrive from a mirror.
+   */
   watermarkOf(bucket: BucketName, watermark: HlcTimestamp): HlcTimestamp {
     return bucketWatermark(this.#mirrorOf(bucket), watermark);
   }
@@ -261,12 +268,13 @@ export class ChangeLog {
     for (const commit of commits) {
       const { key, isCopy, isVisibleChange, merged } = commit;
       if (!isVisibleChange || merged === undefined) continue;
-      // A promise or an intent on a key that was never written is no delete.
+      // A Paxos promise or a transaction's lock creates a record for a key that was never written. Logging that would
+      // report a delete.
       if (merged.mode === "strong" && merged.registerValue === undefined) continue;
       const bucket = bucketOfRecordKey(key);
       if (!this.#logged.has(bucket)) continue;
       writes.push(...expiriesOf(key, merged));
-      // Only in an `lww` bucket does every change increase the record's timestamp.
+      // Only in an `lww` bucket does every change increase the record's timestamp. Other changes are dated `now`.
       const isLww = merged.mode === "lww";
       const mirror = this.#mirrorOf(bucket);
       // In a two-way mirror both sites take writes. The mark keeps a change from being sent back to where it came from.
@@ -312,6 +320,7 @@ export class ChangeLog {
     this.#marks.add(this.#last, timestamp);
     const name = changeKey(bucket, this.#last);
     const value = changeValue(isMirrored ? mirroredName(name) : name, keyOfRecordKey(key));
+    // The key is new, so it replaces nothing in the storage.
     return { key: name, value, replacedBytes: 0 };
   }
 
@@ -346,7 +355,10 @@ function expiriesOf(key: RecordKey, record: KvRecord): readonly StorageWrite[] {
   );
 }
 
-/** Whether every record of the bucket in this data directory has one of these keys. */
+/**
+ * Whether every record of the bucket in this data directory has one of these keys. Given the logged keys, it shows that
+ * the bucket was empty when logging began.
+ */
 export async function hasOnlyKeys(
   storage: Pick<Storage, "scanKeys">,
   bucket: BucketName,

@@ -53,16 +53,23 @@ export interface StoreModules {
 
 interface StoreParts {
   readonly storage: ValueSeparatingStorage;
+  /** The data directory's identity and format, and its actor: the writer identity in the versions that it creates. */
   readonly directory: Directory;
   readonly cache: RecordCache;
+  /** The keys whose stored record is corrupt or unconfirmed, and is not served until peers have repaired it. */
   readonly quarantine: Quarantine;
   readonly stored: StoredRecords;
+  /** Decides whether the disk has space for writes. */
   readonly space: SpaceWatch;
+  /** For tombstone GC: this replica's GC watermark, and its write fence, up to which it rejects writes. */
   readonly watermark: GcWatermark;
   readonly changeLog: ChangeLog;
   readonly commits: CommitQueue;
+  /** The ids of recent writes, by which retries are recognised. */
   readonly history: WriteHistory;
+  /** The keys that unfinished transactions may have locked. */
   readonly intents: OpenIntents;
+  /** The timers of `strong` values with a TTL. */
   readonly leases: LeaseTimers;
   readonly trees: TreeStore;
   /** The cluster configuration was found on disk, so no change that this node acknowledged is missing. */
@@ -138,10 +145,12 @@ export class Store implements StoreParts {
         await storage.reopen();
         // The failed batch may be in the storage now, while the cache holds what was there before it.
         cache.clear();
+        // Both flags make a background worker reload that part from the storage.
         intents.isComplete = false;
         leases.needsRestore = true;
         await trees.load(storage);
-        // The failed batch may have held versions that this node created, and that other replicas have.
+        // The failed batch may have held versions that this node created, and that other replicas have. An actor must
+        // have all its own versions on disk, so continue as a new one.
         await directory.renewActor();
       },
     });
@@ -152,8 +161,10 @@ export class Store implements StoreParts {
     const history = await WriteHistory.open(storage, {
       clock,
       fence: () => watermark.fence,
+      // The generation tells a bucket from a removed one of the same name, whose write ids must not be found.
       generationOf: (key) => current.get().removals?.generations.get(bucketOfRecordKey(key)) ?? 0,
       isStored,
+      // An earlier run may have accepted writes without storing their ids.
       wasUnstored: !directory.isNew && !isStored(),
     });
     const commits = new CommitQueue(options, {
@@ -202,7 +213,10 @@ export class Store implements StoreParts {
     return this.commits.put({ kind: "local", writes });
   }
 
-  /** Like `put`, for metadata that other members depend on. Peers detect its loss, and the node must then resync. */
+  /**
+   * Like `put`, for metadata that other members depend on. It advances the commit position, a counter by which peers
+   * detect that this node has lost writes and must resync.
+   */
   putTracked(...writes: readonly StorageWrite[]): Promise<void> {
     return this.commits.put({ kind: "tracked", writes });
   }
@@ -213,7 +227,7 @@ export class Store implements StoreParts {
     return this.directory.finalise([write], (writes) => this.putTracked(...writes));
   }
 
-  /** Switches this node to a new actor: the writer identity in the versions that it creates. */
+  /** Switches this node to a new actor, for when its disk will no longer have every version of the old one. */
   renewActor(): Promise<void> {
     return this.directory.renewActor((writes) => this.put(...writes));
   }
@@ -230,6 +244,7 @@ export class Store implements StoreParts {
     const isCleanClose = await this.commits.close();
     const last = lastAssigned();
     if (isCleanClose && last !== undefined) {
+      // `hasCapacity` says whether the disk has space for a last flush.
       await this.directory.close(last, { hasCapacity: !this.space.readOnly });
     }
     await this.storage.idle();
@@ -250,7 +265,8 @@ async function openDirectory(
   const first = current.get();
   const known = await findClusterConfig(id, first, storage);
   const { layout, finalisation } = known.clusterConfig;
-  // A rebalance also changes the placement, and the data directory may still record the previous one.
+  // `Directory.open` refuses a directory with records that were placed under another layout, because its keys would not
+  // be found. After a rebalance that difference is expected: the directory may still record the previous one.
   const hasRebalanced = layout.epoch.number > FIRST_EPOCH_NUMBER;
   const directory = await Directory.open(
     { clusterId, nodeId: id },
@@ -264,7 +280,8 @@ async function openDirectory(
       firstEntries: firstEntries(known.clusterConfig),
     },
   );
-  // A reinitialised data directory has deleted its stored configuration.
+  // `Directory.open` reinitialises a directory that has another layout but no records. That deletes the stored
+  // configuration, so `known` may be outdated.
   const found = directory.isNew ? await findClusterConfig(id, first, storage) : known;
   current.set(found.clusterConfig);
   return { directory, hadConfig: found.isStored };

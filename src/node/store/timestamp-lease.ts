@@ -75,7 +75,12 @@ export class TimestampLease implements Timestamps {
     this.#hlc = new Hlc(opts.lease);
   }
 
-  /** Waits until the wall clock has passed the stored lease, for at most `LEASE_MS`. */
+  /**
+   * Waits until the wall clock has passed the stored lease, for at most `LEASE_MS`. Timestamps continue above the
+   * lease, and would otherwise start ahead of the clock.
+   *
+   * @param opts the data directory. The object is kept, because its `actor` can change.
+   */
   static async open(
     opts: { actor: ActorId; lease: HlcTimestamp },
     modules: TimestampLeaseModules,
@@ -108,7 +113,10 @@ export class TimestampLease implements Timestamps {
     return reported < highestPlausible ? reported : highestPlausible;
   }
 
-  /** Renews in the background once less than half of the lease is left. */
+  /**
+   * Called when a write begins. Renews in the background once less than half of the lease is left, so that under steady
+   * writes an fsync of up to `LEASE_MS / 2` delays none of them.
+   */
   prepare(): void {
     if (this.#renewal !== undefined) return;
     if (this.#headroom(this.#modules.clock.wallMs()) < LEASE_TIMESTAMPS / 2) {
@@ -173,6 +181,7 @@ export class TimestampLease implements Timestamps {
     }
     this.#waiting += 1;
     try {
+      // A renewal that was already running may not reach far enough, or other waiters may have used it up.
       do await this.#renew();
       while (this.#hlc.last + 1 >= this.#lease);
     } finally {

@@ -19,6 +19,7 @@ import { BufferedRequest } from "./direct/buffered-request.ts";
 import type { Instant } from "../../../ports/clock.ts";
 import { receivedArrival, type SendTimes, type SharedArrival } from "./request/send-times.ts";
 
+/** A body up to this size is copied behind the headers, and both are sent in one write; see `#end`. */
 const SINGLE_WRITE_BYTES_MAX = 16 * 1024;
 /**
  * A stored value may be untrusted HTML. These headers stop a browser from running its scripts or loading its resources,
@@ -41,7 +42,10 @@ export const VALUE_SECURITY_HEADERS: readonly string[] = Object.entries({
 export class Exchange {
   readonly request: RequestHead;
   readonly requestId: string;
-  /** A lower bound on when the client sent the request: see {@link SendTimes}. */
+  /**
+   * A lower bound on when the client sent the request ({@link SendTimes}). Replicas remember write ids for a limited
+   * time, so they must know how old a write may be.
+   */
   readonly sentAfter: Instant;
   readonly receivedAt: Instant;
   /** The request's trace context, if it is valid. */
@@ -69,11 +73,13 @@ export class Exchange {
   readonly #lastOnConnection: () => boolean;
   readonly #clientBytes: ClientBytes;
   readonly #sendTimes: SendTimes;
+  /** The request may have waited in its socket while this process was frozen. */
   readonly #isAfterPause: boolean;
   readonly #dates: HttpDates;
   readonly #corsHeaders: readonly string[];
   #bodyBytes = 0;
   #releaseBudget: (() => void) | undefined;
+  /** The time spent in {@link acquireBudget}. */
   #waitedMs = 0;
   /** {@link refuse} has responded, so the handler's own response must be dropped. */
   #isRefused = false;
@@ -96,7 +102,9 @@ export class Exchange {
     dates: HttpDates;
     /** The CORS headers for the response. */
     corsHeaders: readonly string[];
-    /** How the request reached the worker that has relayed it. */
+    /**
+     * Set if a worker process has accepted the request and relayed it to this, the main process: when it arrived there.
+     */
     arrival?: SharedArrival | undefined;
   }) {
     const { request } = opts;
@@ -311,7 +319,8 @@ export class Exchange {
       this.checkSite();
     }
     const counts = body !== undefined && (body.length > UNCOUNTED_BYTES_MAX || this.#isQueued);
-    // The response to a write is never refused, for the same reason. Reads by POST check the budget in their routes.
+    // The response to a write is never refused, because the write has taken effect. Reads by POST check the budget in
+    // their routes.
     if (counts && this.#needsBudget && this.request.method === "GET") this.checkCapacity();
     if (!this.#isRequestComplete) this.#discardBody();
     this.#writeHead(status, headers, body);
@@ -327,6 +336,7 @@ export class Exchange {
     const isStream = body instanceof IncomingMessage;
     if (this.#isRefused) return isStream ? void body.destroy() : undefined;
     if (!isStream && body.length > UNCOUNTED_BYTES_MAX && this.#isRead) this.checkCapacity();
+    // The rest of the request is discarded below, so the connection cannot be reused.
     if (!this.#isRequestComplete) this.#closesConnection = true;
     // Stop forwarding the request's body, which is no longer wanted.
     this.#incoming?.unpipe().resume();
@@ -363,13 +373,19 @@ export class Exchange {
     throw new Error("a buffered request cannot have a streamed response");
   }
 
-  /** Ends a streamed response, which would otherwise stay open for as long as the client likes. */
+  /**
+   * For a node that drains. Ends a streamed response, which would otherwise stay open for as long as the client likes.
+   * A stream that is opened later ends at once.
+   */
   endStream(): void {
     this.#isStreamEnded = true;
     this.endOpenStream();
   }
 
-  /** For a half-close. A stream that is not open yet still sends its first page, then sees {@link hasClientClosed}. */
+  /**
+   * For a half-close. Unlike {@link endStream}, it spares a stream that is not open yet: that still sends its first
+   * page, and then sees {@link hasClientClosed}.
+   */
   endOpenStream(): void {
     this.#stream?.end();
   }

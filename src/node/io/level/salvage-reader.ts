@@ -7,7 +7,10 @@ import { batchEntries, readLog } from "./format/log-file.ts";
 import { readManifest } from "./format/manifest.ts";
 import { TableFile, type BlockEntries } from "./format/table-file.ts";
 
-/** Far more than the tables that can overlap at one key: 12 of level 0, and one of each other level. */
+/**
+ * Far more than the tables that can overlap at one key: one of each level, except for level 0, where LevelDB stops
+ * writes at 12.
+ */
 const OPEN_TABLES_MAX = 64;
 
 /** A table, and limits on its keys. Keys are Latin-1 strings here, which compare as their bytes do. */
@@ -30,19 +33,26 @@ interface Cursor {
 
 /**
  * Reads a damaged database without LevelDB, which can abort the process on one, and without changing it. It merges the
- * tables and logs by sequence number, so it needs no manifest. Calls must not overlap, and scans only go forward.
+ * tables and logs by sequence number, so it needs no manifest. Calls must not overlap. There is no reverse scan.
  *
  * What it returns may be outdated, because a newer version may be lost. It may also be corrupt, because a damaged block
  * yields whatever can be decoded: callers must verify each value's own checksum.
  */
 export class SalvageReader implements StorageReader {
-  /** Some file is missing, or yielded only part of its entries or none. */
+  /** Writes may be lost: a file is missing or unreadable, or damaged records of a log were skipped. */
   readonly isIncomplete: boolean;
-  /** Some table or log could not be opened or read to its end. A log with a torn tail does not count. */
+  /**
+   * One cause of `isIncomplete`: some table or log could not be opened or read to its end. A log with a torn tail does
+   * not count.
+   */
   readonly hasUnreadableFile: boolean;
-  /** The greatest key read so far whose newest version is suspect, and so may hide an intact one. */
+  /**
+   * The greatest key read so far whose newest version is suspect, and so may hide an intact one. The caller must not
+   * drop a table that may hold the intact one ({@link dropTablesWithin}).
+   */
   lastSuspectKey = "";
   #tables: readonly Table[];
+  /** The newest entry of each key in the write-ahead logs, in key order. */
   readonly #logged: readonly Entry[];
   /** The least recently used comes first. */
   readonly #open = new Map<string, TableFile>();
@@ -96,6 +106,7 @@ export class SalvageReader implements StorageReader {
     let ended = true;
     const start = `${latin1Text(range.after)}\0`;
     for await (const { key, value } of this.#newest(start, latin1Text(range.before))) {
+      // The newest version is a deletion.
       if (value === undefined) continue;
       entries.push({ key: latin1(key), value });
       bytes += key.length + value.length;
@@ -106,7 +117,8 @@ export class SalvageReader implements StorageReader {
   }
 
   /**
-   * Stops reading the tables whose keys are all above `after`, and at most `through`.
+   * Stops reading the tables whose keys are all above `after`, and at most `through`. The caller has copied that range,
+   * and can then delete them to free disk space.
    * @returns their paths
    */
   async dropTablesWithin(after: string, through: string): Promise<readonly string[]> {
@@ -162,6 +174,7 @@ export class SalvageReader implements StorageReader {
   }
 
   async #seek(table: Table, start: string): Promise<Cursor> {
+    // A block has no key above its `limit`, so the blocks before this one end before `start`.
     let next = firstIndex((await this.#file(table)).blocks, ({ limit }) => limit >= start);
     const more = async (): Promise<readonly Entry[] | undefined> => {
       const read = await readSorted(await this.#file(table), next++);
@@ -235,6 +248,7 @@ async function describeTable(path: string): Promise<Table> {
 async function replay(path: string, newest: Map<string, Entry>): Promise<boolean> {
   let isComplete = true;
   await readLog(path, ({ payload, isAfterGap }) => {
+    // Once `isAfterGap` is true, it is true for all later records.
     isComplete = !isAfterGap;
     for (const entry of batchEntries(payload)) newest.set(entry.key, entry);
   });

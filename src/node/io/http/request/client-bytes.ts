@@ -67,7 +67,8 @@ export class ClientBytes {
    * @param outcome the outcome to report in the error
    */
   refusal(outcome: Outcome, user: Tenant, ownBytes = 0): KvError | undefined {
-    // Asks only whether one byte fits beside those of other requests, so a request never blocks itself.
+    // The size of the next body or response is not checked: it is admitted if one more byte fits. `#held` includes
+    // `ownBytes`, so they are subtracted, and a request never blocks itself.
     if (this.#held.admits(user, 1 - ownBytes, this.#max)) return undefined;
     return this.#overloaded(outcome);
   }
@@ -99,6 +100,8 @@ export class ClientBytes {
       if (isReserved) this.#bodies.leave(body.bytes, user);
       isReserved = false;
     };
+    // The bytes that a slow body does send still count in `#held`. A complete body keeps its reservation until its
+    // request has been handled.
     const slowTimer = setTimeout(() => {
       if (!request.complete) leave();
     }, ARRIVAL_MS_MAX);
@@ -114,6 +117,7 @@ export class ClientBytes {
       const end = (): void => {
         clearTimeout(timer);
         request.off("close", onClose);
+        // Leaves the queue of `#bodies`; does nothing once the body is admitted.
         giveUp();
       };
       const onClose = (): void => {
@@ -150,6 +154,7 @@ export class ClientBytes {
 
   releaseResponse(connection: Duplex, bytes: number, user: Tenant): void {
     const waiting = this.#responses.get(connection);
+    // `connectionClosed` has released these bytes already.
     if (waiting === undefined) return;
     this.#held.add(user, -bytes);
     waiting.set(user, (waiting.get(user) ?? 0) - bytes);

@@ -40,6 +40,7 @@ export function readyz(exchange: Exchange, { view }: RouteModules): void {
 
 export async function metrics(exchange: Exchange, { telemetry }: RouteModules): Promise<void> {
   checkPlain(exchange);
+  // Monitoring must work even when the memory budget for responses is exhausted.
   exchange.respondOverBudget();
   const { body, contentType } = await telemetry.scrape();
   exchange.respond(
@@ -95,9 +96,12 @@ export function showRouting(exchange: Exchange, { view }: RouteModules): void {
   const reads = ranks.flatMap((rank, partition) => (rank < 0 ? [] : [partition]));
   respondJson(exchange, {
     node: view.id,
+    // Clients only compare this between nodes, to be sure that they belong to one cluster.
     cluster: finalisation?.identity ?? view.clusterId,
+    // Whether the client reached a member itself, and not through a proxy or a coordinator-only node.
     direct: view.role === "member" && !looksProxied(request),
     members: layout.members.map(({ id }) => id),
+    // How many leading segments of a key decide its partition; 0 if the whole key does.
     partitionSegments: bucket.partitionSegments ?? 0,
     reads,
     // Any replica is as good as another for an `lww` write. In a `strong` bucket, the first replica is the Paxos
