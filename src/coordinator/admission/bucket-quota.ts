@@ -43,7 +43,7 @@ export class BucketQuota {
   #isMeasuring = false;
   readonly #waiting = new Set<() => void>();
 
-  /** @param processes how many share the node's allowance */
+  /** @param processes how many processes of this node coordinate writes, and so share its allowance */
   constructor(processes: number, modules: BucketQuotaModules) {
     this.#processes = processes;
     this.#modules = modules;
@@ -63,8 +63,10 @@ export class BucketQuota {
   /** Reserves bytes if that needs no new measurement. @returns false if the caller must {@link wait} */
   enter(bytes: number, quotaBytes: number): boolean {
     const ageMs = this.#modules.clock.now() - this.#measuredAt;
+    // A write does not overtake those that are already waiting.
     if (ageMs > AGE_MS_MAX || this.#waiting.size > 0 || !this.#reserve(bytes, quotaBytes))
       return false;
+    // Measuring at half of either limit usually renews the allowance before any write has to wait.
     const isDue = ageMs > AGE_MS_MAX / 2 || this.#endedBytes > this.#allowance(quotaBytes) / 2;
     if (isDue && !this.#isMeasuring) void this.#measure(quotaBytes);
     return true;
@@ -123,6 +125,7 @@ export class BucketQuota {
     do {
       const pauseMs = this.#nextAt - clock.now();
       if (pauseMs > 0) await sleep(clock, pauseMs);
+      // Only the writes that have ended by now are certain to be included in the measurement.
       const [begunAt, includedBytes] = [clock.now(), this.#endedBytes];
       const { bytes: usedBytes, isComplete } = await measure();
       this.#nextAt = begunAt + BLOCKED_INTERVAL_MS;
@@ -133,6 +136,7 @@ export class BucketQuota {
         this.#endedBytes -= includedBytes;
         if (usedBytes < quotaBytes) this.#nextAt = begunAt + INTERVAL_MS;
       }
+      // Also after a failure, so that writes can use the rest of the allowance while members are down.
       this.#measuredAt = begunAt;
       for (const onMeasured of this.#waiting) onMeasured();
     } while (this.#waiting.size > 0);

@@ -34,7 +34,7 @@ import type { Tenant } from "../../core/limits/tenant-shares.ts";
 const WAITING_MAX = 4_096;
 /** Limit on a batch's concurrent reads of the values that it would replace. No byte budget covers them. */
 const READS_MAX = 8;
-/** The longest text of a counter. */
+/** The longest text of a counter: a sign and the 16 digits of a safe integer. */
 const COUNTER_BYTES = 17;
 
 export interface QuotasModules {
@@ -51,8 +51,9 @@ type Modules = QuotasModules & Pick<Operations, "read">;
 type SizedWrite = Omit<WriteRequest, "timeoutMs">;
 
 /**
- * - `unless-growing`: the write runs with `mustNotGrow`, and the key's sequencer rejects it if it would enlarge the
- *   key.
+ * - `admitted`: the write runs as it is.
+ * - `unless-growing`: the write runs with `mustNotGrow`. The key's sequencer, the replica that orders its writes (in a
+ *   `strong` bucket, the Paxos proposer), rejects it if it would enlarge the key.
  * - `full`: the quota is used up, and the write would add bytes.
  * - An error: the check itself failed.
  */
@@ -90,6 +91,7 @@ export class Quotas {
     leases: new Map(),
   };
 
+  /** @param processes how many processes of this node coordinate writes, each with its own `Quotas` */
   constructor(processes: number, modules: Modules) {
     this.#processes = processes;
     this.#modules = modules;
@@ -182,7 +184,7 @@ export class Quotas {
       });
       const limited = admitted.find(({ mustNotGrow }) => mustNotGrow);
       return await run(admitted, this.#leftOf(timeoutMs, check.until)).catch((error: unknown) => {
-        // After a commit step, the outcome is unknown and must stay so.
+        // An error whose outcome is unknown is kept: its replacement would claim that nothing was applied.
         const hasGrown = hasCode(error, "quota-exceeded") && error.outcome === "not-applied";
         throw hasGrown && limited !== undefined ? this.#rejection("full", limited) : error;
       });
@@ -214,7 +216,8 @@ export class Quotas {
     // A rejection needs one, because the client may just have deleted keys.
     const isFull = this.#quotas.all.get(bucket)?.isFull(this.#quotaOf(bucket) ?? Infinity);
     const whileFull = isFull === true ? await this.#admitToFull(bucket, writes, check) : undefined;
-    // In a `strong` bucket, `unless-growing` comes after a read that showed no growth, so it will probably succeed.
+    // In a `strong` bucket, `unless-growing` comes after a read that showed no growth, so it will probably succeed. In
+    // a `siblings` bucket nothing was read, so the write may well be rejected, and that needs the new measurement.
     const isStrong = this.#modules.clusterConfig().buckets.get(bucket)?.mode === "strong";
     const passes = (verdict: Verdict): boolean =>
       verdict === "admitted" || (isStrong && verdict === "unless-growing");
@@ -234,29 +237,31 @@ export class Quotas {
     const config = clusterConfig();
     const mode = config.buckets.get(bucket)?.mode;
     const isSiblings = mode === "siblings";
-    // Whether the key's sequencer, the replica that orders its writes, can enforce `mustNotGrow`. `lww` keys have none,
-    // and older releases lack the check.
+    // Whether the key's sequencer can enforce `mustNotGrow`. `lww` keys have none, and older releases lack the check.
     const hasGrowthChecks = mode !== "lww" && isFinal(config, FEATURES["growth-checks"].since);
-    // A read cannot decide this. Ten concurrent writes would each seem to replace the same sibling, and all ten would
-    // be kept as siblings.
+    // A read cannot show whether a `siblings` key will grow. Ten concurrent writes would each seem to replace the
+    // same sibling, and all ten would be kept.
     if (isSiblings && hasGrowthChecks) return writes.map(() => "unless-growing");
-    // Without the proposer's check, nothing would keep the leases within their allowance.
+    // Without the sequencer's check, nothing would keep the leases within their allowance.
     const leases = new Set(hasGrowthChecks ? writes.filter(isLeaseWrite) : []);
     const leaseKeys = new Set([...leases].map(({ key }) => latin1Text(key)));
     const leaseVerdict =
       leases.size === 0
         ? "full"
         : await this.#reserve({ bucket, part: "leases", writes: [...leases] }, check);
-    // The other half of the time is left for the writes.
+    // Reads may start during the first half of the remaining time. The other half is left for the writes.
     const readUntil = (clock.now() + check.until) / 2;
     const verdictOf = async (write: SizedWrite): Promise<Verdict> => {
       if (leases.has(write) && leaseVerdict === "admitted") return "admitted";
-      // A read would not show the lease that the same batch takes.
+      // Another write of this request takes a lease on the key. A read would not show that, so this write could turn
+      // the lease into an ordinary value beyond the quota.
       if (!leases.has(write) && leaseKeys.has(latin1Text(write.key))) return "full";
-      // Any new sibling may add bytes. Only a retry can pass, by finding that it is stored already.
+      // Without growth checks, any new sibling may add bytes. Only a retry can pass, by finding that it is stored
+      // already.
       if (isSiblings && write.attempt === 1) return "full";
       if (clock.now() > readUntil) return this.#timedOut(bucket);
       const verdict = await this.#compareWithStored(write, isSiblings, check.until);
+      // The value may change after the read, so the sequencer checks again.
       if (verdict === "admitted" && hasGrowthChecks) return "unless-growing";
       // A lease that would grow gets the result of its own quota, which may be an error instead of `full`.
       return verdict === "full" && leases.has(write) ? leaseVerdict : verdict;
@@ -288,6 +293,7 @@ export class Quotas {
     }
   }
 
+  /** The writes that could add bytes to a bucket with a quota, by bucket. */
   #limitedWrites(items: readonly BatchItem[]): ReadonlyMap<BucketName, readonly SizedWrite[]> {
     const byBucket = new Map<BucketName, SizedWrite[]>();
     for (const item of items) {
@@ -306,10 +312,14 @@ export class Quotas {
     // A touch only renews a TTL. But one with a long TTL turns a lease, which a full bucket accepts, into an ordinary
     // value. It counts as one byte, so that it is checked too: see `addsNothing`.
     const touch = fitsExclusiveLease(ttlSeconds) ? 0 : 1;
+    // A write with neither content nor an update is a delete.
     return { delete: 0, touch, increment: key.length + COUNTER_BYTES }[update?.kind ?? "delete"];
   }
 
-  /** undefined also for a read-only mirror, whose own error has the advice that works. */
+  /**
+   * undefined if the bucket has no quota, or is a read-only copy of another cluster's bucket (a mirror). A write to
+   * that is rejected anyway, and `quota-exceeded` would give the wrong advice.
+   */
   #quotaOf(bucket: BucketName): number | undefined {
     const { buckets, mirrors } = this.#modules.clusterConfig();
     const quotaBytes = buckets.get(bucket)?.quotaBytes;
@@ -343,7 +353,7 @@ export class Quotas {
     return "admitted";
   }
 
-  /** Also drops the buckets that no longer have a quota. */
+  /** Starts to track the bucket's size, and drops the buckets that no longer have a quota. */
   #track(bucket: BucketName, part: QuotaPart): BucketQuota {
     const { clock, measureBucket } = this.#modules;
     const quotas = this.#quotas[part];
@@ -366,6 +376,7 @@ export class Quotas {
 
   #rejection(verdict: "full" | KvError, write: Pick<WriteRequest, "attempt" | "bucket">): KvError {
     const error = verdict === "full" ? this.#exceeded(write.bucket) : verdict;
+    // An earlier attempt of a retried write may have been applied, so its outcome is reported as unknown.
     return write.attempt > 1 ? inDoubt(error) : error;
   }
 
@@ -387,7 +398,7 @@ export class Quotas {
     return { user, until: admission.endOf(clock.now(), timeoutMs), reserved: [] };
   }
 
-  /** As in the admission queues, the node's default timeout starts with the work. */
+  /** What is left of the client's timeout. If it gave none, the write gets the node's whole default timeout. */
   #leftOf(timeoutMs: number | undefined, until: Instant): number | undefined {
     return timeoutMs === undefined ? undefined : Math.max(1, until - this.#modules.clock.now());
   }
@@ -399,8 +410,8 @@ function isLeaseWrite(write: SizedWrite): boolean {
 }
 
 /**
- * Whether a write to an `lww` or `strong` key adds no bytes to what was just read. Conditions are left to the proposer,
- * because a retry may find its own version.
+ * Whether a write to an `lww` or `strong` key adds no bytes to what was just read. Conditions are left to the
+ * sequencer, because a retry may find its own version.
  */
 function fitsStored(write: SizedWrite, { version, expired }: ReadResult): boolean {
   return addsNothing(requestedBy(write), expired ? undefined : version);

@@ -16,7 +16,8 @@ import type { ReadAndRepair } from "./resolve-changes.ts";
 import type { Mirror } from "../../core/mirror/mirror.ts";
 
 // The types for building one change feed page. A page comes from the logs (`read-logs.ts`) or from a snapshot
-// (`snapshot.ts`), and mirrors have their own variants of both (`coordinator/mirror/record-feed.ts`).
+// (`snapshot.ts`), and mirrors, which replicate a bucket to another cluster, have their own variants of both
+// (`coordinator/mirror/record-feed.ts`).
 
 /** The parameters for building one change feed page. */
 export interface ChangesPlan extends CursorScope {
@@ -50,7 +51,7 @@ export interface ChangesModules {
 export interface ChangesPage {
   readonly changes: readonly Change[];
   readonly cursor: ChangeCursor;
-  /** The cursor before the changes, if the request had none. */
+  /** If the request had no cursor: the one that was created for it, from which this page was read. */
   readonly start?: ChangeCursor | undefined;
   /** The page includes every change made before it was started. */
   readonly isCurrent: boolean;
@@ -88,9 +89,9 @@ export function planOf(
     const detail = `bucket '${bucket}' has no change feed: its property 'changes' is off`;
     throw new KvError("changes-off", detail);
   }
-  const ofConfig = PLACEMENTS.get(clusterConfig) ?? new Map<BucketName, Placement>();
-  const placement = ofConfig.get(bucket) ?? placementOf(clusterConfig, bucket);
-  PLACEMENTS.set(clusterConfig, ofConfig.set(bucket, placement));
+  const byBucket = PLACEMENTS.get(clusterConfig) ?? new Map<BucketName, Placement>();
+  const placement = byBucket.get(bucket) ?? placementOf(clusterConfig, bucket);
+  PLACEMENTS.set(clusterConfig, byBucket.set(bucket, placement));
   return {
     feed: { ...feed, partitionSegments },
     clusterConfig,

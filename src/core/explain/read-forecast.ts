@@ -15,7 +15,10 @@ import { viewOf } from "../version/view.ts";
 /** Forecasts enumerate all subsets of the replicas, which is too expensive above this number (2^7 subsets). */
 export const FORECAST_REPLICAS_MAX = 7;
 
-/** What a read would return, or the error with which it would fail. */
+/**
+ * What a read would return, or the error with which it would fail. `read-unavailable`: fewer than R replicas respond.
+ * `read-unconfirmed`: they disagree, and too few replicas would accept the read repair that the read must wait for.
+ */
 type ReadOutcome =
   | "found"
   | "siblings"
@@ -94,8 +97,10 @@ function resultOf(input: ForecastInput, from: readonly NodeId[]): ReadResult {
     quorum.add(node, { kind: "ok", value });
   }
   const action = quorum.finalAction();
+  // A real read may get only a digest from a replica, and then has to fetch the record.
   assert(action.kind !== "fetch", "all answers are records");
   const { record } = action;
+  // As in a real read, expiry is judged by the highest clock among the coordinator and the replicas.
   const clock = quorum.clock > input.clock ? quorum.clock : input.clock;
   const repairs = action.kind === "write-back";
   const result = { ...outcomeOf(record, clock), repairs, from: [from] };
@@ -108,7 +113,7 @@ function canConfirm({ n, w, readRepair, repairable }: ForecastInput, r: number):
   return readRepair === "background" || repairable >= writeBackQuorumSize({ n, r, w });
 }
 
-/** What the read would return. Two attempts of the same write count as one version. */
+/** What the read would return. `viewOf` counts the duplicates that a retried write has left as one version. */
 function outcomeOf(
   record: KvRecord | undefined,
   clock: HlcTimestamp,

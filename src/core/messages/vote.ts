@@ -23,6 +23,9 @@ import { decodeKey, encodeKey, ID_HASH_BYTES, receivedRecord } from "./key-group
 //     outbid    VOTE_OUTBID | the promised ballot
 //     history   VOTE_WITH_HISTORY | knownMs, varint | count, varint | for each write id: state, 1 |
 //               [timestamp, 8 | content hash, 4 | [counter, varint]]
+//
+// A request's `purpose` (a client's write, or a repair) is encoded in the tag before it, which `request.ts` writes.
+// `knownMs` says how far back the replica's memory of write ids reaches, and so what an absent id proves.
 
 export type VoteRequest =
   | ({ readonly kind: "promise" } & PromiseRequest)
@@ -64,8 +67,8 @@ export type Vote =
   /** The proposal is preempted: the replica has promised this higher ballot to another one. */
   | { readonly kind: "outbid"; readonly promised: Ballot };
 
-// The first byte of a response. 1 and 2 are the failures that all responses share (`response.ts`). Higher values that
-// are not listed here are free, but earlier releases reject them.
+// The first byte of a response. 1 and 2 are the failures that all responses share (`response.ts`). Each kind of
+// response numbers the rest by itself, so values not listed here are free, but earlier releases reject them.
 const VOTE_GRANTED = 3;
 const VOTE_OUTBID = 5;
 const VOTE_GRANTED_WITH_LEASE = 6;

@@ -8,7 +8,7 @@ import { EMPTY_BYTES } from "../encoding/bytes.ts";
 import type { KnownWrite, RecentWrites } from "../version/recent-writes.ts";
 import { Tally, type QuorumSize, type Verdict } from "./tally.ts";
 
-/** A replica that has already merged the write that is being attempted. */
+/** A replica that already has this write's id (idempotency key), because another attempt of the write reached it. */
 export interface Witness {
   readonly node: NodeId;
   readonly write: KnownWrite;
@@ -18,8 +18,9 @@ export interface Witness {
  * The quorum of the timestamp query phase, the first round of an `lww` or `siblings` write: finds the key's highest
  * timestamp, and the replicas that already have the write.
  *
- * It waits for `needed` responses (L), which overlap every read and write quorum. A write with R + W ≤ N prefers
- * availability, and settles for `least` responses if the other replicas fail or are slow.
+ * It waits for `needed` responses. That number is called L, and is large enough to overlap every read and write quorum.
+ * A write with R + W ≤ N prefers availability, and settles for `least` responses if the other replicas fail or are
+ * slow.
  */
 export class QueryQuorum {
   readonly #tally: Tally;
@@ -44,11 +45,12 @@ export class QueryQuorum {
     this.#responses.push(response.value);
     if (newest > this.#newest) this.#newest = newest;
     if (seen !== undefined) this.#seen = joinContexts(this.#seen, seen);
+    // Only the coordinator's own replica sends this, so there is nothing to merge.
     if (recent !== undefined) this.#recent = recent;
     if (known !== undefined) this.#witnesses.push({ node, write: known });
   }
 
-  /** Called when responses are long overdue: from now on, the minimum number is enough. */
+  /** Called when responses are long overdue: from now on, `least` are enough. */
   noteLongDelay(): void {
     this.#hasWaitedLong = true;
   }
@@ -69,12 +71,15 @@ export class QueryQuorum {
     return this.#newest;
   }
 
-  /** Whether every response reported {@link newest}. */
+  /** Whether every response reported {@link newest}. If not, the write may need a second query (`needsSecondQuery`). */
   get agreesOnNewest(): boolean {
     return this.#responses.every(({ newest }) => newest === this.#newest);
   }
 
-  /** Whether every responding replica stores each of these versions, or has seen it superseded. */
+  /**
+   * Whether every responding replica stores each of these versions, or has seen it superseded. A context is a version
+   * vector: the highest timestamp of each actor (writer).
+   */
   isSeenByAll(context: CausalContext): boolean {
     for (const [actor, timestamp] of context) {
       if (this.#responses.some(({ seen }) => (seen?.get(actor) ?? NO_TIMESTAMP) < timestamp))
@@ -83,7 +88,10 @@ export class QueryQuorum {
     return true;
   }
 
-  /** Whether another attempt of the write has queried one of the replicas. */
+  /**
+   * Whether another attempt of the write has queried one of the replicas. It may still be running, so the caller must
+   * make sure that its version cannot outlive this one.
+   */
   get hasRival(): boolean {
     return this.#responses.some(({ report }) => (report?.rival ?? NO_TIMESTAMP) > NO_TIMESTAMP);
   }

@@ -1,13 +1,18 @@
 import { VERSION } from "./build.ts";
 import { withoutPatch } from "./release.ts";
 
-// What lets nodes of two releases run in one cluster. Each new message or format is a feature. A node lists the features
-// that it supports in the peer handshake (`NodeInfo`). See docs/design/007-releases.md.
+// What lets nodes of two releases run in one cluster. Each new message or format is a feature. A node lists the
+// features that it supports in the peer handshake (`NodeInfo`). See docs/design/007-releases.md.
+//
+// An upgrade is finalised when the cluster commits to the new release, after which no node can be rolled back.
 
 /**
- * When a feature may be used. `known`: with every peer that advertises it. `final`: only once the upgrade to its
- * release is finalised, because it persists data that a rolled-back node could not read. `always`: every
- * supported peer has it, but it must stay advertised, because release 0.7.0 checks for some of these.
+ * When a feature may be used:
+ *
+ * - `known`: with every peer that advertises it.
+ * - `final`: only once the upgrade to its release is finalised, because it persists data that a rolled-back node could
+ *   not read, or because every node must support it.
+ * - `always`: every supported peer has it. It must stay advertised, because release 0.7.0 checks for some of these.
  */
 type Gate = "always" | "known" | "final";
 
@@ -20,13 +25,16 @@ interface FeatureSpec {
 /**
  * Every kind of message and record that some earlier release does not support. Senders consult this table. Receivers
  * accept whatever they can read, even before they know that the upgrade is finalised.
+ *
+ * Terms in the table: a key's sequencer is the replica that orders its writes, to which coordinators forward them. A
+ * register is the Paxos state of a `strong` key. A mirror replicates a bucket between two clusters, its sites.
  */
 export const FEATURES = {
   /** Listings of only live keys, and lookups of specific keys: `messages/list.ts`. */
   "live-lists": { since: "0.2.0", sent: "always" },
   /** Failure reasons that distinguish a newer format from corruption: `response.ts`. */
   "newer-formats": { since: "0.2.0", sent: "always" },
-  /** A forwarded write may request the bucket's W, which differs between two stages of a change of N. */
+  /** A forwarded write may ask for the bucket's W instead of a number, because W varies while N is being changed. */
   "usual-w": { since: "0.3.0", sent: "always" },
   /** Status reports that one node relays for another: `messages/report.ts`. */
   reports: { since: "0.5.0", sent: "always" },
@@ -55,13 +63,15 @@ export const FEATURES = {
   /** Forwarded writes with a TTL in milliseconds, whose results include their effects: `messages/sequencer.ts`. */
   "write-effects": { since: "0.6.0", sent: "always" },
   /**
-   * Touches and increments: `version/update.ts`. Every replica must be able to propose them, and to read
+   * Touches (TTL renewals) and increments: `version/update.ts`. Every replica must be able to propose them, and to read
    * a register with a write-id window (`MODE_COUNTER`).
    */
   updates: { since: "0.6.0", sent: "final" },
-  /** A `strong` version with a TTL records its length, and promises report what is left: `version/strong/lease.ts`. */
+  /**
+   * A `strong` version records the duration of its TTL, and promises report what is left: `version/strong/lease.ts`.
+   */
   leases: { since: "0.6.0", sent: "final" },
-  /** Scans with a hint, whose responses may omit the page and report client load: `messages/scan.ts`. */
+  /** Scans that omit a page whose digest the requester has, and report client load: `messages/scan.ts`. */
   "scan-digests": { since: "0.7.0", sent: "always" },
   /** Scans of a partition that is out of sync or corrupt: `isPartial` in `messages/scan.ts`. */
   "partial-scans": { since: "0.8.0", sent: "known" },
@@ -84,7 +94,10 @@ export const FEATURES = {
   attempts: { since: "0.8.0", sent: "final" },
   /** Pruning of version vectors (`MODE_SIBLINGS_PRUNABLE`), and garbage collection of `siblings` records. */
   "siblings-gc": { since: "0.8.0", sent: "final" },
-  /** Numbered removals in the cluster configuration, their stamp on requests, and queries about purges: `buckets/removals.ts`. */
+  /**
+   * Reuse of the names of removed buckets. The cluster configuration numbers the removals, requests say which ones
+   * their sender knows, and members report which ones they have purged: `buckets/removals.ts`.
+   */
   removals: { since: "0.8.0", sent: "final" },
   /** The scrub makes all members flush, so that its progress survives restarts: `node/repair/sync-barrier.ts`. */
   "sync-barriers": { since: "0.8.0", sent: "final" },
@@ -93,27 +106,35 @@ export const FEATURES = {
   /** A sequencer rejects a write that would enlarge its key: `mustNotGrow` in `messages/sequencer.ts`. */
   "growth-checks": { since: "0.8.0", sent: "final" },
   /**
-   * Listings take a segment, and then send `warmsCache` of `messages/list.ts`. A client that gets one segment accepted
-   * can rely on every node to accept the others.
+   * A client may split a listing into disjoint segments, whose requests to replicas may use `warmsCache` in
+   * `messages/list.ts`. It is `final`, so that a client that gets one segment accepted can rely on every node to accept
+   * the others.
    */
   "list-segments": { since: "0.8.0", sent: "final" },
   /** Several mirrors change in one version, and are promoted as one: `MirrorsChange` in `layout/bucket-change.ts`. */
   "site-promotions": { since: "0.8.0", sent: "final" },
-  /** A mirror's checkpoint has marks that reveal a restored site. An earlier member could lower them. */
+  /**
+   * A mirror's checkpoint has counters that only rise (marks), so a lower one reveals a site that was restored from old
+   * disks. A member of an earlier release could lower them.
+   */
   "restore-marks": { since: "0.8.0", sent: "final" },
-  /** Intents in registers (`MODE_INTENT`), and the steps of transactions: `messages/transaction-step.ts`. */
+  /**
+   * Uncommitted writes in registers (`MODE_INTENT`), and the requests of transactions: `messages/transaction-step.ts`.
+   */
   transactions: { since: "0.8.0", sent: "final" },
   /** Change feeds: `messages/changes.ts`. The bucket property that enables them is also persisted. */
   changes: { since: "0.4.0", sent: "final" },
   /** Coordinator-only nodes: `messages/coordinator-heartbeat.ts`. */
   coordinators: { since: "0.5.0", sent: "final" },
-  /** A member's workers. Earlier releases would report them as coordinator-only nodes: `config/workers.ts`. */
+  /** A member's worker processes. Earlier releases would report them as coordinator-only nodes: `config/workers.ts`. */
   workers: { since: "0.8.0", sent: "final" },
-  /** Cursors, sessions and causal contexts carry the cluster's identity. Clients store them, and send them to any node. */
+  /**
+   * Cursors, sessions and causal contexts carry the cluster's identity. Clients store them, and send them to any node.
+   */
   "bound-tokens": { since: "0.6.0", sent: "final" },
   /** Writes that wait in a queue for their key to have no value: `messages/turn.ts`. */
   "wait-queues": { since: "0.6.0", sent: "final" },
-  /** Garbage collection of registers. It needs every member to reject ballots up to its write fence. */
+  /** Garbage collection of registers. Every member must reject ballots as old as those that it has collected. */
   "register-gc": { since: "0.6.0", sent: "final" },
   /** Key-value separation: large values are stored separately from their record metadata. */
   "values-apart": { since: "0.2.0", sent: "final" },
@@ -148,7 +169,8 @@ export interface NodeInfo {
   /** Set for a coordinator-only node. */
   readonly role?: "coordinator" | undefined;
   /**
-   * The receiver's data directory ids that it has recorded; absent until it knows its current cluster configuration.
+   * Unlike the fields above, this and `established` describe the receiver. These are the ids of the receiver's data
+   * directories that the sender has recorded; absent until the sender knows its current cluster configuration.
    */
   readonly remembered?: readonly string[] | undefined;
   /**

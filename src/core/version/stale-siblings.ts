@@ -6,16 +6,22 @@ import type { Sibling } from "./siblings/sibling.ts";
 import type { ActorEntry, SiblingsRecord } from "./siblings/siblings-record.ts";
 import { withChanges, mergeEntries } from "./siblings/siblings.ts";
 
-// Keeps an old copy of a `siblings` record from resurrecting a superseded value, during a resync or from a mirror.
+// Keeps an old copy of a `siblings` record from resurrecting a superseded value, during a resync or from a mirror (a
+// copy of the bucket in another cluster).
 //
-// A record normally proves that a version is superseded, by the entry of the version's actor in its version vector.
-// Garbage collection removes that entry. Suppose that B superseded A, the entry has been pruned, and n3's disk is then
-// restored from a snapshot that has only A. A plain merge would keep A as a sibling of B, on all replicas.
+// The record is a dotted version vector set, with one entry for each actor (the identity under which a node writes).
+// An entry has the actor's current versions (`siblings`), and the timestamp up to which its versions are superseded
+// (`discarded`). A version is identified by its dot: its actor and timestamp. A value is a version that is not a
+// tombstone.
+//
+// So an entry normally proves that a version is superseded, but garbage collection prunes entries without versions.
+// Suppose that B superseded A, the entry of A has been pruned, and n3's disk is then restored from a snapshot that has
+// only A. A plain merge would keep A as a sibling of B, on all replicas.
 //
 // The GC watermark replaces the proof. An in-sync replica has had every version up to its watermark, so if it lacks one
 // of those, that version is superseded. Such a version is called stale here.
 
-/** The values of `copy` up to the watermark that `current` lacks. @param current a record that has had all of them */
+/** The values of `copy` up to the watermark that `current` lacks. They are stale if `current` is in sync. */
 export function staleSiblings(
   copy: SiblingsRecord,
   current: KvRecord | undefined,
@@ -41,26 +47,31 @@ export interface Correction {
   readonly entries: readonly ActorEntry[];
 }
 
-/** @returns undefined if both records have the same values up to the watermark */
+/**
+ * Compares `local`, the record of an out-of-sync replica, with `current`, that of an in-sync one.
+ * @returns undefined if both records have the same values up to the watermark
+ */
 export function correctionOf(
   local: SiblingsRecord,
   current: KvRecord | undefined,
   watermark: HlcTimestamp,
 ): Correction | undefined {
   const theirs = current?.mode === "siblings" ? current : undefined;
+  // With the roles swapped, this finds the values that only the in-sync replica has.
   const missing = theirs === undefined ? [] : staleSiblings(theirs, local, watermark);
-  // A version that `current` still lists as discarded may have been superseded only just now, and the merge removes it.
-  const isUnknown = (sibling: Sibling): boolean => {
+  // A version that `current` still lists as discarded is not stale. It may have been superseded only just now, and an
+  // ordinary merge removes it.
+  const isUnknownToCurrent = (sibling: Sibling): boolean => {
     const entry = theirs?.entries.find(({ actor }) => actor === sibling.actor);
     const isDiscarded = sibling.timestamp <= (entry?.discarded ?? NO_TIMESTAMP);
     return (
       sibling.timestamp <= watermark && !isDiscarded && !includesDot(entry?.siblings ?? [], sibling)
     );
   };
-  // A tombstone matters only as the cause of a discard.
+  // A tombstone resurrects nothing. It counts only if values are missing, because its delete may have discarded them.
   const stale = local.siblings
     .filter((sibling) => missing.length > 0 || sibling.version.content !== undefined)
-    .filter(isUnknown)
+    .filter(isUnknownToCurrent)
     .map(dotOf);
   if (stale.length === 0 && missing.length === 0) return undefined;
   const entries = (theirs?.entries ?? []).map((entry) =>
@@ -84,9 +95,13 @@ export function mergeCorrections(a: Correction, b: Correction): Correction {
  * replica saw before the watermark passed it. Its value looks stale, and its discards would spread and remove the
  * values that all other replicas still have. So such a write is undone as a whole.
  *
- * A discard by a write above the watermark must stay, because that write may have been acknowledged a moment ago. An
- * entry with versions does not say when it discarded the others, but a stale value shows that the record is still that
- * of the old disk: the replica corrects it with each new write's record, before it merges the two.
+ * A discard by a write above the watermark must stay, because that write may have been acknowledged a moment ago. So
+ * a discard is undone only with evidence that it comes from the old disk. Either of these is enough:
+ *
+ * - Its time is not above the watermark. Only an entry without versions records that time (`supersededAt`). For the
+ *   others, the record's last write is an upper bound.
+ * - The record has a stale version that is newer than the discarded value. Then no new write has been merged into it,
+ *   because the replica first corrects the record with that write (`correctedBy`), which removes stale versions.
  */
 export function corrected(
   key: RecordKey,
@@ -97,8 +112,7 @@ export function corrected(
   const stale = local.siblings.filter(
     (sibling) => sibling.timestamp <= watermark && includesDot(correction.stale, sibling),
   );
-  // Whether our entry discarded their value by a write of the old disk: one that is known to be no newer than the
-  // watermark, or that left a stale version newer than the value.
+  // Whether our entry (in `local`) discarded their value (in `correction`) by a write of the old disk; see above.
   const isUndone = (value: Sibling, { discarded, supersededAt }: ActorEntry): boolean =>
     value.timestamp <= discarded &&
     discarded <= watermark &&
@@ -109,13 +123,16 @@ export function corrected(
   for (const theirs of correction.entries) {
     const ours = entries.get(theirs.actor);
     if (ours === undefined) {
-      // The merge has discarded the values, and then pruned the entry that did so.
+      // We have no entry for this actor, for example because ours discarded their values and was then pruned.
       if (theirs.siblings.length > 0) added.push(theirs);
     } else if (theirs.siblings.some((value) => isUndone(value, ours))) {
       // A merge keeps the higher `discarded`, so ours is reset to let their values back in.
       entries.set(ours.actor, { ...ours, discarded: NO_TIMESTAMP, supersededAt: undefined });
       added.push(theirs);
-    } else if (theirs.discarded > ours.discarded) added.push(theirs);
+    } else if (theirs.discarded > ours.discarded) {
+      // They know of discards that the old disk has missed.
+      added.push(theirs);
+    }
   }
   if (stale.length === 0 && added.length === 0) return local;
   return withChanges(key, local, { entries: mergeEntries([...entries.values()], added) });
@@ -128,7 +145,8 @@ export function correctedBy(
   incoming: SiblingsRecord,
   watermark: HlcTimestamp,
 ): SiblingsRecord {
-  // An older record may have been read before its replica had everything up to the watermark.
+  // A record without a write above the watermark may have been read before its replica had everything up to the
+  // watermark, so what it lacks proves nothing.
   if (incoming.lastWriteAt <= watermark) return local;
   const correction = correctionOf(local, incoming, watermark);
   return correction === undefined ? local : corrected(key, local, correction, watermark);

@@ -97,10 +97,11 @@ export class Ballots {
     if (version >= request.version) {
       return this.#response({ granted: false, decided: clusterConfigJson(configManager.current) });
     }
-    // This member lacks the previous version, whose voters decide this one. The next heartbeat will announce it.
+    // This member lacks the previous version, whose voters decide this one. It learns of it from a heartbeat.
     if (version < request.version - 1) return this.#response({ granted: false });
-    // Until peers have had time to report a rollback, the data directory may be missing earlier promises. One
-    // that awaits a new id is known to have lost data, but its vote would still count under the old id.
+    // The data directory may be an old copy that lacks earlier promises, until peers have had time to report that. If
+    // they have reported it, the directory gets a new id. Until that id is stored, a vote would count under the old
+    // one.
     if (!resync.hasWaitedForPeers || store.directory.isAwaitingNewId)
       return this.#response({ granted: false });
     const entry = this.#state?.version === request.version ? this.#state : undefined;
@@ -126,6 +127,7 @@ export class Ballots {
     await store.putTracked({ key: BALLOT_KEY, value: encodeMeta(BALLOT_KEY, next) });
     this.#state = next;
     if (accepted !== undefined) reportAccepted(next, this.#modules);
+    // As in Paxos, the response carries what had been accepted before this request.
     return this.#response({ granted: true, promised: ballot, accepted: entry?.accepted });
   }
 
@@ -142,7 +144,11 @@ export class Ballots {
   }
 }
 
-/** An accepted proposal may become decided, so this node's lease on the previous configuration may have to end. */
+/**
+ * A node may use a configuration only under a lease: a majority's recent confirmation that there is no newer one. With
+ * one or two voters it needs no confirmation, because no change can bypass it. An accepted proposal may become decided
+ * and end that exemption, so the lease must know the proposed voters.
+ */
 function reportAccepted(
   { accepted, version }: AcceptorState,
   { membership }: BallotsModules,

@@ -50,8 +50,8 @@ interface ConfigChangesModules {
  * that was last finalised before release 0.3.0, this class runs a simpler protocol that needs every member. One member,
  * the sequencer, orders all changes. It reads the configuration of every other member, applies the change to the
  * newest, and succeeds when all have stored the result. So two different configurations are never acknowledged with the
- * same version, even if members crash or lose a disk in between. A member that is joining or has just left is notified,
- * but the change does not depend on its response.
+ * same version, even if members crash or lose a disk in between. Only full members must respond. One that is joining or
+ * has just left is notified, but the change does not depend on its response.
  */
 export class ConfigChanges {
   readonly #modules: ConfigChangesModules;
@@ -63,7 +63,7 @@ export class ConfigChanges {
   }
 
   /**
-   * May be called on any member.
+   * May be called on any member. In a new cluster, it briefly retries a change that has come before the finalisation.
    * @returns the cluster configuration after the change.
    * @throws KvError what `changedConfig` throws; `members-missing`; `change-unknown`; `overloaded`;
    * `starting-or-draining`; `upgrade-incomplete`
@@ -128,8 +128,8 @@ export class ConfigChanges {
   }
 
   /**
-   * Whether this member drives the automatic changes. With majority voting, the next member takes over while the first
-   * is down, and it is harmless if two drive at once.
+   * Whether this member proposes the changes that no operator requests, such as the next stage of a rebalance. With
+   * majority voting, the next member takes over while the first is down, and it is harmless if two propose at once.
    */
   get isSequencer(): boolean {
     const { configManager, isResponding, self } = this.#modules;
@@ -175,7 +175,8 @@ export class ConfigChanges {
       response.kind === "ok" ? [response.value] : [],
     );
     const newest = known.reduce((a, b) => (isNewer(b, a) ? b : a), configManager.current);
-    // This node lost its disk or was down. The newer configuration may have other members and another sequencer.
+    // This node lost its disk or was down. The newer configuration may have other members and another sequencer,
+    // or voters, so the change starts again under it.
     const hasLaterLayout = newest.layout.epoch.number > configManager.current.layout.epoch.number;
     if (hasLaterLayout || newest.voters !== undefined) {
       await this.#adopt(newest, "members-missing");
@@ -186,12 +187,14 @@ export class ConfigChanges {
     );
     this.#checkMemberReleases(change, "upgrade-incomplete");
     const changed = changedConfig(newest, change);
+    // `changedConfig` returns its argument if the change is already made, as on a retry. If members also store
+    // different configurations with this version, none of those was acknowledged, and a new version must replace them.
     const isSplit = changed === newest && sameVersion.some((other) => !isSame(other, newest));
-    // Members store different configurations with this version, none acknowledged. The next version replaces them.
     const next = isSplit ? { ...newest, version: newest.version + 1 } : changed;
     await this.#adopt(next, "change-unknown");
     // A member that has been rolled back meanwhile would store the configuration without its finalisation.
     this.#checkMemberReleases(change, "change-unknown");
+    // Sent to the members of `newest`, not those of `next`, so that a member that leaves is notified too.
     const adoptions = await this.#queryOthers(adoptRequest(next), deadline, newest);
     const text = clusterConfigText(next);
     const confirmed = new Map(
@@ -201,7 +204,10 @@ export class ConfigChanges {
     return next;
   }
 
-  /** Finalising at a release that supports majority voting also sets the initial voters. */
+  /**
+   * Finalising at a release that supports majority voting also sets the initial voters. Each is listed with the id of
+   * its data directory, so that its vote stops counting if it loses that disk.
+   */
   #withVoters(change: ConfigChange): ConfigChange {
     const usesVoters =
       change.kind === "finalise" && !isEarlier(change.release, FEATURES["majority-decides"].since);
@@ -234,6 +240,7 @@ export class ConfigChanges {
   }
 
   /**
+   * Sends the query to the other members of the given configuration.
    * @returns the responses of all full members, and the configurations that the others (joining, or just left) returned
    * in time
    */
@@ -279,6 +286,7 @@ function confirmationOf(
  */
 function isNewer(a: ClusterConfig, b: ClusterConfig): boolean {
   if (a.version !== b.version) return a.version > b.version;
+  // `b` cannot succeed `a` if that would undo the finalisation of `a`.
   return !canSucceed(b, a);
 }
 
@@ -287,10 +295,10 @@ function isSame(a: ClusterConfig, b: ClusterConfig): boolean {
 }
 
 function throwIfFailed(
-  pending: ReadonlyMap<NodeId, ReplicaResponse<ClusterConfig>>,
+  responses: ReadonlyMap<NodeId, ReplicaResponse<ClusterConfig>>,
   code: FailureCode,
 ): void {
-  const failed = [...pending].flatMap(([member, response]) =>
+  const failed = [...responses].flatMap(([member, response]) =>
     response.kind === "ok" ? [] : [`${member} ${reasonText(response.reason)}`],
   );
   if (failed.length > 0) throw new KvError(code, failed.join(", "));

@@ -33,7 +33,7 @@ interface RemovedBucketNamesModules extends PurgeQueryModules {
  * Makes the names of removed buckets available again. One member, the sequencer, polls the `BucketPurger` of every
  * member, and releases a name when all have deleted its records.
  *
- * An earlier release of the name would be safe, but slow: a member with records left would have to purge them before it
+ * Releasing the name sooner would be safe, but slow: a member with records left would have to purge them before it
  * could adopt a configuration with the new bucket, and would serve nothing meanwhile.
  */
 export class RemovedBucketNames extends Worker {
@@ -92,6 +92,7 @@ export async function createWhenReleased(
   try {
     return await create(timeoutMs);
   } catch (error) {
+    // Without `removals`, the cluster does not release names yet (that needs release 0.8.0), so waiting is useless.
     if (!hasCode(error, "bucket-removed") || clusterConfig().removals === undefined) throw error;
   }
   while (clusterConfig().removed.has(name) && clock.now() < until) await sleep(clock, POLL_MS_MIN);
@@ -99,6 +100,7 @@ export async function createWhenReleased(
   const number = clusterConfig().removals?.reserved.get(name) ?? 0;
   const awaited =
     number === 0 ? [] : (await queryMembers(modules)).filter(({ upTo }) => upTo < number);
+  // The name is released, or every member has purged the bucket and the release is imminent: try once more.
   if (awaited.length === 0) return create(Math.max(1, begun + timeoutMs - clock.now()));
   const why = awaited.map(({ node, activity }) => `${node} ${activity}`).join(", ");
   throw new KvError(

@@ -14,6 +14,9 @@ interface ConfigurationPropagationModules extends MonitoredModules {
  * Tracks how far the current cluster configuration has propagated. A version is in effect once no node can coordinate
  * with an older one: either all nodes have it, or a majority has had it so long that the configuration leases of the
  * others have expired.
+ *
+ * A configuration lease lets a node coordinate for a few seconds after a majority has confirmed, in heartbeat
+ * responses, that there is no newer version.
  */
 export class ConfigurationPropagation {
   readonly #modules: ConfigurationPropagationModules;

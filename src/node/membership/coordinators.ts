@@ -12,8 +12,11 @@ import { decodeMeta, encodeMeta, metaKey } from "../store/meta.ts";
 import { LEASE_EXPIRY_MS } from "./config-lease.ts";
 
 /**
- * Present if this node has ever reported its configuration version to a coordinator-only node. The value is `true` while
- * it may do so, and a list of `SavedCoordinator` after a graceful stop.
+ * What a restarted node knows of the leases that it had confirmed to coordinator-only nodes:
+ *
+ * - No entry: it has never confirmed one.
+ * - `true`, called the marker: it may have confirmed leases to any node. The marker is stored before the first one.
+ * - A list of `SavedCoordinator`, stored by a graceful stop: only these nodes may hold one.
  */
 const HAD_COORDINATORS_KEY = metaKey("attended");
 /** A coordinator-only node that has sent no heartbeat for this long has stopped or is partitioned. */
@@ -59,15 +62,15 @@ interface CoordinatorsModules {
 }
 
 /**
- * Tracks the coordinator-only nodes that send heartbeats to this member. Like any node, they coordinate only under a lease
- * that a majority confirms (see `ConfigLease`). But the cluster configuration does not list them, so only the members that
- * confirmed a lease know that it exists.
+ * Tracks the coordinator-only nodes that send heartbeats to this member. Like any node, they coordinate only under a
+ * lease that a majority confirms (see `ConfigLease`). But the cluster configuration does not list them, so only the
+ * members that confirmed a lease know that it exists.
  *
  * Invariant: while a lease that this member confirmed on an earlier configuration may be valid, this member reports so
  * (`areLagging`), even across a restart. Otherwise: n1 and n2 confirm the lease of c1, and a partition cuts c1 off. All
- * members restart and forget c1. A change reaches every member and counts as in effect at once, while c1 coordinates with
- * the old quorums for up to 8 s more. So a member writes a marker to disk before it confirms any such lease. If it finds the
- * marker at its start, it assumes for `LEASE_EXPIRY_MS` that such a lease exists.
+ * members restart and forget c1. A change reaches every member and counts as in effect at once, while c1 coordinates
+ * with the old quorums until its lease ends. So a member writes the marker to disk before it confirms any such lease.
+ * If it finds the marker at its start, it assumes for `LEASE_EXPIRY_MS` that such a lease exists.
  *
  * It also tracks which layouts their operations may still use, because a rebalance waits for those (`drainReports`).
  * See docs/design/010-coordinators.md.
@@ -88,7 +91,7 @@ export class Coordinators {
   #areHoldersUnknown: boolean;
   /** `HAD_COORDINATORS_KEY` existed when this node started. */
   readonly #hadEntry: boolean;
-  /** The value of `HAD_COORDINATORS_KEY` on disk is `true`, which is called the marker here. */
+  /** The value of `HAD_COORDINATORS_KEY` on disk is the marker. */
   #isMarkerStored: boolean;
   #isStoringMarker = false;
   #isClosed = false;
@@ -131,14 +134,15 @@ export class Coordinators {
   }
 
   /**
-   * Called when the data directory is found to be an old copy, or to replace a lost one. The lost runs of this node may have
-   * confirmed leases that the disk does not list. The marker replaces a saved list, because after another restart nothing
-   * would show that the list is outdated.
+   * Called when the data directory is found to be an old copy, or to replace a lost one. This node may then
+   * have confirmed leases that the disk does not list. The marker replaces a saved list, because after another restart
+   * nothing would show that the list is outdated.
    */
   onDataLoss(): void {
     this.#areHoldersUnknown = true;
-    if (this.#hadEntry && !this.#isMarkerStored && !this.#isClosed && this.#mayMissOperations)
-      void this.#storeMarker();
+    const isListStored = this.#hadEntry && !this.#isMarkerStored;
+    // Once the operations under those leases have ended, an outdated list is harmless.
+    if (isListStored && !this.#isClosed && this.#mayMissOperations) void this.#storeMarker();
   }
 
   get #areEarlierLeasesUnknown(): boolean {
@@ -152,7 +156,10 @@ export class Coordinators {
     );
   }
 
-  /** The coordinator-only nodes that have sent a heartbeat recently. Workers are part of their member. */
+  /**
+   * The coordinator-only nodes that have sent a heartbeat recently. A member's worker processes hold leases in the same
+   * way, but are left out, because operators see them as part of that member.
+   */
   get present(): readonly NodeId[] {
     const since = this.#modules.clock.now() - ABSENT_AFTER_MS;
     return [...this.#leaseHolders]
@@ -163,7 +170,7 @@ export class Coordinators {
   /**
    * Records a heartbeat.
    * @returns whether the response may include the configuration version. That extends a lease, so it is allowed only
-   * once `HAD_COORDINATORS_KEY` is `true` on disk: after a restart, that entry shows that such leases may still be valid.
+   * once the marker is on disk: after a restart, it shows that such leases may still be valid.
    */
   recordRequest(heartbeat: CoordinatorHeartbeatMessage): boolean {
     const { configVersion, from, isLeaving, oldestEpoch = 0 } = heartbeat;
@@ -180,7 +187,8 @@ export class Coordinators {
     const now = this.#modules.clock.now();
     const known = this.#leaseHolders.get(from);
     const version = Math.max(configVersion, known?.version ?? 0);
-    // From now on, responses report the current configuration and extend no lease on an earlier one.
+    // A node that has the current version has given up its earlier lease. For one that lags, the time stays as it
+    // is, because responses now report the current version and extend no lease on an earlier one.
     const previousLeaseGrantedAt =
       version >= this.#modules.clusterConfig().version ? undefined : known?.previousLeaseGrantedAt;
     this.#leaseHolders.set(from, { version, lastHeartbeatAt: now, previousLeaseGrantedAt });
@@ -194,7 +202,7 @@ export class Coordinators {
     this.#sweepTimer ??= this.#modules.clock.after(LEASE_EXPIRY_MS, () => this.#sweep());
   }
 
-  /** Called when this node has switched to a new cluster configuration. */
+  /** Called when this node has switched to a new configuration. Each last heartbeat confirmed an earlier one. */
   onConfig(): void {
     const { version } = this.#modules.clusterConfig();
     for (const one of this.#leaseHolders.values()) {
@@ -237,9 +245,10 @@ export class Coordinators {
    * Saves who may hold a lease, so that after the restart a change waits only for those nodes, which report at once.
    *
    * A list on disk must name every node that may hold a lease or run an operation under one. Otherwise a change would
-   * take effect while a partitioned node still acknowledges writes under the old configuration. So no lease is confirmed
-   * from here on, nor after the restart until `true` has replaced the list. No list is saved while leases from before the
-   * start are unknown, or while a rollback is possible, because release 0.7.0 confirms leases and leaves the list as it is.
+   * take effect while a partitioned node still acknowledges writes under the old configuration. So no lease is
+   * confirmed from here on, nor after the restart until the marker has replaced the list. No list is saved while leases
+   * from before the start are unknown, or while a rollback is possible, because release 0.7.0 confirms leases and
+   * leaves the list as it is.
    */
   async close(): Promise<void> {
     const { clusterConfig, put, telemetry } = this.#modules;
@@ -248,7 +257,7 @@ export class Coordinators {
     // This node has never confirmed such a lease.
     if (!this.#hadEntry && !this.#isMarkerStored) return;
     if (this.#mayMissOperations) return;
-    // A rollback is possible until the upgrade to the release that introduced workers is finalised.
+    // A rollback to 0.7.0 is possible until the upgrade to 0.8.0 is finalised. `workers` only stands for that release.
     if (!isFinal(clusterConfig(), FEATURES.workers.since)) return;
     const saved = [...this.#operations].map(([id, { oldestEpoch }]): SavedCoordinator => ({
       id,

@@ -48,8 +48,8 @@ interface PeerServerModules {
 type SendResponse = (encode: (writer: ByteWriter) => void) => void;
 
 /**
- * The receiving end of all requests between nodes. It decodes a request, refuses it if serving it would be unsafe, passes
- * it to the handler of its kind, and encodes the response.
+ * The receiving end of all requests between nodes. It decodes a request, refuses it if serving it would be unsafe,
+ * passes it to the handler of its kind, and encodes the response.
  */
 export class PeerServer {
   readonly #modules: PeerServerModules;
@@ -107,6 +107,7 @@ export class PeerServer {
       return "epoch-mismatch";
     }
     // The two nodes may mean different buckets by one name, because the bucket was removed and created again.
+    // `stamp` says which removals the sender knows of.
     if (isFencedByRemoval(config, stamp, request)) return "epoch-mismatch";
     // A query is a request whose response counts as evidence of what this replica stores. A member reports what it
     // remembers of this directory before it sends one, and so reveals a loss in time. A coordinator-only node remembers
@@ -134,8 +135,8 @@ export class PeerServer {
 }
 
 /**
- * Replaces the refusal `data-lost` for a sender that does not know it. That sender would treat it as a corrupt response,
- * with an unknown outcome.
+ * Replaces the refusal `data-lost` for a sender that does not know it. That sender would treat it as a corrupt
+ * response, with an unknown outcome.
  */
 export function decodableBy<T>(
   sender: NodeInfo | undefined,

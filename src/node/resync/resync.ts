@@ -37,7 +37,8 @@ type ResyncModules = ResyncStateModules & Omit<ScanServerModules, "isInSync">;
  *
  * - `hasMajorityOfReports`: a majority has reported, counting this node. Needed for coordinator-only nodes' queries:
  *   a member reports before it sends a query, but those nodes remember nothing that they could report.
- * - `hasAllPeerReports`: every peer has reported. Needed to trust that no `siblings` version created here was lost.
+ * - `hasAllPeerReports`: every peer has reported. Needed to trust that no `siblings` version created here was lost:
+ *   any one peer may be the only one that can reveal the loss.
  * - `startupChecked`: every peer has reported and, if the directory is new, it is known whether it replaces a lost one.
  * - `hasWaitedForPeers`: the same, or `PEER_REPORTS_MS_MAX` has passed. Needed to serve reads, and to vote on the
  *   cluster configuration.
@@ -106,7 +107,10 @@ export class Resync {
     return this.#resyncState.isInSync(partition) && this.hasWaitedForPeers;
   }
 
-  /** Every peer has reported, or has had `PEER_REPORTS_MS_MAX` since startup to do so. Members that join later do not count. */
+  /**
+   * Every peer has reported, or has had `PEER_REPORTS_MS_MAX` since startup to do so. Once true it stays true, so that
+   * a member that joins later does not stop reads.
+   */
   get hasWaitedForPeers(): boolean {
     this.#hasWaitedForPeers ||=
       this.#resyncState.isDirectoryChecked ||
@@ -161,7 +165,10 @@ export class Resync {
     return this.#peerDirectories.remembered(peer);
   }
 
-  /** Stores the peer's directory history now. @returns whether the history on disk has reached `state` */
+  /**
+   * Writes to disk now what this node remembers of the peer's data directory.
+   * @returns whether the stored memory has reached `state`
+   */
   storeHistory(peer: NodeId, state: DirectoryState): Promise<boolean> {
     return this.#peerDirectories.store(peer, state);
   }

@@ -69,12 +69,14 @@ export class SoleCopies {
     let loss = isAssessed
       ? parseLoss(stored)
       : { ...NO_LOSS, undefinedBuckets: await findUndefinedBuckets(id, modules) };
+    // Accepting the loss ends the refusals. Undefined buckets stay listed until an operator creates them again.
     if (acceptDataLoss && bytes !== undefined) {
       loss = { ...loss, refusedBuckets: [] };
       await modules.put(entryWrite(loss));
     }
     const copies = new SoleCopies(id, modules, { loss, isAssessed: isAssessed || acceptDataLoss });
     await copies.#review();
+    // Otherwise `#review` logs the loss when it has assessed it.
     if (isAssessed || acceptDataLoss) copies.#logLoss();
     return copies;
   }
@@ -84,7 +86,9 @@ export class SoleCopies {
     return isEmpty(this.#loss) ? undefined : this.#loss;
   }
 
-  /** Some records belong to a bucket that an operator has yet to create again, so they must not be garbage-collected. */
+  /**
+   * Some records belong to a bucket that an operator has yet to create again, so they must not be garbage-collected.
+   */
   get lacksDefinitions(): boolean {
     return this.#loss.undefinedBuckets.length > 0;
   }
@@ -102,6 +106,7 @@ export class SoleCopies {
   isMovingAway(partition: number): boolean {
     const { buckets, layout } = this.#modules.clusterConfig();
     return this.#loss.refusedBuckets.some((name) => {
+      // `sources` are the replicas from which a rebalance copies the partition, and `gaining` those that copy it.
       const bucket = buckets.get(name);
       if (bucket === undefined || !layout.sources(partition, bucket).includes(this.#self))
         return false;
@@ -183,6 +188,7 @@ async function findUndefinedBuckets(
     // The byte after the bucket's name says how many segments of a key form its partition key; 0 if it has none.
     const partitionSegments = key[bucketNameEnd(key)] ?? 0;
     if (!isKnown(config, name)) found.set(name, { name, mode: record.mode, partitionSegments });
+    // Skips the rest of this bucket in this partition: `before` is the end of its key range.
     after = recordKeysOf(partitionOfRecordKey(key), name).before;
   }
 }

@@ -69,6 +69,7 @@ export class UsageCounter extends Worker {
     return Math.max(0, Math.ceil(this.#nextCountAt - this.#modules.clock.now()));
   }
 
+  /** This member's bytes of each bucket with a quota. A size is null for a partition that it cannot report. */
   #quotas(): readonly QuotaUsage[] {
     const { clusterConfig, quotaSizes } = this.#modules;
     return [...clusterConfig().buckets].flatMap(([name, { quotaBytes }]) => {
@@ -79,6 +80,7 @@ export class UsageCounter extends Worker {
     });
   }
 
+  /** Nothing has been committed since the count began, and none of the counted values has expired (`validUntilMs`). */
   #isCurrent({ fingerprint, validUntilMs }: Count): boolean {
     return fingerprint === this.#fingerprint() && this.#modules.clock.wallMs() < validUntilMs;
   }
@@ -114,6 +116,7 @@ export class UsageCounter extends Worker {
     } catch (error) {
       telemetry.log.warn({ err: error }, "the stored keys could not be counted");
     }
+    // `cost` is the work done, as a number of small records.
     this.#nextCountAt = begun.begunAt + (1_000 * cost) / RECORDS_PER_SECOND;
   }
 }

@@ -20,6 +20,7 @@ import type { PeerIdentity } from "./handshake.ts";
 import { PeerLink, type PeerLinkOptions, type ReachablePeer } from "./peer-link.ts";
 import { PeerListener } from "./peer-listener.ts";
 
+/** A run is a random id of this process. Peers compare runs to detect two processes with the same node id. */
 const RUN_BYTES = 8;
 
 export interface PeerTransportOptions extends Omit<
@@ -83,6 +84,7 @@ export class PeerTransport implements Transport {
         { ...options, address },
         {
           ...modules,
+          // A peer that dials in is up, so the outbound link dials it at once, and learns its advertised address.
           onPeer: (peer, at) => this.#links.get(peer)?.onInbound(at),
           runAt: (peer) => this.#links.get(peer)?.peerRun,
           addresses: () => this.#advertisedAddresses(),
@@ -92,6 +94,7 @@ export class PeerTransport implements Transport {
       for (const [peer, address] of others) this.#links.get(peer)?.onGossip(address);
     };
     const onConnected = (peer: NodeId): void => {
+      // The listener can now compare runs, and closes an inbound connection from another process with this id.
       listener?.reached(peer);
       events.onConnected?.(peer);
     };
@@ -111,6 +114,7 @@ export class PeerTransport implements Transport {
       if (members.some(({ id }) => id === peer)) continue;
       link.close();
       this.#links.delete(peer);
+      // A rotation of the cluster secret waits for the members that lack the new one, but not for one that has left.
       this.#options.identity.secret.forget(peer);
     }
     for (const peer of reached) {
@@ -118,6 +122,7 @@ export class PeerTransport implements Transport {
       const link = this.#links.get(peer.id);
       if (link !== undefined) {
         link.relocate(peer.addresses);
+        // The handshake accepted the peer under an earlier cluster configuration, so its check is repeated.
         link.closeIfRejected();
         continue;
       }
@@ -127,6 +132,7 @@ export class PeerTransport implements Transport {
     }
   }
 
+  /** The addresses that peers have advertised for themselves, which this node gossips to those that dial in. */
   #advertisedAddresses(): ReadonlyMap<NodeId, Address> {
     const advertised = [...this.#links].map(
       ([peer, link]) => [peer, link.advertisedAddress] as const,
@@ -136,6 +142,7 @@ export class PeerTransport implements Transport {
     );
   }
 
+  /** The addresses to try: the one in this node's options first, and then the layout's if it differs. */
   #reachable({ id, address }: Member): ReachablePeer {
     const configured = this.#options.peers.find((peer) => peer.id === id)?.address;
     const isOther = configured !== undefined && addressText(configured) !== addressText(address);

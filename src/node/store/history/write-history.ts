@@ -52,7 +52,7 @@ interface StoredExtent {
 
 interface WriteHistoryModules {
   readonly clock: Clock;
-  /** This node's write fence. */
+  /** The write fence: this node rejects client writes up to this timestamp, and may collect the tombstones below it. */
   readonly fence: () => HlcTimestamp;
   /** Whether the history may be written to disk. An earlier release would not maintain it. */
   readonly isStored: () => boolean;
@@ -71,7 +71,7 @@ interface WriteHistoryModules {
  * This is what stops a late attempt of a write. Say a client's PUT of A stalls in n1's socket. The client retries on n2
  * with the same write id, succeeds, and then writes B. When n1 wakes up, it must not store A over B. So before a
  * coordinator applies a write, it asks a quorum whether they have seen its id, and applies it only if none has. (An
- * attempt that stalls after that query is made to lose, by `fenceAttempts` or by a higher ballot.)
+ * attempt that stalls after that query is not this class's concern: the retry makes sure that its version loses.)
  *
  * "Not found" proves that only if the replica's memory reaches back to when the attempt was sent. So each response
  * includes `knownMs`, and the coordinator does not count a replica whose `knownMs` is less than the attempt's age. An
@@ -82,7 +82,12 @@ interface WriteHistoryModules {
  * `find` returns it. So whatever loses ids must shorten `knownMs`: the table's limits, an unreadable page, and records
  * that arrive without their history, as in a resync (`noteGap`).
  *
- * The history's time counts only while the node runs. It therefore understates how far back the history reaches.
+ * Gaps and entries are dated in the history's own time (`#now`), which advances only while the node runs. It therefore
+ * understates how far back the history reaches, which is safe.
+ *
+ * A commit calls the `note…` methods for its records, then `stage` to add the changed pages to its batch, and `stored`
+ * once that batch is written. The ids are kept in a `WriteIdTable`. An entry's `tag` is the hash of the write's
+ * content, and its `flag` says that the write is known to be decided, and is not an abandoned Paxos proposal.
  */
 export class WriteHistory implements EvictedWrites {
   readonly #modules: WriteHistoryModules;
@@ -96,9 +101,10 @@ export class WriteHistory implements EvictedWrites {
   #gapCount = 0;
   /** Converts the monotonic clock to the history's time, which continues from the last stored page. */
   #timeOffsetMs: number;
-  /** Evicted increments may be missing before this time: the start of this run if `wasUnstored`, otherwise never. */
+  /** Evicted increments may be missing before this time: 0, the start of the history's time, if `wasUnstored`. */
   readonly #incrementsSince: number;
   #stored: StoredExtent;
+  /** What `#stored` becomes when the staged batch is written; undefined if that batch has no pages. */
   #staged: StoredExtent | undefined;
 
   private constructor(modules: WriteHistoryModules, first: number) {
@@ -127,14 +133,16 @@ export class WriteHistory implements EvictedWrites {
     return history;
   }
 
-  /** @returns undefined if entries are missing */
+  /** Rebuilds the history from its pages. @returns undefined if entries are missing */
   static #load(
     pages: readonly HistoryPage[],
     modules: WriteHistoryModules,
   ): WriteHistory | undefined {
     const last = pages.at(-1);
     if (last === undefined) return new WriteHistory(modules, 0);
+    // The last page has the current header. Pages before its `first` entry are obsolete, and only await removal.
     const current = pages.filter(({ number }) => number >= pageOfEntry(last.first));
+    // The oldest page may begin before `last.first`. If it begins after it, the check in the loop fails.
     const history = new WriteHistory(modules, Math.min(current[0]?.from ?? 0, last.first));
     const table = history.#table;
     for (const { from, entries, time } of current) {
@@ -152,16 +160,18 @@ export class WriteHistory implements EvictedWrites {
   noteReplaced(key: RecordKey, before: KvRecord | undefined, after: KvRecord | undefined): void {
     if (before === undefined || after === undefined || before === after) return;
     this.noteEvicted(key, before.recent, after.recent);
+    // Only a counter has a `window`, the list of its recent increments.
     if (before.mode === "strong" && after.mode === "strong" && before.window && after.window)
       this.noteEvictedIncrements(key, before.window, after.window);
   }
 
   /**
-   * Called when a commit has merged a record that arrived. An id that is evicted on arrival is not found until that
-   * commit is stored, because finding it means that the replica has the write.
+   * Called when a commit has merged a record that arrived. An id that is evicted on arrival is hidden from `find`
+   * until that commit is stored, because finding it means that the replica has the write.
    */
   noteArrived(key: RecordKey, arrived: KvRecord, merged: KvRecord | undefined): void {
     if (merged === undefined) return;
+    // An id that is still hidden is moved to this batch, because its earlier batch may have failed.
     const hide = (id: KeyedId, isNew: boolean): void => {
       if (isNew || this.#uncommitted.has(textOf(id)))
         this.#uncommitted.set(textOf(id), this.#batch);
@@ -207,8 +217,8 @@ export class WriteHistory implements EvictedWrites {
   }
 
   /**
-   * Adds the ids that `before` lists and `after` has evicted. An entry's `tag` is the hash of the write's content. Its
-   * `flag` says that the two lists overlap enough to prove that the write was decided, and not an abandoned proposal.
+   * Adds the ids that `before` lists and `after` has evicted. They count as decided if the two lists overlap enough to
+   * prove that `after` descends from `before`. `onEvicted` is told whether each id was new to the table.
    */
   #note(
     key: RecordKey,
@@ -221,6 +231,7 @@ export class WriteHistory implements EvictedWrites {
     const agedUpTo = this.#agedUpTo();
     const flag = evictions.areConsecutive;
     for (const { idAt, timestamp, contentHash } of evictions.writes) {
+      // The writes are sorted newest first, so the remaining ones are too old as well.
       if (timestamp <= agedUpTo) return;
       const id = this.#scopedToGeneration(key, keyedIdAt(key, before, idAt));
       // A write is added a second time only to record that it is now known to be decided.
@@ -289,7 +300,8 @@ export class WriteHistory implements EvictedWrites {
     const wallMs = this.#modules.clock.wallMs();
     const msMax = attemptAgeMsMax(wallMs, fence);
     const recent = record?.recent ?? EMPTY_BYTES;
-    // A register's list loses young entries only when it is full. The other modes also drop them by their timestamps.
+    // A list that has evicted nothing is complete. That of a `strong` key evicts young entries only when it is full.
+    // The other modes also drop them by their timestamps, so even a short list may be incomplete.
     if (recent.length === 0 || (record?.mode === "strong" && !isFull(recent))) return msMax;
     const gap = this.#gaps[partitionOfRecordKey(key)] ?? this.#latestGap;
     const rememberedMs = this.#now() - Math.max(gap, this.#table.droppedUpTo);
@@ -308,6 +320,7 @@ export class WriteHistory implements EvictedWrites {
     const header = { time: this.#now(), completeSince };
     for (let page = pageOfEntry(Math.max(first, stored.end)); page <= pageOfEntry(end); page++)
       writes.push(pageWrite(page, table, header));
+    // Removes the pages whose entries the table has dropped.
     const firstPage = Math.min(pageOfEntry(first), stored.firstPage + PAGES_REMOVED_MAX);
     for (let page = stored.firstPage; page < firstPage; page++) writes.push(pageRemoval(page));
     this.#staged = { firstPage, end, gapCount };
@@ -322,7 +335,7 @@ export class WriteHistory implements EvictedWrites {
       if (batch === this.#batch - 1) this.#uncommitted.delete(id);
   }
 
-  /** Generation 0, the first bucket of a name, leaves the id as it is. */
+  /** Mixes the bucket's generation into the id's hash. Generation 0, the first bucket of a name, changes nothing. */
   #scopedToGeneration(key: RecordKey, id: KeyedId): KeyedId {
     const generation = this.#modules.generationOf?.(key) ?? 0;
     return generation === 0 ? id : { high: id.high ^ generation, low: id.low };

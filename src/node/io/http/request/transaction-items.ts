@@ -21,11 +21,13 @@ const FIELDS: ReadonlyMap<unknown, readonly string[]> = new Map([
   ["delete", CHECK_FIELDS],
   ["increment", [...CHECK_FIELDS, "by", "min", "max", "ttl"]],
 ]);
-/** For the fields of a batch that do not apply here. */
+/** Appended to the error for a field that a batch accepts, but a transaction does not. */
 const ADVICE: ReadonlyMap<string, string> = new Map([
   ["writeId", "; send the transaction's write id in the header KV-Write-Id"],
   ["attempt", "; send the transaction's attempt in the header KV-Attempt"],
 ]);
+/** The batch parser uses an item's position only to derive its write id, and these items have none of their own. */
+const ANY_POSITION = 0;
 
 /** @throws KvError with the operation's index in its message */
 export function parseOperations(items: readonly unknown[]): TransactionOperation[] {
@@ -39,7 +41,7 @@ export function parseOperations(items: readonly unknown[]): TransactionOperation
     }
     checkFields(fields, known, `op '${String(op)}'`);
     // A batch has no `check`. A delete has the same fields, so it is parsed as one, and only its condition is kept.
-    const item = parser.parse(op === "check" ? { ...fields, op: "delete" } : fields, 0);
+    const item = parser.parse(op === "check" ? { ...fields, op: "delete" } : fields, ANY_POSITION);
     assert(item.kind === "write", "only a get is a read");
     const { bucket, key, condition } = item;
     if (op !== "check") return { bucket, key, condition, write: writeOf(item) };
@@ -55,7 +57,7 @@ export function parseOperations(items: readonly unknown[]): TransactionOperation
 export function parseKeys(items: readonly unknown[]): KeyAddress[] {
   return parseEach(items, "key", (fields, parser) => {
     checkFields(fields, KEY_FIELDS, "a key");
-    const { bucket, key } = parser.parse({ ...fields, op: "get" }, 0);
+    const { bucket, key } = parser.parse({ ...fields, op: "get" }, ANY_POSITION);
     return { bucket, key };
   });
 }
