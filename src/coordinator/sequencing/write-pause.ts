@@ -14,7 +14,8 @@ const TTL_SHARE_MAX = 0.25;
 const WAIT_MS_MAX = 200;
 
 /**
- * Makes writes of `strong` keys wait at their proposer. It has two independent switches:
+ * Makes writes of `strong` keys wait at their sequencer, the replica to which a coordinator forwards them and which
+ * proposes them. It has two independent switches:
  *
  * - A pause (`start`, `end`) holds back new writes and transactions in all `strong` buckets for at most a second, so
  *   that a backup can find a state in which no transaction is half applied.
@@ -39,7 +40,8 @@ export class WritePause {
   }
 
   /**
-   * Pauses all `strong` buckets. A pause is never extended, and is followed by as much time without one.
+   * Pauses all `strong` buckets. A pause is never extended, and is followed by as much time without one, so that
+   * repeated calls cannot stop writes for more than half of the time.
    * @returns whether a new pause has begun
    */
   start(): boolean {
@@ -49,6 +51,7 @@ export class WritePause {
     return true;
   }
 
+  /** Ends the pause early. A closed bucket stays closed. */
   end(): void {
     this.#until = Math.min(this.#until, this.#clock.now());
     for (const wake of this.#waiters) wake();
@@ -79,15 +82,16 @@ export class WritePause {
   }
 
   /**
-   * Until when the pause holds the request back; 0 if it does not. Of a transaction's steps, only the first lock waits:
-   * the one on its primary key, which names no other `primary`. A transaction that holds a key must be able to finish,
-   * in whatever bucket.
+   * Until when the pause holds the request back; 0 if it does not. `step` is set if the request is part of a
+   * transaction. Only a transaction's first step waits: the lock of its primary key, which names no other `primary`.
+   * One that already holds a key must be able to finish, or it would stay half applied throughout the pause.
    */
   #pausedUntil({ intent, key, step, ttlSeconds }: SequencerRequest): Instant {
     if (step !== undefined)
       return step.kind === "lock" && step.primary === undefined ? this.#until : 0;
     const bucket = this.#clusterConfig().buckets.get(bucketOfRecordKey(key));
     if (intent !== "write" || bucket?.mode !== "strong") return 0;
+    // The share counts from the start of the pause, because a write that is held arrives again after each short wait.
     const ttlMs = 1_000 * (ttlSeconds ?? bucket.ttlSeconds ?? Infinity);
     return Math.min(this.#until, this.#since + ttlMs * TTL_SHARE_MAX);
   }

@@ -56,6 +56,12 @@ export interface SiblingsSequencerModules extends WriteModules {
  * that read B at 11 from a replica without A at 10 would discard A unseen. So the full record is always sent, and each
  * version is built on the record on the local disk. If that record may be missing a version of this actor, the node
  * first becomes a new actor.
+ *
+ * A GC watermark is a timestamp up to which all replicas have had every version. A write uses three of them:
+ *
+ * - `stable`: the versions up to it can be superseded without a read repair first.
+ * - `pruneUpTo`: version vectors drop the entries that were superseded up to it.
+ * - `watermark`: the record drops its marks of retried writes up to it.
  */
 export class SiblingsSequencer {
   readonly #modules: SiblingsSequencerModules;
@@ -76,7 +82,10 @@ export class SiblingsSequencer {
     return this.#trust.isTrusted;
   }
 
-  /** Releases the key's lock when the local write has finished, which may be after the operation has ended. */
+  /**
+   * @param unlock releases the key's lock. It is called when the local write has finished, which may be after the
+   * response, because the key's next write must find this version in the local record.
+   */
   async sequence(plan: SequencerPlan, unlock: () => void): Promise<SequencerResponse> {
     let localWrite: Promise<ReplicaResponse<"applied">> | undefined;
     try {
@@ -110,9 +119,10 @@ export class SiblingsSequencer {
     // A blind write has no causal context. If the bucket lets it overwrite, it supersedes all that the query found.
     const isBlind = plan.context === undefined && blindWrites === "overwrite";
     let context = plan.context ?? (isBlind ? query.seen : NOTHING_SEEN);
-    // A write may supersede only settled versions, which a quorum has stored (`SettledVersions`). Those up to the GC
-    // watermark `stable` are settled. `witnesses` are replicas that already know the write id: with any of them, this
-    // attempt supersedes nothing, and only confirms the earlier one.
+    // A write may supersede only settled versions: those that a quorum has stored. Otherwise a retry of the superseded
+    // write could miss its write id, and be applied again. `settle` stores them on a quorum by read repair.
+    // `witnesses` are replicas that already know this write's id. With any of them, this attempt supersedes nothing,
+    // and only confirms the earlier attempt.
     const stable = bucketWatermark(plan.mirror, modules.highestWatermark());
     const isUnsettled =
       query.witnesses.length === 0 && this.#settled.lacks(plan, above(stable, context), query);
@@ -125,23 +135,26 @@ export class SiblingsSequencer {
     const { witnesses } = query;
     if (witnesses.length > 0) {
       // Until it writes, a sequencer has only half of the timeout, so that the coordinator can try another replica.
+      // `extend` gives it the rest.
       plan.deadline.extend();
       const known = await confirmKnown(plan, order, { witnesses, attempt }, modules);
       return { ...known, context: plan.context ?? NOTHING_SEEN };
     }
     checkConnected(plan, modules);
     if (modules.buggify("pause-before-write")) await sleep(modules.clock, BUGGIFY_PAUSE_MS);
-    // A peer that has not reported yet may know of versions of this actor that the local disk has lost.
+    // A peer that has not reported yet may know of versions from before this node's restart that the local disk has
+    // lost. `doubt` therefore forces a new actor, unless this process has created the current one.
     if (!modules.hasAllPeerReports()) this.#trust.doubt();
     if (!this.#trust.isTrusted) await this.#renewActor(plan);
     const { writeId } = plan.identity;
     const assigned = await assignTimestamp(plan, modules.timestamps);
-    // Read the clock now, just after it was checked. It may jump during the read, and expired siblings are dropped
-    // permanently.
+    // `successor` permanently drops the siblings that have expired by `clock`. So take it now, when `assignTimestamp`
+    // has just checked for skew: the clock may jump while the record is read.
     const clock = modules.timestamps.reading();
-    // Take the watermark before reading the record, so that the record has had every version up to it.
+    // Take the watermark before reading the record. One taken later could cover a version that arrived after the read.
     const pruneUpTo = prunableUpTo(plan.mirror, modules.pruningWatermark());
     const before = await readLocalRecord(plan, modules);
+    // A delete adds no sibling. The limit counts none that may have expired by `latest`, the highest correct clock.
     if (plan.content !== undefined) {
       checkSiblings(before, { context, siblingsMax, writeId, clock: assigned.latest });
     }
@@ -149,7 +162,8 @@ export class SiblingsSequencer {
       own: assigned.timestamp,
       newest: highestTimestamp(query.newest, before, context),
     });
-    // Version vectors drop their entries up to `pruneUpTo`, so no new version may be that old.
+    // Version vectors drop their entries up to `pruneUpTo`, so no new version may be that old. The message names the
+    // write fence, up to which replicas reject client writes, and which is never below a GC watermark.
     if (pruneUpTo !== undefined && timestamp <= pruneUpTo)
       throw notSequenced(plan, "was delayed until the write fence had passed the write");
     const version = versionOf(plan, {
@@ -158,8 +172,8 @@ export class SiblingsSequencer {
       actor: modules.timestamps.actor,
     });
     const recent = recentOf(timestamp, plan.identity);
-    // The record marks which attempt of a retried write counts, and drops those marks up to this watermark. They are
-    // mirrored with the record, so they stay until both sites have them.
+    // A mark says which attempt of a retried write counts. If the bucket is mirrored to another cluster, `prunableUpTo`
+    // lowers the watermark, so that the marks stay until that cluster has them too.
     const watermark = prunableUpTo(plan.mirror, modules.highestWatermark());
     const write = { version, context, recent, clock, watermark, pruneUpTo };
     const record = successor(plan.key, before, write);

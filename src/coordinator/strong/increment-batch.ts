@@ -30,11 +30,13 @@ export interface IncrementPlan extends SequencerPlan {
   readonly update: Increment;
 }
 
+/** The key's Paxos state: its value, the ids of its earlier writes, and a transaction's lock on it (`intent`). */
 type Register = Pick<Prepared, "registerValue" | "history" | "intent" | "window">;
 
 /**
  * `counted`: this round applies the increment. `known`: an earlier attempt or round did. `unmet`: its condition failed.
- * `locked`: a transaction holds the key. `value` is the counter after the increment.
+ * `locked`: a transaction holds the key. `value` is the counter after the increment. A `Rejection` becomes an error
+ * response, for example when the sum is out of bounds.
  */
 type Outcome =
   | { readonly kind: "counted" | "known"; readonly timestamp: HlcTimestamp; readonly value: number }
@@ -42,6 +44,7 @@ type Outcome =
   | NonNullable<ReturnType<typeof lockedOutcome>>
   | Rejection;
 
+/** One increment in the batch. */
 interface Member extends BatchMember {
   readonly plan: IncrementPlan;
   readonly identity: WriteIdentity;
@@ -56,13 +59,18 @@ interface Member extends BatchMember {
 interface Counter {
   /** The write ids and results of the latest increments, which the register stores beside the value. */
   readonly window: IncrementWindow;
-  /** Looks up the ids that have left the window; undefined until an upgrade makes the replicas keep them. */
+  /**
+   * Looks up the ids that have left the window in the replicas' write histories. Undefined until the cluster has
+   * finalised the upgrade with which replicas keep increments there.
+   */
   readonly history: Register["history"] | undefined;
   /** The ids of the key's latest writes other than increments. */
   readonly recent: RecentWrites;
   /** The key's version before the batch; undefined if it is absent, deleted or expired. */
   readonly live: Version | undefined;
+  /** Set while a transaction holds the key. */
   readonly locked: ReturnType<typeof lockedOutcome>;
+  /** Includes the members before this one; undefined if the key's value is not a counter. */
   value: number | undefined;
 }
 
@@ -93,10 +101,14 @@ export class IncrementBatch implements OperationBatch {
     }));
   }
 
-  /** Whether every member is rejected or already known, as when a rate limit is exhausted. */
+  /**
+   * Whether every member is rejected or already known, as when a counter that serves as a rate limit is at its maximum.
+   * Also sets the members' outcomes, so that `responses` can follow without `apply`.
+   */
   changesNothing(register: Register, live: Version | undefined): boolean {
     const value = counterOf(live?.content);
-    // The usual case, which is not worth decoding the window for.
+    // Usually some member adds to the counter, and that shows without decoding the window. If that member turns out
+    // to be known, the only cost is a needless proposal.
     const adds = ({ increment, plan }: Member): boolean =>
       plan.condition === undefined && sumOf(value, increment).kind === "counted";
     if (lockedOutcome(register) === undefined && this.#members.some(adds)) return false;
@@ -109,6 +121,7 @@ export class IncrementBatch implements OperationBatch {
     });
   }
 
+  /** Sets each member's outcome. @returns the register's next state; undefined if no member is counted */
   apply(
     register: Register,
     live: Version | undefined,
@@ -133,6 +146,7 @@ export class IncrementBatch implements OperationBatch {
           ? versionOf({ ...plan, content }, { timestamp, latest: assigned.latest, actor })
           : { ...version, timestamp, actor, writeId: identity.writeId, content };
       counter.value = value;
+      // The window notes a retry, because the first attempt may still arrive and must then find the id.
       counter.window.add(identity, { timestamp, value, isRetry: increment.attempt === "retry" });
       setOutcome(member, { kind: "counted", timestamp, value }, version);
       timestamp = (timestamp + 1) as HlcTimestamp;
@@ -146,6 +160,7 @@ export class IncrementBatch implements OperationBatch {
     };
   }
 
+  /** A replica may have accepted this round, so the members that it counts may take effect even if it fails. */
   markUnknown(): void {
     for (const member of this.#members) {
       if (member.outcome?.kind === "counted") markUnknown(member, member.outcome.timestamp);
@@ -157,6 +172,7 @@ export class IncrementBatch implements OperationBatch {
       if (outcome.kind === "unmet") return { kind: "unmet", record: decided, acked };
       if (outcome.kind === "locked") return outcome;
       if (outcome.kind === "known") this.#modules.telemetry.metrics.knownWrites.with().add();
+      // Of the outcomes that remain, only a `Rejection` has no timestamp.
       if (!("timestamp" in outcome)) {
         return { kind: "failed", error: incrementError(outcome, plan, expiresAt) };
       }
@@ -177,7 +193,8 @@ export class IncrementBatch implements OperationBatch {
     { registerValue, window, history, intent }: Register,
     live: Version | undefined,
   ): Counter {
-    // Not the current limits: if the upgrade was finalised during the proposal, its prepare phase queried no history.
+    // Use `hasHistory` as it was when the batch was created, not as `windowLimits` has it now. If it has become true
+    // since, the prepare phase has still queried no history.
     const hasHistory = this.increments !== undefined;
     return {
       window: new IncrementWindow(window ?? EMPTY_BYTES, {
@@ -202,11 +219,12 @@ function evaluate(
 ): Outcome | { readonly kind: "new"; readonly value: number } {
   // The id belongs to a write that was not an increment.
   if (findRecent(recent, member.identity.idHash) !== undefined) return { kind: "reused" };
+  // Any verdict but `new` means that it was applied before, that its id is reused, or that neither can be ruled out.
   const verdict = lookUp(window, member, history && (() => history(member.plan)));
   if (verdict.kind !== "new") return verdict;
   if (locked !== undefined) return locked;
   if (!isMet(member.plan.condition, live)) return UNMET;
-  // `mustNotGrow`: the bucket has reached its quota.
+  // `mustNotGrow`: the bucket has reached its quota, so an increment may not create a counter, for example.
   if (member.plan.mustNotGrow === true && !addsNothing(member.plan, live))
     return { kind: "bucket-full" };
   const sum = sumOf(value, member.increment);
@@ -216,7 +234,8 @@ function evaluate(
 /** @param current the key's version after the member's turn */
 function setOutcome(member: Member, outcome: Outcome, current: Version | undefined): void {
   member.outcome = outcome;
-  // The key may have been touched or created again since a known increment.
+  // If the key was written after a known increment, its expiry may not be the one that the increment left, so the
+  // response gives none.
   const isOutdated = outcome.kind === "known" && outcome.timestamp !== current?.timestamp;
   member.expiresAt = isOutdated ? undefined : current?.expiresAt;
   // If the proposal fails after all, this member must not be reported as not applied.

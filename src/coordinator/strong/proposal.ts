@@ -34,7 +34,7 @@ import { reportedHistory, reportedIncrements } from "./register-history.ts";
 import { locksKey } from "../../core/version/strong/intent.ts";
 import type { VoteRequest } from "../../core/messages/vote.ts";
 
-/** How long a proposer waits for promises beyond the majority, if it needs their histories. */
+/** How long a proposer waits for promises beyond the majority, if it needs them to tell whether a write is a retry. */
 const LATE_PROMISE_POLLS = 10;
 const LATE_PROMISE_POLL_MS = 5;
 
@@ -50,8 +50,9 @@ export interface Decided {
   readonly record: StrongRecord;
   /** The replicas' votes on the record. Late responses are still counted. */
   readonly votes: VoteQuorum;
-  /** As in {@link Prepared}, for the record. */
+  /** When the record's lease ends at the latest, by `awakeNow`: a monotonic clock that leaves out suspends. */
   readonly leaseEndsAt: number | undefined;
+  /** This node has made every proposal for the key since then, so it knows the write ids that those evicted. */
   readonly proposerSince: Instant;
 }
 
@@ -117,7 +118,7 @@ export class Proposal {
     const { key, mirror } = this.#plan;
     const { preparePurpose: purpose = this.#batch.purpose, writes = [], increments } = this.#batch;
     // The acceptors look up these write ids in their write histories. A write without a send time is left out, because
-    // nothing says how far back a history would have to reach.
+    // nothing says how far back a history would have to reach. `every` saves a copy of the array in the usual case.
     const lookedUp =
       increments ?? (writes.every(hasSendTime) ? writes : writes.filter(hasSendTime));
     const areIncrements = increments !== undefined;
@@ -135,6 +136,7 @@ export class Proposal {
     const { newest: found, leaseLeftMs } = quorum;
     const recent = found?.recent ?? EMPTY_BYTES;
     const window = found?.window;
+    // Whether some write id may have left the register, and so be only in the write histories.
     const hasEvicted = isFull(recent) || evictedUpToOf(window) > NO_TIMESTAMP;
     const now = clock.now();
     // No other proposer has changed the register since this node's last decided proposal.
@@ -152,12 +154,13 @@ export class Proposal {
       window,
       intent: found?.intent,
       leaseEndsAt: leaseLeftMs === undefined ? undefined : awakeNow(clock) + leaseLeftMs,
+      // The value found is known to be on a majority: this node decided it, or every promise has reported it.
       isDecided: isOwnProposal || quorum.isUnanimous,
       history: areIncrements
         ? reportedIncrements(lookedUp, quorum.histories, { window, clock })
         : reportedHistory(lookedUp, quorum.histories, { recent, clock }),
-      // Since when only this node has evicted write ids: as before, if the last proposal was its own; from now, if
-      // another proposer may have evicted some; since ever, if none was evicted yet.
+      // The time from which this node knows all evicted write ids. It is unchanged if the last proposal was its own.
+      // Otherwise it is now, or minus infinity if no proposer has evicted any yet.
       proposerSince: isOwnProposal
         ? last.proposerSince
         : hasEvicted
@@ -165,8 +168,8 @@ export class Proposal {
           : Number.NEGATIVE_INFINITY,
     };
     if (!hasEvicted) return prepared;
-    // The history of a replica that has just resynced is too short to rule out an earlier attempt. That of a replica
-    // which has yet to respond may be long enough. Late promises still grow `quorum.histories`, which
+    // The history of a replica that has just resynced is too short to rule out an earlier attempt (`forgotten`). That
+    // of a replica which has yet to respond may be long enough. Late promises still grow `quorum.histories`, which
     // `prepared.history` reads on each call.
     const needsMoreHistories = (): boolean =>
       quorum.histories.length < this.#plan.preferenceList.length &&
@@ -188,6 +191,7 @@ export class Proposal {
     const { key, deadline } = this.#plan;
     const recent = prepared.registerValue?.recent ?? EMPTY_BYTES;
     const { writes = [], increments, listsWrite } = this.#batch;
+    // `listsWrite`: the batch may add an id that is not among `writes`, as a transaction's commit does.
     const addedWrites = listsWrite === true ? 1 : writes.length;
     // A write id may leave the register only once a majority has stored it, or no majority of write histories would
     // know it (`RegisterHistory`). So if the value found may be undecided, it is first proposed unchanged.
@@ -202,7 +206,8 @@ export class Proposal {
       return this.decide({ ...prepared, ballot: confirmation.record.promised, isDecided: true });
     }
     const { expired, live } = this.#currentIn(prepared);
-    // A value is about to expire permanently, so assign a new timestamp: that checks the clock, which may have jumped.
+    // Reuse the ballot's timestamp, unless a value is about to expire permanently. Assigning a new one then checks the
+    // clock, which may have jumped. There is also none to reuse if the prepare phase was skipped.
     const reused = expired === undefined ? this.#assigned : undefined;
     const assigning = reused ?? assignTimestamp(this.#plan, this.#modules.timestamps);
     const { timestamp, latest } = assigning instanceof Promise ? await assigning : assigning;
@@ -216,10 +221,12 @@ export class Proposal {
     const next = (applied ?? found).registerValue;
     // The window outlives the counter: a retry must be recognised after a PUT, a DELETE or the expiry, too.
     const window = applied?.window ?? withoutAged(prepared.window, this.#modules.windowLimits);
+    // The batch removes the intent with `none`, and keeps it by returning no `intent` field.
     const intent = applied?.intent === "none" ? undefined : (applied?.intent ?? prepared.intent);
     const leaseEndsAt = leaseEndOf(next, prepared, awakeNow(clock));
     if (buggify("pause-before-write")) await sleep(clock, BUGGIFY_PAUSE_MS);
-    // Before its first accept, a proposal has only half of the timeout, so that another replica can be tried.
+    // Before its first accept, a proposal has only half of the timeout, so that another replica can be tried. `extend`
+    // gives it the rest.
     deadline.extend();
     const request = this.#acceptOf(prepared.ballot, { registerValue: next, window, intent });
     const votes = await this.#vote(request);
@@ -233,6 +240,7 @@ export class Proposal {
     return { record, votes, leaseEndsAt, proposerSince: prepared.proposerSince };
   }
 
+  /** The accept request also asks for a promise of the next ballot, so the key's next proposal can skip phase 1. */
   #acceptOf(
     ballot: Ballot,
     { registerValue, window, intent }: Pick<Prepared, "registerValue" | "intent" | "window">,
@@ -289,10 +297,12 @@ export class Proposal {
     const bytes = request.kind === "accept" ? request.record.bytes.length : 0;
     const vote = { preferenceList, first: preferenceList.length, quorum, deadline, bytes, request };
     const { votes } = this.#modules;
-    // After a preemption, the proposal runs its rounds alone. A contended key would delay the keys that share its
-    // round. A replica also reports a preemption if its promise is too large for a shared response.
+    // A shared round sends the votes of several keys in one message. It yields undefined if it has sent nothing. After
+    // a preemption the proposal runs alone, because a contended key would delay the others. A replica uses this: if its
+    // promise is too large for a shared response, it reports a preemption.
     const sharing = this.#preemptedBy === NO_BALLOT ? votes.runShared(vote) : undefined;
     const { end, failed } = (sharing && (await sharing)) ?? (await votes.runAlone(vote));
+    // `met`: a majority has voted in favour.
     if (end === "met") return quorum;
     if (request.kind === "accept" && quorum.failedOutcome() === "unknown")
       this.#batch.markUnknown();
@@ -309,6 +319,7 @@ export class Proposal {
     );
   }
 
+  /** The outcome is provisional: `OperationBatch.failures` corrects it for the members that may have been applied. */
   #failure(acked: number, detail: string, isOutOfSpace = false): KvError {
     return writeFailure(this.#plan, {
       outcome: "not-applied",

@@ -9,7 +9,7 @@ import { hash as cryptoHash, crc32 as zlibCrc32, timingSafeEqual } from "./nativ
  */
 const TABLE_BYTES_MAX = 256;
 const ASCII_MAX = 0x7f;
-/** Up to this code, a character has at most two bytes. Ballots consist of such characters. */
+/** `crc32OfText` encodes characters up to this code itself. That covers Paxos ballots, which are Latin-1 strings. */
 const LATIN1_MAX = 0xff;
 
 /** SHA-256 reads its input in blocks of this size. */
@@ -58,6 +58,7 @@ export function crc32OfText(text: string): number {
   return ~crc >>> 0;
 }
 
+/** `zlibCrc32` is undefined where the runtime lacks it, as Node.js 21 does. */
 function crc32OfAnyText(text: string): number {
   return zlibCrc32 === undefined ? crc32(utf8(text)) : zlibCrc32(text);
 }

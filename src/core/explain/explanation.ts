@@ -20,7 +20,7 @@ export interface Explanation {
   readonly replicas: readonly ReplicaFacts[];
   /** The versions in the merge of all responses, which are the newest known. A dot is an actor and a timestamp. */
   readonly newest: readonly Dot[];
-  /** For R from 1 to N, or the one R of a strong bucket; undefined: there are too many replicas. */
+  /** For R from 1 to N, or the one R of a strong bucket; undefined if N is too large to forecast. */
   readonly reads: readonly ReadForecast[] | undefined;
 }
 
@@ -51,6 +51,7 @@ const TAKES_REPAIRS: ReadonlySet<Refusal> = new Set<Refusal>(["damaged-record", 
 
 export function explain({ key, properties, clock, responses }: Responses): Explanation {
   const { mode, n, r, w, readRepair } = properties;
+  // The values of R to forecast. In a `strong` bucket, R cannot be chosen.
   const sizes = hasProperty(mode, "r") ? Array.from({ length: n }, (_, i) => i + 1) : [r];
   const successful = new Map(
     [...responses].flatMap(([node, response]) =>
@@ -77,6 +78,7 @@ export function explain({ key, properties, clock, responses }: Responses): Expla
       record: record && recordFacts(record, { replica, coordinator: clock }),
     };
   };
+  // The forecast needs this count, because a read with blocking repair can fail for lack of replicas to write to.
   const repairable = [...responses.values()].filter(takesRepairs).length;
   return {
     replicas: [...responses].map(([node, response]) => factsOf(node, response)),
@@ -104,7 +106,7 @@ function takesRepairs(response: ReplicaResponse<unknown>): boolean {
  * How the versions of one replica compare with those of all that responded:
  *
  * - `equal`: they are exactly the versions of the merge of all.
- * - `behind`: another replica has or supersedes everything that this one has.
+ * - `behind`: another replica has or supersedes everything that this one has, and has more.
  * - `concurrent`: no other replica does, so only a merge of several is complete. Never in `lww` buckets.
  * - `absent`: this replica has no record, but another one does.
  */

@@ -14,7 +14,9 @@ export const NOTHING_KEPT: KeptOrders = new Map();
 export class PreferenceLists {
   /** In the order of their ids. */
   readonly members: readonly Member[];
+  /** By partition: all members, in order of preference. The first N are the replicas. */
   readonly #orders: readonly (readonly NodeId[])[];
+  /** A cache: by N and then by partition, the first N of the order. */
   readonly #lists = new Map<number, readonly (readonly NodeId[])[]>();
 
   constructor(members: readonly Member[], kept = NOTHING_KEPT) {
@@ -30,7 +32,8 @@ export class PreferenceLists {
   }
 
   /**
-   * The input of the epoch hash. Weights are included only if they differ, so that stored unweighted hashes stay valid.
+   * The text that is hashed into the layout's epoch, by which nodes check that they place keys alike. Nodes store that
+   * hash, so the format must not change. For the same reason, weights are included only if they differ.
    */
   get identity(): readonly string[] {
     const isWeighted = hasWeights(this.members);
@@ -64,13 +67,16 @@ export function byId(members: readonly Member[]): readonly Member[] {
   return members.toSorted((a, b) => (a.id < b.id ? -1 : 1));
 }
 
-/** N of a bucket before and after a transfer. */
+/** N of a bucket before and after a rebalance. */
 export type SizeChange = readonly [before: number, after: number];
 
 /**
  * The partitions that a rebalance leaves in place because they would move to a member that is down, which would block
  * the rebalance. Such a partition keeps its remaining members in their current order, unless that would spread its
- * replicas over fewer zones. The next plan gives every member its fair share again.
+ * replicas over fewer zones. The next rebalance gives every member its fair share again.
+ *
+ * `to` lists the members after the rebalance. `sizes` covers the buckets, which share a partition's order but use
+ * different numbers of its members.
  */
 export function keptOrders(
   current: PreferenceLists,
@@ -100,6 +106,8 @@ export function keptOrders(
       );
     const placed = next.order(partition);
     if (!movesToUnreachable(placed)) continue;
+    // The alternative order: the members that are still in the cluster as they stand now, and then the new ones. It may
+    // not help either, if a replica leaves and the next in line is down.
     const staying = current.order(partition).filter((id) => zones.has(id));
     const order = [...staying, ...placed.filter((id) => !staying.includes(id))];
     if (!movesToUnreachable(order) && zoneSpread(order) >= zoneSpread(placed))

@@ -20,7 +20,10 @@ import { encodeSiblings } from "../version/siblings/siblings-record.ts";
 // The messages with which one site (a cluster) pulls a mirrored bucket from another, over HTTP. See
 // docs/design/015-mirrors.md. A request is JSON, and so is a list of buckets. Any other response is:
 //
-//     format | header length, 4 | its CRC-32, 4 | header: JSON | number of records, 4 | each: key, length, record
+//     format, 1 | header length, 4 | the header's CRC-32, 4 | header: JSON | number of records, 4 | records
+//     each record: key length, 2 | key | record length, 4 | record
+//
+// The numbers are sizes in bytes. The header has all fields of the `SiteResponse` except its records.
 
 const FORMAT = 1;
 /** The format, the header's length and CRC, and the number of records. */
@@ -88,12 +91,14 @@ export function encodeSiteResponse(
 }
 
 /**
- * The record as the other site can store it. Only `siblings` records differ, in two ways:
+ * The record as the other site can store it. Only `siblings` records differ, in two optional fields:
  *
- * - `prunedUpTo` says that every replica of this site has the entries up to that timestamp. A replica of the other site
- *   may still lack them, so it is reset.
- * - The marks of retried writes are kept, so that both sites discard the same duplicates, unless the other site cannot
- *   store them yet (`prunes` is not set).
+ * - `prunedUpTo`: the version vector leaves out the entries that were superseded up to this timestamp, because every
+ *   replica of this site has seen them. A replica of the other site may not have, so it is reset.
+ * - `retried`: marks that say which attempt of a retried write counts. They are kept, so that both sites discard the
+ *   same duplicates.
+ *
+ * The requesting site sets `prunes` if its release can store these fields. Otherwise both are dropped.
  */
 function portableBytes(
   { key, record }: KeyedRecord,
@@ -102,7 +107,6 @@ function portableBytes(
   if (record.mode !== "siblings") return record.bytes;
   const isPrunable = record.prunedUpTo !== undefined;
   if (record.retried === NO_RETRIES && !isPrunable) return record.bytes;
-  // The other site knows neither field, so both are dropped. Otherwise only `prunedUpTo` needs to be reset.
   if (prunes !== true) return encodeSiblings(key, record.entries, record.recent).bytes;
   if (!isPrunable) return record.bytes;
   return encodeSiblings(key, record.entries, record.recent, record.retried, NO_TIMESTAMP).bytes;

@@ -141,6 +141,7 @@ import {
 //
 // `envelope.ts` shows where the tag and the body stand on the wire.
 
+/** Peers whose versions differ reject each other's handshake, so a change rules out a rolling upgrade. */
 export const PROTOCOL_VERSION = 9;
 
 /** What the table says about requests of type `Q`, to which the receiver responds with an `R` or a failure. */
@@ -150,7 +151,7 @@ interface Row<Q, R> {
   readonly response: ResponseCodec<Q, R>;
   /**
    * The buckets whose records the request reads or writes. With them, `node/peers/removal-fence.ts` keeps a request for
-   * a removed bucket away from a new one of the same name.
+   * a removed bucket away from a new one of the same name. `any`: the request does not say which buckets it reaches.
    */
   readonly buckets: "none" | "any" | ((request: Q) => readonly BucketName[]);
   /** The response is evidence of what the replica stores or lacks, so a replica that may have lost data withholds it. */
@@ -190,7 +191,10 @@ const VOTE: ResponseCodec<Keyed, Vote> = {
   encode: encodeVoteResponse,
   decode: (payload, { key }) => decodeVoteResponse(payload, key),
 };
-/** It has no status byte. A refusal is too short to decode, so the sender sees a corrupt response. */
+/**
+ * Unlike other responses, a heartbeat's has no leading status byte, so it cannot express a refusal. One that is sent
+ * anyway is too short to decode, and the sender sees a corrupt response.
+ */
 const HEARTBEAT: ResponseCodec<unknown, HeartbeatResponse> = {
   encode: (writer, response) =>
     response.kind === "ok"
@@ -199,11 +203,17 @@ const HEARTBEAT: ResponseCodec<unknown, HeartbeatResponse> = {
   decode: (payload) => ({ kind: "ok", value: decodeHeartbeatResponse(payload) }),
 };
 
-/** A `vote-many` request repeats these tags before its items. */
+/**
+ * The tag gives the purpose, because a nearly full disk still accepts repairs but no client writes. A `vote-many`
+ * request repeats these tags before its items.
+ */
 const PROMISE_TAGS = { client: 0x14, repair: 0x1d };
 const ACCEPT_TAGS = { client: 0x17, repair: 0x1e };
 
-/** Every tag has an even number of bits set, so that one flipped bit never turns a request into another. */
+/**
+ * A tag is the byte that identifies a request on the wire. Every tag has an even number of bits set, so that one
+ * flipped bit never turns a request into another. `decodersByTag` asserts at startup that no tag is used twice.
+ */
 const REQUESTS = {
   // From a coordinator to a replica, about one key. `ports/peer-handler.ts` and `ports/sequencer.ts` describe these.
 
@@ -227,7 +237,10 @@ const REQUESTS = {
     buckets: bucketOfKey,
     isQuery: true,
   }),
-  /** The first phase of a write: the key's newest timestamp, and whether the write was already applied. */
+  /**
+   * The first phase of a write: the key's newest timestamp, and whether the write was already applied. `withAttempt`
+   * also announces this attempt to the replica, so that another attempt of the same write can find it.
+   */
   timestamp: rowWithVariants<
     Request<"timestamp", TimestampQuery>,
     TimestampQueryResponse,
@@ -470,7 +483,7 @@ const REQUESTS = {
     buckets: "none",
     isServedInAnyEpoch: true,
   }),
-  /** Fetches, changes or votes on the cluster configuration. */
+  /** Fetches, changes or votes on the cluster configuration, which is the "document". */
   document: row<Request<"document", { readonly question: ConfigRequest }>, ConfigResponse>({
     tag: 0x1b,
     encode: (writer, { question }) => encodeConfigRequest(writer, question),
@@ -573,7 +586,7 @@ const REQUESTS = {
     response: REPORT,
     buckets: "none",
   }),
-  /** A `MemberRequest` about a mirror. Needs the feature `mirrors`. */
+  /** A `MemberRequest` about a mirror, as JSON after a CRC-32 (`writeSealed`). Needs the feature `mirrors`. */
   mirror: row<Request<"mirror", { readonly json: Uint8Array }>, Report>({
     tag: 0xc6,
     encode: (writer, { json }) => writeSealed(writer, json),
@@ -654,7 +667,7 @@ function decodersByTag(): readonly (Decoder | undefined)[] {
   return byTag;
 }
 
-/** Its length field, the kind and the partition, the bucket name with the byte that ends it, and the client's key. */
+/** The length field (2), the kind and the partition (3), the bucket name with its terminator (64), and the key. */
 const RECORD_KEY_BYTES_MAX = 2 + 3 + 64 + KEY_BYTES_MAX;
 
 /** The largest payload in a cluster with this limit on value size. */

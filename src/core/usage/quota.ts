@@ -14,7 +14,7 @@ import { isLease } from "./reserve-writes.ts";
 
 /** A bucket's size is estimated only from at least this many partitions. */
 const SAMPLE_PARTITIONS_MIN = 4;
-/** The allowance for leases in a full bucket, as a share of its quota. */
+/** The allowance for leases in a full bucket: this share of its quota, but at least `LEASE_BYTES_MIN`. */
 const LEASE_SHARE = 1 / 16;
 const LEASE_BYTES_MIN = 64 * 1024;
 
@@ -45,6 +45,7 @@ export const NO_CHARGE: Charge = { bytes: 0, isLease: false, expiry: undefined }
 export function chargeOf(key: RecordKey, stored: KvRecord | MetadataRecord | undefined): Charge {
   if (stored === undefined) return NO_CHARGE;
   const metadata = stored.kind === "metadata" ? stored : new MetadataRecord(stored);
+  // The value that expires last. A version without content is a tombstone, and counts for nothing.
   let last: Version | undefined;
   for (const version of metadata.record.versions) {
     if (version.content !== undefined && endOf(version) > (last === undefined ? 0 : endOf(last)))
@@ -84,7 +85,7 @@ export function leaseAllowanceOf(quotaBytes: number): number {
   return Math.max(LEASE_BYTES_MIN, Math.ceil(quotaBytes * LEASE_SHARE));
 }
 
-/** The size of each partition that some member has reported. The median ignores a replica that lags. */
+/** The size of each partition that some member has reported. It takes the median, to ignore a replica that lags. */
 export function reportedSizes(reports: readonly PartitionSizes[]): readonly number[] {
   const sizes: number[] = [];
   for (let partition = 0; partition < PARTITION_COUNT; partition++) {

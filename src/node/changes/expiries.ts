@@ -54,7 +54,7 @@ export class Expiries {
     await this.#logExpired();
     // A bucket that had values before its change feed was enabled needs their expiry times indexed. One per call.
     const unindexed = [...changeLog.buckets].find(([, { knowsExpiries }]) => !knowsExpiries);
-    // None of its expiries has been logged yet, so they are logged up to time 0.
+    // `loggedUpToMs` is 0, because none of the bucket's expiries has been logged yet.
     if (unindexed === undefined || !(await this.#index(unindexed[0], 0))) return;
     const write = changeLog.update(unindexed[0], { knowsExpiries: true });
     if (write !== undefined) await commits.put({ kind: "local", writes: [write] });
@@ -85,7 +85,7 @@ export class Expiries {
       const nowMs = clock.wallMs();
       const { entries, ended } = await storage.scan(expiriesUntil(nowMs), PAGE);
       if (entries.length === 0) return;
-      // A key can have several entries that are due. The map leaves one of each.
+      // The record keys that the index entries name. A key can have several entries, so the map removes duplicates.
       const keys = [
         ...new Map(
           entries.flatMap(({ key }) => {
@@ -97,7 +97,8 @@ export class Expiries {
       const found = await stored.getMetadata(keys);
       const expired = keys.filter((_, at) => {
         const each = found[at];
-        // The key may have been overwritten since it was indexed. If it is unreadable, a needless log entry is harmless.
+        // Check the record, because the key may have been overwritten since it was indexed. If the read failed, or a
+        // newer release wrote the record, log it anyway: a needless log entry is harmless.
         if (each === undefined || each.kind === "failed" || each.kind === "newer") return true;
         const record = each.kind === "metadata" ? each.metadata.record : each.record;
         return (
@@ -112,8 +113,8 @@ export class Expiries {
   }
 
   /**
-   * Indexes the expiry times of the bucket's values. Keys that may already have been reported as expired, up to
-   * `loggedUpToMs`, are logged again.
+   * Indexes the expiry times of the bucket's values. A key that expires by `loggedUpToMs` may already have been
+   * reported as expired. It also gets a log entry now, so that subscribers learn that its value may be visible again.
    *
    * @returns false if the node began to stop before the index was complete
    */

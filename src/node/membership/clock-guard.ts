@@ -46,6 +46,7 @@ export class ClockGuard {
 
   /** @throws KvError `clock-unsafe`, before anything is sent. */
   check(): void {
+    // The second test only narrows the type.
     if (this.isSafe() || this.#problem === undefined) return;
     throw new KvError("clock-unsafe", this.#problem, { retryAfterMs: RETRY_AFTER_MS });
   }
@@ -58,13 +59,14 @@ export class ClockGuard {
     const offsets = this.#offsets();
     const { clockOffsetMaxMs, role } = this.#options;
     const disagreeing = disagreeingClocks(offsets, {
-      // The clock of a coordinator-only node does not count towards the majority.
+      // `members` has only the peers, so a member adds itself. A coordinator-only node, which stores no data, is not a
+      // member, and its clock does not count towards the majority.
       members: members.size + (role === "member" ? 1 : 0),
       clockOffsetMaxMs,
     });
     const before = this.#problem;
-    // If none of the disagreeing peers responds, their offsets may be stale. An earlier verdict of skew then stands until
-    // this node's clock is set, and no new one is made.
+    // If none of the disagreeing peers responds, their offsets may be stale, and cannot make a safe clock skewed. They
+    // do keep a skewed clock skewed, until it jumps: the jump may have been its correction.
     const hasEvidence =
       disagreeing.some((peer) => monitor.isResponding(peer)) ||
       (before !== undefined && !hasJumped);

@@ -22,7 +22,7 @@ const IDLE_POLL_MS = 500;
 const IDLE_AFTER_MS = 10_000;
 /** The shortest pause that still goes through a timer. With 0, the next step runs without yielding. */
 const SOON_MS = 1;
-/** The checkpoint's ceiling is raised this far beyond a page's timestamps, so that most pages need not wait for it. */
+/** The ceiling (see `Puller`) is raised this far beyond a page's timestamps, so that most pages need not raise it. */
 const CEILING_STEP = timestampOfMs(2_000);
 
 interface PulledPage extends SiteResponse, PeerPage {
@@ -33,8 +33,16 @@ interface PulledPage extends SiteResponse, PeerPage {
 }
 
 /**
- * The receiving side of a mirror: requests pages of the other site's change feed, and stores them here. One puller
- * serves one revision of the mirror. After a failure, the worker creates a new one, which resumes from the checkpoint.
+ * The receiving side of a mirror, which replicates a bucket between two clusters (sites). It requests pages of the
+ * change feed of the other site (the peer), and stores them here. Its progress is the checkpoint: `member` has this
+ * node's copy in memory, and `localSite.quorum` exchanges it with a majority of this site's members.
+ *
+ * One puller serves one revision of the mirror, and each change of phase begins a new revision. After a failure, the
+ * bucket's mirror worker also creates a new puller, which resumes from the checkpoint. These phases matter here:
+ *
+ * - `copying`: the first copy is incomplete. At the end of the feed, the mirror becomes `active`.
+ * - `promoting`: a planned failover to this site. The source is `demoting` and becomes read-only. This site drains it,
+ *   which means reading its feed to the very end, and then becomes writable.
  *
  * Each page takes three steps, and their order protects the data:
  *
@@ -58,7 +66,7 @@ export class Puller {
   #position: Pick<Checkpoint, "cursor"> | undefined;
   /** The next page, which is requested while the current one is stored. */
   #prefetched: Promise<PulledPage> | undefined;
-  /** Kept across the requests for one page, so that the writer can recognise late writes (see `PeerPage`). */
+  /** Kept across the requests for one page, so that the writer can recognise late writes (see `step`). */
   readonly #unknownSince = new Map<string, Instant>();
   /** The ceiling that this puller has stored on a majority. */
   #storedCeiling = NO_TIMESTAMP;
@@ -76,7 +84,7 @@ export class Puller {
     return id === this.#mirror.id && revision === this.#mirror.revision;
   }
 
-  /** Copies one page. @returns the pause before the next */
+  /** Copies one page. @returns the pause before the next, in milliseconds */
   async step(): Promise<number> {
     const { clock, localSite, member } = this.#modules;
     const begun = clock.now();
@@ -88,9 +96,11 @@ export class Puller {
     const page = await (this.#prefetched ?? this.#request(this.#position.cursor));
     this.#prefetched = undefined;
     const local = localSite.mirror(this.#bucket);
+    // The mirror has changed during the request, so the worker must replace this puller.
     if (!this.isFor(local)) return 0;
     // The peer sends no changes now, for example because the mirror is paused.
     if (page.next === undefined || !canReplicate(page.mirror, local)) return POLL_MS;
+    // `isRolledBack(a, b)`: site a shows less progress than site b has seen from it, so it was restored from a backup.
     // A restored sender must not overwrite the later writes, and a restored receiver may have missed deletes.
     if (
       isRolledBack(page.checkpoint, page.localCheckpoint) ||
@@ -99,7 +109,8 @@ export class Puller {
       this.warning = "replication waits until the sites have confirmed that neither was restored";
       return POLL_MS;
     }
-    // `end`: the page reaches the end of the feed. `missingMembers`: it reaches the end of the logs that are available.
+    // `end`: the page reaches the end of the feed. `missingMembers`: it reaches the end of what is available, but the
+    // change logs of these members of the peer could not be read.
     const hasMore = page.end === undefined && page.missingMembers === undefined;
     if (hasMore) {
       this.#prefetched = this.#request(page.next);
@@ -159,8 +170,9 @@ export class Puller {
     const [bucket, mirror] = [this.#bucket, this.#mirror];
     const newest = records.reduce((max, { record }) => Math.max(max, record.timestamp), 0);
     if (newest > this.#storedCeiling) {
-      // When a two-way mirror is reseeded, a value below the ceiling that this site lacks can count as deleted here
-      // (`LocalSite.collectedDeletes`). So its ceiling must not run ahead of what has arrived.
+      // In a two-way mirror both sites accept writes. When one site's copy is later replaced by the other's, a value
+      // below the ceiling that this site lacks can count as deleted here (`LocalSite.collectedDeletes`). So the ceiling
+      // must not run ahead of what has arrived.
       const step = mirror.role === "two-way" ? 0 : CEILING_STEP;
       const checkpoint = member.updateCheckpoint(bucket, mirror, ({ ceiling }) => ({
         ceiling: highest(ceiling, newest + step),
@@ -171,6 +183,7 @@ export class Puller {
     await writer.write(records, { bucket, mirror, origin: "peer", page });
   }
 
+  /** Step 3. At the end of the feed, it also records up to which timestamp and time this site's copy is complete. */
   #advance({ records, next, end, requestedMs, isComplete }: PulledPage): Checkpoint {
     assert(isComplete, "the cursor passes only a page of which no record was left out");
     return this.#modules.member.updateCheckpoint(this.#bucket, this.#mirror, (before) => ({
@@ -234,6 +247,7 @@ export class Puller {
       );
       return next === undefined ? [] : [{ name, expected, next }];
     });
+    // `updates` has only the buckets that are drained. Without `promotion`, this bucket is promoted alone.
     if (updates.length === (this.#mirror.promotion?.size ?? 1)) return localSite.changeAll(updates);
     // Other buckets are not ready. Send this checkpoint to the members, where the workers of those buckets will see it.
     await localSite.quorum(this.#mirror, { bucket: this.#bucket, checkpoint });

@@ -15,6 +15,7 @@ interface ReplicaHandlersModules {
   /** No replica has garbage-collected anything with a timestamp above this. */
   readonly highestWatermark: (mode: Mode) => HlcTimestamp;
   readonly replica: PeerHandler;
+  /** Orders and runs the writes of `siblings` and `strong` keys that coordinators forward to this member. */
   readonly sequencer: Sequencer;
 }
 
@@ -41,7 +42,8 @@ export function replicaHandlers({
     },
     repair: ({ key, record }, { deadline, respond, sender, span }) => {
       // Tombstone GC does not wait for coordinator-only nodes. Since such a node read this value, the value may have been
-      // deleted and its tombstone collected, so a repair at or below the watermark could resurrect it.
+      // deleted and its tombstone collected, so a repair at or below the watermark could resurrect it. The replica
+      // accepts the repair only if it is newer than `above`.
       const above =
         sender?.role === "coordinator"
           ? keyWatermark(clusterConfig(), key, highestWatermark(record.mode))
@@ -61,6 +63,7 @@ export function replicaHandlers({
     },
     forward: ({ forward }, { deadline, respond, span }) =>
       sequencer.sequence(forward, deadline, respond, span),
+    // Waits in the queue of a key that is used as a lock.
     turn: ({ turn }, { deadline, respond }) => sequencer.turn(turn, deadline, respond),
     list: ({ list }, { deadline, respond }) => replica.list(list, deadline, respond),
     log: ({ log }, { deadline, respond }) => replica.log(log, deadline, respond),
@@ -71,6 +74,7 @@ export function replicaHandlers({
     "timestamp-many": ({ queries }, call) =>
       replica.queryTimestamps(queries, call.deadline, groupResponder(call), call.span),
     "write-many": (group, call) => {
+      // Mirrored writes have the timestamps of another cluster, which say nothing about this cluster's clocks.
       if (group.isMirrored !== true)
         for (const { record } of group.writes) futureTimestamps.note(record);
       replica.writeMany(group, call.deadline, groupResponder(call), call.span);
@@ -85,8 +89,9 @@ export function replicaHandlers({
 }
 
 /**
- * Responds to a request for several keys. `PeerServer` replaces a refusal that the sender's release cannot decode, but
- * only that of a whole response. This does the same for the refusal of each key.
+ * Responds to a request for several keys. A sender on an older release may not know the reason for a refusal, so
+ * `decodableBy` substitutes one that it can decode. `PeerServer` does that only for the response as a whole, so this
+ * does it for each key.
  */
 function groupResponder<T>({
   respond,

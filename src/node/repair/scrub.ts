@@ -31,7 +31,10 @@ const PAGE_MS_MAX = 10_000;
 /** The polling interval and the time limit while waiting for reconnected peers to respond to heartbeats. */
 const RECONNECT_POLL_MS = 1_000;
 const RECONNECT_MS_MAX = 30_000;
-/** A segment, the work that a restart can cost, takes a twelfth of `forgetAfterMs` within these limits. */
+/**
+ * A pass stores its position after each segment, so a restart costs at most one. Within these limits a segment takes a
+ * twelfth of `forgetAfterMs`, the retention time of tombstones, so that a short retention gives short segments.
+ */
 const SEGMENT_MS = { min: 2_000, max: 300_000 };
 /** After this many failures, a pass that only repairs comes first, so that one bad key does not starve all others. */
 const SEGMENT_ATTEMPTS_MAX = 3;
@@ -43,6 +46,7 @@ export interface AntiEntropyOptions {
 }
 
 interface ScrubModules extends RepairModules, ResumableScanModules {
+  /** Encloses a segment. `open` notes the members' state; `close` flushes them, and says whether the segment counts. */
   readonly barrier: Pick<SyncBarrier, "close" | "open">;
   readonly clientLoad: Pick<ClientLoad, "checkBusy">;
   readonly tombstoneGc: TombstoneGc;
@@ -55,13 +59,16 @@ interface Position {
   readonly group: number;
   /** Set once the group has turned out to need more than one page. */
   readonly partition?: number;
-  /** In Latin-1. */
+  /** The last key compared in `partition`, as Latin-1 text. */
   readonly after?: string;
 }
 
 const START: Position = { bucket: "", group: 0 };
 
-/** The progress that counts as evidence for the GC watermark. `SyncBarrier` explains why it survives restarts. */
+/**
+ * The progress that counts as evidence for the GC watermark, the timestamp up to which tombstones may be collected. It
+ * stays valid after a restart, because `SyncBarrier` makes every member flush what a segment has compared.
+ */
 interface Evidence {
   /** The layout and the members' data directories, from `SyncBarrier`. Evidence from another scope is discarded. */
   readonly scope: string;
@@ -97,8 +104,10 @@ interface PartitionGroup extends PlacedBucket {
  * Invariant: a pass is reported to `TombstoneGc` only if it compared every key on all its replicas, and repaired every
  * difference. If it skipped one page of n3, which had missed a delete, the other replicas would collect the tombstone,
  * and n3's value would come back. A pass can take hours, so it advances in segments of a few minutes. A segment with a
- * gap is repeated. While a member is down, the node runs passes that only repair, with a cursor of their own. See
- * docs/design/003-anti-entropy.md.
+ * gap (such as a missing response) is repeated. While a member is down, the node runs passes that only
+ * repair, with a cursor of their own. See docs/design/003-anti-entropy.md.
+ *
+ * "Up" means `isPrompt`: the failure detector expects the node to respond quickly.
  */
 export class Scrub extends Worker {
   /** Set while an operator waits for the GC watermark. */
@@ -115,7 +124,7 @@ export class Scrub extends Worker {
   readonly #modules: ScrubModules;
   readonly #repairs: Repairs;
   readonly #pacer: Pacer;
-  /** A pass is about to begin. */
+  /** A pass is about to begin, and so also serves any request that arrives now. */
   #isWaiting = false;
   /** So far in this segment, all replicas of every key were compared, and all differences were repaired. */
   #isComplete = true;
@@ -129,8 +138,7 @@ export class Scrub extends Worker {
     });
     this.#modules = modules;
     this.#repairs = new Repairs(modules);
-    // `forgetAfterMs` is the retention time of tombstones. 0 turns their collection off, and gives the longest
-    // segments.
+    // A `forgetAfterMs` of 0 turns tombstone collection off, and gives the longest segments.
     this.#segmentMs = Math.min(
       Math.max(options.forgetAfterMs / 12 || Infinity, SEGMENT_MS.min),
       SEGMENT_MS.max,
@@ -176,13 +184,14 @@ export class Scrub extends Worker {
     const known = stored?.scope === scope ? stored : { scope, compared: NO_TIMESTAMP };
     // After a restart, `TombstoneGc` learns of the last complete pass from the stored evidence.
     tombstoneGc.onPassComplete(known.compared);
+    // A new pass takes the current write fence, the timestamp up to which all replicas reject new writes.
     const pass = known.pass ?? { fence, next: START };
     // The write fences of some members are not known yet.
     if (pass.fence === NO_TIMESTAMP) return undefined;
     const next = await this.#compareSegment(pass.next);
     if (!this.#isComplete || this.isStopped || !(await barrier.close(opening, this))) {
-      // The segment does not count, and the stored position stays. Repeated failures lead to a pass that only repairs,
-      // unless the pass fits into one segment, and so has already reached every key.
+      // The segment does not count, and the stored position stays. Repeated failures lead to a pass that only repairs.
+      // That is pointless if this segment ran from the first key (no `known.pass`) to the last (no `next`).
       if (next !== undefined || known.pass !== undefined) this.#failures += 1;
       return next === undefined;
     }
@@ -295,6 +304,7 @@ export class Scrub extends Worker {
   async #compare(group: PartitionGroup, after: Key | undefined): Promise<Key | undefined> {
     const wasComplete = this.#isComplete;
     const through = await this.#compareOnce(group, after);
+    // No retry if this page had no gap, or if an earlier page has already spoilt the segment.
     if (this.#isComplete === wasComplete || this.isStopped) return through;
     await this.#waitForReconnected();
     this.#isComplete = true;
@@ -327,7 +337,8 @@ export class Scrub extends Worker {
     ).length;
     if (pages.length < group.replicas.length) this.#noteGap(group.bucket);
     if (pages.length + damaged < group.responsesMin) return { keys: 0, through: undefined };
-    // Every responding replica has corruption somewhere, but probably not all in the same partition.
+    // Every responding replica has rejected the page as corrupt, so no key is known. They are probably not all corrupt
+    // in the same partition, so a request for a single partition can still get a page.
     if (pages.length === 0 && group.partitions.length > 1) await this.#compareEachPartition(group);
     const { entries, through } = mergePages(pages);
     const toRepair = entries.filter(({ values }) => {
@@ -344,9 +355,9 @@ export class Scrub extends Worker {
   }
 
   /**
-   * A transaction's versions get the timestamp of its intents, however late they are applied. The watermark guarantees
-   * that no version below it is still to come, so it must not pass an intent. Otherwise a mirror would drop the version
-   * as too old.
+   * An intent is a transaction's lock on a key. The transaction's version gets the intent's timestamp, however late it
+   * is applied. The GC watermark guarantees that no version below it is still to come, so it must not pass an intent.
+   * Otherwise a mirror (a copy of the bucket in another cluster) would drop the version as too old.
    */
   #holdsBackWatermark(record: KvRecord): boolean {
     const intent = record.mode === "strong" ? record.intent : undefined;
@@ -354,9 +365,12 @@ export class Scrub extends Worker {
   }
 
   /**
-   * Compares the records that `replicas` replicas returned for a key. A replica that has already garbage-collected the
-   * key does not count as different. If all store a value that expired long ago in a record that is not collected, they
-   * cannot remove it independently: a repair removes it from all records together.
+   * Compares the records of one key. `replicas` is the number that returned a page, including those without the key.
+   *
+   * - `alike`: no repair is needed. A replica that has already garbage-collected the key does not count as different.
+   * - `different`: the records differ, or a replica lacks one that it should have.
+   * - `expired`: the records are equal, but hold a value that expired long ago and that garbage collection will not
+   *   remove. The replicas cannot drop it independently, so a repair removes it from all of them together.
    */
   #classify(
     { bucket }: PartitionGroup,
@@ -380,7 +394,7 @@ export class Scrub extends Worker {
     if (others.length < replicas - 1 && !isCollectable(first, watermark)) return "different";
     // All copies are equal. What remains is whether an expired value needs a repair, or garbage collection removes it.
     if (first.mode === "strong" && tombstoneGc.collectsRegisters) return "alike";
-    // Without a change feed the sweep is about to delete the record, values and all.
+    // Without a change feed, garbage collection is about to delete the record, values and all.
     const hasChangeFeed = clusterConfig().buckets.get(bucket)?.changesSince !== undefined;
     if (first.mode === "siblings" && !hasChangeFeed && isCollectable(first, watermark))
       return "alike";
@@ -404,7 +418,7 @@ export class Scrub extends Worker {
     );
   }
 
-  /** Marks the segment as incomplete. That matters only for buckets with more than one replica. */
+  /** Marks the segment as incomplete, unless the bucket has one replica: no other could bring a deleted value back. */
   #noteGap(bucket: BucketName): void {
     const properties = this.#modules.clusterConfig().buckets.get(bucket);
     if (properties !== undefined && properties.n > 1) this.#isComplete = false;
@@ -418,7 +432,11 @@ export class Scrub extends Worker {
     });
   }
 
-  /** A replica whose record is corrupt, perhaps permanently (W = 1), must not block the repair of the others. */
+  /**
+   * Reads the key from all replicas that responded. One whose record is corrupt, perhaps permanently (W = 1), must not
+   * block the repair of the others. So after a failure the intact ones are read alone, if there are two to compare.
+   * @returns the size of the record in bytes
+   */
   async #repairKey(key: RecordKey, { intact, damaged }: PageCounts): Promise<number> {
     const { repair } = this.#modules;
     try {

@@ -22,7 +22,14 @@ const APPLIED: ReplicaResponse<"applied"> = { kind: "ok", value: "applied" };
 const DAMAGED: ReplicaResponse<"applied"> = { kind: "refused", reason: "damaged-record" };
 const FENCED: ReplicaResponse<"applied"> = { kind: "refused", reason: "expired" };
 
-/** A stored state that a write can be merged with. */
+/**
+ * A stored state that a write can be merged with:
+ *
+ * - `full`: the complete record, or undefined if the key is absent.
+ * - `metadata`: a large record whose value was not read.
+ * - `quarantined`: the record was found corrupt. `record` is only what has been written since, and with `isUnread` even
+ *   that has yet to be read.
+ */
 export type Mergeable = Exclude<StoredMetadata, { kind: "failed" | "newer" }>;
 
 interface KeyCommitModules {
@@ -35,7 +42,8 @@ interface KeyCommitModules {
  * All writes to one key in one batch of the `CommitQueue`. `merge` applies them in order to the stored record, and the
  * queue then reads from this object what to store, what to update in its caches and trees, and how to respond.
  *
- * This is where a replica enforces its write fence, and so refuses a write that arrives too late: see `#isFenced`.
+ * This is where a replica enforces its write fence, the timestamp up to which it refuses client writes as too late: see
+ * `#isFenced`. A register is the record of a `strong` key, which holds its Paxos state.
  */
 export class KeyCommit {
   readonly key: RecordKey;
@@ -51,7 +59,7 @@ export class KeyCommit {
   /** The stored bytes must be replaced or removed. */
   isChanged = false;
   #before: "intact" | "quarantined" = "intact";
-  /** The size of the stored record; undefined if it is corrupt. */
+  /** The size of the stored record; undefined if it is corrupt or is being rewritten. */
   #replacedBytes: number | undefined;
   /** What the stored record contributes to its Merkle tree; undefined if it is corrupt. */
   replacedHash: number | undefined;
@@ -109,8 +117,8 @@ export class KeyCommit {
         if (stored.kind !== "quarantined") this.#setMerged(next(this.merged));
         continue;
       }
-      // A restore replaces a quarantined register instead of merging with it. What was stored during the quarantine was
-      // no vote, and may be a value whose tombstone the other replicas have collected.
+      // A restore replaces a quarantined register instead of merging with it. That is safe, because the replica casts
+      // no Paxos vote during a quarantine. A merge could keep a value whose tombstone the others have collected.
       if (writer.isRestore && stored.kind === "quarantined" && this.merged?.mode === "strong")
         this.merged = undefined;
       if (record === undefined) continue;
@@ -120,12 +128,14 @@ export class KeyCommit {
         continue;
       }
       this.#setMerged(merge(this.key, this.#baseFor(writer), record));
-      // A register that loses a merge may hold an abandoned proposal, whose writes were never applied.
+      // The write history remembers the ids of applied writes, even if their record loses the merge. A register is left
+      // out: one that loses may hold an abandoned proposal, whose writes were never applied.
       if (record.mode !== "strong") history.noteArrived(this.key, record, this.merged);
     }
     // The ids of the writes in the corrupt record are lost, so the write history is no longer complete.
     if (this.endsQuarantine) history.noteGap(partitionOfRecordKey(this.key));
-    // Corrupt bytes stay on disk until the repair. If they were removed, the key would look absent after a restart.
+    // A rewrite stores the record again as if the old one were unknown, which removes any orphaned value or index entry
+    // of the key. It skips a quarantined key: without its corrupt bytes, the key would look absent after a restart.
     const isRewritten =
       stored.kind !== "quarantined" && this.writers.some(({ rewrites }) => rewrites === true);
     if (isRewritten) this.#replacedBytes = undefined;
@@ -141,7 +151,8 @@ export class KeyCommit {
   }
 
   /**
-   * The record into which the write is merged. During a resync, a `siblings` record first loses its outdated values.
+   * The record into which the write is merged. During a resync, a `siblings` record first loses the values up to the GC
+   * watermark `correctsUpTo` that the incoming record lacks. They were superseded, but a merge can no longer tell.
    */
   #baseFor({ correctsUpTo, record }: QueuedWrite): KvRecord | undefined {
     const { key, merged } = this;
@@ -175,6 +186,8 @@ export class KeyCommit {
   #isFenced({ above, isClientWrite }: QueuedWrite, record: KvRecord, fence: HlcTimestamp): boolean {
     const limit = isClientWrite === true ? fence : above;
     if (limit !== undefined && record.mode === "siblings") {
+      // A `siblings` write carries a whole record, old versions included. `lastWriteAt` is the timestamp of its latest
+      // write. A repair is judged by the siblings that it would add.
       const merged = (): KvRecord => merge(this.key, this.merged, record);
       if (isClientWrite === true) return record.lastWriteAt <= limit && merged() !== this.merged;
       return resurrectsSibling(this.merged, merged(), limit);
@@ -182,11 +195,12 @@ export class KeyCommit {
     if (limit === undefined || record.timestamp > limit || record.mode !== "lww") return false;
     // The stored record is at least as new, so the write resurrects nothing.
     if (record.timestamp <= (this.merged?.timestamp ?? NO_TIMESTAMP)) return false;
-    // Other replicas may still have a tombstone that this one has collected, and read repair may write it back.
+    // A repair with a collectable record, such as a tombstone, resurrects nothing. It must succeed, because read repair
+    // writes back a tombstone that this replica has collected and others still have.
     return isClientWrite === true || !isCollectable(record, limit);
   }
 
-  /** All writes to the key in this batch come from the copy of its partition. */
+  /** All writes to the key in this batch come from the transfer of its partition, in a resync or a rebalance. */
   get isCopy(): boolean {
     return this.writers.every((writer) => writer.isCopy === true);
   }

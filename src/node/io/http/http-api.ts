@@ -46,7 +46,10 @@ const PIPELINED_MAX = 128;
  * have the same limit.
  */
 const TARGET_LENGTH_MAX = 8 * 1024;
-/** Reads that need the member: it sees a change as it commits it, and `explain` shows its view of the replicas. */
+/**
+ * Reads that a worker process leaves to the main process (the member). With `wait`, the member sees a change as it
+ * commits it. `explain` shows the member's view of the replicas.
+ */
 const MEMBER_QUERY = /[?&](?:wait|explain)\b/;
 
 export interface HttpApiOptions extends Pick<
@@ -71,7 +74,7 @@ interface HttpApiModules extends Omit<RouteModules, "dates" | "requestTimeoutMax
   readonly certificates?: Certificates | undefined;
   /** Undefined if authentication is off. */
   readonly users?: Pick<KnownUsers, "isCurrent" | "userOf"> | undefined;
-  /** The caller listens on the address, and passes each connection to `adopt`. */
+  /** For the simulated test cluster: the caller listens on the address, and passes each connection to `adopt`. */
   readonly isAdopting?: boolean;
   /** Set in a worker, which gets its connections from its member, and relays some requests to it. */
   readonly member?:
@@ -82,9 +85,9 @@ interface HttpApiModules extends Omit<RouteModules, "dates" | "requestTimeoutMax
 /**
  * The client port: serves API v1 over HTTP or HTTPS, or over both with --tls-optional.
  *
- * Two parsers deliver requests: the fast path in `direct/` for simple requests, and node:http for all others. Both call
- * `#serve`, and `#handle` shows the steps from there to the route. The rest of the class manages connections: their
- * limits, malformed input, worker processes and the drain at shutdown.
+ * Two parsers deliver requests: the fast path in `direct/` for simple requests without TLS, and node:http for all
+ * others. Both call `#serve`, and `#handle` shows the steps from there to the route. The rest of the class manages
+ * connections: their limits, malformed input, worker processes and the drain at shutdown.
  *
  * With --workers, each process of the node has an instance. The main process, here called the member, accepts the
  * connections and hands them to the workers. A worker coordinates requests for keys itself, and relays the others to
@@ -108,11 +111,13 @@ export class HttpApi {
   readonly #audit: AuditLog;
   readonly #rates: UserRates;
   readonly #cors: Cors;
+  /** Gives the earliest time at which a request may have been sent, since it may have waited in a paused process. */
   readonly #sendTimes: SendTimes;
   readonly #originGuard: OriginGuard;
   readonly #parseErrors = new ParseErrors({ headerBytesMax: HEADER_BYTES_MAX });
   /** Each open connection with its latest request, whose response is sent last. */
   readonly #connections = new Map<Duplex, Exchange | undefined>();
+  /** By connection, the number of pipelined responses that wait for an earlier one. */
   readonly #queuedResponses = new WeakMap<Duplex, number>();
   /** Connections whose client certificate was rejected, with the reason. */
   readonly #certificateRejections = new WeakMap<Duplex, string>();
@@ -135,6 +140,7 @@ export class HttpApi {
     const { certificates, users, view } = modules;
     this.#originGuard = new OriginGuard(options, {
       cors: this.#cors,
+      // Anyone who can reach the node has full access.
       isOpen: users === undefined && (certificates === undefined || this.#allowPlaintext),
       isMember: (host) =>
         view.clusterConfig.layout.members.some(({ address }) => address.host === host),
@@ -173,7 +179,8 @@ export class HttpApi {
     const api = new HttpApi(options, modules);
     if (modules.member === undefined && modules.isAdopting !== true)
       await listen(api.#listener, options.address);
-    // node:http starts to check request timeouts at this event.
+    // node:http starts to check request timeouts at this event, which a server that is only handed its connections
+    // would never emit.
     if (!api.#server.listening) api.#server.emit("listening");
     api.#sendTimes.start();
     if (modules.workers !== undefined) await api.#startWorkers(modules.workers);
@@ -186,6 +193,7 @@ export class HttpApi {
     if (request.socket.destroyed || !this.#admitPipelined(request.socket, response)) return;
     if (!request.socket.writable) return this.#discard(request);
     const { dates, workers } = this.#modules;
+    // For a request that a worker has relayed: the id that the worker gave it, and when it arrived there.
     const relayed = workers && RELAYED_CLIENTS.get(request.socket);
     const exchange = new Exchange({
       dates,
@@ -193,7 +201,8 @@ export class HttpApi {
       response,
       requestId: relayed?.requestId ?? requestIdOf(request) ?? this.#nextRequestId(),
       arrival: relayed?.arrival,
-      // Closing a relayed request's connection also closes the client's, which is wanted only in a drain.
+      // Asked at the response: whether to close the connection. Closing a relayed request's connection also closes the
+      // client's, which is wanted only in a drain.
       lastOnConnection: relayed === undefined ? this.#endsConnection : this.#isStopping,
       clientBytes: this.#clientBytes,
       sendTimes: this.#sendTimes,
@@ -201,7 +210,8 @@ export class HttpApi {
     });
     const before = this.#connections.get(request.socket);
     this.#connections.set(request.socket, exchange);
-    // For a relayed request, the worker closes the client's connection, so only a stream must be ended here.
+    // For a relayed request, the worker closes the client's connection. Only a streamed response must be ended here,
+    // because it would otherwise stay open for as long as the client likes.
     if (this.#draining && relayed !== undefined) exchange.endStream();
     else if (this.#draining) this.#endAfter(exchange);
     if (before === undefined || exchange.mayOverlap(before)) this.#begin(exchange);
@@ -219,6 +229,7 @@ export class HttpApi {
     const fail = (error: unknown): void => exchange.fail(error, this.#modules.telemetry);
     try {
       const handled = this.#handle(exchange);
+      // Reading a body is asynchronous, so a handler that has already finished holds none.
       if (!(handled instanceof Promise)) return;
       void handled.then(
         () => exchange.releaseBody(),
@@ -238,6 +249,7 @@ export class HttpApi {
     const { method = "" } = request;
     const url = originForm(request.url ?? "");
     request.url = url;
+    // Marks the request as complete, which saves the stream events of draining an empty body.
     if (!hasBody(request)) exchange.endWithHead();
     const relay = this.#relay;
     const rejection = this.#certificateRejectionOf(exchange);
@@ -268,6 +280,7 @@ export class HttpApi {
       exchange.trace(tracer, route.path);
 
     // 2. Identify the user. The route checks what the user may do, because only it knows the bucket.
+    // An open route, such as a health probe, needs neither a user nor a certificate.
     if (route.isOpen !== true) this.#authenticate(exchange, route.path, rejection);
     // Only the member enforces rate limits, so that they hold however a user's connections are spread over workers.
     if (relay !== undefined && exchange.access.user.requestsPerSecond !== undefined)
@@ -373,6 +386,7 @@ export class HttpApi {
     this.#showConnections();
     // TLS sockets do not allow it by default.
     socket.allowHalfOpen = true;
+    // A streamed response ends when the client half-closes. Other responses are still sent.
     socket.once("end", () => this.#connections.get(socket)?.endOpenStream());
     socket.once("close", () => {
       this.#connections.delete(socket);
@@ -380,8 +394,9 @@ export class HttpApi {
       this.#clientBytes.connectionClosed(socket);
       this.#showConnections();
     });
-    const isVerified = this.#options.tlsClients === "verified" && !this.#fromWorkers.has(socket);
-    const rejection = isVerified ? certificateRejection(socket) : undefined;
+    // The worker has already checked the certificate of a client whose requests it relays.
+    const mustVerify = this.#options.tlsClients === "verified" && !this.#fromWorkers.has(socket);
+    const rejection = mustVerify ? certificateRejection(socket) : undefined;
     if (rejection !== undefined) this.#certificateRejections.set(socket, rejection);
   }
 
@@ -389,7 +404,7 @@ export class HttpApi {
     const { refused } = this.#modules.telemetry.metrics;
     this.#listener.on("drop", () => refused.with("clientConnectionsMax").add());
     this.#server.setTimeout(stuckMsOf(options), (socket) => {
-      // An idle connection ends here, too.
+      // An idle connection ends here too, but is not counted as refused.
       if (this.#connections.get(socket)?.isSent === false) {
         refused.with("clientRequestTimeoutMs").add();
       }
@@ -399,6 +414,8 @@ export class HttpApi {
 
   /** Responds to input that is not a valid request, or to a failed TLS handshake, and closes the connection. */
   #refuse(error: Error, socket: Duplex): void {
+    // A socket that is not among the connections has failed its handshake. If its client sent plain HTTP, the response
+    // goes to the TCP socket beneath it. No other such client could read a response.
     const target = this.#connections.has(socket)
       ? socket
       : this.#handshakes?.plainSocket(error, socket);
@@ -432,6 +449,7 @@ export class HttpApi {
       this.#serve(request, response);
     });
     this.#relayServer = server;
+    // Each worker that is ready takes a share of the byte budget, and the member keeps the rest.
     const onChange = (): void =>
       this.#clientBytes.resize(workers.clientBytesLeft(this.#options.clientBytesMax));
     workers.start({ relay: address, onChange });
@@ -466,6 +484,7 @@ export class HttpApi {
     const workersDrained = this.#modules.workers?.drain();
     this.#handshakes?.end();
     for (const [socket, newest] of this.#connections) {
+      // A worker's connection stays open, because the worker may still have requests to relay.
       if (this.#fromWorkers.has(socket)) newest?.endStream();
       else if (newest === undefined || newest.isSent) socket.destroy();
       else {
@@ -509,7 +528,10 @@ export class HttpApi {
     return true;
   };
 
-  /** A request that arrives during a lingering close is not served. An unread body would block its client. */
+  /**
+   * Drops a request that arrives after this side has ended the connection, and so can get no response. Its body is
+   * still read, because the client could otherwise block while it sends.
+   */
   #discard(request: IncomingMessage | BufferedRequest): void {
     if (request instanceof IncomingMessage) request.resume();
   }

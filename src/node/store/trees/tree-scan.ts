@@ -22,10 +22,13 @@ export interface HashedRecord extends HashedKey {
   readonly metadata: MetadataRecord;
 }
 
+/** `indexes` names a bucket whose on-disk key index the caller is building, so that commits maintain it meanwhile. */
 interface TreeScan extends Pick<Observer, "indexes" | "partition"> {
   /** The record keys of the partition, or of one bucket in it. */
   readonly range: ScanRange;
+  /** The number of leaves in the bucket's new tree. */
   readonly segmentCountOf: (bucket: BucketName) => number;
+  /** Awaited after each page, so that the caller can pace the scan or index the keys. */
   readonly onPage: (keys: readonly RecordKey[]) => Promise<void>;
   readonly isEnded: () => boolean;
   /** Receives trees that are exact until the next commit. Not called if the scan was ended or invalidated. */
@@ -56,6 +59,7 @@ export function scanTrees(
   let cursor = range.after;
   // The updates ahead of the cursor while a page is being read; undefined between pages.
   let concurrent: KeyUpdate[] | undefined;
+  // False once a record has changed in an unknown way, as when a corrupt one is replaced.
   let isValid = true;
   const onUpdate = (update: KeyUpdate): void => {
     const { key, bucket, slot, delta, addedKeys } = update;
@@ -67,12 +71,15 @@ export function scanTrees(
   };
   return trees.observe({ partition, indexes, onUpdate, onInvalidated }, async () => {
     while (isValid && !scan.isEnded()) {
+      // The last page sets the cursor to this very object, so comparing references is enough.
       if (cursor === range.before) return scan.onDone(built);
+      // The batch that is being committed has already announced its updates, but the read may or may not see them.
       concurrent = trees.inFlight(partition);
       const page = await storage.scanMetadata({ after: cursor, before: range.before }, TREE_PAGE);
       const through = (page.ended ? undefined : page.entries.at(-1)?.key) ?? range.before;
       const updates = concurrent.filter(({ key }) => isWithin(key, cursor, through));
       const records = overridden(hashRecords(page.entries), updates);
+      // Each record adds its hash and one key at its slot, the key's position in the tree.
       for (const { key, hash } of records)
         treeOf(bucketOfRecordKey(key)).update(slotOf(key), hash, 1);
       concurrent = undefined;
@@ -98,6 +105,7 @@ export function hashRecords(
   return records;
 }
 
+/** The page with each key's latest update in place of what was read. An update to `NO_HASH` removes the key. */
 function overridden(
   read: readonly HashedKey[],
   updates: readonly HashedKey[],

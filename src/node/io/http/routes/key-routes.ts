@@ -96,7 +96,12 @@ export function handleKey(exchange: Exchange, modules: RouteModules): Promise<vo
 
 /**
  * Which of the user's rate limits the request counts against. Requests that look like the renewal or release of a lease
- * have their own, so that a burst of other requests does not cost a client its locks.
+ * have their own, so that a burst of other requests does not cost a client its locks. They share it by priority, the
+ * highest first:
+ *
+ * - `renewal`: a conditional write that has a TTL and is marked as a lease.
+ * - `release-or-ttl`: a conditional delete with that mark, or any other conditional write with a TTL.
+ * - `conditional-delete`: any other conditional delete, which may still release a lock.
  */
 function allowanceOf({ method, headers }: RequestHead, { query }: KeyTarget): Allowance {
   if (headers["if-match"] === undefined) return "general";
@@ -142,10 +147,12 @@ async function getKey(exchange: Exchange, target: KeyTarget, modules: RouteModul
         (found) => exchange.hasClientClosed || hasChanged(request, found),
       )
     : await operations.read(requested);
-  // A 404 also reveals something: that the key was deleted during the wait.
+  // The user may have lost access during the read or the wait. Check that even before a 404, which would reveal that
+  // the key was deleted.
   exchange.access.recheck();
   if (dot !== undefined) {
-    // The client was shown one sibling and has not seen the others, so it gets no context.
+    // The client was shown one sibling and has not seen the others, so it gets no causal context. A write with
+    // that context would supersede them all.
     const version = siblingOf(result, dot);
     const { session, quorum } = result;
     const shown = { version, expired: false, context: undefined, session, quorum };
@@ -237,6 +244,7 @@ async function deleteKey(
   respondWritten(exchange, await safeForProxies(requested, operations.write(requested)));
 }
 
+/** A touch changes only the TTL of the key's value. */
 async function touchKey(
   exchange: Exchange,
   target: KeyTarget,
@@ -262,10 +270,12 @@ async function incrementKey(
   const requested = writeRequestOf(exchange, target, parameters);
   const update = incrementOf(parameters, {
     writeId: requested.writeId,
+    // `requested.attempt` defaults to 1, but an increment must know whether the client really numbers its attempts.
     attempt: headers["kv-attempt"] === undefined ? undefined : requested.attempt,
+    // An ETag that the client saw before its first attempt. No attempt can have been counted earlier than that.
     after: headers["kv-after"]?.toString(),
   });
-  // Some clients send an empty chunked body with every POST, so the headers alone do not decide this.
+  // Some clients send an empty chunked body with every POST, so only reading it shows whether there is a body.
   await readBody(exchange, {
     bytesMax: 0,
     tooLarge: () =>
@@ -315,6 +325,7 @@ function writeRequestOf(
     ttlSeconds,
     writeId: writeIdOf(request),
     attempt: attemptOf(request),
+    // These two tell the coordinator how old the request may be, for example if it waited in a paused node.
     sentAfter: exchange.sentAfter,
     arrival: exchange,
     context: contextOf(request),
@@ -354,7 +365,7 @@ function lockHeaders({ fencingToken, waitedMs }: WriteResult): readonly string[]
   return headers;
 }
 
-/** The tokens that the client sends back with its next request. */
+/** The tokens that the client sends back with its next request: the causal context and the session token. */
 function tokenHeaders({
   context,
   session,

@@ -34,10 +34,13 @@ const PREFIX = "/v1/mirrors/";
 /** `GET | POST /v1/mirrors` */
 export async function handleMirrors(exchange: Exchange, modules: RouteModules): Promise<void> {
   if (exchange.request.method === "POST") return changeMirrors(exchange, modules);
+  // Called only to validate the query and the headers.
   parseConfigRequest(exchange);
+  // Monitoring must work even when the byte budget for responses is exhausted.
   exchange.respondOverBudget();
   const all = await modules.mirrors.list();
   const { access } = exchange;
+  // The user may have been removed or restricted during the wait.
   access.recheck();
   respondJson(exchange, {
     mirrors: all.filter(({ bucket }) => mayUse(access.user, parseBucketName(bucket))),
@@ -49,6 +52,7 @@ async function changeMirrors(exchange: Exchange, modules: RouteModules): Promise
   const { access, request, sentAfter } = exchange;
   access.authorize({ role: "operator" });
   checkKvHeaders(request);
+  // Only validates. `document` is the set of parameters for requests about the cluster configuration.
   parseQuery(splitTarget(request.url ?? "").query, "document");
   checkConditionals(request, "write");
   const action = await readJson(exchange, "request-invalid");
@@ -76,6 +80,7 @@ export async function handleMirror(exchange: Exchange, modules: RouteModules): P
   if (isRead) return respondJson(exchange, await mirrors.status(bucket));
   checkConditionals(exchange.request, "write");
   const sent = { bucket, sentAfter: exchange.sentAfter, arrival: exchange };
+  // As in `changeMirrors`, a change must not reach a newer bucket of the same name.
   if (method === "DELETE") {
     await modules.operations.checkNotDelayed(sent);
     await mirrors.remove(bucket);
@@ -86,7 +91,7 @@ export async function handleMirror(exchange: Exchange, modules: RouteModules): P
   checkMirrorAction(action);
   await modules.operations.checkNotDelayed(sent);
   const status = await mirrors.apply(bucket, action);
-  // Only the stored URLs are certain to contain no credentials.
+  // Log the stored URLs instead of the requested ones, which may contain credentials.
   logChange(exchange, modules, { bucket, change: { ...action, peerUrls: status.peerUrls } });
   respondJson(exchange, status);
 }
@@ -98,6 +103,7 @@ export async function showDifferences(
 ): Promise<void> {
   const { bucket, query } = authorizedTarget(exchange, "operator", "/differences");
   const after = parseAfter(parseQuery(query, "differences").after);
+  // Fail before the work if there is no byte budget for a large response.
   exchange.checkCapacity();
   const { compared, differences, hidden, next } = await mirrors.compare(bucket, after);
   // `hidden` counts the keys that were not compared, because their value has expired by only one site's clock.
@@ -117,6 +123,7 @@ export async function handleReplication(
   const { bucket, query } = authorizedTarget(exchange, "reader", "/replication");
   parseQuery(query, "plain");
   if (exchange.request.method === "GET") {
+    // Wait for the newest configuration, which may contain a failover. An error reports the given outcome.
     await operations.caughtUp("not-applied");
     return respondJson(exchange, siteReport(view.clusterConfig, bucket, view.clusterId));
   }
@@ -125,12 +132,14 @@ export async function handleReplication(
   exchange.access.charge(1);
   exchange.checkCapacity();
   const body = await mirrors.serve(bucket, request, (name) => mayUse(exchange.access.user, name));
-  // This POST only reads, so it gets the checks that `respond` makes for a GET.
+  // Access and the byte budget may have changed during the read. `respond` checks them again only for a GET, but this
+  // POST only reads too.
   exchange.access.recheck();
   exchange.checkCapacity();
   exchange.respond(200, ["Content-Type", MIRROR_CONTENT_TYPE, "Cache-Control", "no-store"], body);
 }
 
+/** Parses the bucket from the path, which ends with `suffix`, and checks that the user has the role for it. */
 function authorizedTarget(
   { access, request }: Exchange,
   role: Role,
