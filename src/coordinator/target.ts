@@ -17,13 +17,16 @@ import { KEY_OPERATIONS } from "../core/key-operations.ts";
 /** A key's bucket and replicas, resolved from the cluster configuration. */
 export interface Target {
   readonly properties: Bucket;
+  /** The storage key, made of partition, bucket and the client's key. */
   readonly key: RecordKey;
+  /** The replicas with their N, R and W. `preferenceList` and `extra` are shortcuts to its `list` and `extra`. */
   readonly replicas: ReplicaSet;
   readonly preferenceList: readonly NodeId[];
   /** Replicas beyond N while the partition is moving. R, W and other quorum sizes exclude them. */
   readonly extra: number;
   /** The number of the layout from which the replicas were taken. */
   readonly epoch: number;
+  /** Set if the bucket is replicated to or from another cluster. */
   readonly mirror?: Mirror | undefined;
 }
 
@@ -65,9 +68,11 @@ export function placementOf(config: ClusterConfig, bucket: BucketName, key: Key)
  */
 export function bucketFor(config: ClusterConfig, request: BucketRequest): Bucket {
   const properties = propertiesOf(config, request.bucket);
+  // Rejects a bucket that is still being copied from another cluster, with `bucket-not-ready`.
   checkReadable(config, request.bucket);
   checkModeCompatibility(request.bucket, properties.mode, request);
-  // New operations are refused until the upgrade that brought them is finalised, when no older node can be left.
+  // Touches and increments (`update`), and writes that wait for their condition, were added in later releases.
+  // They are refused until the upgrade that brought them is finalised, when no older node can be left.
   const feature = request.update && KEY_OPERATIONS[request.update.kind].update.feature;
   if (feature !== undefined && !isFinal(config, FEATURES[feature].since)) {
     throw notFinal("touches and increments are available", feature);

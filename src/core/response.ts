@@ -1,7 +1,10 @@
 // What a replica can respond to a coordinator: success, a refusal or an unknown outcome. The difference between the
 // last two decides whether a failed write is reported as `not-applied` or as `unknown`.
 
-/** Reasons for which a replica rejected a request or never received it. Each proves that nothing was applied. */
+/**
+ * Reasons for which a replica rejected a request or never received it. Each proves that nothing was applied. A reason
+ * is sent as its index, so only append to this list.
+ */
 export const REFUSALS = [
   /** The request was never sent: no connection, a full queue. */
   "not-sent",
@@ -21,7 +24,7 @@ export const REFUSALS = [
   "no-space",
   /** The replica's data directory may be missing acknowledged writes, so its response would prove nothing. */
   "resynchronising",
-  /** The replica could not sequence the write and applied nothing; another replica may succeed. */
+  /** The replica could not assign a version to a forwarded write, and applied nothing. Another may succeed. */
   "not-minted",
   /** The replica has promised a higher ballot to another proposal. */
   "outbid",
@@ -29,16 +32,19 @@ export const REFUSALS = [
   "newer-record",
   /** The message, or the record in it, is in the format of a newer release. */
   "newer-message",
-  /** The bucket's mirror does not allow the write. */
+  /** The bucket is mirrored between two clusters, and this one may not write to it. */
   "read-only",
-  /** The replica's write history does not reach back to when the attempt was sent. Only coordinators use it. */
+  /**
+   * The replica does not remember write ids for long enough to rule out that an earlier attempt was applied. Replicas
+   * never send this: the coordinator derives it from their response.
+   */
   "short-history",
-  /** The bucket's only replica was salvaged, and no operator has accepted the loss yet. */
+  /** The bucket's only replica was recovered from a corrupt database, and no operator has accepted the loss yet. */
   "data-lost",
 ] as const;
 export type Refusal = (typeof REFUSALS)[number];
 
-/** Reasons for which a request's outcome on a replica is unknown. */
+/** Reasons for which a request's outcome on a replica is unknown. Also sent by index, so only append. */
 export const UNKNOWN_REASONS = [
   "connection-lost",
   "deadline",
@@ -97,6 +103,7 @@ export type OnResponse<T> = (response: ReplicaResponse<T>) => void;
 export type GroupResponse<T> = ReplicaResponse<readonly ReplicaResponse<T>[]>;
 export type OnGroupResponse<T> = (response: GroupResponse<T>) => void;
 
+/** Stands in for a key that a group response has left out. */
 const MISSING: Failure = { kind: "unknown", reason: "damaged-answer" };
 
 /** The response for the key at this index of the request. */

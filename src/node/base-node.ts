@@ -16,7 +16,7 @@ import type { Clock } from "../ports/clock.ts";
 import { ClusterPause } from "./pause/cluster-pause.ts";
 import type { PauseMember } from "./pause/pause-member.ts";
 
-/** How long a starting node waits for its configuration lease before it checks the sources of its mirrors. */
+/** How long `sourcesChecked` waits for a majority to confirm that this node's configuration is current. */
 const CONFIRMATION_MS_MAX = 2_000;
 
 export interface BaseNodeParts {
@@ -26,15 +26,18 @@ export interface BaseNodeParts {
   /** A member proposes configuration changes itself. A coordinator-only node forwards them to a member. */
   readonly changes: Pick<ConfigChanges, "change">;
   readonly mirrors: Mirrors;
+  /** This node's side of `writePause`. A coordinator-only node has neither this nor `purger`. */
   readonly pauseMember?: PauseMember;
+  /** Deletes the records of removed buckets. */
   readonly purger?: BucketPurger;
 }
 
 /**
- * The part of `ServedNode` that is the same for members (`Node`) and coordinator-only nodes (`CoordinatorNode`). It mostly
- * delegates to the node's parts. `served-node.ts` documents each method.
+ * The part of `ServedNode` that is the same for members (`Node`) and coordinator-only nodes (`CoordinatorNode`). It
+ * mostly delegates to the node's parts. `served-node.ts` documents each method.
  */
 export abstract class BaseNode {
+  /** Briefly holds back writes to `strong` buckets on all members, and ends the transactions in flight. */
   readonly writePause: ClusterPause;
   readonly #parts: BaseNodeParts;
   readonly #joinCheck: JoinCheck;
@@ -46,6 +49,7 @@ export abstract class BaseNode {
     this.writePause = new ClusterPause({
       ...environment,
       ...guards,
+      // A prompt peer is one that the failure detector expects to respond immediately.
       isPrompt: (node) => node === environment.self || membership.isAtLeast(node, "prompt"),
       member: parts.pauseMember,
       transport: membership.transport,
@@ -90,9 +94,9 @@ export abstract class BaseNode {
   }
 
   /**
-   * Changes the cluster configuration. The creation of a bucket first waits until a removed bucket of that name is purged. A
-   * removal first ends the transactions that have their commit record in the bucket. After a change that adds members,
-   * `JoinCheck` checks that they are the nodes that the operator described.
+   * Changes the cluster configuration. The creation of a bucket first waits until a removed bucket of that name is
+   * purged. A removal first ends the transactions that have their commit record in the bucket. After a change that adds
+   * members, `JoinCheck` checks that they are the nodes that the operator described.
    */
   async change(change: ConfigChange, timeoutMs?: number): Promise<ClusterConfig> {
     const { changes, cluster, environment, purger } = this.#parts;
@@ -110,6 +114,7 @@ export abstract class BaseNode {
     if (change.kind === "remove") {
       const begun = this.clock.now();
       return this.writePause.removing(change.name, () =>
+        // Ending the transactions has used up a part of the timeout, if there is one.
         send(timeoutMs && Math.max(1, timeoutMs - (this.clock.now() - begun))),
       );
     }
@@ -122,15 +127,18 @@ export abstract class BaseNode {
     return this.#parts.cluster.membership.view(node);
   }
 
+  /**
+   * A mirror replicates a bucket from a source cluster to a target cluster, which can be promoted to take over. Before
+   * a starting node accepts writes as the source, it polls the target for a promotion. This waits for that poll.
+   */
   async sourcesChecked(): Promise<void> {
     if (this.clusterConfig.mirrors === undefined) return;
     const { guards, sourceCheck } = this.#parts.cluster;
-    // A mirror replicates a bucket to another site. Before this node accepts writes as its source, it polls whether
-    // that site was promoted meanwhile. It polls again when it gets its first configuration lease (a majority's
-    // confirmation that its configuration is current), so wait for that first, or clients would wait for that poll.
-    // A guard returns undefined if there is nothing to wait for. Its timeout is ignored, because each request is
-    // checked again; "not-applied" is only the outcome that the error would report.
+    // The node polls again when it gets its first configuration lease (a majority's confirmation that its configuration
+    // is current), and clients would wait for that poll. So first wait for the lease, and for any newer configuration.
     const until = this.clock.now() + CONFIRMATION_MS_MAX;
+    // A guard returns undefined if there is nothing to wait for. A timeout is ignored, because each request is checked
+    // again; "not-applied" is only the outcome that the ignored error reports.
     await guards.awaitLease("not-applied", until)?.catch(() => {});
     await guards.caughtUp("not-applied", until)?.catch(() => {});
     await sourceCheck.polled();

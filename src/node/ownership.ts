@@ -60,6 +60,7 @@ interface OwnershipParts {
  * - `epochDrain`: makes the rebalance wait for operations that still use the previous layout
  * - `tombstoneGc`: agrees with the peers on the watermark below which tombstones may be removed
  * - `logKeeper`: maintains the change log
+ * - `clientLoad`: tells background work when to yield to clients
  */
 export class Ownership {
   readonly clientLoad: ClientLoad;
@@ -85,13 +86,16 @@ export class Ownership {
   }
 
   /**
-   * While a resync or a rebalance copies partitions here: the watermark up to which the other replicas have all
-   * versions of the key. A local `siblings` value up to it that they lack was deleted and collected there. undefined if
-   * nothing is being copied.
+   * The timestamp up to which the other replicas have all versions of a key in a `siblings` bucket. If they lack a
+   * local value up to it, that value is stale: they have deleted it and collected its tombstone.
+   *
+   * @returns undefined unless a resync or a rebalance is copying partitions here
    */
   staleUpTo(key: RecordKey): HlcTimestamp | undefined {
     if (this.resync.isFullyInSync && this.inboundTransfers.isFullyInSync) return undefined;
     const { siblingsLimit, watermarkOfOthers } = this.tombstoneGc;
+    // `applied` disregards a watermark from releases that did not collect `siblings` records. `keyWatermark` lowers it
+    // for a bucket that is mirrored from another cluster, from which older records may still arrive.
     return keyWatermark(this.#clusterConfig(), key, siblingsLimit.applied(watermarkOfOthers));
   }
 
@@ -108,6 +112,7 @@ export class Ownership {
       put,
       storage,
       telemetry,
+      // Whether this node's cluster configuration may be out of date.
       isBehind: () => configManager.isBehind,
       onDamaged: (key, reason) => quarantine.add(key, reason),
     });
@@ -123,9 +128,11 @@ export class Ownership {
       telemetry,
       watermark,
       peers: () => clusterConfig().layout.others(options.id),
+      // No rebalance is in progress, and all other members know that.
       isSteady: () => membership.propagation.isSteady,
       isInSync: (peer) => membership.isInSync(peer),
-      // Changes with each layout and each resync, so that GC does not count a scrub pass from before the change.
+      // Changes with each layout and each resync, so that GC does not count a scrub pass (a comparison of all
+      // records with the other replicas) from before the change.
       generation: () => `${clusterConfig().layout.epoch.number}.${resync.generation}`,
       isFullyInSync: () => resync.isFullyInSync && !configManager.isBehind,
       isFinal: (feature) => isFinal(clusterConfig(), FEATURES[feature].since),
@@ -144,7 +151,8 @@ export class Ownership {
       beforeInSync: async (partition) => {
         // The write history recognises retries by their write ids. It is not copied, so it has a gap in this partition.
         modules.store.history.noteGap(partition);
-        // The copy lacks the Paxos promises of collected keys. The sources' write fence stands in for them.
+        // The copy lacks the Paxos promises of collected keys. The write fence, the timestamp up to which replicas
+        // reject ballots, stands in for them, so this node must store the highest one that it knows.
         await tombstoneGc.adoptFence();
         return logKeeper.onCopied(partition);
       },
@@ -152,6 +160,7 @@ export class Ownership {
       highestFence: () => tombstoneGc.highestFence,
       siblingsLimit: tombstoneGc.siblingsLimit,
       nodeInfoOf: (peer) => membership.nodeInfoOf(peer),
+      // "late" is the lowest liveness level at which a peer still responds, if not always in time.
       isResponding: (peer) => membership.isAtLeast(peer, "late"),
       isResyncing: (peer) => membership.responseOf(peer)?.resynchronising === true,
       onCopied: () => tombstoneGc.onCopied(),
@@ -193,6 +202,8 @@ export class Ownership {
   /** The nodes whose earlier operations the rebalance waits for; undefined if there are none. */
   get drainProgress(): DrainProgress | undefined {
     const stage = this.#clusterConfig().layout.transfer?.stage;
+    // Partitions move only in the stage `moving`. In `planned`, the stage before it, the wait matters only if the
+    // cleanup after the previous rebalance is still due.
     const isNeeded = stage === "moving" || (stage === "planned" && this.handoffCleanup.needsDrain);
     return isNeeded ? this.epochDrain.progress : undefined;
   }
@@ -223,7 +234,8 @@ export class Ownership {
 
 /**
  * This node's data directory id, once every peer has reported and none knows a later state of it, so that it cannot be
- * an old copy. undefined until then, and until the upgrade that added `sync-barriers` is finalised.
+ * an old copy. undefined until then, and until the upgrade that added `sync-barriers` is finalised. With that feature,
+ * the scrub makes all members flush. Tombstone GC then uses this id to trust scrub passes from before a restart.
  */
 function confirmedDirectory(
   { clusterConfig, store }: OwnershipModules,
@@ -238,6 +250,7 @@ async function openTransfers(
   { clock, clusterConfig, coordinators, membership, running, store, telemetry }: OwnershipModules,
   clientLoad: ClientLoad,
 ): Promise<Pick<OwnershipParts, "epochDrain" | "inboundTransfers" | "handoffCleanup">> {
+  // Whether the current cluster configuration is in effect on all nodes.
   const checkInEffect = (): boolean => membership.propagation.checkInEffect();
   const epochDrain = new EpochDrain(options, {
     checkInEffect,
@@ -262,6 +275,8 @@ async function openTransfers(
     clientLoad,
     checkInEffect,
     commits: store.commits,
+    // The cleanup deletes versions that this node created. If it kept its actor id in version vectors, its later
+    // versions would appear to supersede those.
     renewActor: () => store.renewActor(),
   });
   return { epochDrain, inboundTransfers, handoffCleanup };

@@ -27,8 +27,9 @@ export interface Claim {
   readonly size: number;
   /** The client's timeout; undefined if it set none. */
   readonly timeoutMs: number | undefined;
-  /** The outcome to report if this attempt is rejected. */
+  /** The outcome to report if this attempt is rejected: `unknown` if an earlier one may have been applied. */
   readonly refused: Outcome;
+  /** Whose share of the budget and of the queue the work counts against. */
   readonly user?: Tenant;
 }
 
@@ -42,6 +43,7 @@ export class AdmissionQueue {
   readonly #options: AdmissionQueueOptions;
   readonly #modules: AdmissionQueueModules;
   readonly #budget: ByteBudget;
+  /** Counts each user's queued requests, so that one user cannot keep others out. `#budget` has the queue itself. */
   readonly #waiting = new TenantShares();
 
   constructor(options: AdmissionQueueOptions, budget: ByteBudget, modules: AdmissionQueueModules) {
@@ -62,7 +64,8 @@ export class AdmissionQueue {
   }
 
   /**
-   * @returns undefined if the claim is granted at once; otherwise the remainder of the client's timeout after the wait
+   * @returns undefined if the claim is granted at once. Otherwise a promise of what is left of the client's timeout
+   * after the wait: at least 1 ms, or undefined if it set none.
    * @throws KvError `overloaded` if the queue is full or the wait times out
    */
   acquire(claim: Claim): Promise<number | undefined> | undefined {
@@ -91,7 +94,7 @@ export class AdmissionQueue {
       const waitMsMax = Math.min(timeoutMs ?? requestTimeoutMaxMs, requestTimeoutMaxMs);
       const timer = clock.after(waitMsMax, () => {
         this.#waiting.add(user, -1);
-        giveUp();
+        cancelWait();
         reject(
           this.#refusal(
             refused,
@@ -105,7 +108,7 @@ export class AdmissionQueue {
         const waitedMs = clock.now() - queuedAt;
         resolve(timeoutMs === undefined ? undefined : Math.max(1, timeoutMs - waitedMs));
       };
-      const giveUp = this.#budget.wait(size, onAdmit, user);
+      const cancelWait = this.#budget.wait(size, onAdmit, user);
     });
   }
 

@@ -49,6 +49,7 @@ export function assignTimestamp(
 /**
  * Assigns a timestamp to an `lww` version, which need not be ordered after the other versions of its actor (the
  * writer's identity). So if the local disk is failing, the node does not wait for it, but writes as a temporary actor.
+ * That actor is unique to this run, so the result (a `Dot`: timestamp and actor) is unique without a stored limit.
  *
  * @throws as {@link assignTimestamp}
  */
@@ -76,6 +77,7 @@ function aboveFloor({ mirror }: WritePlan, own: HlcTimestamp): HlcTimestamp {
 /** Returns a promise only if it has to wait, because nearly no write does. */
 function withinDeadline<T>(plan: WritePlan, assign: () => T | Promise<T>): T | Promise<T> {
   const fail = (error: unknown): never => {
+    // An earlier attempt may have been applied, so a retry's error gets the outcome `unknown`.
     throw plan.attempt === 1 ? error : inDoubt(error);
   };
   try {
@@ -124,20 +126,23 @@ export function recordAbove(
 ): LwwRecord {
   const timestamp = timestampAfter({ own: assigned.timestamp, newest });
   const version = versionOf(plan, { timestamp, actor: assigned.actor, latest: assigned.latest });
-  // Include the recent writes from the local replica, so that replicas with the same history can store these bytes
-  // unchanged.
+  // A record lists the ids of its key's recent writes, to recognise retries. Include those from the local replica, so
+  // that replicas with the same history can store these bytes unchanged.
   return encodeRecord(plan.key, version, mergeRecent(recentOf(timestamp, plan.identity), recent));
 }
 
 /**
  * Whether an `lww` write must repeat its query with the record's timestamp, because replicas that disagree have raised
- * it. Suppose that the attempt announced 100, n1 reported 90 as the key's newest timestamp, and n2 later reported 200.
+ * it. A query announces the timestamp that the attempt intends to use, and the replicas note it.
+ *
+ * Suppose that the attempt announced 100, n1 reported 90 as the key's newest timestamp, and n2 later reported 200.
  * The record gets 201, which is unsafe for two reasons:
  *
  * - n1 has noted the attempt with 100, so a retry that asks n1 would guard later writes against too low a timestamp.
  * - A retry may have been acknowledged between the two responses, and 200 may be the write that followed it.
  *
- * The second query announces 201, and finds the write id if a retry has been acknowledged.
+ * The second query announces 201, and finds the write id if a retry has been acknowledged. That is certain only if
+ * R + W > N (`hasOverlap`), so other writes skip it.
  */
 export function needsSecondQuery(
   plan: WritePlan,
@@ -150,6 +155,9 @@ export function needsSecondQuery(
 /**
  * Builds the version that a write stores. Its TTL counts from its timestamp, capped at `latest`: after a clock was set
  * back, timestamps can be days ahead of real time.
+ *
+ * With `leasing`, the TTL is also recorded as a lease, which replicas time on their monotonic clocks, as for a lock.
+ * This is unrelated to the node's timestamp lease.
  */
 export function versionOf(
   { content, identity, ttlSeconds, bucketTtlSeconds, leasing }: WritePlan,
@@ -157,6 +165,7 @@ export function versionOf(
   ballot?: Ballot,
 ): Version {
   const begin = timestamp < latest ? timestamp : latest;
+  // A write without content is a delete, and a tombstone has no TTL.
   const seconds = content === undefined ? undefined : (ttlSeconds ?? bucketTtlSeconds);
   const expiresAt = seconds === undefined ? undefined : msOfTimestamp(begin) + ttlMsOf(seconds);
   const version = { timestamp, actor, writeId: identity.writeId, content, expiresAt };

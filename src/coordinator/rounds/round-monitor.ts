@@ -8,6 +8,15 @@ import { TIMER_GRAIN_MS, type Deadline, type Phase } from "./deadline.ts";
 import type { Hedging } from "./hedging.ts";
 import type { RoundEnd, SentRequest } from "./replica-selector.ts";
 
+/**
+ * A round sends one kind of request to replicas, and waits for enough responses.
+ *
+ * - `timestamp`: the query for a key's highest timestamp, before a write
+ * - `forward`: hands an operation to its sequencer, the replica that runs it for the coordinator
+ * - `promise`, `accept`: the two phases of Paxos
+ * - `write-back`: read repair
+ * - `explain`: reads a key's replicas for an operator's diagnosis
+ */
 export type RoundName =
   | "read"
   | "timestamp"
@@ -34,7 +43,7 @@ export interface MonitorModules {
 
 /**
  * Called when responses are overdue.
- * @param isLong whether the longest delay of {@link Hedging} has passed
+ * @param isLong whether the longest delay of {@link Hedging} has passed, so the quorum may give up on slow replicas
  * @returns whether a replica is left for a later hedged request
  */
 type OnOverdue = (now: Instant, isLong: boolean) => boolean;
@@ -73,6 +82,7 @@ export class RoundMonitor {
     this.#timer = clock.after(delayMs, () => {
       const now = clock.now();
       const leftMs = this.#begunAt + hedging.delayMsMax - now;
+      // A timer may fire slightly early, so less than its resolution counts as no time left.
       const isLong = leftMs < TIMER_GRAIN_MS;
       const canHedge = onOverdue(now, isLong);
       if (this.#hasEnded) return;
@@ -92,17 +102,21 @@ export class RoundMonitor {
   sending(request: SentRequest): void {
     const { node, reason } = request;
     const { replicas, telemetry } = this.#modules;
+    // This metric counts hedged requests, and fallbacks after a failure.
     if (reason !== "initial") telemetry.metrics.spareRequests.with(labelOf(this.#name)).add();
     request.span = this.#span?.child(
       `${spanNameOf(this.#name)} on ${node}${reason === "initial" ? "" : ` (${reason})`}`,
       { "quorate.replica": node, "quorate.request": reason },
+      // The span's kind in OpenTelemetry: a remote call, unless the replica is local.
       node === replicas.self ? undefined : "client",
     );
   }
 
   /**
+   * Records a response in metrics, and in `request.failure` or `request.tookMs`.
+   *
    * The hedging delay is derived from reads, timestamp queries, and listings (which have their own delay). Writes and
-   * sequencer requests are excluded because they wait for disks. The local replica and hedged requests are excluded
+   * `forward` requests are excluded because they wait for disks. The local replica and hedged requests are excluded
    * because their times are not representative.
    */
   received(request: SentRequest, response: ReplicaResponse<unknown>, now: Instant): void {
@@ -136,6 +150,7 @@ export class RoundMonitor {
       if (reason === "hedged") hedges.with(tookMs === undefined ? "wasted" : "won").add();
     }
     if (this.#isOverBudget) hedges.with("over-budget").add();
+    // A round that has not met its quorum ends its span with an error.
     this.#span?.end(end === "met" ? undefined : end);
   }
 }

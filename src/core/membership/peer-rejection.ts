@@ -14,6 +14,7 @@ import { refusalKindOf } from "./refusal-kind.ts";
 /** What a node knows when it receives a peer's node info. */
 interface LocalNode extends Pick<NodeInfo, "directoryId" | "remembered"> {
   readonly id: NodeId;
+  /** The last finalised upgrade, with its release and the cluster identity. Earlier releases can no longer join. */
   readonly finalisation: Finalisation | undefined;
   /** The id of the data directory with which the peer has presented another cluster's configuration. */
   readonly otherClusterDirectoryId?: string | undefined;
@@ -31,7 +32,7 @@ export function removalOf(
 ): string | undefined {
   const directory = nodeInfo?.directoryId;
   // A peer is rejected if it was declared dead, or if its data directory is listed as removed. The exception is a
-  // member that is still leaving, whose directory may already be listed.
+  // node that still counts as a member (`isFullMember`), as one does until its decommission has ended.
   const isDirectoryRemoved = directory !== undefined && removedDirectories?.has(directory) === true;
   if (!layout.isDead(peer) && (!isDirectoryRemoved || layout.isFullMember(peer))) return undefined;
   return `'${peer}' was removed from the cluster: to add it again, start it with an empty directory`;
@@ -49,7 +50,8 @@ export function isRemovalOf(node: NodeId, reason: string): boolean {
  */
 export function claimsAsMember(nodeInfo: NodeInfo | undefined): boolean {
   if (nodeInfo?.established !== undefined) return nodeInfo.established;
-  // Releases up to 0.5.0 do not send this field, but they record the data directory of every member that they have met.
+  // Releases up to 0.5.0 do not send this field, but remember the data directory of every member that they have met.
+  // A peer without a cluster identity is assumed to claim this node in any case.
   return nodeInfo?.identity === undefined || nodeInfo.remembered !== undefined;
 }
 
@@ -73,6 +75,8 @@ export function refusalOfPeer(
     );
     return `'${peer}' belongs to another cluster of the same name (its identity is ${peerIdentity}, that of '${id}' is ${ownIdentity}): correct --peers, and give each cluster a --cluster-id and a --secret of its own`;
   }
+  // `SILENT_RELEASE` is assumed for a peer that sends no node info. A peer needs the later of two releases: the oldest
+  // that this build supports (`PEER_RELEASE_MIN`), and the finalised one.
   const running = nodeInfo?.release ?? SILENT_RELEASE;
   const isFinalisationStricter =
     finalisation !== undefined && !isEarlier(finalisation.release, PEER_RELEASE_MIN);
@@ -85,6 +89,7 @@ export function refusalOfPeer(
 
 function isOfOtherCluster(local: LocalNode, nodeInfo: NodeInfo): boolean {
   const identity = local.finalisation?.identity;
+  // This includes two nodes without an identity, which are taken to be of the same cluster.
   if (nodeInfo.identity === identity) return false;
   if (nodeInfo.identity !== undefined && identity !== undefined) return true;
   // One of the two has no cluster identity. It may have missed the finalisation, or have an empty disk.
@@ -109,7 +114,11 @@ function isUnknownDirectory(
   return directoryId !== undefined && remembered.length > 0 && !remembered.includes(directoryId);
 }
 
-/** Splits a rejection from either side into problem and advice. @returns undefined for any other reason */
+/**
+ * Splits a rejection into problem and advice. One that the peer has sent begins with "refused: ".
+ *
+ * @returns undefined for any other reason
+ */
 export function partsOfRefusal(reason: string): { what: string; advice: string } | undefined {
   const [, what, advice] =
     /^(?:refused: )?('[^']+' (?:belongs to another cluster|runs release|was removed).+?): (.+)$/.exec(

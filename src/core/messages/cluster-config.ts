@@ -17,7 +17,10 @@ import { errorBytes, parseError, parseJson } from "./error.ts";
 /** Requests between members about the cluster configuration. All except votes return a configuration. */
 export type ConfigRequest =
   | VoteRequest
-  /** Returns the receiver's configuration. With `toTake`, only a member with space to store another one responds. */
+  /**
+   * Returns the receiver's configuration. `toTake` announces a change that every member must store: a member without
+   * the disk space refuses now, before any other has stored it.
+   */
   | { readonly ask: "get"; readonly toTake?: boolean }
   /** Adopts this configuration if it is newer, and responds once it is on disk. */
   | { readonly ask: "adopt"; readonly document: unknown }
@@ -33,7 +36,8 @@ export type ConfigResponse =
   | { readonly kind: "failed"; readonly error: KvError };
 
 // The first byte of a response. 1 and 2 are the failures that all responses share (`response.ts`), which mean that the
-// request was not served. `FAILED` means that it was, and carries the error for the operator.
+// request was not served. `FAILED` means that it was, and carries the error for the operator. 4 is skipped because
+// it means "absent" in other responses. A new value must differ from 0, 1, 2 and those below.
 const CONFIG = 3;
 const FAILED = 5;
 const VOTE = 6;
@@ -42,7 +46,7 @@ export function adoptRequest(clusterConfig: ClusterConfig): ConfigQuery {
   return { ask: "adopt", document: clusterConfigJson(clusterConfig) };
 }
 
-/** JSON with a CRC-32 before it. On the wire, `get` is called `tell`. */
+/** JSON with a CRC-32 before it. On the wire, `get` keeps its earlier name, `tell`. */
 export function encodeConfigRequest(writer: ByteWriter, request: ConfigRequest): void {
   const json =
     request.ask === "change" ? { ...request, change: changeJson(request.change) } : request;
@@ -92,7 +96,12 @@ export function decodeConfigResponse(
   return { kind: "ok", value: { kind: "vote", vote } };
 }
 
-/** @throws DecodeError, for example if a newer release wrote the configuration */
+/**
+ * Validates a received `document`.
+ *
+ * @param layout reused if the JSON describes the same layout, or none (which means the cluster's first)
+ * @throws DecodeError, for example if a newer release wrote the configuration
+ */
 export function readClusterConfig(json: unknown, layout: Layout): ClusterConfig {
   const clusterConfig = withDecodeErrors(() => parseClusterConfig(json, layout));
   if (clusterConfig === undefined) throw new DecodeError("invalid cluster configuration");

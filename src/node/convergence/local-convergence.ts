@@ -17,7 +17,7 @@ const NOT_VERIFIED = {
 interface LocalConvergenceModules {
   readonly self: NodeId;
   readonly clock: Clock;
-  /** Why this member lacks data that a comparison of trees does not cover; undefined if it lacks none. */
+  /** A reason to be behind that tree exchanges do not show, such as a resync or corrupt records; undefined if none. */
   readonly knownGap: () => string | undefined;
   readonly telemetry: Telemetry;
   readonly treeExchange: Pick<TreeExchange, "runNow" | "view">;
@@ -53,6 +53,7 @@ export class LocalConvergence {
         round === undefined
           ? null
           : {
+              // Trees that are being rebuilt have yet to be compared, even if the round has ended.
               running: view.completedRound < round || view.state === "building",
               ...view.progress,
               repairedKeys,
@@ -79,7 +80,10 @@ export class LocalConvergence {
     this.#requestedRound = treeExchange.runNow();
   }
 
-  /** 0 if a peer was never verified. A member without peers has nothing to miss. */
+  /**
+   * The oldest of the peers' last verifications, so 0 if one was never verified. For a member without peers it is now,
+   * because there is nothing to miss.
+   */
   #verifiedAtMs({ peers }: ConvergenceView): number {
     return Math.min(this.#modules.clock.wallMs(), ...peers.map((peer) => peer.verifiedAtMs ?? 0));
   }
@@ -92,14 +96,14 @@ export class LocalConvergence {
     const gap = this.#modules.knownGap();
     if (gap !== undefined) return { state: "behind", reason: gap };
     if (isBehind) return { state: "behind", reason: "it lacks writes that its peers have" };
-    const missing = peers.flatMap(({ id, result }) =>
+    const unverified = peers.flatMap(({ id, result }) =>
       result === "verified" ? [] : `${id} (${NOT_VERIFIED[result]})`,
     );
     // Earlier results may rest on a tree that has since been discarded as wrong.
     if (state === "building" && peers.length > 0)
       return { state: "unverified", reason: "it is building its Merkle trees" };
-    if (missing.length === 0) return { state: "verified", reason: null };
+    if (unverified.length === 0) return { state: "verified", reason: null };
     const cause = state === "disabled" ? "; anti-entropy is disabled" : "";
-    return { state: "unverified", reason: `not verified against ${missing.join(", ")}${cause}` };
+    return { state: "unverified", reason: `not verified against ${unverified.join(", ")}${cause}` };
   }
 }

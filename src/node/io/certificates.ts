@@ -31,6 +31,7 @@ interface CertifiedServerOptions extends ServerOptions {
 }
 
 const CERTIFICATE = /^-----BEGIN (X509 |TRUSTED )?CERTIFICATE-----/;
+/** The name of these files in logs and metrics. */
 const WHAT = "certificates";
 
 /** A node's TLS certificates, reloaded when their files change. */
@@ -62,6 +63,7 @@ export class Certificates {
 
   /** @throws KvError `option-invalid`, naming the file that cannot be used. */
   static async open(files: Files, modules: WatchedFilesModules): Promise<Certificates> {
+    // A worker starts with the credentials that its member has applied. Any other node reads the files.
     const credentials = await firstContent(WHAT, () => readCredentials(files), modules);
     check(credentials, files);
     return new Certificates(files, credentials, modules);
@@ -171,10 +173,12 @@ function check({ cert, key, ca }: Credentials, files: Files): void {
 /** Parses every certificate. OpenSSL would stop at the first corrupt one and trust only those before it. */
 export function checkCaBundle(pem: string): void {
   const certificates = pem.split(/(?=-----BEGIN )/).filter((part) => CERTIFICATE.test(part));
+  // The constructor throws for a corrupt certificate. Text without any is parsed whole, so that it throws too.
   for (const one of certificates.length === 0 ? [pem] : certificates) new X509Certificate(one);
 }
 
 function refusal(files: Files, name: keyof Files, rejection: string, cause: unknown): KvError {
+  // OpenSSL's errors have a `reason`, which is their message without the error codes.
   const why = cause instanceof Error && "reason" in cause ? cause.reason : cause;
   const detail = `${flagOf(name)} ${files[name]} ${rejection}: ${String(why)}`;
   return new KvError("option-invalid", detail, {}, { cause });
@@ -192,6 +196,7 @@ const TLS_HANDSHAKE = 22;
  * must expect sockets that are not TLSSockets.
  */
 function acceptPlaintext(server: Server, { waitMs }: { readonly waitMs: number }): void {
+  // node:tls starts the handshake in its `connection` listener. Replace that with one that first peeks at a byte.
   const [beginTls, ...others] = server.listeners("connection");
   assert(
     beginTls !== undefined && others.length === 0,

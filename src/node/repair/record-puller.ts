@@ -31,7 +31,10 @@ export interface Difference {
   readonly isNewer: boolean;
 }
 
-/** How a peer's record relates to the local one. `covered`: it has nothing that this node needs. */
+/**
+ * How a peer's record relates to the local one. `covered`: it has nothing that this node needs. `newer`: this node has
+ * missed a write. `different`: the metadata cannot tell, so the record is fetched too.
+ */
 type Relation = "covered" | "different" | "newer";
 
 /**
@@ -39,7 +42,7 @@ type Relation = "covered" | "different" | "newer";
  * node needs, fetches them, and merges them into its own.
  *
  * A pull must not undo tombstone garbage collection. It may fetch a value just before a delete, and deliver it after
- * the tombstone was collected. So the commit refuses values at or below the GC watermark (`above`). Such a key takes a
+ * the tombstone was collected. So the commit refuses values at or below the GC watermark. Such a key takes a
  * read repair instead, which asks all live replicas.
  */
 export class RecordPuller {
@@ -72,11 +75,12 @@ export class RecordPuller {
   /** Repairs in groups what it can, and the rest by read repair. @returns the number of keys that failed */
   async pull(peer: NodeId, differences: readonly Difference[]): Promise<number> {
     const { isEnded, store } = this.#modules;
-    // The space that is left is for more urgent repairs.
+    // The disk is nearly full, and the space that is left is for more urgent repairs.
     if (store.space.readOnly) return differences.length;
     const ungrouped = differences.filter((it) => !this.#isGroupable(it));
     for (const group of groupsOf(differences.filter((it) => this.#isGroupable(it)))) {
       const left = isEnded() ? undefined : await this.#pullGroup(peer, group);
+      // The pull is abandoned, and every key counts as failed, including those of earlier groups.
       if (left === undefined) return differences.length;
       ungrouped.push(...left);
     }
@@ -90,13 +94,16 @@ export class RecordPuller {
     return failed;
   }
 
-  /** @returns the size of the record in bytes @throws KvError */
+  /**
+   * @returns the size of the record in bytes, from which `Repairs` derives its concurrency
+   * @throws KvError
+   */
   async #readRepair(entry: TreeEntry | undefined): Promise<number> {
     assert(entry !== undefined, "every key has an entry");
     const { isEnded, store } = this.#modules;
     const relation = async (): Promise<Relation> =>
       relationOf(entry, (await store.stored.getMetadata([entry.key]))[0]);
-    // The write may have been in flight. A needless proposal would compete with the clients of a hot register.
+    // The write may have been in flight. Repairing a `strong` key is a Paxos proposal, which competes with clients.
     if ((await relation()) === "covered") return entry.recordBytes;
     const bytes = await repairOnLiveReplicas(entry.key, this.#modules);
     // A read repair succeeds even if this replica was left out, so check that the newer record has arrived here.
@@ -123,15 +130,15 @@ export class RecordPuller {
     const deadline = clock.now() + this.#timeoutMs;
     // Copied, so that a cached record does not pin the page in which its key arrived.
     const keys = group.map(({ entry }) => copyBytes(entry.key) as RecordKey);
-    // Handoff cleanup waits for this operation, so nothing is stored in a partition that was already cleaned up.
-    const cohort = running.begin();
+    // The deletion of partitions that have moved away waits for running operations, so nothing is stored after it.
+    const operation = running.begin();
     try {
       const response = await new Promise<GroupResponse<ReadResponse | DigestResponse>>(
         (resolve) => {
           replicas.of(peer).readMany(keys, deadline, resolve);
         },
       );
-      // A rebalance or a resync may have begun during the request.
+      // A rebalance or a resync may have begun during the request. Both nodes must still be replicas of each tree.
       const isStillShared = [...new Set(group.map(({ tree }) => tree))].every(
         (tree) => reader.isShared(peer, tree) && this.#modules.isInSync(tree.partition),
       );
@@ -154,7 +161,7 @@ export class RecordPuller {
       telemetry.metrics.antiEntropyRepairs.with("ok").add(group.length - left.length);
       return left;
     } finally {
-      running.end(cohort);
+      running.end(operation);
     }
   }
 }
@@ -165,7 +172,8 @@ function relationOf(entry: TreeEntry, stored: StoredMetadata | undefined): Relat
   const record = stored.kind === "full" ? stored.record : stored.metadata.record;
   const hash = recordHash(entry.key, stored.kind === "full" ? record : stored.metadata);
   if (hash === entry.hash) return "covered";
-  // This node has nothing. If the peer's record is an old tombstone or expired, this node has already collected it.
+  // This node has nothing (or only a Paxos promise: `NO_HASH`). If the peer's record is an old tombstone or expired,
+  // this node has already collected it.
   if (record === undefined || hash === NO_HASH) return entry.isCollectable ? "covered" : "newer";
   if (entry.changedAt > changedAt(record)) return "newer";
   // An older `siblings` record may still have a concurrent version.

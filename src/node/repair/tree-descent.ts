@@ -26,6 +26,7 @@ const ALL_SLOTS: Segment = { first: 0, end: SLOT_COUNT };
 export type KnownDifferences = Map<string, number>;
 
 interface TreeDescentModules {
+  /** This node's Merkle trees: one for each bucket in each partition. */
   readonly reader: TreeReader;
   readonly puller: Pick<RecordPuller, "differences">;
   /** @returns undefined if the request failed. */
@@ -34,7 +35,9 @@ interface TreeDescentModules {
   readonly repair: (differences: readonly Difference[]) => Promise<boolean>;
   /** Runs a step that reads or writes records, and then pauses if clients need the time. */
   readonly throttled: <T>(step: () => Promise<T>) => Promise<T>;
+  /** Called with the number of keys in each page that the peer has listed. */
   readonly onListed: (keys: number) => void;
+  /** Called with the number of partitions that have been finished since the last call. */
   readonly onProgress: (partitions: number) => void;
 }
 
@@ -44,7 +47,7 @@ interface TreeDescentModules {
  * The keys that differ are repaired in batches.
  */
 export class TreeDescent {
-  /** For the next comparison with this peer. */
+  /** Filled by `run`. The caller passes it to the constructor of the next exchange with this peer. */
   readonly known: KnownDifferences = new Map();
   readonly #peer: NodeId;
   readonly #knownBefore: KnownDifferences | undefined;
@@ -66,7 +69,8 @@ export class TreeDescent {
     if (theirs === undefined) return false;
     const ours = reader.partitionHashes(this.#peer);
     const differing: number[] = [];
-    // The peer omits its empty partitions, which have nothing to pull. undefined: its trees are unavailable.
+    // The peer omits its empty partitions, which have nothing to pull. A partition cannot be compared (undefined)
+    // while either node is resyncing it or rebuilding its trees.
     for (const [partition, hash] of theirs.hashes) {
       if (hash === undefined || reader.treesOf(partition) === undefined) this.#isComplete = false;
       else if (hash !== ours.get(partition)) differing.push(partition);
@@ -94,6 +98,7 @@ export class TreeDescent {
       return { tree, delta: root ^ this.#local(tree).root };
     });
     for (const { tree, delta } of deltas) {
+      // A tree is shared if both nodes are replicas of its keys. Buckets differ in N, so some trees are not.
       if (delta === 0 || !reader.isShared(this.#peer, tree)) continue;
       const id = `${partition}/${tree.bucket}`;
       const isCovered = this.#knownBefore?.get(id) === delta || (await this.#compareTree(tree));
@@ -101,7 +106,7 @@ export class TreeDescent {
     }
   }
 
-  /** @returns true if the peer has nothing that this node lacks. */
+  /** @returns whether the tree is covered: the peer has nothing that this node lacks. False if a request failed. */
   async #compareTree(tree: TreeId): Promise<boolean> {
     const segments = await this.#differingSegments(tree);
     if (segments === undefined) return false;
@@ -121,11 +126,12 @@ export class TreeDescent {
 
   /** @returns one segment of all slots if scanning the whole tree is cheaper; undefined if the request failed */
   async #differingSegments(tree: TreeId): Promise<readonly Segment[] | undefined> {
-    // A small tree has only one segment, so there are no leaves to compare.
+    // Only a tree with several segments has an index of its keys by slot. A smaller one has no leaves to compare.
     if (!this.#local(tree).isIndexed) return [ALL_SLOTS];
     const theirs = (await this.#request({ kind: "leaves", ...tree }))?.tree;
     if (theirs === undefined) return undefined;
     const segments = theirs.differences(this.#local(tree));
+    // Listing by segment costs a request each, and an index lookup for every key in them. A scan reads all keys once.
     const share = segments.reduce((sum, { first, end }) => sum + end - first, 0) / SLOT_COUNT;
     const cost = REQUEST_COST * segments.length + LOOKUP_COST * share * theirs.keys;
     return cost > theirs.keys ? [ALL_SLOTS] : segments;

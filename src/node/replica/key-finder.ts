@@ -51,25 +51,29 @@ export class KeyFinder {
     const order = orderOf(query.range);
     const share = keysMax / partitions.length;
     // Keys are spread over the partitions by hash, so few partitions exceed their share by three standard deviations.
+    // The 2 is a margin for shares far below 1, for which that estimate is poor.
     const runKeys = Math.ceil(share + 3 * Math.sqrt(share)) + 2;
     const runs = new Map<number, Run>(
       partitions.map((partition) => [partition, { partition, entries: [], ended: false }]),
     );
+    // The runs to read next: at first all, and then those that keep the page from growing.
     let open = [...runs.values()];
     for (let extensions = 0; ; extensions++) {
       const failure = await this.#extend(runs, open, { ...query, runKeys });
       if (failure !== undefined) return failure;
       const all = [...runs.values()];
+      // `through` is the key up to which the merge is complete; undefined if every run has ended.
       const { entries, through } = mergePages(all, order);
       open = runsToExtend(all, order);
       if (entries.length < keysMax && open.length > 0 && extensions < EXTENSIONS_MAX) continue;
+      // A key is in only one partition, so each merged entry has one value: its record key.
       const keys = entries.slice(0, keysMax).flatMap(({ values }) => values);
       return { keys, ended: through === undefined && keys.length === entries.length };
     }
   }
 
   /**
-   * Reads the next keys of each `open` run.
+   * Reads the next keys of each `open` run, and replaces it in `runs` with the longer run.
    * @returns the failure, if there was one.
    */
   async #extend(
@@ -84,8 +88,8 @@ export class KeyFinder {
       const read = await Promise.all(
         some.map(async (run) => {
           const after = run.entries.at(-1)?.key ?? range.after;
-          // In a bucket with partition keys, consecutive keys share a partition, which may fill the page alone. So the
-          // run that ends the page (`open` is sorted by last key) doubles with each read.
+          // With `partitionSegments`, only a key's prefix is hashed. Consecutive keys then share a partition, which may
+          // fill the page alone. So the run that ends the page (`open` is sorted by last key) doubles with each read.
           const doubles = range.partitionSegments !== undefined && run === open[0];
           const page = await this.#storage.scanKeys(
             boundsIn({ ...range, after }, run.partition),

@@ -41,8 +41,12 @@ const TOLERATED_FAILURES: ReadonlySet<string> = new Set(["damaged-record", "newe
 export interface LocalOnlyKeysModules {
   readonly clusterConfig: () => ClusterConfig;
   readonly commits: Pick<CommitQueue, "maintain">;
-  /** The highest write fence of any member. No record with a higher timestamp has ever been garbage-collected. */
+  /**
+   * The highest write fence of any member: the timestamp up to which it rejects client writes and ballots.
+   * No record with a higher timestamp has ever been garbage-collected.
+   */
   readonly highestFence: () => HlcTimestamp;
+  /** `applied` returns `NO_TIMESTAMP` for a watermark from before `siblings` records were collected. */
   readonly siblingsLimit: { applied(watermark: HlcTimestamp): HlcTimestamp };
   readonly storage: Pick<MetadataStorage, "scanMetadata">;
 }
@@ -87,6 +91,7 @@ export async function mayHaveCollectedKeys(
   partition: number,
   { clusterConfig, highestFence, storage }: LocalOnlyKeysModules,
 ): Promise<boolean> {
+  // Only a bucket that was created after some bucket's removal has an entry in `generations`.
   const mayHaveReusedName = (clusterConfig().removals?.generations.size ?? 0) > 0;
   if (highestFence() === NO_TIMESTAMP && !mayHaveReusedName) return false;
   const range = { after: recordKeyPrefix(partition), before: recordKeyPrefix(partition + 1) };
@@ -147,6 +152,7 @@ export class LocalOnlyKeys {
         lackedBy: new Set(),
         watermark,
       };
+      // A value stays stale only if every source so far lacks it.
       known.correction = correction && mergeCorrections(known.correction ?? correction, correction);
       if (older !== undefined) known.older = merge(key, known.older, older);
       known.lackedBy.add(peer);
@@ -160,12 +166,13 @@ export class LocalOnlyKeys {
    * Removes what all sources in `copied` lack, up to their GC watermark:
    *
    * - An `lww` record is deleted.
-   * - A `strong` register loses its value, but keeps its promise.
+   * - A `strong` register (the key's Paxos state) loses its value, but keeps its promise.
    * - A `siblings` record loses each such value, even if the key has been written again, and gets back the values that
    *   those superseded.
-   * - In a mirrored `lww` bucket, the local version is replaced by the sources' older one. The scrub would have spread
-   *   the local version before the watermark passed it, so no running replica had it. If it is a tombstone and stayed,
-   *   it could be collected before the other site has it, and that site would keep the value for ever.
+   * - In an `lww` bucket that is mirrored to another cluster, the local version is replaced by the sources' older one.
+   *   The watermark passes a version only after anti-entropy has spread it, so no running replica had this one. If it
+   *   is a tombstone and stayed, it could be collected before the other cluster has it, which would then keep the value
+   *   for ever.
    *
    * @param isInbound the copy is an inbound transfer, not a resync
    * @returns false if a purge failed
@@ -184,7 +191,7 @@ export class LocalOnlyKeys {
       const sources = [...copied].filter((peer) => isSourceOf(clusterConfig(), key, peer));
       if (!sources.every((peer) => lackedBy.has(peer))) continue;
       // The purge reaches up to the sources' watermark, as far as that applies to this mode and to a mirrored bucket,
-      // or up to the bucket's creation if that is later.
+      // or up to the bucket's creation if that is later. Only a resync needs the latter; see `creationOf`.
       const createdAt = isInbound ? NO_TIMESTAMP : creationOf(clusterConfig(), key);
       const applied =
         mode === "siblings" ? siblingsLimit.applied(candidate.watermark) : candidate.watermark;
@@ -222,7 +229,11 @@ export class LocalOnlyKeys {
         const key = parseRecordKey(bytes);
         if (key === undefined) continue;
         const remote = remoteRecords.get(latin1Text(key));
-        const fence = Math.max(highestFence(), creationOf(clusterConfig(), key)) as HlcTimestamp;
+        // A first filter: nothing newer can have been removed. `purge` applies the exact limit.
+        const removedUpTo = Math.max(
+          highestFence(),
+          creationOf(clusterConfig(), key),
+        ) as HlcTimestamp;
         // A key that the source has needs no closer look, with three exceptions: `siblings` records are compared value
         // by value, a mirrored `lww` record may be reverted (see `purge`), and an empty register counts as absent.
         const hasKey = remote !== undefined && remote.mode !== "siblings";
@@ -235,21 +246,21 @@ export class LocalOnlyKeys {
           if (
             local?.mode === "lww" &&
             local.timestamp > remote.timestamp &&
-            local.timestamp <= fence
+            local.timestamp <= removedUpTo
           )
             yield { key, older: recordOf(key, copyBytes(remote.bytes)) };
           continue;
         }
         if (local?.mode === "siblings") {
-          const correction = correctionOf(local, remote, fence);
+          const correction = correctionOf(local, remote, removedUpTo);
           if (correction !== undefined) yield { key, correction };
           continue;
         }
-        // A register (the Paxos state of a `strong` key) is local-only if the source has not accepted its ballot or a
-        // later one. An unreadable local record has no timestamp to test, so it is a candidate too.
+        // A register is local-only if the source has not accepted its ballot or a later one. An unreadable local
+        // record has no timestamp to test, so it is a candidate too.
         const isLocalOnly =
           local?.mode === "strong" ? local.accepted > acceptedBy(remote) : remote === undefined;
-        if (isLocalOnly && (local === undefined || changedAt(local) <= fence)) yield { key };
+        if (isLocalOnly && (local === undefined || changedAt(local) <= removedUpTo)) yield { key };
       }
     }
   }
@@ -257,8 +268,8 @@ export class LocalOnlyKeys {
 
 /**
  * When the key's bucket was created. An older record that no source has belongs to a removed bucket of the same name:
- * this node had purged it, but a salvage brought it back. A mirror's records may be older than their bucket, so a
- * mirror gets `NO_TIMESTAMP`.
+ * this node had purged it, but a salvage (the recovery of a corrupt database) brought it back. A mirror's records may
+ * be older than their bucket, so a mirror gets `NO_TIMESTAMP`.
  */
 function creationOf({ mirrors, removals }: ClusterConfig, key: RecordKey): HlcTimestamp {
   if (removals === undefined) return NO_TIMESTAMP;
@@ -276,6 +287,7 @@ function acceptedBy(record: KvRecord | undefined): Ballot {
   return record?.mode === "strong" ? record.accepted : NO_BALLOT;
 }
 
+/** The task for the commit queue; `purge` lists the cases. `siblings` values are removed only by a correction. */
 function removalOf({ key, mode, correction, older, watermark }: Candidate): MaintenanceTask {
   if (older !== undefined) return { kind: "revert", key, record: older, watermark };
   if (correction !== undefined) return { kind: "correct", key, correction, watermark };

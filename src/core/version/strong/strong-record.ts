@@ -18,19 +18,25 @@ import { FORMAT, MODE_COUNTER, MODE_INTENT, MODE_LWW, MODE_STRONG } from "../rec
 import { assert } from "../../assert.ts";
 import { intentBytes, readIntent, writeIntent, type Intent } from "./intent.ts";
 
+const FORMAT_AND_MODE_BYTES = 2;
 const WINDOW_LENGTH_BYTES = 2;
-/** Bytes that a register (a {@link StrongRecord}) adds to the record that it holds and to its window. */
-export const STRONG_OVERHEAD_BYTES = 2 + 2 * BALLOT_BYTES + WINDOW_LENGTH_BYTES + CHECKSUM_BYTES;
+/** The fixed-size fields of a register (a {@link StrongRecord}, which shows the layout). */
+export const STRONG_OVERHEAD_BYTES =
+  FORMAT_AND_MODE_BYTES + 2 * BALLOT_BYTES + WINDOW_LENGTH_BYTES + CHECKSUM_BYTES;
 
 /**
  * What a replica keeps for a key of a `strong` bucket: the state of a CASPaxos acceptor (Rystsov, "CASPaxos:
  * Replicated State Machines without logs", 2018, section 2.2). All replicas that accepted a proposal store
  * exactly the bytes that its proposer made:
  *
- *     format 2 | mode 3, 4 or 8 | promised, 20 | accepted, 20 | in modes 4 and 8: length, 2, and window
- *     | in mode 8: intent | value: a record of one version, or nothing | CRC-32 of record key and everything before, 4
- *
- * Sizes in bytes follow a comma; `format` and `mode` are one byte each, shown with their values.
+ *     format    1 byte, always 2
+ *     mode      1 byte: 3 (`MODE_STRONG`), 4 with a window (`MODE_COUNTER`), 8 with an intent (`MODE_INTENT`)
+ *     promised  20 bytes
+ *     accepted  20 bytes
+ *     window    in modes 4 and 8: its length in 2 bytes, then its bytes
+ *     intent    in mode 8
+ *     value     a record of one version, or nothing
+ *     checksum  4 bytes: CRC-32 of the record key and everything above
  */
 export class StrongRecord {
   readonly kind = "record";
@@ -47,7 +53,7 @@ export class StrongRecord {
   readonly registerValue: LwwRecord | undefined;
   /** A counter's recent increments: an encoded `IncrementWindow`, which only proposers decode. */
   readonly window: Uint8Array | undefined;
-  /** Set while a transaction uses the key. */
+  /** Set while a transaction uses the key: its lock on the key, or its commit record. */
   readonly intent: Intent | undefined;
 
   /** Only for the codec below: `bytes` must be the encoding of `state`. */
@@ -81,15 +87,15 @@ export class StrongRecord {
     return this.registerValue?.versions ?? [];
   }
 
-  /** Each ballot has one value, so the two ballots identify the entire state. */
+  /** Each ballot has one value, so the two ballots identify the entire state. Ballots are strings: `+` joins them. */
   get digest(): string {
     return this.isEmpty ? "" : this.accepted + this.promised;
   }
 
   /**
    * Whether the only promise since the accepted proposal is the one that came with it: accepting a proposal also
-   * promises its proposer's next ballot. Otherwise a proposal that builds on an older value may be in flight, since the
-   * promise may have been copied from another replica during a resync.
+   * promises its proposer's next ballot. Any other promise may belong to a proposal in flight that builds on an older
+   * value: a resync merges registers, and can pair a promise with a value that its proposer never saw.
    */
   get isUncontested(): boolean {
     return this.promised === ballotAfter(this.accepted);
@@ -134,7 +140,7 @@ export function encodeStrong(key: RecordKey, state: RegisterState): StrongRecord
   const valueAt = writer.length;
   if (registerValue !== undefined) writer.bytes(registerValue.bytes);
   writeChecksum(writer, key);
-  // With views of its own bytes, the result does not keep the record that it was made of in memory.
+  // The value and the window become views of the new bytes, so that the buffers in `state` can be freed.
   const bytes = writer.written();
   return new StrongRecord(bytes, {
     promised,

@@ -32,7 +32,7 @@ interface LeaseTimersModules {
 
 /**
  * Times the leases that this replica stores. A lease is the TTL of a key in a `strong` bucket, such as a lock. The
- * commit queue starts the timers, Paxos promises report the time left, and `LeaseRevoker` has ended leases deleted.
+ * commit queue starts the timers, Paxos promises report the time left, and `LeaseRevoker` deletes ended leases.
  *
  * What must hold: a timer never ends before the client's lease does. The wall clock cannot ensure that. If client A
  * takes a lock for 10 s and the clocks step forward by a minute, client B would get the lock while A still relies on
@@ -47,7 +47,7 @@ interface LeaseTimersModules {
  * may be a lock or a one-time token, and so must neither end early nor be prolonged. A `plain` one is any other TTL, and
  * ends by its timer or the wall clock.
  *
- * All times here are readings of {@link awakeNow}, except `expiresAt`.
+ * All times except `expiresAt` are readings of {@link awakeNow}, a monotonic clock that stops during a suspend.
  */
 export class LeaseTimers {
   /** Some requested leases may have no timer. `LeaseRevoker` clears this, and then calls {@link restore} for each. */
@@ -104,6 +104,7 @@ export class LeaseTimers {
     const [table, id] = [this.#tables.requested, latin1Text(key)];
     if (lease === undefined || table.timers.has(id)) return true;
     if (!this.hasCapacity) return false;
+    // The latest moment at which the lease can have begun: it predates `#timingSince`, or its timer was evicted.
     const startedAt = Math.max(this.#timingSince, table.evictedUpTo);
     table.set(id, {
       leaseId: lease.id,
@@ -115,7 +116,10 @@ export class LeaseTimers {
     return true;
   }
 
-  /** Whether timers can be restored without causing the next eviction. */
+  /**
+   * Whether timers can be restored without causing the next eviction. The limit is one share below the level that an
+   * eviction leaves, so that restored timers do not take the space that it has freed.
+   */
   get hasCapacity(): boolean {
     return (
       this.#tables.requested.bytes < (this.#modules.bytesMax ?? BYTES_MAX) * (1 - 2 * EVICTED_SHARE)
@@ -150,13 +154,15 @@ export class LeaseTimers {
     // Without a timer, the lease has ended or began before `#timingSince`.
     const leftMs = (timer?.endsAt ?? this.#timingSince + lease.ms) - now;
     if (leftMs <= 0) return 0;
-    // A timer that is missing or did not start with the write would prolong a one-time token.
-    return timer?.isLate !== false && kindOfLease(lease) === "inferred" ? undefined : leftMs;
+    // A timer that is missing or late would prolong a one-time token, so the wall clock decides for that.
+    const startedWithWrite = timer?.isLate === false;
+    return !startedWithWrite && kindOfLease(lease) === "inferred" ? undefined : leftMs;
   }
 
   /**
    * Drops the timers that are no longer needed.
    *
+   * @param slackMs the allowed offset between the nodes' wall clocks
    * @returns the keys whose lease has ended and needs a tombstone: because it was requested, or because the wall clock
    * gives it more than `slackMs`
    */
@@ -165,6 +171,7 @@ export class LeaseTimers {
     const [now, wallMs] = [awakeNow(clock), clock.wallMs()];
     const ended: RecordKey[] = [];
     for (const table of Object.values(this.#tables)) {
+      // A version that expires by this wall-clock time needs no tombstone. A requested lease always does, hence 0.
       const expiredUpTo = table === this.#tables.requested ? 0 : wallMs + slackMs;
       for (const [id, { endsAt, expiresAt = 0 }] of table.timers) {
         if (endsAt > now) continue;

@@ -37,7 +37,7 @@ export class AuditLog {
     this.#log = log;
   }
 
-  /** Called before the request runs, so that it is on record even if it never ends. */
+  /** Logs an operator's request. Called before it runs, so that it is on record even if it never ends. */
   allowed(audited: AuditedRequest, user: User, permission: Permission): void {
     const { method } = audited.request;
     const { role, bucket } = permission;
@@ -76,7 +76,8 @@ export class AuditLog {
     }
     const count = this.#omitted.get(kind)?.count ?? 0;
     // Once a line is omitted, later ones of its kind wait for the flush too, which keeps their order.
-    if (count === 0 && limiter.take(performance.now()) !== undefined) return write(0);
+    const isWithinLimit = count === 0 && limiter.take(performance.now()) !== undefined;
+    if (isWithinLimit) return write(0);
     this.#omitted.set(kind, { write, count: count + 1 });
     this.#flushTimer ??= setTimeout(() => this.flush(), FLUSH_MS).unref();
   }
@@ -89,12 +90,14 @@ function fieldsOf(
 ): LogFields {
   return {
     user: user?.name,
+    // For a request that one of this node's workers has relayed, the socket's address is not the client's.
     address: RELAYED_CLIENTS.get(request.socket)?.address ?? request.socket.remoteAddress,
     requestId,
     method: request.method,
     route,
     requiredRole: role,
     bucket,
+    // Keys may be confidential, so the log has only a hash.
     keyHash: bucket && key && keyHash(recordKey(bucket, key)),
   };
 }

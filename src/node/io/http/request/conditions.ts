@@ -6,21 +6,23 @@ import type { RequestHead } from "./request-head.ts";
 // Conditional requests (RFC 9110, section 13). On a write, If-Match and If-None-Match become a condition that a
 // `strong` bucket checks atomically. On a read, If-None-Match and If-Modified-Since decide between 200 and 304.
 
-/** The longest header that the proxies allow. The same limit applies to conditions in a batch. */
+/** nginx's limit on one header. It also applies to conditions in a batch, so that they fit into a peer message. */
 const ETAGS_LENGTH_MAX = 8 * 1024;
 /** RFC 9110, section 8.8.3. An ETag of some other server may contain a comma. */
 const ETAG = String.raw`(?:W/)?"[\x21\x23-\x7e\x80-\xff]*"`;
 const EACH_ETAG = new RegExp(ETAG, "g");
 const ETAGS = new RegExp(String.raw`^[ \t,]*${ETAG}(?:[ \t]*,[ \t,]*${ETAG})*[ \t,]*$`);
 const TIME = String.raw`\d\d:\d\d:\d\d`;
-/** The three forms of an HTTP-date (RFC 9110, section 5.6.7). The last names no time zone and means GMT too. */
+/** Two of the three forms of an HTTP-date (RFC 9110, section 5.6.7): IMF-fixdate and that of RFC 850. */
 const ZONED = new RegExp(
   String.raw`^[A-Z][a-z]{2}, \d\d [A-Z][a-z]{2} \d{4} ${TIME} GMT$|^[A-Z][a-z]+day, \d\d-[A-Z][a-z]{2}-\d\d ${TIME} GMT$`,
 );
+/** The third form, that of asctime. It names no time zone and means GMT too. */
 const UNZONED = new RegExp(String.raw`^[A-Z][a-z]{2} [A-Z][a-z]{2} [ \d]\d ${TIME} \d{4}$`);
 
 /**
  * Rejects conditional headers that are valid only on a single-key write, so that they are never silently ignored.
+ * Other routes call this. A read may have If-None-Match, which asks for a 304.
  * @throws KvError `conditional-needs-strong-bucket`
  */
 export function checkConditionals(request: RequestHead, kind: "read" | "write"): void {
@@ -65,7 +67,10 @@ export function parseCondition({
   };
 }
 
-/** @throws KvError `parameter-invalid` */
+/**
+ * A write that asks for a lease takes or renews a lock. Without a condition, it would overwrite the holder's lock.
+ * @throws KvError `parameter-invalid`
+ */
 export function checkLeaseCondition(
   lease: boolean | undefined,
   condition: Condition | undefined,
@@ -106,6 +111,7 @@ export function clientHasVersion(
     // Last-Modified has a resolution of one second.
     return since !== undefined && Math.floor(Number(modifiedMs) / 1_000) * 1_000 <= since;
   }
+  // Splitting at commas may break another server's ETag, but that could not have matched anyway.
   return header.split(",").some((candidate) => {
     const tag = candidate.trim();
     return tag === "*" || tag === etag || tag === `W/${etag}`;

@@ -79,6 +79,7 @@ function percentKey(text: string): Uint8Array {
       "each '%' in the key must be followed by two hexadecimal digits; write a percent sign itself as %25",
     );
   }
+  // Proxies and URL libraries do not pass %00 on reliably.
   if (bytes.includes(0)) {
     throw new KvError("key-invalid", "a key with a NUL byte must be written as /v1/kv64/…");
   }
@@ -93,6 +94,7 @@ function percentKey(text: string): Uint8Array {
 
 const SLASH = 0x2f;
 const DOT = 0x2e;
+const PERCENT = 0x25;
 
 function hasDotSegment(bytes: Uint8Array): boolean {
   if (!bytes.includes(DOT)) return false;
@@ -100,8 +102,8 @@ function hasDotSegment(bytes: Uint8Array): boolean {
   while (start <= bytes.length) {
     const slash = bytes.indexOf(SLASH, start);
     const end = slash < 0 ? bytes.length : slash;
-    const dots = bytes.subarray(start, end);
-    if ((dots.length === 1 || dots.length === 2) && dots.every((byte) => byte === DOT)) {
+    const segment = bytes.subarray(start, end);
+    if ((segment.length === 1 || segment.length === 2) && segment.every((byte) => byte === DOT)) {
       return true;
     }
     start = end + 1;
@@ -122,12 +124,13 @@ export function queryBytes(text: string): Uint8Array | undefined {
  * @returns undefined for a `%` without two digits
  */
 function percentBytes(text: string): Uint8Array | undefined {
+  // Each character of a request target stands for one byte.
   if (!text.includes("%")) return latin1(text);
   const decoded = new Uint8Array(text.length);
   let length = 0;
   for (let at = 0; at < text.length; at++) {
     let byte = text.charCodeAt(at);
-    if (byte === 0x25) {
+    if (byte === PERCENT) {
       const digits = text.slice(at + 1, at + 3);
       if (!/^[0-9a-fA-F]{2}$/.test(digits)) return undefined;
       byte = Number.parseInt(digits, 16);
