@@ -18,7 +18,10 @@ import { Hedging } from "../rounds/hedging.ts";
 import { ListGroup, type GroupPlan } from "./list-group.ts";
 import type { RoundModules } from "../rounds/round.ts";
 
-/** Longer than the hedging delay of reads, because a replica reads from each of its partitions for one page. */
+/**
+ * How long to wait before querying a further replica. It is longer than for reads, because a replica reads from each of
+ * its partitions for one page.
+ */
 const HEDGE_DELAY_MS = 250;
 const HEDGE_DELAY_MIN_MS = 25;
 /** A page ends with the key that brings its keys to this many bytes. */
@@ -33,7 +36,10 @@ const ENTRIES_MIN = 16;
 
 interface ListPlan extends Omit<GroupPlan, "aliveAt" | "n" | "r" | "warmsCache"> {
   readonly limit: number;
-  /** Set for a range read: the only partition that has keys of the range. */
+  /**
+   * Set for a range read: the only partition that has keys of the range. A bucket with `partitionSegments` places each
+   * key by the first parts of its path, its partition key, so keys that share those are in one partition.
+   */
   readonly partition?: number | undefined;
   /** Restricts the listing to a subset of the partitions, so that a client can list several subsets concurrently. */
   readonly segment?: ListSegment | undefined;
@@ -41,6 +47,7 @@ interface ListPlan extends Omit<GroupPlan, "aliveAt" | "n" | "r" | "warmsCache">
   readonly rOf: (replicas: ReplicaSet) => number;
   /** Values expired at this timestamp are not listed, regardless of the replicas' clocks. */
   readonly clock: HlcTimestamp;
+  /** The bucket's replication to or from another cluster, if any. */
   readonly mirror: Mirror | undefined;
 }
 
@@ -51,7 +58,7 @@ export interface ListModules extends RoundModules {
 interface ListedPage {
   /** In the range's order. */
   readonly keys: readonly Key[];
-  /** For each key, if the plan has `sizes`; otherwise empty. */
+  /** For each key, if the plan asks for the values' sizes (`sizes`); otherwise empty. */
   readonly metadata: readonly ListedMetadata[];
   /** For each key, if the plan has `withValues`: what a read would return, or undefined if the key must be read. */
   readonly views: readonly (RecordView | undefined)[];
@@ -59,7 +66,7 @@ interface ListedPage {
   readonly last: Key | undefined;
   /** The minimum number of replicas that responded for each key. */
   readonly acked: number;
-  /** As in `ListResult`. */
+  /** What the page has cost, in records scanned by one replica of each partition. */
   readonly work: number;
 }
 
@@ -86,11 +93,14 @@ export function listHedging(): Hedging {
  */
 export async function list(plan: ListPlan, modules: ListModules): Promise<ListedPage> {
   const { clock } = modules;
+  // Replicas may omit the keys that are deleted or expired at this time.
   const aliveAt = modules.timestamps.reading();
   const { range, deadline, sizes, withValues, replicasOf, rOf } = plan;
-  // A client that lists a segment without values is about to work on each key, as a delete by prefix does.
+  // A client that lists a segment without values is about to work on each key, as a delete by prefix does. So the
+  // replicas cache the records that they list.
   const warmsCache = plan.segment !== undefined && withValues !== true;
   const groups = groupsOf(plan).map((group) => {
+    // All partitions of a group have the same replicas, so any one stands for them.
     const replicas = replicasOf(group.partitions[0] ?? 0);
     return new ListGroup(
       { range, deadline, sizes, withValues, warmsCache, aliveAt, n: replicas.n, r: rOf(replicas) },
@@ -106,8 +116,8 @@ export async function list(plan: ListPlan, modules: ListModules): Promise<Listed
     const isSkewed = rounds > 1 && plan.range.partitionSegments !== undefined;
     await queryFurther(groups, { wanted: page.entriesWanted, isSkewed }, modules);
     page.add(groups);
-    // A short page with a cursor is a success; a full page that comes too late is a failure.
     const isOutOfRounds = rounds >= ROUNDS_MAX && page.keys.length > 0;
+    // No round begins after half of the timeout: a short page with a cursor is a success, and a late one is a failure.
     if (page.isOver || isOutOfRounds || clock.now() > halfway) return page;
   }
 }
@@ -143,7 +153,8 @@ async function queryFurther(
       const mayHaveAll = groups.length === 1 || (isSkewed && group.entries.length === 0);
       const share = mayHaveAll ? wanted : (wanted * group.partitions.length) / partitions;
       if (group.ended || group.entries.length >= share) return;
-      // Keys are spread over the groups by hash, so some have more than their share.
+      // Keys are spread over the groups by hash, so some have more than their share. Ask for about two standard
+      // deviations more, which usually saves another round.
       const spread = mayHaveAll ? 0 : 2 * Math.sqrt(share) + 1;
       await group.fetch(Math.min(LIST_ENTRIES_MAX, Math.ceil(share + spread)), modules);
     }),
@@ -159,6 +170,7 @@ class Page implements ListedPage {
   last: Key | undefined;
   acked = Infinity;
   work = 0;
+  /** The page is full, or the range has ended. */
   isOver = false;
   #bytes = 0;
   /** Keys examined, including deleted and expired ones. */
@@ -183,9 +195,11 @@ class Page implements ListedPage {
     const { clock, limit, sizes, withValues } = this.#plan;
     this.acked = Math.min(...groups.map(({ acked }) => acked));
     this.work = groups.reduce((sum, { work }) => sum + work, 0);
+    // Expiry is judged by the latest of the plan's, the replicas' and this node's clocks.
     const now = this.#timestamps.latest(
       groups.reduce((max, it) => (it.clock > max ? it.clock : max), clock),
     );
+    // `through` is the last key that all groups cover; undefined if all have reached the end of the range.
     const { entries, through } = mergePages(groups, orderOf(this.#plan.range));
     for (const [at, { key, values }] of entries.entries()) {
       this.last = key;
@@ -197,7 +211,8 @@ class Page implements ListedPage {
       const agreed = agreedRecord(records);
       const merged = agreed ?? this.#merged(key, records);
       if (merged === undefined || !isLive(merged, now)) continue;
-      // A read-only mirror cannot write the tombstone that ends a lease, so it goes by the clock.
+      // A `strong` value with a TTL (a lease) stays live until its tombstone is written. A read-only mirror cannot
+      // write one, so it goes by the clock.
       if (hidesExpiredLease(this.#plan.mirror, merged, now)) continue;
       this.keys.push(key);
       if (sizes !== undefined) this.metadata.push(sizes.metadataOf(key, merged, now));

@@ -14,18 +14,19 @@ import type { WindowLimits } from "../../core/version/strong/increment-window.ts
 
 export interface BatchModules extends Pick<WriteModules, "clock" | "telemetry" | "timestamps"> {
   /**
-   * The limits of a counter's window, the list of its latest increments' write ids. Their `agedUpTo`, the timestamp up
-   * to which no attempt is expected any more, also limits the age of recent writes and ballots.
+   * The limits of a counter's window, the list of its latest increments' write ids. They include `agedUpTo`: no retry
+   * of a write up to that timestamp is expected any more. Batches without counters use it too, as the age limit of
+   * recent writes and ballots.
    */
   readonly windowLimits: () => WindowLimits;
 }
 
-/** The register's next state. */
+/** The next state of the register, which is the key's Paxos state. */
 export interface Applied {
   readonly registerValue: LwwRecord | undefined;
   /** A transaction's lock or commit record on the key. Absent: it stays as it is. `none`: it is removed. */
   readonly intent?: Intent | "none";
-  /** Set if increments were applied. */
+  /** The counter's encoded window. Set if increments were applied. */
   readonly window?: Uint8Array;
 }
 
@@ -36,21 +37,28 @@ export interface Applied {
  * Members are applied in order of arrival, and each has its own timestamp, result and failure. Every round evaluates
  * all of them again, on the register that it found. `live` is that register's version, unless it is a tombstone or has
  * expired.
+ *
+ * A retry must not be applied twice. So the register lists the ids of its latest writes ("recent writes"), and each
+ * replica keeps the ids that have left that list in its "write history", which the prepare phase queries.
  */
 export interface OperationBatch {
-  /** Operations that do not write count as repairs, which a nearly full disk still accepts. */
+  /** Decides whether a replica with a nearly full disk accepts the proposal: it refuses `client`, but not `repair`. */
   readonly purpose: WritePurpose;
   /**
-   * The purpose of the prepare phase, if it differs. A replica cannot tell from a promise that a delete will follow.
+   * The purpose of the prepare phase, if it differs. A nearly full disk still accepts deletes, but a replica cannot see
+   * in a prepare request that one will follow. So deletes prepare as `repair`.
    */
   readonly preparePurpose?: WritePurpose;
   /** The members that are added to the key's recent writes if they are applied. */
   readonly writes?: readonly ForwardPlan[];
   /** Whether the batch may add a recent write that is not among `writes`, as the commit of a transaction does. */
   readonly listsWrite?: boolean;
-  /** The members that are added to its write-id window, once the cluster keeps increments in the write history. */
+  /** Like `writes`, for a counter's window. Undefined until the cluster keeps increments in the write history. */
   readonly increments?: readonly ForwardPlan[] | undefined;
-  /** Whether no member needs a proposal, provided that the register is still decided. */
+  /**
+   * Whether no member needs a proposal, as with reads and failed conditions. The caller then only checks that a
+   * majority still has `prepared`. If true, this has also set the results that `responses` reports.
+   */
   changesNothing(prepared: Prepared, live: Version | undefined): boolean;
   /**
    * @param prepared an expired value in it is already replaced by its tombstone
@@ -72,7 +80,7 @@ export interface OperationBatch {
 
 export interface BatchMember {
   readonly plan: ForwardPlan;
-  /** The lowest timestamp under which the member may have been applied. */
+  /** The lowest timestamp under which the member may have been applied; undefined if it certainly was not. */
   unknownSince: HlcTimestamp | undefined;
 }
 

@@ -29,7 +29,7 @@ export interface SealOptions {
   readonly advice: string;
   /** All accepted secrets. */
   readonly secrets: readonly [string, ...string[]];
-  /** The index of the signing secret, evaluated for each token; default 0. */
+  /** The index in `secrets` of the one that signs; default 0. A function, because it changes when secrets rotate. */
   readonly signer?: (() => number) | undefined;
   /** Evaluated for each token. Without it, tokens are bound only to the secret. */
   readonly identity?: (() => TokenIdentity) | undefined;
@@ -40,6 +40,8 @@ export interface SealOptions {
  *
  *     base64url(version 1 | body | HMAC-SHA-256 over purpose and `signedData`, 32)
  *     base64url(version 2 | cluster identity, 8 | body | HMAC-SHA-256 over version, identity, purpose, `signedData`, 32)
+ *
+ * The numbers after commas are sizes in bytes. The body is not encrypted.
  *
  * The identity distinguishes a lost cluster from its replacement, which has the same name and usually the same secret.
  * `signedData` holds the body and everything else that the token is bound to. Its encoding must be unambiguous,
@@ -64,8 +66,10 @@ export class Seal {
   }
 
   /**
-   * @returns the body.
-   * @throws KvError of the code given
+   * Verifies a token.
+   * @param signedDataOf rebuilds the `signedData` that `seal` was given, from the body, which is not yet verified
+   * @returns the body
+   * @throws KvError with the `code` of the options
    */
   open(token: string, signedDataOf: (body: Uint8Array) => readonly Uint8Array[]): Uint8Array {
     const bytes = fromBase64url(token);
@@ -90,6 +94,7 @@ export class Seal {
     return new KvError(this.#options.code, `${why}; ${this.#options.advice}`);
   }
 
+  /** The input of the MAC. Version 1 leaves the head out, and must stay so for earlier releases to verify it. */
   #signed(head: Uint8Array, signedData: readonly Uint8Array[]): readonly Uint8Array[] {
     return head[0] === BOUND
       ? [head, this.#purpose, ...signedData]

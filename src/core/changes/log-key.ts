@@ -5,13 +5,15 @@ import { isBucketName, type BucketName, type Key } from "../ids.ts";
 import { parseRecordKey, type RecordKey } from "../record-key.ts";
 
 /**
- * The storage keys of a replica's change log and expiry index:
+ * The storage keys of a replica's change log and expiry index. The log numbers a bucket's changes in the order in which
+ * this replica stored them, for change feeds. The index lists the records that have a TTL by their time of expiry.
  *
  *     'c' | bucket | 0x00 | number, 6 bytes big-endian      the value is the key that changed, and a CRC-32
  *     'e' | milliseconds since 1970, 6 bytes | record key   the value is empty
  */
 const KIND_CHANGE = 0x63;
 const KIND_EXPIRY = 0x65;
+/** See {@link mirroredName}. */
 const MIRRORED = Uint8Array.of(1);
 const NUMBER_BYTES = 6;
 /** No entry has a greater number. */
@@ -48,7 +50,10 @@ export function parseChangeKey(
   return isBucketName(bucket) ? { bucket, number: numberAt(bytes, end + 1) } : undefined;
 }
 
-/** The stored value of a log entry: the key that changed, with a checksum. @param name the entry's storage key */
+/**
+ * The stored value of a log entry: the client's key that changed, with a checksum.
+ * @param name the entry's storage key, from {@link changeKey}. The checksum covers it too.
+ */
 export function changeValue(name: Uint8Array, key: Key): Uint8Array {
   const writer = new ByteWriter(key.length + CHECKSUM_BYTES);
   writer.bytes(key);
@@ -63,8 +68,9 @@ export function parseChangeValue(name: Uint8Array, value: Uint8Array): Key | und
 }
 
 /**
- * Marks a log entry as one that a two-way mirror must not send back, such as that of a record from the other site. The
- * mark takes no space: the entry's checksum is computed over this variant of its storage key, and a reader tries both.
+ * Marks a log entry as one that a mirror (replication to another cluster) must not send, such as that of a record which
+ * came from that cluster. The mark takes no space: the entry is stored under `name`, but its checksum is computed over
+ * this variant, and a reader tries both.
  */
 export function mirroredName(name: Uint8Array): Uint8Array {
   return concatBytes([name, MIRRORED]);
@@ -94,6 +100,7 @@ export function recordOfExpiry(bytes: Uint8Array): RecordKey | undefined {
   return bytes[0] === KIND_EXPIRY ? parseRecordKey(bytes.subarray(1 + NUMBER_BYTES)) : undefined;
 }
 
+/** Divides instead of shifting, because JavaScript's shifts keep only 32 bits. */
 function writeNumber(bytes: Uint8Array, at: number, number: number): void {
   let rest = number;
   for (let i = NUMBER_BYTES - 1; i >= 0; i--) {

@@ -6,6 +6,7 @@ import { Buffer } from "./native/buffer.ts";
 // avoid allocations and calls into native code.
 
 const INITIAL_BYTES = 16 * 1024;
+/** Two views of the same eight bytes, which convert a number to its bytes and back. */
 const DOUBLE = new Float64Array(1);
 const DOUBLE_BYTES = new Uint8Array(DOUBLE.buffer);
 
@@ -72,6 +73,7 @@ export class ByteWriter {
     this.#length += value.length;
   }
 
+  /** The bytes that these hexadecimal digits stand for, without a length. The digits are not validated. */
   hex(value: string): void {
     this.#reserve(value.length / 2);
     // These texts are short: a call of Buffer's own `write` takes longer than the whole loop.
@@ -273,6 +275,7 @@ export class ByteReader {
     if (this.#at !== this.#end) throw new DecodeError(`${this.#end - this.#at} bytes left over`);
   }
 
+  /** Consumes this many bytes, and returns the offset of the first. */
   #advance(bytes: number): number {
     const at = this.#at;
     if (at + bytes > this.#end) throw new DecodeError("the data is truncated");

@@ -68,7 +68,7 @@ export function notFinal(what: string, feature: Feature): KvError {
 
 /**
  * Whether a newer configuration can belong to the same cluster. Finalisation is never undone, even if a member rolls
- * back, and the cluster identity never changes.
+ * back, and the cluster identity never changes. The newer configuration is the first argument.
  */
 export function canSucceed(
   { finalisation: next }: ClusterConfig,
@@ -82,8 +82,9 @@ export function canSucceed(
 export function finalised(config: ClusterConfig, change: FinaliseChange): ClusterConfig {
   if (isFinal(config, change.release)) return config;
   const identity = config.finalisation?.identity ?? change.identity;
-  // `votedSince` makes the first voters wait for every member, because one that missed them would keep serving without a
-  // configuration lease. A later finalisation needs no such wait: a member that misses it loses its lease.
+  // Once there are voters, a member serves only while it has a configuration lease: recent confirmation by its peers
+  // that its configuration is the newest. A member that misses the first voters knows of no lease, and would never stop
+  // by itself. So `votedSince` names that version until every member has it. Later finalisations do not need this.
   const firstVoters = config.voters === undefined ? parseVoters(change.voters) : undefined;
   return {
     ...config,
@@ -101,6 +102,7 @@ export function parseFinalisation(json: unknown): Finalisation | undefined {
   const fields = fieldsOf(json);
   const [release, identity] = [fields?.get("release"), fields?.get("identity")];
   if (!isRelease(release) || typeof identity !== "string") return undefined;
+  // The identity is `IDENTITY_BYTES` (8) bytes in hexadecimal.
   if (!/^[0-9a-f]{16}$/.test(identity)) return undefined;
   if (!isEarlier(FORMAT_RELEASE, release)) return { release, identity };
   const detail = `the cluster's upgrade to ${release} is final, and this is ${FORMAT_RELEASE}: start the node with ${release} or a later release`;

@@ -1,3 +1,10 @@
+// The limits on writes to a nearly full disk; `FreeSpace` below has the overview. They use two units:
+//
+// - The watermark: the free space below which client writes stop. `WATERMARK_FRACTION*` are fractions of the disk, and
+//   the other fractions are of the watermark.
+// - A compaction: the free space that one compaction needs. Its multiples, `*_COMPACTIONS`, must keep the order
+//   WATERMARK > REPAIR > DELETE > LARGE > 1 + OVERDRAFT, so that a compaction still fits after each stage.
+
 const MiB = 1024 * 1024;
 
 /** The default free-space watermark: this many bytes or the storage's headroom, but at most a tenth of the disk. */
@@ -5,20 +12,21 @@ const WATERMARK_BYTES = 256 * MiB;
 export const WATERMARK_FRACTION = 1 / 10;
 /**
  * Deletes free nothing until a compaction has run, which itself needs space. So on a small disk the default watermark
- * is this multiple of a compaction, up to half of the disk, and repairs leave the second multiple free.
+ * is this multiple of a compaction, up to half of the disk.
  */
 const WATERMARK_COMPACTIONS = 3 / 2;
-const REPAIR_COMPACTIONS = 4 / 3;
 const WATERMARK_FRACTION_MAX = 1 / 2;
+/** Repairs and leases leave this multiple of a compaction free. */
+const REPAIR_COMPACTIONS = 4 / 3;
 /** The watermark for free inodes. LevelDB creates many files before it removes old ones. */
 const WATERMARK_FILES = 128;
-/** Below a fraction of the watermark in this range, the node also rejects repairs and leases. */
+/** Repairs and leases stop at `REPAIR_COMPACTIONS`, clamped to this range of fractions of the watermark. */
 const REPAIR_FRACTION = { min: 1 / 4, max: 7 / 8 };
-/** Below this fraction of the watermark, it also rejects deletes. */
+/** Below this fraction of the watermark, the node rejects deletes. */
 const DELETE_FRACTION = 1 / 8;
 /**
- * Deletes also leave this multiple of a compaction free, if the watermark has room for it. Otherwise their tombstones
- * could take the space without which nothing is ever freed.
+ * The floor for deletes: they leave this multiple of a compaction free, if the watermark has room for it. Without it,
+ * their tombstones could take the space without which nothing is ever freed.
  */
 const DELETE_COMPACTIONS = 9 / 8;
 /**
@@ -28,7 +36,7 @@ const DELETE_COMPACTIONS = 9 / 8;
 const OVERDRAFT_COMPACTIONS = 1 / 32;
 /** Large records leave this multiple of a compaction free, so that the overdraft still fits after them. */
 const LARGE_COMPACTIONS = 1 + 2 * OVERDRAFT_COMPACTIONS;
-/** Below this fraction of the watermark, it writes nothing at all. */
+/** Below this fraction of the watermark, the node writes nothing at all. */
 const LAST_FRACTION = 1 / 16;
 /** A read-only node accepts client writes again only when this multiple of the watermark is free. */
 const RESUME_FACTOR = 5 / 4;
@@ -119,7 +127,10 @@ export class FreeSpace {
     this.#updateReadOnly();
   }
 
-  /** @param largeBytes the part that was taken from {@link largeBytesMax}, and so is no overdraft */
+  /**
+   * Subtracts a stored batch from the free space, until the next measurement.
+   * @param largeBytes the part in large records. {@link largeBytesMax} limits those, so the overdraft excludes them.
+   */
   spent(bytes: number, largeBytes = 0): void {
     this.#disk = { ...this.#disk, freeBytes: this.#disk.freeBytes - bytes * BYTES_ON_DISK };
     if (this.#isBelowDeleteFloor)
@@ -140,6 +151,7 @@ export class FreeSpace {
     const { min, max } = REPAIR_FRACTION;
     const { compactionBytes = 0, freeBytes } = this.#disk;
     const keptBytes = Math.min(compactionBytes * REPAIR_COMPACTIONS, this.#watermarkBytes * max);
+    // With nothing to keep, even an estimate of `freeBytes` that has fallen below 0 passes.
     return this.#freeRatio >= min && (keptBytes === 0 || freeBytes >= keptBytes);
   }
 
@@ -186,7 +198,8 @@ export class FreeSpace {
 
   /**
    * The amount of garbage that is worth a compaction even if it frees little, because deletes are about to stop;
-   * Infinity if they are not. Deletes that use up the overdraft leave at least this much.
+   * Infinity if they are not. It is half of the batch bytes that the overdraft allows, which is low enough that deletes
+   * reach it before they have used the overdraft up.
    */
   get urgentGarbageBytes(): number {
     return this.#isBelowDeleteFloor ? this.#overdraftBytesMax / (2 * BYTES_ON_DISK) : Infinity;
@@ -223,6 +236,7 @@ export class FreeSpace {
   /** The free space that deletes leave for a compaction; 0 if the watermark has no room for one. */
   get #deleteFloorBytes(): number {
     const { compactionBytes = 0 } = this.#disk;
+    // The cap is that of repairs, so that this floor is never above theirs.
     const floorBytes = Math.min(
       compactionBytes * DELETE_COMPACTIONS,
       this.#watermarkBytes * REPAIR_FRACTION.max,

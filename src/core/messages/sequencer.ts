@@ -25,6 +25,7 @@ import type { Step, StepResult } from "./transaction-step.ts";
 
 // The `forward` request and its response. A write to a `siblings` or `strong` key must run on one replica of the key, its
 // sequencer, which orders that key's writes. A coordinator forwards the whole write to it, and gets the result back.
+// A "feature" below is enabled only once the upgrade to its release is finalised, so that every node can decode it.
 
 /**
  * The operation requested from a sequencer. `read` and `repair` (`strong` buckets only) change nothing and return the
@@ -47,7 +48,7 @@ export interface SequencerRequest {
   readonly context: CausalContext | undefined;
   /** Of writes to strong buckets only. */
   readonly condition: Condition | undefined;
-  /** Of writes to strong buckets only. Needs `withEffects`. */
+  /** A change of the stored value, such as an increment. Of writes to strong buckets only. Needs `withEffects`. */
   readonly update?: Update | undefined;
   /**
    * Selects the current layout of the message, which every supported release sends. The original layout is still
@@ -56,14 +57,18 @@ export interface SequencerRequest {
   readonly withEffects?: boolean;
   /**
    * An instant of the sequencer's monotonic clock at which the client had not yet sent this attempt. It limits how long
-   * the attempt can have been delayed. Of client writes only, with the feature `attempts`.
+   * the attempt can have been delayed, and so tells whether the replicas remember write ids for long enough to rule out
+   * another attempt. Of client writes only, with the feature `attempts`.
    */
   readonly sentAfter?: number | undefined;
   /** Only with `sentAfter`: an earlier attempt may have been applied. */
   readonly isRetry?: boolean | undefined;
   /** With the feature `growth-checks`: the bucket has reached its quota, so the write fails if the key would grow. */
   readonly mustNotGrow?: boolean | undefined;
-  /** A step of a transaction; needs the feature `transactions`. The content and the update are then only staged. */
+  /**
+   * One atomic change of the key for a transaction, such as locking, committing or releasing it. The content and the
+   * update are then only staged, until the commit. Needs the feature `transactions`.
+   */
   readonly step?: Step | undefined;
 }
 
@@ -76,6 +81,7 @@ export type SequencerResponse =
       readonly acked: number;
       /** What the client has seen by now. It includes this write if a causal context can express that. */
       readonly context: CausalContext;
+      /** What only the sequencer knows, such as the result of an increment or whether a delete removed a value. */
       readonly effects?: WriteEffects | undefined;
     }
   /** The condition failed. `record` is the key's state, as a linearizable read would return it. */
@@ -109,13 +115,17 @@ const MORE_MUST_NOT_GROW = 4;
 /** Keeps `sentAfter` positive: a client may have sent its request before the sequencer started. */
 const SENT_AFTER_BIAS_MS = 2 ** 48;
 
-/** On the wire an intent other than a write is a condition that no key can meet. */
+/**
+ * The intent has no field on the wire. A read or a repair is sent as a write whose condition no key can meet:
+ * `If-Match` with no ETag, or with one that no version can have. `intentOf` reverses this.
+ */
 const CONDITIONS: Readonly<Record<Exclude<SequencerIntent, "write">, Condition>> = {
   read: { ifMatch: [] },
   repair: REPAIR,
 };
 
-// The first byte of a response. 1 and 2 are the failures that all responses share (`response.ts`).
+// The first byte of a response. 1 and 2 are the failures that all responses share (`response.ts`). Any byte that is not
+// listed here goes to their decoder, so a new result needs a number that no shared failure uses.
 const RESULT_WRITTEN = 3;
 const RESULT_FAILED = 5;
 const RESULT_UNMET = 6;
@@ -219,6 +229,15 @@ function ttlUnitMs(withEffects: boolean): number {
   return withEffects ? 1 : 1_000;
 }
 
+/**
+ * After the first byte, with sizes in bytes:
+ *
+ *     written   timestamp, 8 | acked, 1 | context | [effects]
+ *     unmet     acked, 1 | [record]
+ *     step      the result, as JSON
+ *     locked    nothing
+ *     failed    the error
+ */
 export function encodeSequencerResult(writer: ByteWriter, response: SequencerResponse): void {
   if (response.kind === "written") {
     writer.u8(RESULT_WRITTEN);
@@ -286,6 +305,7 @@ function readStep(reader: ByteReader): Step | undefined {
   return parseJson(reader.bytes(reader.u32())) as Step;
 }
 
+/** A length of two bytes, then the JSON. Length 0 stands for undefined. */
 function writeJson(writer: ByteWriter, value: object | undefined): void {
   const bytes = value === undefined ? EMPTY_BYTES : utf8(JSON.stringify(value));
   writer.u16(bytes.length);

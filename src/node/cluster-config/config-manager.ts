@@ -34,9 +34,15 @@ interface ConfigManagerModules {
  *
  * A node that finds no configuration on its disk, or only one salvaged from a corrupt database, may have lost changes
  * that it acknowledged. It must then get the version from one member that knows the newest configuration.
+ *
+ * The configuration's version counts all changes. Its layout (the members and their partitions) has a separate counter,
+ * the epoch.
  */
 export class ConfigManager {
-  /** Runs before a newer configuration is stored. If it fails, the current one stays. */
+  /**
+   * Purges the records of removed buckets whose names `next` reuses, before `next` is stored. If it fails, the current
+   * configuration stays. It is set later, because the purger is created after this object.
+   */
   prepare: ((next: ClusterConfig) => Promise<void>) | undefined;
   readonly #modules: ConfigManagerModules;
   /** Peers that have not yet reported whether they know the newest configuration. Empty once this node knows it. */
@@ -47,10 +53,13 @@ export class ConfigManager {
   #isConfirmedByPeer = false;
   /** The version that each peer reported last. */
   readonly #peerVersions = new Map<NodeId, number>();
+  /** The highest of `#peerVersions`. */
   #newestSeen = 0;
   #isMember = true;
   #fetching = false;
+  /** The end of the queue of writes, which run one at a time. It never rejects. */
   #storing: Promise<void> = Promise.resolve();
+  /** Each resolves one pending `caughtUp`. */
   readonly #waiting = new Set<() => void>();
   /** The directory ids of peers that returned the configuration of another cluster. */
   readonly #otherClusterDirectories = new Map<NodeId, string>();
@@ -131,8 +140,8 @@ export class ConfigManager {
     if (version > this.current.version) {
       void this.#catchUp(peer);
     } else if (this.#awaitedPeers.size > 0) {
-      // One member that knows the newest configuration is enough. If none knows it, there has never been a change.
-      // A peer that does not know reports version 0 (see `announcedVersion`).
+      // The peer has nothing newer. A version above 0 means that it knows the newest configuration (see
+      // `announcedVersion`), so one such peer is enough. If all peers report 0, there has never been a change.
       if (version > 0) this.#awaitedPeers.clear();
       else this.#awaitedPeers.delete(peer);
       if (this.#awaitedPeers.size === 0) this.#onConfirmedNewest();
@@ -197,12 +206,13 @@ export class ConfigManager {
         "this member belongs to a different cluster, which is already finalised",
       );
     }
-    // `prepare` purges old records under reused bucket names, which needs the configuration's list of removals.
+    // `removals` numbers the removals of buckets. Without it, `prepare` cannot tell that a name is reused.
     if (clusterConfig.removals !== undefined) await this.prepare?.(clusterConfig);
     await this.#modules.store.putClusterConfig(clusterConfigWrite(clusterConfig), clusterConfig);
     this.#modules.current.set(clusterConfig);
     this.#isMember = this.#modules.includesSelf(clusterConfig);
     this.#awaitedPeers.clear();
+    // The confirmation was for the previous version.
     this.#isConfirmedByPeer = false;
     const { version, layout } = clusterConfig;
     const fields = {
@@ -267,6 +277,7 @@ export class ConfigManager {
     const { membership } = this.#modules;
     const directoryId = membership.nodeInfoOf(peer)?.directoryId;
     if (directoryId !== undefined) this.#otherClusterDirectories.set(peer, directoryId);
+    // The configuration is unchanged, but this checks the connections again, and closes the one to the refused peer.
     membership.onConfig();
     this.#notifyWaiters();
   }

@@ -8,24 +8,29 @@ import { PlainHistogram } from "./plain-histogram.ts";
 import { RequestCounts } from "./traffic/request-counts.ts";
 
 // The production implementation of the telemetry port: JSON log lines through pino, and Prometheus metrics through
-// prom-client. A member adds the metrics and log lines of its worker processes to its own, so the node has one log and
-// one `/metrics`.
+// prom-client. A node may run worker processes for client requests. Its main process, the member, adds their metrics
+// and log lines to its own, so the node has one log and one `/metrics`.
+//
+// A family is one metric, a series is one combination of its label values, and an instrument is the object through
+// which the code updates one series.
 
 export interface SystemTelemetry extends Telemetry {
   /** The requests since the node started, summed from the request metrics for the traffic log and `kv top`. */
   readonly requests: Pick<RequestCounts, "ofReplica" | "total">;
   /** Calls `updateGauges` before every scrape, for gauges that are too costly to keep up to date all the time. */
   onScrape(updateGauges: () => void): void;
-  /** Replaces all series of a gauge, for gauges whose series can disappear. Its instrument is then ignored. */
+  /** Replaces all series of a gauge, for gauges whose series can disappear. From then on, `set` on it is ignored. */
   replaceSeries(gauge: MetricName, series: readonly GaugeSeries[]): void;
-  /** Awaits `collect` before every scrape. */
+  /**
+   * Awaits `collect` before every scrape, ahead of the `onScrape` callbacks. Unlike those, `totals` does not call it.
+   */
   beforeScrape(collect: () => Promise<void>): void;
   scrape(): Promise<Scrape>;
   /** The CPU time and memory of this process and its workers. */
   usage(): ProcessUsage;
   /** The current values of all metrics, which a worker reports to its member. */
   totals(): { readonly series: readonly SeriesValues[]; readonly usage: ProcessUsage };
-  /** These three add a worker's figures and log lines to this process's. */
+  /** These three add a worker's log lines, and the change in its figures since its last report, to this process's. */
   addSeries(increase: SeriesValues): void;
   addUsage(increase: ProcessUsage): void;
   writeLine(line: string): void;
@@ -49,6 +54,7 @@ interface Summable {
 }
 
 interface Family<I> {
+  /** The instrument for these label values, of which there are at most three. It is created on first use. */
   with(first?: string, second?: string, third?: string): I;
   readonly all: readonly { readonly labels: readonly string[]; readonly instrument: I }[];
 }
@@ -91,6 +97,7 @@ export function systemTelemetry(opts: {
         err: (error: unknown) =>
           error instanceof Error ? stdSerializers.err(error) : { message: String(error) },
       },
+      // Hides the fields with these names, down to the third level of nesting.
       redact: UNLOGGED.flatMap((name) => [name, `*.${name}`, `*.*.${name}`]),
     },
     destination,
@@ -158,6 +165,7 @@ function sumOfProcesses(registry: Registry): Pick<SystemTelemetry, "addUsage" | 
     const counter = registry.getSingleMetric(`process_cpu_${name}_total`);
     if (counter instanceof Counter) counter.inc(Math.max(0, micros) / 1e6);
   };
+  // prom-client sets this gauge anew at each scrape, so the workers' memory is added by wrapping its `collect`.
   const resident = registry.getSingleMetric("process_resident_memory_bytes");
   if (resident instanceof Gauge && "collect" in resident && resident.collect instanceof Function) {
     const { collect: collectOwn } = resident;
@@ -231,7 +239,7 @@ function instruments(
           const series = replaced.get(name);
           if (series === undefined) return publishers.forEach((publish) => publish());
           gauge.reset();
-          // A reset leaves a gauge without labels at 0.
+          // `reset` leaves a gauge without labels at 0, but it must be absent if there is no series.
           if (labels.length === 0) gauge.remove();
           for (const one of series) gauge.labels(...one.labels).set(one.value);
         };

@@ -19,8 +19,8 @@ import { STALE_TREES } from "./trees/tree-journal.ts";
 
 const FORMAT = 1;
 /**
- * The format after an upgrade is finalised, which rules out a downgrade. Release 0.1.0 rejects it, instead of treating
- * unreadable records as corrupt.
+ * The format after a rolling upgrade is finalised, that is, declared irreversible. Release 0.1.0 rejects it, instead of
+ * treating unreadable records as corrupt.
  */
 const FINAL_FORMAT = 2;
 const DIRECTORY_ID_BYTES = 8;
@@ -105,7 +105,7 @@ interface DirectoryModules {
  * a data loss (`replaceId`), and whenever such versions are deleted or may be missing (`renewActor`).
  */
 export class Directory {
-  /** An earlier run may have assigned timestamps up to this one. */
+  /** The timestamp lease: a stored upper bound on the timestamps of earlier runs. This run must assign higher ones. */
   readonly lease: HlcTimestamp;
   /** This start created the data directory. */
   readonly isNew: boolean;
@@ -156,7 +156,14 @@ export class Directory {
     const hasOtherLayout =
       (found?.placement?.hash ?? placement.hash) !== placement.hash && !acceptLayout;
     // A wrong initial peer list can be corrected: a data directory without records is reinitialised. So `found` is the
-    // identity on disk, and `before` is the one that this run continues, if any.
+    // identity on disk, and `before` is the one that this run continues, if any:
+    //
+    //     found                     records      result
+    //     none                      no           created (`isNew`, `isEmpty`)
+    //     none                      yes          salvaged from a damaged database (`isNew`)
+    //     same or accepted layout   not checked  continued
+    //     other layout              no           reinitialised (`isNew`, `isEmpty`)
+    //     other layout              yes          refused
     const isEmpty = (hasOtherLayout || found === undefined) && !(await hasRecords(storage));
     const before = hasOtherLayout && isEmpty ? undefined : found;
     if (before?.placement !== undefined && hasOtherLayout)
@@ -182,11 +189,11 @@ export class Directory {
     };
     assert(found === undefined || !isNew || isEmpty, "only an empty directory is reinitialised");
     const staleMetadata = isNew && found !== undefined ? await metadataDeletions(storage) : [];
-    // Uses fsync, because a new database fails to open if it loses power before its first synced write.
     const writes = [...staleMetadata, identityWrite(identity), ...(isNew ? firstEntries : [])];
     // The stored Merkle trees do not match records that were salvaged, or written by a release that did not maintain
     // them.
     if (found === undefined ? !isEmpty : found.keepsTrees !== true) writes.push(STALE_TREES);
+    // Uses fsync, because a new database fails to open if it loses power before its first synced write.
     await storage.batch(writes, { sync: true });
     return new Directory(modules, { identity, lease, position, isNew });
   }
@@ -245,7 +252,7 @@ export class Directory {
   }
 
   /**
-   * The write that every tracked batch includes: the commit position, which counts those batches including this one.
+   * The write of the next commit position. It goes into every synced batch whose loss peers must be able to detect.
    */
   positionWrite(): { readonly key: Uint8Array; readonly value: Uint8Array } {
     return { key: POSITION_KEY, value: encodeMeta(POSITION_KEY, this.#position + 1) };
@@ -273,6 +280,7 @@ export class Directory {
    * used. `entries` are stored atomically with the new identity.
    *
    * @param store as for {@link renewActor}
+   * @param claims whether the new id takes over the lost one's vote; see {@link Directory.claims}
    */
   async replaceId(
     entries: readonly StorageWrite[],
@@ -495,6 +503,7 @@ async function metadataDeletions(storage: Storage): Promise<readonly StorageWrit
 async function hasRecords(storage: Storage): Promise<boolean> {
   const range = { after: recordKeyPrefix(0), before: recordKeyPrefix(PARTITION_COUNT) };
   const { entries, ended } = await storage.scan(range, { entriesMax: 1, bytesMax: 1 });
+  // A scan that stopped early may have missed a record, so the doubt counts as having one.
   return entries.length > 0 || !ended;
 }
 

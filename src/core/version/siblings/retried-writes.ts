@@ -7,7 +7,10 @@ import { ACTOR_BYTES } from "../../causal/causal-context.ts";
 import type { ActorId } from "../../ids.ts";
 import type { Dot } from "../dot.ts";
 
-/** The version under which a retry was acknowledged, while another attempt may have created a second one. */
+/**
+ * The version under which a retry was acknowledged, while another attempt may have created a second one. A dot names a
+ * version by its timestamp and its actor, the writer that created it.
+ */
 interface Mark extends Dot {
   readonly idHash: WriteIdHash;
 }
@@ -23,7 +26,9 @@ interface Mark extends Dot {
  * marked version. Once that version is no longer live, a client has seen the write and superseded it, or it has
  * expired. So the versions of its other attempts may be discarded although no causal context covers them.
  *
- *     collected up to, 8 | count | marks, newest first: timestamp, 8 | actor, 12 | hash of the write id, 8
+ * The encoding, with sizes in bytes:
+ *
+ *     collected up to, 8 | count, 1 | marks, newest first: timestamp, 8 | actor, 12 | hash of the write id, 8
  */
 export interface RetriedWrites {
   /** Marks up to this GC watermark are dropped, because every replica has merged them. */
@@ -34,14 +39,18 @@ export interface RetriedWrites {
 export const NO_RETRIES: RetriedWrites = { collectedUpTo: NO_TIMESTAMP, marks: [] };
 
 /**
- * The oldest marks beyond this are dropped. A fault leaves about one per key, or one per retry just after a restart.
+ * The most that the count's one byte holds; the oldest marks beyond it are dropped. That is rare: a fault leaves about
+ * one mark per key, or one per retry just after a restart.
  */
 const MARKS_MAX = 255;
 const ID_HASH_BYTES = 8;
 /** Stands for the actor of a version that was already superseded when it was marked. */
 const NO_ACTOR = "0".repeat(2 * ACTOR_BYTES) as ActorId;
 
-/** Adds a mark for the version of this write id and timestamp, which the siblings include or have superseded. */
+/**
+ * Adds a mark for the version of this write id and timestamp, which the siblings include or have superseded. If the
+ * caller does not know its actor, that is taken from the matching sibling.
+ */
 export function withMark(
   retried: RetriedWrites,
   siblings: readonly Sibling[],
@@ -108,6 +117,7 @@ export function decodeRetried(reader: ByteReader): RetriedWrites {
     actor: reader.hex(ACTOR_BYTES) as ActorId,
     idHash: reader.hex(ID_HASH_BYTES) as WriteIdHash,
   }));
+  // A record without retried writes omits this section, so no writer produces an empty one.
   if (collectedUpTo === NO_TIMESTAMP && marks.length === 0)
     throw new DecodeError("an empty list of retried writes");
   return { collectedUpTo, marks };

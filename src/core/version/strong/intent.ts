@@ -25,14 +25,20 @@ export type KeyText = string & { readonly __brand: "KeyText" };
 export type Intent = PendingIntent | CommitRecord;
 
 interface IntentBase {
-  /** Identifies the intent on the transaction's primary key. No id is ever placed there twice. */
+  /**
+   * The id of the intent on the primary key, which the secondaries' intents repeat. It includes the Paxos ballot that
+   * placed it, so a delayed lock request gets another id, and cannot bring back an intent that was released.
+   */
   readonly id: string;
   /**
    * After this time, by the proposer's wall clock, an operation that waits for the key ends the transaction. Safety
    * does not depend on it.
    */
   readonly overdueAtMs: number;
-  /** All of the transaction's buckets exist in this version of the cluster configuration. */
+  /**
+   * All of the transaction's buckets exist in this version of the cluster configuration. So a node that does not know
+   * one of them can tell whether the bucket was removed, or its own configuration is too old.
+   */
   readonly configVersion: number;
 }
 
@@ -43,9 +49,11 @@ export interface PendingIntent extends IntentBase {
   readonly timestamp: HlcTimestamp;
   /** The key that decides the transaction; undefined on that key itself. */
   readonly primary: KeyText | undefined;
-  /** false if the key is only checked. */
+  /** false if the transaction only checks a condition on the key. */
   readonly writes: boolean;
-  /** The next version. Only a complete record has it: metadata and step results leave it out. */
+  /**
+   * The next version. It is left out where only the lock matters: in record metadata and in responses to transactions.
+   */
   readonly staged?: LwwRecord | undefined;
 }
 
@@ -88,11 +96,11 @@ const KIND_WRITE = 2;
 const KIND_COMMITTED = 3;
 
 /**
- *     kind | id | overdue at, 8 | configuration version, 4 | timestamp, 8 | count, and as many keys with their lengths
- *     | length, 4, and the staged record
+ *     kind, 1 | length, 1 | id | overdue at, 8 | configuration version, 4 | timestamp, 8 |
+ *     count, 1 | for each key: (length, 2 | key) | length, 4 | staged record
  *
- * Numbers are sizes in bytes. The keys are a commit record's secondaries, or a secondary's one primary. The length is 0
- * if nothing is staged.
+ * Numbers are sizes in bytes. The keys are a commit record's secondaries, or a secondary's one primary. The last length
+ * is 0 if nothing is staged.
  */
 export function writeIntent(writer: ByteWriter, intent: Intent): void {
   const isPending = intent.kind === "pending";
@@ -112,6 +120,7 @@ export function writeIntent(writer: ByteWriter, intent: Intent): void {
   if (staged !== undefined) writer.bytes(staged.bytes);
 }
 
+/** The size of what {@link writeIntent} writes. The terms are in the order of its layout. */
 export function intentBytes(intent: Intent): number {
   const staged = intent.kind === "pending" ? (intent.staged?.bytes.length ?? 0) : 0;
   const keys = keysIn(intent).reduce((sum, key) => sum + 2 + key.length, 0);

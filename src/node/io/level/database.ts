@@ -81,7 +81,11 @@ export interface DatabaseModules extends CheckedStorageModules {
  * and the damaged one is set aside. If the disk has no room for both, the old tables are freed as they are copied; see
  * {@link TableRelease}. If a start is interrupted, the next one resumes at the interrupted step:
  *
- *     db → db.damaged │ copy to db.salvaging or db.moved │ the copy → db │ no marker │ db.damaged → db.damaged-N
+ * 1. Rename `db` to `db.damaged`.
+ * 2. Copy its records to `db.salvaging`, or to `db.moved` if tables are freed.
+ * 3. Rename the copy to `db`.
+ * 4. Remove the marker file that asked for the salvage.
+ * 5. Rename `db.damaged` to `db.damaged-N`.
  *
  * What must hold: a salvage deletes no last copy of a record, wherever it is interrupted. The other replicas may be
  * damaged too, or there may be none. So the damaged database is kept, and an unfinished new one is deleted only while
@@ -173,12 +177,13 @@ async function completeSalvage(data: string): Promise<string> {
   return keepDamaged(data);
 }
 
-/** Handles the new database of an interrupted salvage whose source is not in its place. It may have the only copies. */
+/** Handles a `db.moved` without its source, `db.damaged`. It may have the only copy of some records. */
 async function recoverMoved(data: string, { telemetry }: DatabaseModules): Promise<void> {
   const path = join(data, DATABASE);
   await refuseIfInUse(path);
   if (await TableRelease.hasBegun(path)) {
-    // An earlier release has failed to salvage the source, and has given it its old name back.
+    // A salvage has begun to free the tables of `db`, so that is the source. After a rollback, an earlier release has
+    // failed to salvage it, and has given it its old name back.
     await rename(path, join(data, DAMAGED));
   } else if (await exists(path)) {
     // Another database has taken the source's place, so the salvage cannot resume.
@@ -186,7 +191,7 @@ async function recoverMoved(data: string, { telemetry }: DatabaseModules): Promi
     telemetry.log.warn({ setAside }, "the records of an abandoned salvage were set aside");
   } else {
     // Only the partial copy is left, so it becomes the database.
-    // A salvage records the loss before it copies a record, so the node will not take this part for the whole.
+    // A salvage notes the data loss in the copy before the first record, so the node will know that it is incomplete.
     telemetry.log.error({}, `${DAMAGED} is gone; only the records that were salvaged remain`);
     await rename(join(data, MOVED), path);
     await rm(join(data, MARKER), { force: true });
@@ -245,7 +250,10 @@ async function isDamageHarmless(data: string): Promise<boolean> {
   return (await isFoundAtStartup(data)) && hasAllWrites(join(data, DAMAGED));
 }
 
-/** False if the node had already run with the damage, and marked its database for a salvage. */
+/**
+ * False if the node had already run with the damage, and marked its database for a salvage. A salvage without a marker
+ * was forced by the `salvage` option.
+ */
 async function isFoundAtStartup(data: string): Promise<boolean> {
   const marker = join(data, MARKER);
   return !(await exists(marker)) || (await readFile(marker, "utf8")) === FOUND_AT_STARTUP;
@@ -277,8 +285,9 @@ async function salvage(
   for (const name of [UNFINISHED, MOVED]) await refuseIfInUse(join(data, name));
   await rm(join(data, UNFINISHED), { recursive: true, force: true });
   await rm(join(data, PARTS), { recursive: true, force: true });
-  // This empties the marker. Release 0.7.0 may have left one that asks for a salvage in parts. After a rollback it
-  // would then ignore the seal with which `TableRelease` keeps LevelDB from opening a database that lacks freed tables.
+  // Rewrite the marker as an empty file, because release 0.7.0 may have left a content that asks for its own kind of
+  // salvage ("in parts"). `TableRelease` makes a database unopenable before it frees a table, so that no earlier
+  // release uses what is left. After a rollback, 0.7.0 would bypass that protection if it found that content.
   if (!(await isFoundAtStartup(data))) await markForSalvage(data);
   const isResumed = await exists(join(data, MOVED));
   const name = isResumed || (await isShortOfSpace(options, modules)) ? MOVED : UNFINISHED;
@@ -286,7 +295,8 @@ async function salvage(
   try {
     // A new salvage discards the progress that an earlier one recorded, because that describes another copy.
     await (isResumed ? checkMoved(data, modules) : TableRelease.reset(damaged));
-    // Without room, the write buffers must fit the space that is free, not the space that should be.
+    // The write buffers are sized from `diskFreeBytesMin`, which this disk may not have. 0 sizes them from its free
+    // space.
     const limits = name === MOVED ? { ...options, diskFreeBytesMin: 0 } : options;
     const count = await withNewDatabase(join(data, name), limits, async (to) => {
       // The new database must not lose its name in a power cut.
@@ -294,7 +304,8 @@ async function salvage(
       const from = await SalvageReader.open(damaged);
       try {
         await checkOwner(from, options, modules);
-        // A failing disk may return a file at one read and not at the next.
+        // A resumed salvage may have freed tables, so a loss cannot be ruled out. `hasUnreadableFile` is checked too,
+        // because a failing disk may give `isDamageHarmless` a file that it did not give `from`.
         const isLossless = !isResumed && !from.hasUnreadableFile && (await isDamageHarmless(data));
         if (name === MOVED) progress = await TableRelease.open(damaged, from);
         return await modules.copyRecords({
@@ -320,7 +331,8 @@ async function salvage(
       );
       throw await withSpaceAdvice(directoryError(options, error), damaged);
     }
-    // After a crash during the removal, the next start must not resume with what is left.
+    // No table was freed, so undo the salvage. The copy is renamed before it is removed: after a crash, the next start
+    // would otherwise resume with a half-deleted `db.moved`.
     if (await exists(join(data, MOVED))) await rename(join(data, MOVED), join(data, UNFINISHED));
     await rm(join(data, UNFINISHED), { recursive: true, force: true });
     await rename(damaged, join(data, DATABASE));

@@ -1,5 +1,6 @@
-// Keeps the key filter across restarts, because rebuilding it reads the whole database. It is a Bloom filter of all
-// stored keys, which saves the lookup of an absent one. It begins with a flag per partition: whether it is complete.
+// Keeps the key filter across restarts, because rebuilding it reads the whole database. The filter is a Bloom filter of
+// the stored keys, which saves the lookup of an absent one. Its bytes begin with a flag per partition, which is 1 if
+// the filter is complete for that partition: it has all of its keys.
 //
 //     KEYS:  the filter │ a header, as JSON │ the CRC-32 of both
 //
@@ -32,6 +33,8 @@ const FORMAT = 1;
 const CHECKSUM_BYTES = 4;
 /** How much of a file's end identifies it. */
 const MARK_BYTES = 4_096;
+/** Far more than the JSON header and the checksum take. */
+const TRAILER_BYTES_MAX = 4_096;
 /** Copying and checksumming a chunk blocks the event loop for less than a millisecond. */
 const CHUNK_BYTES = 1024 * 1024;
 /** How soon after a write the saver looks for a new log. */
@@ -72,6 +75,7 @@ async function readInto(bits: KeyBits, database: string): Promise<boolean> {
   const notedLog = Number.parseInt(header.log.name, 10);
   if (basename(manifest.path) !== header.manifest.name || manifest.tornAt !== undefined)
     return false;
+  // LevelDB has flushed the noted log, so keys that the filter lacks may now be only in a table.
   if (manifest.logNumber > notedLog) return false;
   for (const { name, bytes, checksum } of [header.log, header.manifest])
     if ((await markOf(database, name, bytes)).checksum !== checksum) return false;
@@ -79,7 +83,7 @@ async function readInto(bits: KeyBits, database: string): Promise<boolean> {
     const path = join(database, name);
     const coveredBytes = number === notedLog ? header.log.bytes : 0;
     if (number < notedLog || (await stat(path)).size === coveredBytes) continue;
-    // This reader skips no record that LevelDB's would replay.
+    // `readLog` skips no record that LevelDB's recovery would replay, so no recovered key is missed.
     await readLog(path, ({ payload, end }) => {
       if (end > coveredBytes) for (const { key } of batchEntries(payload)) bits.add(latin1(key));
     });
@@ -95,7 +99,7 @@ async function readFilter({ bytes }: KeyBits, database: string): Promise<Header 
   const file = await open(join(database, NAME), "r");
   try {
     const restBytes = (await file.stat()).size - bytes.length;
-    if (restBytes <= CHECKSUM_BYTES || restBytes > MARK_BYTES) return undefined;
+    if (restBytes <= CHECKSUM_BYTES || restBytes > TRAILER_BYTES_MAX) return undefined;
     await readAt(file, 0, bytes.length, Buffer.from(bytes.buffer));
     const rest = await readAt(file, bytes.length, restBytes);
     const json = rest.subarray(0, -CHECKSUM_BYTES);
@@ -135,13 +139,14 @@ interface KeyFilterSaverModules {
 export class KeyFilterSaver extends Worker {
   readonly #options: KeyFilterSaverOptions;
   readonly #modules: KeyFilterSaverModules;
+  /** The newest log at the last attempt to save. */
   #savedLog: string | undefined;
 
   constructor(options: KeyFilterSaverOptions, modules: KeyFilterSaverModules) {
     super(modules.clock, {
       run: () => this.#save({ exceptFor: this.#savedLog }),
       onError: modules.onError,
-      // A larger filter would add too much to the bytes written per log.
+      // Saving a larger filter once per log would add over 50 % to the log's bytes. It is saved only by `close`.
       isDisabled: options.bits.bytes.length > options.writeBufferBytes / 2,
     });
     this.#options = options;
@@ -163,6 +168,7 @@ export class KeyFilterSaver extends Worker {
   async #save({ exceptFor }: { readonly exceptFor: string | undefined }): Promise<void> {
     const { bits, database } = this.#options;
     const { hasSpace, tableBytes } = this.#modules;
+    // A filter without a complete partition saves no lookup, and so is not worth keeping.
     if (!hasSpace() || !bits.isComplete.includes(1)) return;
     if (tableBytes() < DATABASE_FACTOR_MIN * bits.bytes.length) return;
     const logName = [...(await filesIn(database, "log")).values()].at(-1);

@@ -20,9 +20,12 @@ const GARBAGE_BYTES_MIN = 4 * MiB;
 const DELETING_BYTES_MIN = 256 * 1024;
 /** How long a compaction waits for deletions to end. */
 export const POSTPONE_MS_MAX = 600_000;
-/** On a nearly full disk any share is worth it, provided that the garbage is this share of what the disk lacks. */
+/** On a nearly full disk `GARBAGE_SHARE` does not apply. The garbage need only be this share of the missing space. */
 const SHORTFALL_SHARE = 1 / 2;
-/** A bulk load has written this share of a range, and this many bytes to all such ranges. */
+/**
+ * A range counts as bulk-loaded once the bytes written to it reach `LOAD_SHARE` of its size. Such ranges are compacted
+ * if those bytes total `LOAD_BYTES_MIN`.
+ */
 const LOAD_SHARE = 1 / 2;
 const LOAD_BYTES_MIN = 256 * MiB;
 /** The storage is idle if less was written since the last check. */
@@ -77,6 +80,7 @@ export class RangeCompactor extends Worker {
   #queued = 0;
   /** The garbage counts as they are on disk. */
   #savedJson = "[]";
+  /** `restore` has added counts that no check has seen yet. */
   #hasUncheckedCounts = false;
 
   constructor(modules: RangeCompactorModules) {
@@ -105,17 +109,21 @@ export class RangeCompactor extends Worker {
       const garbageBefore = changes.garbage;
       changes.written += bytes;
       this.#bytesSinceCheck += bytes;
+      // To LevelDB, only this is a deletion. A client's delete is an overwrite with a small record, its tombstone.
       if (value === undefined) changes.garbage += key.length + replacedBytes;
-      // The tombstone of a small value saves nothing, but a compaction regains the space that it took.
+      // On a nearly full disk every overwrite counts. Even if the new record is no smaller, a compaction frees the old.
       else if (lacksSpace && replacedBytes > 0) changes.garbage += key.length + replacedBytes;
-      // A tombstone replaces a record with a much smaller one. Other overwrites make the levels grow.
+      // Otherwise only an overwrite with less than half the size counts, such as a tombstone. Larger ones make the
+      // levels grow, so LevelDB compacts by itself.
       else if (2 * value.length < replacedBytes) changes.garbage += replacedBytes - value.length;
       this.#garbageSinceCheck += changes.garbage - garbageBefore;
     }
     if (this.#bytesSinceCheck > 0 || this.#hasUncheckedCounts) this.wake(CHECK_EVERY_MS);
   }
 
-  /** Compacts all records and separated values, after the compaction in progress. */
+  /**
+   * Compacts all records and separated values, after the compaction in progress. `mayContinue` replaces `canCompact`.
+   */
   compactAll(mayContinue: () => Promise<boolean>): Promise<void> {
     const ranges = Array.from({ length: RANGE_COUNT }, (_, range) => range);
     return this.#enqueue(() => this.#compact(ranges, () => true, mayContinue));
@@ -208,6 +216,7 @@ export class RangeCompactor extends Worker {
       ranges.push(range);
       bytes += garbage;
     }
+    // Wait for more garbage if there is too little, unless deletes are about to be refused and so could add no more.
     const worthwhileBytes = Math.max(lackingBytes * SHORTFALL_SHARE, GARBAGE_BYTES_MIN);
     if (bytes < Math.min(worthwhileBytes, urgentGarbageBytes())) return;
     ranges.sort((a, b) => a - b);
@@ -222,6 +231,7 @@ export class RangeCompactor extends Worker {
   async #due(count: keyof Changes, share: number, bytesMin: number): Promise<readonly number[]> {
     const due = new Map([...this.#changes].map(([range, changes]) => [range, changes[count]]));
     let dueBytes = [...due.values()].reduce((sum, bytes) => sum + bytes, 0);
+    // All ranges start as candidates, so `dueBytes` is an upper bound. Once it is too low, no more sizes are queried.
     for (const [range, bytes] of due) {
       if (dueBytes < bytesMin) break;
       if (bytes > 0 && bytes >= share * (await this.#modules.sizeOf(keysOf(range, range))))

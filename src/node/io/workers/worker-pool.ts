@@ -12,6 +12,9 @@ import type { SharedArrival } from "../http/request/send-times.ts";
 import type { SystemTelemetry } from "../telemetry.ts";
 import { WorkerProcess } from "./worker-process.ts";
 
+// A node with `--workers` uses several cores. Its main process, the member, stores the data and accepts client
+// connections. It hands each connection to a worker, a child process that coordinates the requests on it.
+
 const TICK_MS = 1_000;
 /** A worker that is silent for so many ticks is killed. A pause of the member itself counts as one tick. */
 const SILENT_TICKS_MAX = { starting: 60, ready: 10 };
@@ -30,9 +33,10 @@ interface WorkerPoolOptions {
 }
 
 interface WorkerPoolModules {
+  /** The contents of the watched files that the member uses. Workers get them from it, and every later change. */
   readonly appliedFiles: AppliedFiles;
   readonly telemetry: SystemTelemetry;
-  /** Why no worker may run now; undefined if they may. */
+  /** Why no worker may run now, such as an upgrade that is not finalised; undefined if they may. */
   readonly obstacle: () => string | undefined;
   /**
    * Reports to all members that this worker's process no longer exists, so that changes of the cluster configuration
@@ -44,6 +48,7 @@ interface WorkerPoolModules {
 /** A place for one worker at a time. */
 interface Slot {
   worker: WorkerProcess | undefined;
+  /** The delay that follows the next early failure. */
   backoffMs: number;
   /** When the next worker may start, or when the current one did. */
   startsAt: number;
@@ -62,13 +67,18 @@ export class WorkerPool implements Workers {
   readonly #slots: readonly Slot[];
   /** Workers that have ended since the last tick. */
   #toReleaseAgain: NodeId[] = [];
-  /** The member's HTTP API; undefined before `start`. */
+  /**
+   * The member's HTTP API; undefined before `start`. Workers send the requests that they do not serve to its `relay`
+   * address. Its `onChange` must be called when the ready workers, and so the member's share of the budgets, may
+   * change.
+   */
   #owner: Parameters<Workers["start"]>[0] | undefined;
   #timer: NodeJS.Timeout | undefined;
   /** The result of `modules.obstacle` at the last tick. */
   #obstacle: string | undefined;
   #isStopping = false;
   #roundRobin = 0;
+  /** Numbers the calls of `measureHotKeys`, which may overlap. */
   #measurements = 0;
 
   constructor(options: WorkerPoolOptions, modules: WorkerPoolModules) {
@@ -97,6 +107,7 @@ export class WorkerPool implements Workers {
     return this.#running.filter(({ isReady }) => isReady);
   }
 
+  /** The workers that may get a connection. One is responsive unless a request to it is overdue. */
   get #available(): readonly WorkerProcess[] {
     return this.#ready.filter(({ isResponsive }) => isResponsive);
   }
@@ -149,7 +160,7 @@ export class WorkerPool implements Workers {
     return Math.max(1, left);
   }
 
-  /** The worker with the fewest connections gets it. Equal ones take turns. */
+  /** The worker with the fewest connections gets it. Equal ones take turns. @returns false if none is available */
   handOver(socket: Socket, arrival: SharedArrival): boolean {
     const available = this.#available;
     const fewest = Math.min(...available.map(({ connections }) => connections));
@@ -160,6 +171,7 @@ export class WorkerPool implements Workers {
     return worker !== undefined;
   }
 
+  /** The responses are not used here: `WorkerProcess` adds them to the member's metrics, and resets `silentTicks`. */
   async collectMetrics(): Promise<void> {
     this.#modules.telemetry.metrics.workers.with().set(this.#ready.length);
     const responsive = this.#running.filter(({ isResponsive }) => isResponsive);
@@ -206,7 +218,7 @@ export class WorkerPool implements Workers {
   #stopWorkers(workers = this.#running): void {
     for (const worker of workers) {
       if (worker.isReady) void worker.request({ kind: "stop" });
-      // One that is still starting has no clients.
+      // It is starting, or already stopping. Only in the second case can it have clients, which it may finish serving.
       else if (worker.connections === 0) worker.kill();
       worker.isReady = false;
     }
@@ -214,7 +226,8 @@ export class WorkerPool implements Workers {
 
   #tick(): void {
     const { release, telemetry } = this.#modules;
-    // Each lease is released a second time, because a member may have read the worker's last heartbeat after the first.
+    // Each lease is released a second time. A member may have read the worker's last heartbeat after the first release,
+    // and so have granted the lease again.
     for (const id of this.#toReleaseAgain.splice(0)) void release(id);
     for (const worker of this.#running) {
       worker.silentTicks += 1;
@@ -223,7 +236,8 @@ export class WorkerPool implements Workers {
       telemetry.log.warn({ worker: worker.id }, "a worker does not respond; it is being killed");
       worker.kill();
     }
-    // A worker only reports SIGTERM, and is stopped here. If the member got the signal too, its drain does that.
+    // A worker that gets SIGTERM does not exit, but reports it (`isTerminated`), and is stopped here. If the member got
+    // the signal too, `drain` stops it.
     if (!this.#isStopping)
       this.#stopWorkers(this.#ready.filter(({ isTerminated }) => isTerminated));
     void this.collectMetrics();
@@ -261,12 +275,13 @@ export class WorkerPool implements Workers {
       this.#owner?.onChange();
       // `drain` releases the leases of the workers that it stops.
       if (this.#isStopping) return;
-      // Only now is it certain that the worker coordinates nothing more. A paused one keeps its lease.
+      // Release only after the exit: a worker that merely hangs could resume, and coordinate under its lease.
       void release(id);
       this.#toReleaseAgain.push(id);
       // It was told to stop, so there is no backoff. A later tick fills the slot.
       if (this.#obstacle !== undefined || !isFailure) return;
       slot.failures += 1;
+      // There is no delay after the slot's first failure (`backoffMs` is still 0), or after a stable run.
       const delayMs = ranMs < STABLE_MS ? slot.backoffMs : 0;
       slot.backoffMs = Math.min(BACKOFF_MS.max, Math.max(BACKOFF_MS.first, 2 * delayMs));
       slot.startsAt = performance.now() + delayMs;

@@ -27,6 +27,7 @@ const LISTS = {
     format: '{"id": "ID", "zone": "NAME" or null, "weight": 1 to 100}',
   },
 } as const;
+/** The format of a bucket's entry in `sizes`, for error messages. */
 const SIZES = '{"n": 1 to 999}, with optional "r" and "w"';
 const FIELDS = [...Object.keys(LISTS), "sizes", "acceptDataLoss", "dryRun"];
 
@@ -52,6 +53,7 @@ export function parsePlanRequest(body: unknown): PlanRequest {
     }
   }
   const isDry = flagIn(json, "dryRun");
+  // `parsePlan` reads this flag under its internal name.
   const acceptsLoss = flagIn(json, "acceptDataLoss");
   const plan = asRequestError(() => parsePlan({ ...Object.fromEntries(json), acceptsLoss }));
   if (plan === undefined) throw invalid(`the plan is invalid; its fields are ${FIELDS.join(", ")}`);
@@ -84,7 +86,10 @@ export function asRequestError<T>(parse: () => T): T {
   }
 }
 
-/** Rejects unknown fields, so that a misspelt one is not silently ignored. */
+/**
+ * Returns an object's fields. It rejects unknown ones, so that a misspelt one is not silently ignored.
+ * @param names undefined allows any field
+ */
 function knownFields(
   json: unknown,
   names: readonly string[] | undefined,

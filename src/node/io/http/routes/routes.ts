@@ -37,10 +37,16 @@ const LIST: Route = {
   isForWorkers: true,
 };
 
-/** The one table of routes; docs/openapi.yaml describes these and no others. */
+/**
+ * The one table of routes; docs/openapi.yaml describes these and no others.
+ *
+ * - `isForWorkers`: a worker process serves the route itself. It relays the others to the node's main process.
+ * - `isOpen`: the route needs no client certificate and no user.
+ */
 export const ROUTES: readonly Route[] = [
   LIST,
   { path: "/v1/kv/{bucket}/{key}", methods: KEY_METHODS, handle: handleKey, isForWorkers: true },
+  // The same, with the key in base64url.
   { path: "/v1/kv64/{bucket}/{key}", methods: KEY_METHODS, handle: handleKey, isForWorkers: true },
   { path: "/v1/changes/{bucket}", methods: READ, handle: handleChanges },
   { path: "/v1/routing/{bucket}", methods: ["GET"], handle: showRouting },
@@ -59,6 +65,7 @@ export const ROUTES: readonly Route[] = [
     path: "/v1/dev/{node}",
     methods: ["POST"],
     handle: handleDev,
+    // Only on the nodes of a local cluster that `kv dev` runs.
     isEnabled: ({ dev }) => dev.all !== undefined,
   },
   { path: "/v1/batch", methods: ["POST"], handle: handleBatch, isForWorkers: true },
@@ -82,8 +89,9 @@ export const ROUTES: readonly Route[] = [
 
 const BY_PATH = new Map(ROUTES.map((route) => [route.path, route]));
 /**
- * The routes with a parameter. The first match wins, so in `ROUTES` a path with a suffix must precede the same path
- * without one. `LIST` has the same prefix as the route for a key, so `routeOf` tells those two apart itself.
+ * The routes with a parameter, with the text before the first one (prefix) and after the last one (suffix). The first
+ * match wins, so in `ROUTES` a path with a suffix must precede the same path without one. `LIST` has the same prefix as
+ * the route for a key, so `routeOf` tells those two apart itself.
  */
 const PREFIXES = ROUTES.filter((route) => route !== LIST && route.path.includes("{")).map(
   (route) => ({

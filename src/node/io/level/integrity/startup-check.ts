@@ -9,9 +9,12 @@ import { findTableDamage, HeldTables } from "./held-tables.ts";
 import { findLogDamage } from "./log-check.ts";
 import { removeSyncWitness } from "./sync-witness.ts";
 
+// Checks LevelDB's files (manifest, logs and tables) before LevelDB opens them. A database that fails is salvaged: its
+// readable records are copied into a new one.
+
 /** How many bytes of tables a start verifies. The others are verified in the background. */
 const STARTUP_BYTES_MAX = 256 * 1024 * 1024;
-/** Its size is the number of consecutive runs that crashed before they had verified all tables. */
+/** A file whose size is the number of consecutive runs that crashed before they had verified all tables. */
 const UNVERIFIED_RUNS = "UNVERIFIED";
 /** After this many, a damaged table may be what makes LevelDB abort, so a start verifies all tables. */
 const UNVERIFIED_RUNS_MAX = 2;
@@ -42,6 +45,8 @@ export async function checkAtStartup(
 ): Promise<StartupCheck> {
   await undoInterruptedCreation(database);
   if (await isYetToBeCreated(database)) {
+    // The sync witness is a file that records how much of each log was fsynced. A new database reuses log numbers, so
+    // an old witness would mislead.
     await removeSyncWitness(database);
     return { kind: "passed", live: new Map(), unverified: [] };
   }
@@ -49,6 +54,8 @@ export async function checkAtStartup(
   if (manifest instanceof DecodeError) return damaged(`the manifest: ${manifest.message}`);
   const tables = await liveTables(database, manifest);
   if (typeof tables === "string") return damaged(tables);
+  // A compaction gives damaged input new, valid checksums, so hard links hold its input tables until they are verified.
+  // `releaseDeleted` verifies and frees those that LevelDB no longer uses, and returns any damage that it finds.
   const held = await HeldTables.open(database);
   const found = (await findLogDamage(database, manifest)) ?? (await held.releaseDeleted(manifest));
   if (found !== undefined) return damaged(found);
@@ -60,15 +67,17 @@ export async function checkAtStartup(
   const unverified: number[] = [];
   for (const { number, name, bytes } of tables) {
     budget -= bytes;
-    if (budget < 0) unverified.push(number);
-    const damage = budget < 0 ? undefined : await findTableDamage(database, name);
+    const isDeferred = budget < 0;
+    if (isDeferred) unverified.push(number);
+    const damage = isDeferred ? undefined : await findTableDamage(database, name);
     if (damage !== undefined) return damaged(damage);
   }
-  // The files of the intact records all exist, so LevelDB never acted on the torn one. But it may refuse to skip it.
+  // The manifest may end in a torn record. All files that the records before it name still exist, so LevelDB never
+  // acted on it. Cut it off, because LevelDB may refuse to skip it.
   if (manifest.tornAt !== undefined) await truncate(manifest.path, manifest.tornAt);
-  // Count this run as a crash in advance, with one byte. `resetUnverifiedRuns` takes that back.
   if (unverified.length === 0) await resetUnverifiedRuns(database);
-  // On a full disk, LevelDB reports the problem next.
+  // Count this run as a crash in advance; `resetUnverifiedRuns` takes that back. A failure is ignored: on a full disk,
+  // LevelDB reports the problem next.
   else await appendFile(join(database, UNVERIFIED_RUNS), ".").catch(() => {});
   const live = new Map(tables.map(({ number, name }) => [number, name]));
   return { kind: "passed", live, unverified };
@@ -89,7 +98,7 @@ export async function hasAllWrites(database: string): Promise<boolean> {
   const manifest = await findManifest(database);
   if (manifest === undefined || (await findLogDamage(database, manifest)) !== undefined)
     return false;
-  // A compaction's damaged input counts also if a crash has kept LevelDB from deleting it.
+  // A damaged input of a past compaction is a loss too, even if a crash has kept LevelDB from deleting it.
   const held = await HeldTables.open(database);
   if ((await held.releaseDeleted(manifest)) !== undefined) return false;
   const tables = await filesIn(database, "table");
