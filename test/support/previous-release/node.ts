@@ -14,7 +14,11 @@ import { PREVIOUS_COMMIT, previousRelease, RELEASE_0_5_0 } from "./release.ts";
 
 type OpenArguments = Parameters<Program["open"]>;
 /** Release 0.5.0 calls the cluster configuration `document`. */
-type PreviousModules = OpenArguments[1] & { readonly document: ClusterConfig };
+type PreviousModules = OpenArguments[1] & {
+  readonly document: ClusterConfig;
+  /** `separatedBytesMin` in releases up to 0.7.0. */
+  readonly apartBytesMin: number | undefined;
+};
 
 /** Members of {@link ServedNode} that have another name in release 0.5.0. */
 const NAMES_0_5_0: ReadonlyMap<string | symbol, string> = new Map<keyof ServedNode, string>([
@@ -50,6 +54,7 @@ export async function previousReleaseNode(commit = PREVIOUS_COMMIT): Promise<Pro
         ...(hasFormerNames && formerPorts(modules)),
         clusterConfig: config,
         document: config,
+        apartBytesMin: modules.separatedBytesMin,
       });
       if (commit === RELEASE_0_5_0) node = withCurrentNames(node);
       if (hasFormerNames) node = withCurrentFields(node);
