@@ -217,9 +217,7 @@ export class Peering {
       onConnected: (peer) => {
         membership.connected(peer);
         this.#heartbeats.beat(peer);
-        // Either node may have missed writes while they were disconnected.
-        maintenance.treeExchange.onMissed();
-        maintenance.scrub.requestPass();
+        maintenance.onPeerConnected();
       },
     });
   }

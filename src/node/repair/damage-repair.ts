@@ -55,6 +55,8 @@ export class DamageRepair extends Worker {
   readonly #waitMs: number;
   readonly #modules: DamageRepairModules;
   #due: Task[] = [];
+  /** The tasks that pause after a failed attempt. */
+  readonly #backingOff = new Set<Task>();
   /** The renewal in progress, which concurrent repairs share. */
   #renewal: Promise<void> | undefined;
   #renewals = 0;
@@ -77,6 +79,17 @@ export class DamageRepair extends Worker {
     );
   }
 
+  /**
+   * Retries the failed repairs now, and restarts their backoff, because a replica that they lacked may be back. It does
+   * not shorten the delay before a first attempt, on which the invariant depends.
+   */
+  onPeerConnected(): void {
+    if (this.#backingOff.size === 0) return;
+    for (const task of this.#backingOff) this.#due.push({ ...task, retryMs: RETRY_MS });
+    this.#backingOff.clear();
+    this.wake();
+  }
+
   #runDue(): void {
     while (!this.isStopped && this.#inFlight < REPAIRS_IN_FLIGHT_MAX) {
       const task = this.#due.shift();
@@ -95,10 +108,7 @@ export class DamageRepair extends Worker {
     running.end(cohort);
     this.#modules.telemetry.metrics.recordRepairs.with(result).add();
     this.#inFlight -= 1;
-    if (result !== "repaired") {
-      const retryMs = Math.min(2 * task.retryMs, RETRY_MS_MAX);
-      void this.#runLater({ ...task, retryMs }, task.retryMs);
-    }
+    if (result !== "repaired") void this.#backOff(task);
     this.#runDue();
   }
 
@@ -156,6 +166,14 @@ export class DamageRepair extends Worker {
       this.#modules.telemetry.log.warn({ err: error }, "could not store the new actor id");
       return false;
     }
+  }
+
+  async #backOff(task: Task): Promise<void> {
+    this.#backingOff.add(task);
+    await this.pause(task.retryMs);
+    if (!this.#backingOff.delete(task)) return;
+    this.#due.push({ ...task, retryMs: Math.min(2 * task.retryMs, RETRY_MS_MAX) });
+    this.wake();
   }
 
   async #runLater(task: Task, pauseMs: number): Promise<void> {

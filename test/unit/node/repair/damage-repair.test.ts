@@ -145,6 +145,22 @@ describe("corrupt records (N=3 R=2 W=2)", () => {
     expect(attempts).toBeGreaterThan(10);
     expect(attempts).toBeLessThan(20);
   });
+
+  test("a repair that has backed off runs as soon as the other replicas reconnect", async () => {
+    const cluster = await VirtualCluster.open({ options: NO_CACHE });
+    const [n1, n2, n3] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    await cluster.run(n1.put("k", "v", { w: 3 }));
+    n2.corruptRecord("k");
+    await cluster.errorOf(n1.get("k", { r: 3 }));
+    cluster.cut([n2], [n1, n3]);
+    // By now the pause between attempts is 60 s, and has only just begun.
+    await cluster.time.advance(REPAIR_DELAY_MS + 70_000);
+    expect(quarantinedCount(n2)).toBe(1);
+    cluster.heal([n2], [n1, n3]);
+    await cluster.untilConnected();
+    await cluster.time.advance(2_000);
+    expect(quarantinedCount(n2)).toBe(0);
+  });
 });
 
 describe("corrupt records in a siblings bucket", () => {
