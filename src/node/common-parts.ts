@@ -85,11 +85,18 @@ export interface ClusterParts {
   readonly client: ConfigClient;
   readonly configManager: ConfigManager;
   readonly reports: Reports;
-  /** Tracks which layouts and bucket removals the operations in flight know of. */
+  /** Counts the operations in flight, so that a rebalance or the reuse of a bucket's name can wait for older ones. */
   readonly running: RunningOperations;
-  /** Holds back requests to a mirrored bucket until this node has checked that the other site was not promoted. */
+  /**
+   * Holds back requests to a bucket that is mirrored to another cluster (site), until this node has checked that the
+   * other site has not been promoted to take over its writes.
+   */
   readonly sourceCheck: SourceCheck;
-  /** The checks that a request must pass before this node coordinates it. */
+  /**
+   * The checks that a request must pass before this node coordinates it: the node has the newest configuration, its
+   * clock agrees with its peers', it holds the configuration lease (its proof that the configuration is still current),
+   * and the request was not meant for a removed bucket of the same name.
+   */
   readonly guards: Pick<
     CoordinatorModules,
     "caughtUp" | "checkClock" | "awaitLease" | "reusedNames"
@@ -102,7 +109,7 @@ interface ClusterRole {
   readonly coordinators: Coordinators | undefined;
   /** Whether a configuration still includes this node. */
   readonly includesSelf: (clusterConfig: ClusterConfig) => boolean;
-  /** Where the configuration is persisted. */
+  /** Where the configuration is persisted. `hadConfig` says whether one was found there at startup. */
   readonly store: Pick<Store, "hadConfig" | "putClusterConfig">;
   /** The identity with which this node votes on cluster configurations: that of its data directory. */
   readonly voter: () => Voter;
@@ -142,7 +149,8 @@ export function createClusterParts(
   const guards: ClusterParts["guards"] = {
     reusedNames,
     // Waits for the newest configuration and then, if the request (`wanted`) is given, for its bucket's source check.
-    // Each returns undefined if it need not wait, so the usual request creates no promise.
+    // Each returns undefined if it need not wait, so the usual request creates no promise. If the wait outlasts
+    // `until`, the error reports `outcome`: whether the request may have been applied.
     caughtUp: (outcome, until, wanted) => {
       const configWait = configManager.caughtUp(outcome, until);
       if (wanted === undefined) return configWait;
@@ -156,12 +164,18 @@ export function createClusterParts(
   return { membership, client, configManager, reports, running, sourceCheck, guards };
 }
 
-/** How the two kinds of node differ in coordinating requests. */
+/**
+ * How the two kinds of node differ in coordinating requests. `sequencers` reaches the replica to which a key's writes
+ * are forwarded to be ordered. On a member, it and `replicas` include the node itself.
+ */
 interface CoordinationRole extends Pick<
   CoordinatorModules,
   "sequencers" | "replicas" | "timestamps"
 > {
-  /** The source of the GC watermarks: the node's own tombstone GC, or the members' heartbeats. */
+  /**
+   * The source of the GC watermarks, the timestamps up to which tombstones may be collected: a member's own tombstone
+   * GC, or on a coordinator-only node the members' heartbeats.
+   */
   readonly tombstoneGc: Pick<
     TombstoneGc,
     "highestWatermark" | "clusterWatermark" | "siblingsLimit"

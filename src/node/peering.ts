@@ -60,6 +60,12 @@ interface PeeringModules {
 /**
  * Connects this member to its peers. It opens the transport, routes each peer request to the part that serves it, and
  * assembles the state that this node reports in heartbeats. It is created last, because it needs nearly every other part.
+ *
+ * Much of the wiring guards against a data directory that was lost or restored from an old copy. A node cannot detect
+ * that alone: after it starts, its peers report what they remember of its directory, and `resync` compares.
+ *
+ * The configuration lease is a node's proof that its cluster configuration is current. Heartbeat responses extend it by
+ * confirming the configuration's version, so this node reports version 0 when it must not confirm one.
  */
 export class Peering {
   readonly #modules: PeeringModules;
@@ -71,19 +77,23 @@ export class Peering {
     const { membership, telemetry, maintenance } = modules;
     const { resync } = ownership;
     this.#modules = modules;
+    // An old copy of the directory may not list the coordinator-only nodes whose leases this node has extended.
     coordinators.isDirectoryCurrent = () => resync.hasWaitedForPeers && resync.isFullyInSync;
     this.#heartbeats = this.#createHeartbeats(options);
     this.#server = new PeerServer({
       clock,
       clusterConfig,
       handlers: this.#createHandlers(options),
+      // Coordinator-only nodes may read here only once a majority has reported. They remember nothing of this
+      // directory themselves, and would take a lost record for an absent one.
       isDirectoryVerified: () => resync.hasMajorityOfReports,
       telemetry,
     });
     configManager.watch(() => {
       for (const peer of membership.onConfig()) this.#heartbeats.beat(peer);
       ownership.onConfig();
-      // The only member of a cluster receives no heartbeats that would trigger this.
+      // Enrolment keeps the configuration's list of voting members up to date. Heartbeat responses usually wake it, but
+      // the only member of a cluster receives none.
       maintenance.enrolment.wake();
     });
   }
@@ -107,21 +117,25 @@ export class Peering {
       tree: ({ tree }, { respond }) => void maintenance.treeExchange.respond(tree).then(respond),
       heartbeat: ({ heartbeat }, call) =>
         respondWithState(call, this.#heartbeats.respond(heartbeat)),
+      // `document` is the cluster configuration's name in the protocol.
       document: ({ question }, { deadline, respond }) =>
         void configServer
           .respond(question, deadline)
           .then((value) => respond({ kind: "ok", value })),
       "coordinator-heartbeat": ({ heartbeat }, call) =>
         respondWithState(call, this.#onCoordinatorHeartbeat(heartbeat)),
+      // Hints: the replica `missed.replica` has missed writes of these keys.
       missed: ({ missed }, { respond }) => {
         for (const key of missed.keys) maintenance.missed(missed.replica, key);
         respond({ kind: "ok", value: "applied" });
       },
+      // A peer sends its status report (`peer-report`), or asks for this node's (`report`).
       "peer-report": ({ message }, { respond }) => {
         reports.receive(message);
         respond({ kind: "ok", value: "applied" });
       },
       report: (_, { respond }) => respond(reports.own()),
+      // The rest query or control this member for a task that spans the cluster, such as quotas or `kv compact` (`gc`).
       usage: (_, { respond }) => respond(usage.respond()),
       sizes: ({ bucket }, { respond }) => respond(quotaCounter.respond(bucket)),
       purge: (_, { respond }) => respond(maintenance.purger.respond()),
@@ -140,6 +154,7 @@ export class Peering {
     const { coordinators, reports } = this.#modules;
     const wantsReport = reports.wants(heartbeat.from);
     const state = { ...this.#heartbeats.ownState(), wantsReport };
+    // A node that is leaving is recorded even while there is no version to report, so that its lease is dropped.
     const mayReportVersion =
       (state.configVersion > 0 || heartbeat.isLeaving) && coordinators.recordRequest(heartbeat);
     return mayReportVersion ? state : { ...state, configVersion: 0 };
@@ -157,28 +172,33 @@ export class Peering {
       telemetry,
       report: () => ({
         directory: store.directory.state,
+        // `announcedVersion` is itself 0 while this node does not know whether it has the newest configuration.
         configVersion: this.#mayReportVersion ? configManager.announcedVersion : 0,
         resynchronising: !resync.isFullyInSync,
         readOnly: store.space.readOnly,
         transferring: ownership.isTransferring,
         isVersionWithheld: !this.#mayReportVersion && configManager.announcedVersion > 0,
-        // `voters` is set once configuration changes are decided by majority vote. This flag and `claims` apply only
-        // then.
+        // No node uses an earlier configuration any more. This flag and `claims` apply only once `voters` is set, which
+        // means that configuration changes are decided by majority vote.
         isConfigInEffect:
           clusterConfig().voters !== undefined && membership.propagation.checkInEffect(),
+        // A coordinator-only node may still hold a lease on an earlier configuration.
         lagging: coordinators.areLagging,
         // After an accepted data loss, this data directory votes in place of the lost one.
         claims: clusterConfig().voters !== undefined && store.directory.claims,
         watermark: tombstoneGc.state,
+        // The oldest layout that this node's operations still use. A rebalance waits for them.
         drain: ownership.epochDrain.report,
       }),
       // What this node last saw of the peer's data directory. The peer compares it with its own, to detect data loss.
       remembered: (peer) => resync.remembered(peer),
       onHeartbeatResponse: (peer, response) => {
         ownership.onHeartbeatResponse(peer, response);
+        // A withheld version arrives as 0, which says nothing about the configuration that the peer has.
         if (response.isVersionWithheld !== true)
           configManager.onHeartbeatResponse(peer, response.configVersion);
       },
+      // `membership` has recorded a response. These tasks wait for the state of other members.
       onRecorded: () => {
         ownership.wake();
         maintenance.transfers.wake();
@@ -187,6 +207,7 @@ export class Peering {
       },
       onHeartbeatRequest: (heartbeat) => {
         resync.onHeartbeatRequest(heartbeat);
+        // The heartbeat may have revealed that this directory is an old copy, or replaces a lost one.
         if (resync.view?.cause === "lost") coordinators.onDataLoss();
       },
     });
@@ -213,6 +234,7 @@ export class Peering {
       layout: () => clusterConfig().layout,
       nodeInfo: (peer) => handshakes.nodeInfoFor(peer),
       refusalOfPeer: (peer, reported) => handshakes.refusalOf(peer, reported),
+      // An unknown node has a later layout, so this node may have been started with an outdated list of peers.
       onLaterEpoch: () => configManager.onLaterEpoch(),
       onConnected: (peer) => {
         membership.connected(peer);

@@ -3,7 +3,7 @@ import { ByteBudget } from "../../core/limits/byte-budget.ts";
 import { TenantShares } from "../../core/limits/tenant-shares.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 
-/** A user with more batch items than this on the node, running or queued, is heavy. The others are light. */
+/** A user with more items on the node than two full batches, running or queued, is heavy. The others are light. */
 const LIGHT_ITEMS_MAX = 2 * BATCH_ITEMS_MAX;
 /** How long a user counts as active after an operation. */
 const ACTIVE_MS = 1_000;
@@ -11,6 +11,7 @@ const SLICE_ITEMS = 64;
 /** A slice that takes longer is waiting for a disk or a lock, not using the CPU, so the next one starts beside it. */
 const SLICE_MS_MAX = 25;
 
+/** Who waits for a turn, which is the right to run one slice, and for how long. */
 interface Turn {
   readonly user: string | undefined;
   /** After this wait a slice runs out of turn, so that pacing does not make it time out. */
@@ -24,8 +25,10 @@ interface Turn {
  */
 export class BatchPacer {
   readonly #clock: Clock;
+  /** The number of batch items of each user, running or queued. */
   readonly #items = new TenantShares();
   readonly #activeAt = new Map<string, Instant>();
+  /** A semaphore that counts items, not bytes. It admits one full slice, or several short ones. */
   readonly #slices = new ByteBudget(SLICE_ITEMS);
 
   constructor({ clock }: { readonly clock: Clock }) {
@@ -73,6 +76,7 @@ export class BatchPacer {
 
   async #inTurn(items: number, turn: Turn, run: () => Promise<void>): Promise<void> {
     let hasTurn = await this.#waitForTurn(items, turn);
+    // Called by the timer or at the end of the slice, or by both. Only the first call releases the turn.
     const leave = (): void => {
       timer.cancel();
       if (hasTurn) this.#slices.leave(items, turn.user);
@@ -88,13 +92,13 @@ export class BatchPacer {
     return new Promise((resolve) => {
       const timer = this.#clock.after(waitMsMax, () => {
         resolve(false);
-        giveUp();
+        leaveQueue();
       });
       const onAdmit = (): void => {
         timer.cancel();
         resolve(true);
       };
-      const giveUp = this.#slices.wait(items, onAdmit, user);
+      const leaveQueue = this.#slices.wait(items, onAdmit, user);
     });
   }
 }

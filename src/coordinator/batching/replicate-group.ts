@@ -23,12 +23,17 @@ interface KeyState<W> {
   end: RoundEnd | undefined;
 }
 
-/** The writes to one replica set. Each key has its own quorum and outcome. */
+/**
+ * Counts the responses to those writes of a group that share a replica set. `GroupRound` sends the messages and calls
+ * these methods. Each key has its own quorum and outcome.
+ */
 export class SubgroupWrite<W extends PlannedRecord> implements SubgroupQuorum<W, "applied"> {
   readonly items: readonly W[];
   readonly replicas: readonly NodeId[];
+  /** How many replicas are contacted at once: for a write, all of them. */
   readonly first: number;
   readonly keys: readonly KeyState<W>[];
+  /** Every replica's response, from which the error of a failed key is built. */
   readonly messages: { readonly node: NodeId; readonly response: GroupResponse<"applied"> }[] = [];
 
   /** @param writes at least one */
@@ -38,16 +43,18 @@ export class SubgroupWrite<W extends PlannedRecord> implements SubgroupQuorum<W,
     this.first = replicas.length;
     this.keys = writes.map((write) => ({
       write,
+      // While a partition moves, it has more than N replicas, and a quorum needs `extra` more of them.
       quorum: new WriteQuorum({ replicas, needed: write.plan.w + write.plan.extra }),
       end: undefined,
     }));
   }
 
+  /** Records that the writes were sent to one more replica. */
   send(): void {
     for (const { quorum } of this.keys) quorum.send();
   }
 
-  /** False once no key's write may be sent to a further replica. */
+  /** False once no key can reach its quorum any more. Sending to further replicas would only spread failed writes. */
   wantsMore(): boolean {
     return this.keys.some(({ quorum }) => quorum.wantsMore());
   }
@@ -61,6 +68,7 @@ export class SubgroupWrite<W extends PlannedRecord> implements SubgroupQuorum<W,
     });
   }
 
+  /** Only tells the round when to stop: `unreachable` means that some key has failed, not that all have. */
   verdict(): Verdict {
     if (this.keys.some(({ end }) => end === undefined)) return "pending";
     return this.keys.every(({ end }) => end === "met") ? "met" : "unreachable";
@@ -68,9 +76,9 @@ export class SubgroupWrite<W extends PlannedRecord> implements SubgroupQuorum<W,
 }
 
 /**
- * The write phase for many keys, as batches and mirrors use it: sends the records to all of their replicas, with one
- * message per node. Each key needs its own W acknowledgements, as in `replicate`. All writes must have the same
- * deadline and durability.
+ * The write phase for the many keys of a batch, or of a mirror of another cluster. It sends the records to all
+ * of their replicas, with one message per node. Each key needs its own W acknowledgements, as in `replicate`. All
+ * writes must have the same deadline and durability.
  *
  * @param onEnd called for each write with the number of acknowledgements, or its error
  */
@@ -82,14 +90,14 @@ export async function replicateGroup<W extends PlannedRecord>(
   const first = quorums[0]?.items[0];
   if (first === undefined) return;
   const { deadline, durability, isMirrored } = first.plan;
-  // Fault injection for the simulator.
+  // Fault injection for the simulator: drops all messages but the first.
   let sendsLeft = modules.buggify("write-reaches-one-replica") ? 1 : Infinity;
 
   function settle({ quorum: { keys, messages } }: EndedSubgroup<SubgroupWrite<W>>): void {
+    // A key without an `end` was still waiting when the round ended.
     keys.forEach(({ write, quorum, end = "deadline" }, at) => {
       const { plan, record } = write;
-      // `extra` counts the replicas beyond N of a moving partition. The quorum includes them, but the client's count
-      // does not.
+      // The client's count is relative to N, so it leaves out the `extra` acknowledgements.
       if (end === "met") return onEnd(write, quorum.acked - plan.extra);
       const failed = messages.flatMap(({ node, response }) => {
         const keyResponse = responseAt(response, at);

@@ -23,7 +23,7 @@ import { list, listHedging, type ListModules } from "./list.ts";
 
 /** Limit on listing pages built concurrently, since each needs much memory and many reads. */
 const LISTS_MAX = 16;
-/** The same for range reads, which scan one partition. */
+/** The same for range reads: listings that are confined to one partition, and so cost much less. */
 const RANGE_READS_MAX = 256;
 
 interface ListingsModules extends ListModules {
@@ -35,8 +35,9 @@ interface ListingsModules extends ListModules {
 }
 
 /**
- * A scan queries all partitions, and a range read only that of one partition key. Their costs differ too much to share
- * a concurrency limit or a hedging delay.
+ * A bucket may place its keys by their first `partitionSegments` path segments, the partition key. A listing within one
+ * partition key is a range read, and queries one partition. Any other is a scan, and queries all of them. Their costs
+ * differ too much to share a concurrency limit or a hedging delay.
  */
 interface ListingClass {
   readonly concurrency: ConcurrencyLimit;
@@ -84,6 +85,8 @@ export class Listings {
     const { admission, cursors, sessions } = this.#modules;
     const until = admission.endOf(begun, request.timeoutMs);
     const wanted = { op: "list", bucket: request.bucket } as const;
+    // `not-applied` is the outcome that an error reports, since a listing changes nothing. `caughtUp` and `awaitLease`
+    // return undefined if there is nothing to wait for.
     const configWait = admission.caughtUp("not-applied", until, wanted);
     if (configWait !== undefined) await configWait;
     const { limit, timeoutMs } = request;
@@ -104,6 +107,7 @@ export class Listings {
       return Math.max(requested, Math.min(session?.replicasToReadMax ?? 1, replicas.n));
     };
     const replicasOf = (one: number): ReplicaSet => layout.replicaSet(one, properties);
+    // For a scan, partition 0 stands for all in the lease check and the reported R. `list` computes each one's own.
     const r = rOf(replicasOf(partition ?? 0));
     // A quorum that must overlap others needs the configuration lease: proof that this node's layout is current.
     const needsLease = dependsOnConfig(r, replicasOf(partition ?? 0));
@@ -113,6 +117,7 @@ export class Listings {
       // The configuration may have changed during the wait, so start again.
       return this.#list(request, begun);
     }
+    // What `admission` needs to time, log and refuse the request.
     const facts = {
       op: "list",
       mode,
@@ -131,6 +136,7 @@ export class Listings {
       const plan = {
         range,
         partition,
+        // One of several disjoint parts of a listing that a client reads in parallel; unrelated to path segments.
         segment: request.segment,
         limit,
         replicasOf,

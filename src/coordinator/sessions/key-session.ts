@@ -13,7 +13,9 @@ import type { Target } from "../target.ts";
  */
 export class KeySession {
   readonly #session: Session;
+  /** The hash by which the token, which must stay small, refers to the key. */
   readonly #key: Fingerprint;
+  /** N, the key's number of replicas. */
   readonly #n: number;
   readonly #tokens: SessionTokens;
 
@@ -55,12 +57,13 @@ export class KeySession {
       // Repair before returning, or the session's later reads would have to make up for every stale replica.
       const found = await read({ ...plan, r, readRepair: "blocking" }, modules);
       const { record } = found;
-      // A quorum falls short only if replicas have lost what the session saw; then ask one more, up to all N. A missing
-      // record counts as a tombstone at the GC watermark, because it may have been collected.
-      const isEnough =
+      // A quorum returns something older than the session has seen only if replicas have lost it. Then ask one more, up
+      // to all N. A missing record counts as a tombstone at the GC watermark, the timestamp up to which tombstones may
+      // have been collected.
+      const isCurrentQuorum =
         r >= quorum &&
         !this.#session.hasSeenNewer(this.#key, record, modules.highestWatermark(plan.key));
-      if (isEnough || r >= this.#n || this.#session.hasSeen(this.#key, record)) {
+      if (isCurrentQuorum || r >= this.#n || this.#session.hasSeen(this.#key, record)) {
         // Expiry is judged by this clock, which must not go back within a session.
         const { clock } = this.#session.state;
         return clock > found.clock ? { ...found, clock } : found;
@@ -81,6 +84,8 @@ export class KeySession {
   }
 
   /**
+   * `holders` replicas are known to store the record. The token remembers how many others may lack it.
+   *
    * @param shown the client's view of the record at `clock`; a value seen as expired must stay expired in this session
    */
   tokenAfterRead(

@@ -19,12 +19,17 @@ import type { BatchModules } from "./operation-batch.ts";
 const BYTES_MAX = 16 * 1024 * 1024;
 /**
  * The age limit of a ballot whose proposal may store a version with an old timestamp: an expiry's tombstone, a mirrored
- * version, or the write of an overdue transaction. A register is garbage-collected once its version and its ballot are
- * both old, so with an old ballot the change could be collected before subscribers have seen it.
+ * version, or the write of an overdue transaction. A register, the key's Paxos state, is garbage-collected once its
+ * version and its ballot are both old. So with an old ballot, the change could be collected before the subscribers of
+ * the bucket's change feed have seen it.
  */
 const AGE_MS_MAX = 60_000;
 
-/** This node's last decided proposal for a key, whose acceptors also promised its next ballot. */
+/**
+ * This node's last decided proposal for a key, whose acceptors also promised its next ballot, `record.promised`.
+ * `leaseEndsAt` is when the value's TTL ends. `proposerSince` is the instant since which this node has made all
+ * of the key's proposals.
+ */
 export interface PrePromised extends Omit<Decided, "votes"> {
   /** The highest ballot for which a replica rejected the proposal; `NO_BALLOT` if none did. */
   readonly preemptedBy: Ballot;
@@ -68,14 +73,16 @@ export class PrePromisedBallots {
     const last = this.#cache.take(keyId);
     if (last === undefined) return undefined;
     const { clock, timestamps, windowLimits } = this.#modules;
-    // The cached end of the value's TTL, `leaseEndsAt`, is late by the delay of the promises that it came from. That is
-    // safe for a lock. But an `inferred` lease, the TTL of a conditional write that did not ask for a lock, may be a
-    // one-time token, which must not be prolonged. So a prepare phase asks the replicas' timers again.
+    // Replicas measure a value's TTL (its lease) with timers, and report the time left when they promise a ballot. So
+    // the cached `leaseEndsAt` is late by the delay of those responses. That is safe for a lock. But a lease of the
+    // kind `inferred`, the TTL of a conditional write that did not ask for a lock, may guard a one-time token, which
+    // must not be prolonged. Once the wall clock is past its expiry, a prepare phase asks the replicas' timers again.
     const expiring = versionWithTtl(last.record);
     const isPastExpiry = expiring?.expiresAt !== undefined && expiring.expiresAt <= clock.wallMs();
     if (isPastExpiry && kindOfLease(expiring.lease) === "inferred") return undefined;
     const promisedAt = timestampOfBallot(last.record.promised);
-    // Acceptors reject a ballot at or below their write fence, the timestamp up to which they refuse clients.
+    // A ballot contains a timestamp, and acceptors reject it if that is at or below their write fence, which tombstone
+    // GC raises over time. Some member's fence has reached `agedUpTo`, so a ballot that old is not worth trying.
     if (promisedAt <= windowLimits().agedUpTo) return undefined;
     const isOld = (timestamp: HlcTimestamp): boolean =>
       msOfTimestamp(timestamps.reading()) - msOfTimestamp(timestamp) > AGE_MS_MAX;
@@ -98,6 +105,7 @@ export class PrePromisedBallots {
     // reject every pre-promised one from now on, so the next proposal must prepare above that ballot.
     votes.onPreempted = (preemptedBy) => {
       const kept = this.#cache.get(plan.keyId);
+      // The entry may have been taken since, or may belong to a later proposal.
       if (kept?.record.accepted === record.accepted)
         this.#cache.set(plan.keyId, { ...kept, preemptedBy });
     };

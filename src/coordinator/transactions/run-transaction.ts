@@ -9,8 +9,8 @@ import { runStep, type StepModules } from "../intents/steps.ts";
 import type { ProtocolModules } from "../protocol.ts";
 
 /**
- * How long others wait for a first attempt's locks before they abort it: half of the default timeout, so that they
- * outlast a failed coordinator.
+ * How long other requests wait for a first attempt's locks before they abort it. This is half of the default timeout,
+ * so that a request still has time to finish after it has waited for the locks of a coordinator that failed.
  */
 const PATIENCE_MS = 1_000;
 
@@ -33,7 +33,7 @@ export interface Committed {
  * - Suppose that the first request is delayed, and the retry is rejected because the balance is too low. After a
  *   deposit, the first request would pass its check and commit. So the retry records its rejection on the anchor too.
  *
- * @param whileLocked as in `Attempt.run`; it may run several times
+ * @param whileLocked runs when all keys are locked, so once in each attempt that gets that far
  * @throws KvError with `index` if a check or a bound fails; otherwise as a write does
  */
 export async function runTransaction(
@@ -47,6 +47,7 @@ export async function runTransaction(
     for (let order: "parallel" | "sequential" = "parallel"; ;) {
       const attempt = new Attempt({ name: modules.generateWriteId(), patienceMs }, plan, modules);
       const end = await attempt.run(order, whileLocked).finally(() => {
+        // A transaction without an anchor writes nothing, so its outcome is never in doubt.
         mayHaveCommitted ||= attempt.hasSentCommit && plan.anchor !== undefined;
       });
       if (end.kind === "committed") return { timestamp: end.timestamp, isRepeated: false };
@@ -79,6 +80,7 @@ function asUnknown(error: unknown): unknown {
  */
 function asNotApplied(error: unknown): unknown {
   if (!(error instanceof KvError) || error.outcome !== "unknown") return error;
+  // These stay unknown: a bug proves nothing, and this request's steps say nothing about an earlier request.
   if (error.code === "internal" || error instanceof EarlierAttemptError) return error;
   const code = error.code === "write-unknown" ? "write-unavailable" : error.code;
   return new KvError(
@@ -97,8 +99,12 @@ class EarlierAttemptError extends KvError {
 }
 
 /**
- * An earlier attempt's own write may be what made the check fail, so the anchor has the last word. On a retry it also
- * records the rejection, because the first attempt may still be on its way, and the check may hold again by then.
+ * Reports a failed check. An earlier attempt's own write may be what made it fail, so the anchor first looks
+ * for such an attempt. On a retry it also records the rejection, because the first request may still be on its way, and
+ * the check may hold again by then.
+ *
+ * @returns the earlier attempt's commit, if there is one
+ * @throws KvError otherwise
  */
 async function reject(
   { index, rejection, isFirst }: Extract<AttemptEnd, { kind: "rejected" }>,
@@ -107,11 +113,13 @@ async function reject(
 ): Promise<Committed> {
   const { anchor } = plan;
   const isRetry = anchor?.write?.isRetry === true;
-  // `isFirst`: the attempt has reached the anchor already, which knew of no earlier one.
+  // `isFirst` means that the attempt has already asked the anchor, which knew of no earlier one. The extra step is then
+  // needed only to record the rejection of a retry.
   if (anchor?.write !== undefined && (isRetry || !isFirst)) {
     // The anchor stores only a hash per write id, so the rejection is encoded as an offset from the transaction's hash.
     // 0 stands for a commit. `earlierOutcome` decodes it.
     const code = 1 + index * REJECTION_REASONS.length + REJECTION_REASONS.indexOf(rejection.reason);
+    // Without a hash, the step only looks the write id up, and records nothing.
     const contentHash = isRetry ? (plan.contentHash + code) >>> 0 : undefined;
     const write = { ...anchor.write, content: undefined, update: undefined };
     const step = { kind: "reject", contentHash } as const;
@@ -130,7 +138,8 @@ async function earlierOutcome(
   plan: TransactionPlan,
   modules: StepModules,
 ): Promise<Committed> {
-  // `in-doubt`: a replica has the id, perhaps from an abandoned proposal. `forgotten`: the histories are too short.
+  // `in-doubt`: a replica has the id, perhaps from an abandoned proposal, so the outcome is unknown. `forgotten`: no
+  // replica has shown the id, but their write histories do not reach back far enough to rule it out.
   if (typeof earlier === "string") {
     const detail =
       "the replicas cannot tell whether another attempt of this transaction has committed, so this one has not; read its keys to find out";
@@ -148,6 +157,7 @@ async function earlierOutcome(
   const reason = REJECTION_REASONS[(code - 1) % REJECTION_REASONS.length];
   if (reason !== undefined && index < plan.participants.length)
     throw rejectionError(index, { reason }, "earlier");
+  // The difference is not a valid code, so the hash is that of other operations.
   throw new KvError(
     "write-id-reused",
     "a different write or transaction already has this id; send a new one",
@@ -161,7 +171,8 @@ async function finishEarlierCommit(plan: TransactionPlan, modules: StepModules):
     await awaitAll(
       written.map(async ({ key }) => {
         const { intent } = await runStep({ key, step: { kind: "query" } }, plan, modules);
-        // Called for its effect: it applies a staged write whose transaction has committed.
+        // The key's lock (intent) may still hold the new version. `isUndecided` is called for its side effect: it
+        // applies that version if the lock's transaction has committed.
         if (mayHideWrite(intent)) await isUndecided(key, intent, plan, modules);
       }),
     );

@@ -39,9 +39,12 @@ import type { StepWrite } from "../intents/steps.ts";
 import { RESPONSE_BYTES_MAX } from "../admission/response-budget.ts";
 import { sizeOf } from "../batching/batch.ts";
 
-/** The share of `operationsMax` that the keys of running transactions may use. Further transactions are queued. */
+/**
+ * The share of `operationsMax`, the node's limit on concurrent operations, that the keys of running transactions may
+ * use. Further transactions are queued.
+ */
 const OPERATIONS_SHARE = 0.25;
-/** The share of its timeout in which a transaction must get its locks. */
+/** The share of its timeout in which a transaction must get its locks. The rest is to commit or release them. */
 const LOCKING_SHARE = 0.75;
 
 interface TransactionsModules extends ProtocolModules {
@@ -65,17 +68,19 @@ export class Transactions {
   constructor(options: AdmissionOptions, modules: TransactionsModules) {
     this.#modules = modules;
     const keysMax = Math.max(TRANSACTION_KEYS_MAX, options.operationsMax * OPERATIONS_SHARE);
-    const about = { ...options, bound: "transactionKeysMax", what: "transactions" };
-    this.#queue = new AdmissionQueue(about, new ByteBudget(keysMax), modules);
+    // `bound` and `what` name the limit when a request is refused. The budget counts keys, not bytes.
+    const queueOptions = { ...options, bound: "transactionKeysMax", what: "transactions" };
+    this.#queue = new AdmissionQueue(queueOptions, new ByteBudget(keysMax), modules);
   }
 
-  /** As `Operations.transact`. */
+  /** Applies all of the request's writes if all of its checks hold, and otherwise none. */
   async transact(request: TransactionRequest): Promise<TransactionResult> {
     const { admission, clock, clusterConfig, quotas, writeBudget } = this.#modules;
     const { operations, user } = request;
     // The outcome to report if the request is refused before it runs. A retry's earlier attempt may have committed.
     const refused = request.attempt === 1 ? "not-applied" : "unknown";
     const writeId = request.writeId ?? this.#modules.generateWriteId();
+    // The earliest time at which the client can have sent this attempt, which bounds how long it has been delayed.
     const sentAfter = request.sentAfter ?? clock.now();
     const until = admission.endOf(clock.now(), request.timeoutMs);
     await this.#awaitConfig(operations, refused, until);
@@ -84,13 +89,15 @@ export class Transactions {
     // A delayed request may be meant for a removed bucket of the same name. If it could be that old, wait until
     // `checkNotDelayed` below can tell.
     for (const write of writes) await this.#modules.reusedNames.settled(write);
-    // `admitted` is `writes`, in the same order, as the quotas let them pass: with `mustNotGrow` in a full bucket.
+    // `admitted` is `writes`, in the same order, after the quota check. That sets `mustNotGrow` on a write to a full
+    // bucket.
     const run = async (admitted: readonly WriteRequest[], timeoutMs: number | undefined) => {
       // Again, because the configuration may have changed while the request was queued.
       const placed = place(operations, clusterConfig());
-      const pending = admitted.values();
+      // An operation that only checks its key has no entry in `admitted`, so only one that writes takes the next.
+      const admittedWrites = admitted.values();
       const stepWrites = placed.map(({ write }): StepWrite | undefined => {
-        const next = write && pending.next().value;
+        const next = write && admittedWrites.next().value;
         if (next === undefined) return undefined;
         checkNotDelayed(next, this.#modules);
         const { content, update, ttlSeconds, mustNotGrow } = next;
@@ -117,15 +124,16 @@ export class Transactions {
   }
 
   /**
-   * As `Operations.readAtomically`. If two reads of all keys, one after the other, find the same versions, the keys had
-   * them all at the moment in between. Otherwise the keys are locked for a third read.
+   * Reads the keys as they were at one moment. If two reads of all keys, one after the other, find the same versions,
+   * the keys had them all at the moment in between. Otherwise the keys are locked for a third read.
    */
   async readAtomically(request: AtomicReadRequest): Promise<readonly ReadResult[]> {
     const { admission, clock, clusterConfig } = this.#modules;
     const { keys, user } = request;
     const until = admission.endOf(clock.now(), request.timeoutMs);
     await this.#awaitConfig(keys, "not-applied", until);
-    // A mirror's target receives each key separately, so no order of reads could make it show whole transactions.
+    // Keys in a mirror's target, the read-only copy of another cluster's bucket, are read but not compared or locked.
+    // The target receives each key separately, so no order of reads could make it show whole transactions.
     const checkedKeys = place(keys, clusterConfig()).filter(
       ({ target: { mirror } }) => mirror?.role !== "target" || isWritable(mirror),
     );
@@ -167,8 +175,10 @@ export class Transactions {
       // A busy replica may refuse some of many keys. Repeating them all together would meet the same limit.
       const shouldRetry =
         first.kind === "failed" && first.error.retry !== "no" && clock.now() < until;
+      // Without a retry the array is empty, so `result` is `first`.
       const [result = first] = shouldRetry ? await run(items.slice(at, at + 1)) : [];
       if (result.kind === "failed" && result.error.code !== "batch-too-large") throw result.error;
+      // The only failure left is `batch-too-large`: the value did not fit into the batch's response.
       bytes += result.kind === "read" ? sizeOf(result.result) : Infinity;
       if (result.kind !== "read" || bytes > RESPONSE_BYTES_MAX) {
         const detail = `the values of an atomic read may have at most ${RESPONSE_BYTES_MAX} bytes`;
@@ -211,7 +221,8 @@ export class Transactions {
     { endsAt, span }: Deadline,
   ): TransactionPlan {
     const { clock, clusterConfig } = this.#modules;
-    // The primary key stores the outcome, so it comes from a bucket with the most replicas.
+    // All transactions lock their keys in this order, which prevents deadlocks. The first key is the primary. It stores
+    // whether the transaction has committed, so it comes from a bucket with the most replicas.
     const participants = placed
       .toSorted(
         ({ target: a }, { target: b }) =>
@@ -291,7 +302,7 @@ function checkWrites(
   throw new KvError("batch-too-large", detail);
 }
 
-/** The operation's write as quotas see it. */
+/** The operation's write as a single-key request, the form that quotas take; undefined if it only checks its key. */
 function writeRequestOf(
   { bucket, key, write }: TransactionOperation,
   request: TransactionRequest,
@@ -311,6 +322,7 @@ function writeRequestOf(
             delta: write.delta,
             min: write.min,
             max: write.max,
+            // Even on a retry: a transaction recognises retries on its anchor key, not on each counter.
             attempt: "first",
           }
         : undefined,
@@ -325,7 +337,7 @@ function writeRequestOf(
   };
 }
 
-/** Tells a retry from another use of its write id. */
+/** Hashes the operations, in the request's order. The hash distinguishes a retry from another use of its write id. */
 function hashOf(participants: readonly Participant[]): number {
   return participants
     .toSorted((a, b) => a.index - b.index)
@@ -349,6 +361,7 @@ function withWriteId(error: unknown, writeId: WriteId): unknown {
   return new KvError(error.code, error.message, { ...error.data, writeId }, { cause: error });
 }
 
+/** Locking is a write, so it fails with a write's errors. A client that only reads expects those of a read. */
 function asReadError(error: unknown): unknown {
   if (!(error instanceof KvError) || !["write-unavailable", "no-space"].includes(error.code))
     return error;

@@ -26,14 +26,15 @@ const CAPACITY_MIN = 256;
  * of its hash bucket, or 0.
  */
 const [HIGH, LOW, TAG, FLAG, LINK, WORDS] = [0, 1, 2, 3, 4, 5];
-/** The offsets of an entry's fields in `#times`, and their number, `TIMES`. */
-const [TIMESTAMP, ADDED_AT, COUNTER, TIMES] = [0, 1, 2, 3];
+/** The offsets of an entry's fields in `#doubles`, which need more than 32 bits, and their number, `DOUBLES`. */
+const [TIMESTAMP, ADDED_AT, COUNTER, DOUBLES] = [0, 1, 2, 3];
 /** The bits of `FLAG`. `IS_SET` is the entry's `flag`. `IS_NEGATIVE` is the counter's sign, which a varint lacks. */
 const [IS_SET, HAS_COUNTER, IS_NEGATIVE] = [1, 2, 4];
 const NO_ENTRIES: readonly TableEntry[] = [];
 
 /**
- * The in-memory table behind a replica's write history and its log of attempts.
+ * The in-memory table behind a replica's write history and its log of attempts. Both remember write ids (idempotency
+ * keys), so that a retry is recognised.
  *
  * A queue of entries with a hash index by write id, limited in age and in number. It takes about 50 bytes per entry and
  * gives the garbage collector no work, whereas a Map of a million objects would lengthen its pauses.
@@ -44,7 +45,7 @@ const NO_ENTRIES: readonly TableEntry[] = [];
 export class WriteIdTable {
   readonly #limits: { readonly entriesMax: number; readonly ageMsMax: number };
   #words = new Uint32Array(0);
-  #times = new Float64Array(0);
+  #doubles = new Float64Array(0);
   /** The number of each hash bucket's newest entry, or -1. Its length is the ring's capacity. */
   #heads = new Float64Array(0);
   #first: number;
@@ -88,10 +89,10 @@ export class WriteIdTable {
     this.#words[at + FLAG] = Number(flag);
     if (counter !== undefined) {
       this.#words[at + FLAG] = Number(flag) | HAS_COUNTER | (counter < 0 ? IS_NEGATIVE : 0);
-      this.#times[slot * TIMES + COUNTER] = counter;
+      this.#doubles[slot * DOUBLES + COUNTER] = counter;
     }
-    this.#times[slot * TIMES + TIMESTAMP] = timestamp;
-    this.#times[slot * TIMES + ADDED_AT] = now;
+    this.#doubles[slot * DOUBLES + TIMESTAMP] = timestamp;
+    this.#doubles[slot * DOUBLES + ADDED_AT] = now;
     this.#link(this.#end);
     this.#end += 1;
   }
@@ -101,6 +102,7 @@ export class WriteIdTable {
     let found = NO_ENTRIES;
     let number = this.#heads[low & (this.#heads.length - 1)] ?? -1;
     while (number >= this.#first) {
+      // An id's halves may be negative, but `#words` stores them unsigned.
       const isMatch = this.#word(number, LOW) === low >>> 0;
       if (isMatch && this.#word(number, HIGH) === high >>> 0)
         found = [...found, this.#entry(number)];
@@ -111,16 +113,20 @@ export class WriteIdTable {
     return found;
   }
 
-  /** Writes the entries from this number to `end`, each as: id, 8 | timestamp, 8 | tag, 4 | flags | counter, varint? */
+  /**
+   * Writes the entries numbered `from` up to, but not including, `end`. Each has these fields, with sizes in bytes:
+   *
+   *     id, 8 | timestamp, 8 | tag, 4 | flags, 1 | with HAS_COUNTER: the counter's absolute value, varint
+   */
   encode(writer: ByteWriter, from: number, end: number): void {
     for (let number = from; number < end; number++) {
       writer.u32(this.#word(number, HIGH));
       writer.u32(this.#word(number, LOW));
-      writer.u64(this.#time(number, TIMESTAMP));
+      writer.u64(this.#double(number, TIMESTAMP));
       writer.u32(this.#word(number, TAG));
       const flags = this.#word(number, FLAG);
       writer.u8(flags);
-      if (flags & HAS_COUNTER) writer.varint(Math.abs(this.#time(number, COUNTER)));
+      if (flags & HAS_COUNTER) writer.varint(Math.abs(this.#double(number, COUNTER)));
     }
   }
 
@@ -139,20 +145,21 @@ export class WriteIdTable {
   #evictAndResize(now: number): void {
     const { ageMsMax, entriesMax } = this.#limits;
     for (; this.#first < this.#end; this.#first++) {
-      const addedAt = this.#time(this.#first, ADDED_AT);
+      const addedAt = this.#double(this.#first, ADDED_AT);
       if (this.#end - this.#first < entriesMax && now - addedAt <= ageMsMax) break;
       this.#droppedUpTo = addedAt;
     }
     const size = this.#end - this.#first;
     const capacity = this.#heads.length;
     if (size === capacity) this.#resize(capacity * 2);
+    // Halve it only below a quarter, so that a size near the boundary does not resize the ring back and forth.
     else if (size < capacity / 4 && capacity > CAPACITY_MIN) this.#resize(capacity / 2);
   }
 
   #resize(capacity: number): void {
-    const [words, times, before] = [this.#words, this.#times, this.#heads.length];
+    const [words, doubles, before] = [this.#words, this.#doubles, this.#heads.length];
     this.#words = new Uint32Array(capacity * WORDS);
-    this.#times = new Float64Array(capacity * TIMES);
+    this.#doubles = new Float64Array(capacity * DOUBLES);
     this.#heads = new Float64Array(capacity).fill(-1);
     for (let number = this.#first; number < this.#end; number++) {
       const from = number & (before - 1);
@@ -160,8 +167,8 @@ export class WriteIdTable {
       // `LINK` is not copied: the hash buckets change with the capacity.
       for (let field = 0; field < LINK; field++)
         this.#words[to * WORDS + field] = words[from * WORDS + field] ?? 0;
-      for (let field = 0; field < TIMES; field++)
-        this.#times[to * TIMES + field] = times[from * TIMES + field] ?? 0;
+      for (let field = 0; field < DOUBLES; field++)
+        this.#doubles[to * DOUBLES + field] = doubles[from * DOUBLES + field] ?? 0;
       this.#link(number);
     }
   }
@@ -175,10 +182,10 @@ export class WriteIdTable {
   }
 
   #entry(number: number): TableEntry {
-    const timestamp = this.#time(number, TIMESTAMP) as HlcTimestamp;
+    const timestamp = this.#double(number, TIMESTAMP) as HlcTimestamp;
     const flags = this.#word(number, FLAG);
     const entry = { timestamp, tag: this.#word(number, TAG), flag: (flags & IS_SET) !== 0 };
-    return flags & HAS_COUNTER ? { ...entry, counter: this.#time(number, COUNTER) } : entry;
+    return flags & HAS_COUNTER ? { ...entry, counter: this.#double(number, COUNTER) } : entry;
   }
 
   /** The mask keeps the low bits of any safe integer. */
@@ -190,12 +197,12 @@ export class WriteIdTable {
     return this.#words[this.#slotOf(number) * WORDS + field] ?? 0;
   }
 
-  #time(number: number, field: number): number {
-    return this.#times[this.#slotOf(number) * TIMES + field] ?? 0;
+  #double(number: number, field: number): number {
+    return this.#doubles[this.#slotOf(number) * DOUBLES + field] ?? 0;
   }
 }
 
-/** The table's index for a write id on a key. */
+/** The table's index for a write id on a key. `idHash` has 16 hex digits, 8 for each half. */
 export function keyedIdOf(key: RecordKey, idHash: WriteIdHash): KeyedId {
   return keyed(key, hexWordAt(idHash, 0), hexWordAt(idHash, 8));
 }
@@ -213,7 +220,10 @@ export function keyedIncrementId(
   return keyed(key, ~idHigh, idLow);
 }
 
-/** Two independent hashes of the key, because a client may use one write id for a million keys. */
+/**
+ * Mixes the key into both halves of the id, because a client may use one write id for a million keys. The halves use
+ * different multipliers (two of xxHash32's primes) and shifts, so that they do not collide together.
+ */
 function keyed(key: RecordKey, idHigh: number, idLow: number): KeyedId {
   let high = idHigh | 0;
   let low = idLow | 0;

@@ -8,7 +8,7 @@ import type { ActorId } from "../ids.ts";
  *
  * It has one timestamp per actor (the identity under which a node creates versions), which covers all of that actor's
  * versions up to then. That is enough, because a replica with a version has stored or discarded every earlier one of
- * the same actor. The encoding is the same on disk, on the wire and within a client's token:
+ * the same actor. The encoding is the same on disk, on the wire and within a client's token, with sizes in bytes:
  *
  *     (actor, 12 | timestamp, 8) for each actor, actors ascending
  */
@@ -73,6 +73,7 @@ const RECENT_ACTOR_SLOTS = 256;
 /** @throws DecodeError */
 export function readActor(reader: ByteReader): ActorId {
   const { at, source } = reader;
+  // `| 0` makes the words signed 32-bit integers, which V8 can store without allocating.
   const first = reader.u32() | 0;
   const second = reader.u32() | 0;
   const third = reader.u32() | 0;

@@ -68,7 +68,7 @@ export interface MirrorChange extends WithGeneration {
   readonly adopt?: CopiedProperties | undefined;
 }
 
-/** Changes several mirrors in one version, or none of them. It needs `site-promotions`. */
+/** Changes several mirrors in one version, or none of them. It needs the release feature `site-promotions`. */
 export interface MirrorsChange {
   readonly kind: "mirrors";
   readonly changes: readonly MirrorChange[];
@@ -131,7 +131,8 @@ function withBucket(
   config: ClusterConfig,
   { name, properties: wanted, expect }: Extract<BucketChange, { kind: "put" }>,
 ): ClusterConfig {
-  const members = config.layout.replicasMax;
+  // The highest N that the members can provide, both now and after the current rebalance.
+  const { replicasMax } = config.layout;
   const before = config.buckets.get(name);
   if (config.removed.has(name)) throw removedError(config, name);
   if (before === undefined && expect === "present") throw bucketNotFound(name);
@@ -139,10 +140,12 @@ function withBucket(
     const detail = `there are ${config.buckets.size} buckets already, and a cluster has at most ${BUCKETS_MAX}`;
     throw new KvError("too-many-buckets", detail);
   }
+  // A creation that finds the bucket may be a retry. It is built as new too, and compared with `before` below.
   const isNew = before === undefined || expect === "absent";
-  // A change is validated against the bucket's own N instead of `members`. N may exceed the future number of members
-  // if the current rebalance also lowers it.
-  const properties = isNew ? newBucket(wanted, members) : changedBucket(before, wanted, before.n);
+  // An existing bucket is validated against its own N, which may exceed `replicasMax` while a rebalance lowers both.
+  const properties = isNew
+    ? newBucket(wanted, replicasMax)
+    : changedBucket(before, wanted, before.n);
   if (!isNew) checkSizesKept(name, before, properties);
   if (
     properties.partitionSegments !== undefined &&
@@ -224,6 +227,7 @@ function withoutBucket(config: ClusterConfig, name: BucketName): ClusterConfig {
   const buckets = new Map(config.buckets);
   buckets.delete(name);
   const removed = new Set(config.removed).add(name);
+  // An ended mirror may have left an entry in the phase `removed`, which `mirrorOf` ignores. It goes with the bucket.
   const mirrors = new Map(config.mirrors);
   const next = {
     ...config,
@@ -232,6 +236,7 @@ function withoutBucket(config: ClusterConfig, name: BucketName): ClusterConfig {
     removed,
     ...(mirrors.delete(name) && { mirrors: mirrors.size === 0 ? undefined : mirrors }),
   };
+  // How the bucket's keys were placed. Release 0.7.0 needs that to list the records that are left.
   const segments = config.buckets.get(name)?.partitionSegments;
   if (segments === undefined) return next;
   return { ...next, removedSegments: new Map(config.removedSegments).set(name, segments) };
@@ -257,6 +262,7 @@ export function changedMirror(
   if (next === undefined) mirrors.delete(name);
   else mirrors.set(name, next);
   const changed = { ...config, mirrors: mirrors.size === 0 ? undefined : mirrors };
+  // The mirror has ended, so the bucket needs no change feed for it.
   if (next === undefined || next.phase === "removed") return { ...changed, version };
   if ([...mirrors.values()].filter(({ phase }) => phase !== "removed").length > MIRRORS_MAX)
     throw new KvError("mirror-refused", `a cluster has at most ${MIRRORS_MAX} mirrors`);
@@ -266,7 +272,8 @@ export function changedMirror(
     changedBuckets(changed, { kind: "put", name, properties, expect }).buckets,
   );
   const bucket = buckets.get(name);
-  // The old copy was deleted without tombstones, so the bucket's subscribers must start again.
+  // Before a new copy of the other cluster's bucket (`copying`), the members delete the old one (`clearing`). That
+  // leaves no tombstones, so the subscribers of the change feed must start again.
   if (bucket !== undefined && current?.phase === "clearing" && next.phase === "copying")
     buckets.set(name, { ...bucket, changesSince: version });
   return { ...changed, buckets, version };
@@ -296,6 +303,7 @@ export function withoutNames(config: ClusterConfig, { upTo }: NamesChange): Clus
   if (config.removals === undefined) return config;
   const { last, released, reserved } = config.removals;
   if (upTo <= released || upTo > last) return config;
+  // `reserved` has each name's removal number. A name without one counts as part of the latest removal.
   const removed = new Set(
     [...config.removed].filter((name) => (reserved.get(name) ?? last) > upTo),
   );
@@ -316,6 +324,7 @@ function removedError({ removals }: ClusterConfig, name: BucketName): KvError {
   );
 }
 
+/** Compares only the fields that `a` has. */
 function sameProperties(a: BucketProperties, b: BucketProperties): boolean {
   const others = new Map<string, unknown>(Object.entries(b));
   return Object.entries(a).every(([name, value]) => others.get(name) === value);

@@ -44,9 +44,22 @@ import {
 } from "./voters.ts";
 
 // Every kind of change to the cluster configuration: `changedConfig` applies one, and `changeJson` and `parseChange`
-// carry one between nodes. The rules of each kind are in a file of their own. A configuration without `voters` is from
-// before majority voting: every member must store each change, instead of a Paxos majority of the voters. It supports
-// only the simple membership changes of `member-change.ts`, and no plans (rebalances that combine several changes).
+// carry one between nodes. The rules of each kind are in a file of their own. The kinds are names on the wire:
+//
+//     put, remove                creates or modifies a bucket; removes one
+//     release-names              frees the names of removed buckets for reuse
+//     mirror, mirrors            changes the replication of one bucket, or of several, to or from another cluster
+//     add-member, remove-member  starts a rebalance for one member
+//     plan, take-back            starts a rebalance that combines several changes; cancels a rebalance
+//     advance                    moves the rebalance to its next stage
+//     introduce, retire          records the data directory and address with which a member votes; removes a vote
+//     settle                     records that every member knows the first voters
+//     finalise                   ends an upgrade, which enables the new release's features
+//     transfer-limit             limits the bandwidth of data transfers
+//
+// `voters` are the members whose majority decides a change, by Paxos. A configuration without them is from before
+// majority voting: every member must store each change. It supports only the simple membership changes of
+// `member-change.ts`, and no plans.
 
 /** Changes that require majority voting, because release 0.2.0 does not support them. */
 type VotedChange = PlanChange | CancelPlanChange | VoterChange;
@@ -80,13 +93,15 @@ export function changedConfig(
   // earlier bucket of its name, and update the numbering of removals that tells such buckets apart.
   const isOfBucket = change.kind === "put" || change.kind === "remove" || change.kind === "mirror";
   if (isOfBucket) checkGeneration(config, change);
+  // `stamp.wallMs` is when the first node got the change. It becomes the creation time of a new bucket.
   const removals = numberedRemovals(config, next, isOfBucket ? change.stamp?.wallMs : undefined);
   return removals === undefined ? next : { ...next, removals };
 }
 
 function changedMirrors(config: ClusterConfig, { changes }: MirrorsChange): ClusterConfig {
   const { version } = config;
-  // Each step starts from the same version, so that a version that it records (`changesSince`) is that of the result.
+  // The steps are one change, so each starts from the same version. A step that enables a bucket's change feed then
+  // records the version of the final result as the feed's start.
   return changes.reduce((before, change) => {
     const base = { ...before, version };
     const after = changedConfig(base, change);
@@ -140,13 +155,14 @@ function changedByVote(
 ): ClusterConfig {
   if (config.voters === undefined) throw notFinal("plans are available", "majority-decides");
   if (change.kind === "plan") {
+    // Members that the plan declares dead no longer vote, so the others must still form a majority.
     checkVotesWithout(change.dead, config);
     return planned(config, change, unreachable);
   }
   return change.kind === "take-back" ? planCancelled(config) : changedVoters(config, change);
 }
 
-/** An earlier release would drop the limit from its copy of the configuration. */
+/** Refused until the upgrade is finalised: an earlier release would drop the limit from its configuration. */
 function withTransferLimit(config: ClusterConfig, change: TransferLimitChange): ClusterConfig {
   const transferLimit = change.bytesPerSecond ?? undefined;
   if (transferLimit === config.transferLimit) return config;
@@ -175,6 +191,7 @@ function putBucket(
   return resized === config ? config : { ...resized, version: config.version + 1 };
 }
 
+/** The wire format. `properties` is sent as `given`. Kinds that are not named here are plain JSON already. */
 export function changeJson(change: ConfigChange): unknown {
   if (change.kind === "put") {
     const { kind, name, properties, expect, stamp } = change;
@@ -213,11 +230,13 @@ export function parseChange(json: unknown): ConfigChange | undefined {
     return parsed && { kind, ...parsed, ...(voters && { voters: Object.fromEntries(voters) }) };
   }
   if (kind === "advance") {
+    // The ids of the leaving members' data directories, which must never be readmitted.
     const gone = parseDirectoryIds(goneJson) ?? [];
     if (typeof epoch !== "number") return undefined;
     return { kind, epoch, ...(goneJson !== undefined && { gone: [...gone] }) };
   }
   if (kind === "transfer-limit") return transferLimitChange(bytesPerSecond);
+  // Not validated. Only nodes create these changes, never a client.
   if (kind === "mirror" || kind === "mirrors") return json as MirrorChange | MirrorsChange;
   if (kind === "plan") return parsePlan(json);
   if (kind === "take-back") return { kind };

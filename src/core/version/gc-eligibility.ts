@@ -30,7 +30,8 @@ import type { Version } from "./version.ts";
 /**
  * Whether a replica may remove the record: it has no live value, and nothing in it is newer than the watermark.
  *
- * @param clusterWatermark for a `strong` or `siblings` record, pass it through `TombstoneGc.watermarkFor` first
+ * @param clusterWatermark for a `strong` or `siblings` record, pass it through `TombstoneGc.watermarkFor` first,
+ *   because a watermark that an earlier release prepared proves nothing about those modes
  */
 export function isCollectable(record: KvRecord, clusterWatermark: HlcTimestamp): boolean {
   if (record.timestamp > clusterWatermark) return false;
@@ -42,8 +43,8 @@ export function isCollectable(record: KvRecord, clusterWatermark: HlcTimestamp):
     if (record.lastWriteAt > clusterWatermark || record.versions.some(expiresLater)) return false;
   }
   if (record.mode === "strong") {
-    // The transaction of an intent may still commit. And an acceptor must not forget a Paxos promise, unless the write
-    // fence replaces it: all ballots up to the fence are rejected anyway.
+    // An intent is the lock of a transaction, which may still commit. And an acceptor must not forget a Paxos promise,
+    // unless the write fence replaces it: all ballots up to the fence are rejected anyway.
     if (record.intent !== undefined || timestampOfBallot(record.promised) > clusterWatermark)
       return false;
   }
@@ -63,6 +64,7 @@ export function hasNoValue({ versions }: KvRecord, clusterWatermark: HlcTimestam
  * tombstone in a Paxos round.
  */
 export function hasExpired(record: KvRecord, clusterWatermark: HlcTimestamp): boolean {
+  // An `lww` record has one version, so once that has expired, the whole record is collectable.
   if (record.mode === "lww") return false;
   return record.versions.some(
     (version) => version.content !== undefined && isExpiredEverywhere(version, clusterWatermark),
@@ -81,7 +83,10 @@ export function withoutExpired(
   return withChanges(key, record, { entries });
 }
 
-/** For a record whose values have all expired. The versions stay, because a change feed must still report them. */
+/**
+ * For a record whose values have all expired. Unlike {@link withoutExpired}, which may discard whole versions, this
+ * keeps each as a tombstone, because a change feed must still report them.
+ */
 export function withoutValues(
   key: RecordKey,
   record: SiblingsRecord,

@@ -20,8 +20,12 @@ const POLL_MS = 200;
 const BLOCKED_MS_MAX = 3_000;
 /** After this many scrubs without progress, the compaction gives up. The first may have begun before the request. */
 const PASSES_MAX = 4;
-/** The other members get this long for their passes, plus three times as long as this one took. */
+/**
+ * After its own pass, this member waits `PEERS_MS_MAX` for the others, plus `PEERS_SLOWER_MAX` times as long as it took
+ * itself, so that the limit grows with the data. Both are only estimates: on timeout, the sweep collects less.
+ */
 const PEERS_MS_MAX = 120_000;
+const PEERS_SLOWER_MAX = 3;
 /**
  * Deletions of two keys that never exist, and that enclose all others. LevelDB rewrites a table of its lowest level only
  * if a higher table overlaps it, and a small database may have nothing else.
@@ -57,7 +61,9 @@ export class LocalCompaction extends Worker {
   #sweep: SweepRequest | undefined;
   #bytesBefore: number | undefined;
   #bytesAfter: number | undefined;
+  /** The records that the sweep could not collect, by cause and, if a bucket's settings hold them, by bucket. */
   #kept = new Map<string, KeptRecords>();
+  /** Messages for the operator: why a phase did not do all of its work. The later phases run regardless. */
   #blockers = new Set<string>();
 
   constructor(options: TombstoneGcOptions, modules: LocalCompactionModules) {
@@ -96,7 +102,8 @@ export class LocalCompaction extends Worker {
     this.#bytesBefore = await store.storage.sizeBytes();
     scrub.isUrgent = true;
     try {
-      // A nearly full disk must not wait for the scrub. An obstacle is reported if it remains.
+      // A nearly full disk must not wait for the scrub, so compact it first. The result is ignored: if the obstacle
+      // remains, the second compaction below reports it.
       if (store.space.readOnly) await this.#compact();
       const blocker = await this.#raiseWatermark();
       if (blocker !== undefined) this.#blockers.add(`the GC watermark cannot advance: ${blocker}`);
@@ -119,6 +126,7 @@ export class LocalCompaction extends Worker {
   /** Waits until the cluster GC watermark has reached the current write fence. @returns why it has not */
   async #raiseWatermark(): Promise<string | undefined> {
     const { clock, scrub, tombstoneGc } = this.#modules;
+    // Set again, because an early `#compact` may have changed it.
     this.#phase = "scrubbing";
     const [target, begun, passesBefore] = [tombstoneGc.lowestFence, clock.now(), scrub.passes];
     let unblockedAt = begun;
@@ -133,12 +141,14 @@ export class LocalCompaction extends Worker {
       }
       unblockedAt = now;
       if (lowestWatermark >= target) break;
-      // This member's pass is complete, so it only waits for the others; `Math.min` keeps the first deadline. Otherwise
-      // it requests one pass after another, up to the limit.
-      if (state.compared >= target) {
+      // Until a pass of this member covers the target, it requests one after another, up to `PASSES_MAX`.
+      const isOwnPassComplete = state.compared >= target;
+      if (isOwnPassComplete) {
+        // Only the others are missing. After the last pass, each member also waits out the longest request timeout
+        // before it raises its watermark. `Math.min` keeps the first deadline.
         deadline = Math.min(
           deadline,
-          now + 3 * (now - begun) + PEERS_MS_MAX + this.#options.requestTimeoutMaxMs,
+          now + PEERS_SLOWER_MAX * (now - begun) + PEERS_MS_MAX + this.#options.requestTimeoutMaxMs,
         );
         if (now >= deadline) return `it waits for ${tombstoneGc.membersBehind(target).join(", ")}`;
       } else if (scrub.passes - passesBefore >= PASSES_MAX) {
@@ -160,7 +170,10 @@ export class LocalCompaction extends Worker {
       this.#blockers.add(`some records could not be collected: ${sweep.failure}`);
   }
 
-  /** Adds a dead record that the sweep had to keep to the report, grouped by the reason. */
+  /**
+   * Adds a tombstone or expired value that the sweep had to keep to the report. `heldBy` is set if the watermark has
+   * passed it, but its bucket's change feed (`changes`) or the other cluster of its mirror still needs it.
+   */
   #count({ bucket, bytes, deadSince, heldBy, heldForMs }: KeptRecord): void {
     const { clock, tombstoneGc } = this.#modules;
     const agedAtMs = tombstoneGc.agedAtMs(deadSince);
@@ -180,16 +193,18 @@ export class LocalCompaction extends Worker {
       bucket: heldBy === undefined ? null : bucket,
       records: 1 + (before?.records ?? 0),
       bytes: bytes + (before?.bytes ?? 0),
+      // When the group's last record can be collected; null if no time is known.
       collectableAtMs: atMs && Math.ceil(Math.max(atMs, before?.collectableAtMs ?? 0)),
     });
   }
 
-  /** @returns what prevented it */
+  /** Compacts all of LevelDB. @returns what prevented that; undefined on success, or if the node is stopping */
   async #compact(): Promise<string | undefined> {
     const { store } = this.#modules;
     if (this.isStopped) return undefined;
     this.#phase = "compacting";
     return store.storage.compact({
+      // Written after the flush, so that they land in a new table above all others.
       afterFlush: () => store.put(...SPANNING_WRITES),
       isCancelled: () => this.isStopped,
     });

@@ -61,6 +61,10 @@ const GROUP_RESPONSE_BYTES_MAX = 1024 * 1024;
  * absent, a read of n1 and n3 would miss the write. A partition can turn out to be out of sync at any moment, so this
  * is checked both before and after the storage is used. Plain writes are accepted regardless, because they only add
  * data.
+ *
+ * The write fence is the timestamp up to which this replica rejects client writes and ballots. Tombstone GC raises it,
+ * and later collects tombstones up to the GC watermark, which follows the fence. A register is the Paxos state of a key
+ * in a `strong` bucket, and a lease is the TTL of its value.
  */
 export class Replica implements PeerHandler {
   readonly #modules: ReplicaModules;
@@ -144,6 +148,8 @@ export class Replica implements PeerHandler {
     // Set if this replica has already applied the write.
     const known = recent && (findRecent(recent, idHash) ?? history.find(key, idHash));
     if (known === undefined) this.#attempts.noteAbove(query, newest);
+    // For a coordinator that has announced its attempt: how far back this replica remembers write ids, and what it
+    // knows of other attempts. The coordinator needs both to rule out that an earlier attempt was applied.
     const report = attempt && {
       knownMs: history.knownMs(key, record, fence),
       rival,
@@ -160,13 +166,16 @@ export class Replica implements PeerHandler {
     onResponse: OnResponse<"applied">,
     span?: Span,
   ): void {
+    // Counts the load, so that background work can yield to clients.
     this.#modules.onRequest();
-    // While the key is being copied here, the local `siblings` record may have values that the other replicas have
-    // collected. A record from an in-sync replica shows which, so the commit corrects the local one with it. A record
-    // from the peer of a mirror or from a coordinator-only node cannot: it may lack values up to the watermark.
-    const isCurrent = write.isMirrored !== true && write.above === undefined;
+    // `staleUpTo` is set while the key is being copied here. The local `siblings` record may then be from an old disk,
+    // with values that the other replicas have deleted and collected. A record from an in-sync replica shows which, so
+    // the commit corrects the local one with it, up to that watermark. Two kinds of record may themselves lack values
+    // up to the watermark, and cannot be used: one from another cluster (`isMirrored`), and a repair by a
+    // coordinator-only node (the only write with `above`).
+    const canCorrect = write.isMirrored !== true && write.above === undefined;
     const correctsUpTo =
-      write.record.mode === "siblings" && isCurrent
+      write.record.mode === "siblings" && canCorrect
         ? this.#modules.staleUpTo(write.key)
         : undefined;
     const queued = correctsUpTo === undefined ? write : { ...write, correctsUpTo };
@@ -195,6 +204,7 @@ export class Replica implements PeerHandler {
     gather<RecordKey, ReadResponse | DigestResponse>(
       keys,
       (key, onKey) =>
+        // `withValues: false` still returns a small record in full. Only a large one may come as metadata.
         this.#read(
           { key, withValues: false, span: key === keys[0] ? span : undefined },
           deadline,
@@ -317,15 +327,16 @@ export class Replica implements PeerHandler {
 
   list(request: ListRequest, deadline: Instant, onResponse: OnResponse<ListResponse>): void {
     const { clockReading, isInSync, leases, soleCopies } = this.#modules;
+    // `soleCopies` refuses a bucket if this is its only replica, and has lost writes.
     if (soleCopies.refuses(request.range.bucket)) return onResponse(DATA_LOST);
     const areInSync = (): boolean => request.partitions.every(isInSync);
     if (!areInSync()) return onResponse(RESYNCHRONISING);
     this.#lister.page(request, deadline, (response) => {
       if (!areInSync()) return onResponse(RESYNCHRONISING);
       if (response.kind !== "ok") return onResponse(response);
-      // A lease that was requested as exclusive is listed until `LeaseRevoker` replaces it with a tombstone, which
-      // needs a timer. Timers are normally restored from the lease index, but that lacks the leases that release 0.6.0
-      // stored, or that the salvage of a corrupt database kept. So start their timers here.
+      // A lease that the client requested as exclusive (a lock) is ended by a timer, not by the wall clock. Without a
+      // timer, it would stay in listings. After a restart, timers are restored from an index on disk, but that lacks
+      // the leases that release 0.6.0 stored, or that were salvaged from a corrupt database. So start theirs here.
       for (const { key, value } of response.value.entries) {
         const version = versionWithTtl(value);
         if (version === undefined || kindOfLease(version.lease) !== "requested") continue;
@@ -335,6 +346,7 @@ export class Replica implements PeerHandler {
         );
       }
       const { entries, ended, through } = response.value;
+      // The number of records that were read for the page. It is sent only on request (`withWork`).
       const scanned = request.withWork ? (response.value.scanned ?? entries.length) : undefined;
       onResponse({
         kind: "ok",
@@ -369,6 +381,7 @@ export class Replica implements PeerHandler {
     const next = (stored: KvRecord | undefined): KvRecord | undefined => {
       const register = asRegister(stored);
       const granted = timestampOfBallot(ballot) > fence() ? decide(register) : undefined;
+      // Only phase 1, which proposes no `record`, returns the register.
       vote =
         granted === undefined
           ? preemption(register, fence())
@@ -409,6 +422,7 @@ export class Replica implements PeerHandler {
     const { fence, history } = this.#modules;
     const writes = ids.map((idHash) => {
       const listed = findRecent(record.recent, idHash);
+      // The record may be a proposal that no majority accepted, so being listed in it does not prove a write decided.
       return history.find(key, idHash) ?? (listed && { ...listed, isDecided: false });
     });
     return { knownMs: history.knownMs(key, record, fence()), writes };
@@ -420,6 +434,7 @@ export class Replica implements PeerHandler {
    */
   #incrementsOf(key: RecordKey, record: StrongRecord, ids: readonly WriteIdHash[]): HistoryReport {
     const { fence, history } = this.#modules;
+    // No limits, so that decoding the window evicts nothing.
     const limits = { entriesMax: Infinity, agedUpTo: NO_TIMESTAMP };
     const window = new IncrementWindow(record.window ?? EMPTY_BYTES, limits);
     const writes = ids.map((idHash) => {
@@ -450,7 +465,7 @@ export class Replica implements PeerHandler {
     return Math.max(clockReading(), timestampOfMs(version.expiresAt)) as HlcTimestamp;
   }
 
-  /** Whether the key's bucket has lost writes that no other replica can supply. `refusesAny` saves parsing the key. */
+  /** Whether the key's bucket has no other replica, and has lost writes here. `refusesAny` saves parsing the key. */
   #hasLostData(key: RecordKey): boolean {
     const { soleCopies } = this.#modules;
     return soleCopies.refusesAny && soleCopies.refuses(bucketOfRecordKey(key));

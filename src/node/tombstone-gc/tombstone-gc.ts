@@ -11,22 +11,28 @@ import type { CommitQueue } from "../store/commit-queue.ts";
 import type { GcWatermark } from "../store/gc-watermark.ts";
 import { SiblingsLimit } from "./siblings-limit.ts";
 
-/** The fence rises in this many steps per `forgetAfterMs`. Each costs every member an fsync, and ends idle mode. */
+/**
+ * The write fence (see {@link TombstoneGc}) rises this many times per `forgetAfterMs`. Each rise costs every member an
+ * fsync, and wakes an idle cluster.
+ */
 const FENCE_STEPS = 12;
 /** The clock readings kept per `forgetAfterMs`. */
 const READINGS = 120;
 /** The interval at which a node checks whether it can advance. */
 const TICK_MS_MIN = 250;
 const TICK_MS_MAX = 1_000;
-/** The least time for a copy that was sent just before its deadline to arrive, or to make its receiver suspect. */
+/**
+ * The minimum extra wait for a repair that was sent just before its deadline. Within it, either the repair arrives, or
+ * its sender's failure detector suspects the receiver.
+ */
 const DELIVERY_MS_MIN = 1_000;
 /** Added to the failure detector's longest timeout, for the heartbeat that it needs and for late timers. */
 const DETECTION_MARGIN_MS = 400;
 
 export interface TombstoneGcOptions {
-  /** 0 disables tombstone garbage collection. */
+  /** The minimum age at which a tombstone is collected. 0 disables tombstone garbage collection. */
   readonly forgetAfterMs: number;
-  /** 0 disables the scrub, without which a fence has no use. */
+  /** The rate of the scrub, which compares all keys between replicas. 0 disables it, and so tombstone GC too. */
   readonly antiEntropyKeysPerSecond: number;
   readonly requestTimeoutMaxMs: number;
   readonly peerSuspectAfterMaxMs: number;
@@ -50,7 +56,7 @@ interface TombstoneGcModules {
   readonly isFinal: (feature: "register-gc" | "siblings-gc") => boolean;
   /**
    * The id of this data directory. undefined until every peer has had the chance to report that it was rolled back, and
-   * until the upgrade to the release with `SyncBarrier` is finalised.
+   * until the upgrade is finalised that lets a scrub make other members flush their disks (`SyncBarrier`).
    */
   readonly confirmedDirectory: () => string | undefined;
   /** Writes metadata with fsync. */
@@ -127,6 +133,7 @@ export class TombstoneGc extends Worker {
   #tickWork: Promise<void> | undefined;
   /** The last fence that `adoptFence` has stored. `watermark.fence` rises before it is on disk, so it cannot tell. */
   #adoptedFence = NO_TIMESTAMP;
+  /** What a watermark must exceed before it applies to `siblings` records; see `#enableModes`. */
   readonly siblingsLimit = new SiblingsLimit();
 
   constructor(options: TombstoneGcOptions, modules: TombstoneGcModules) {
@@ -141,8 +148,8 @@ export class TombstoneGc extends Worker {
     this.#highestFence = modules.watermark.fence;
     this.siblingsLimit.note(modules.watermark.siblingsAbove);
     const { fence, flushed, local } = modules.watermark;
-    // Until `flushed` is set (`#enableResumedPasses`), only a pass up to a fence of this run counts, so the stored
-    // fence is not reported.
+    // The stored fence is from an earlier run of this process. A pass up to it can count only if passes make this node
+    // flush, which `flushed` records (`#enableResumedPasses`). Without that, reporting the fence would be of no use.
     this.#announce({ ...NO_PROGRESS, local, ...(flushed && { fence }) });
   }
 
@@ -226,7 +233,10 @@ export class TombstoneGc extends Worker {
     return this.#lowest("fence");
   }
 
-  /** The peers that keep the cluster GC watermark below the timestamp, or else this member. */
+  /**
+   * The peers that keep the cluster GC watermark below the timestamp, or else this member. Those whose pass is missing
+   * take precedence, because no `local` can rise before every `compared` has.
+   */
   membersBehind(timestamp: HlcTimestamp): readonly string[] {
     const behind = (which: "compared" | "local"): readonly NodeId[] =>
       this.#modules
@@ -237,11 +247,11 @@ export class TombstoneGc extends Worker {
     );
   }
 
-  /** By when the write fence will have passed the timestamp if nothing blocks it, in Unix milliseconds. */
+  /** By when the write fence will pass the timestamp if nothing blocks it, in Unix milliseconds; 0 if it has. */
   agedAtMs(timestamp: HlcTimestamp): number {
     const { forgetAfterMs } = this.#options;
     if (timestamp <= this.lowestFence) return 0;
-    // The fence rises only to clock readings of the current run.
+    // The fence rises only to clock readings of the current run, and in steps, so it may be one step late.
     const firstReading = this.#readings[0]?.timestamp ?? NO_TIMESTAMP;
     return (
       msOfTimestamp(Math.max(timestamp, firstReading) as HlcTimestamp) +
@@ -378,6 +388,7 @@ export class TombstoneGc extends Worker {
     if (!this.collectsRegisters && isFinal("register-gc"))
       await put(watermark.raise({ registersAbove: this.highestFence }));
     if (!this.collectsRegisters || !isFinal("siblings-gc")) return;
+    // `note` keeps the lowest limit that any member has chosen, so after the first tick this changes nothing.
     this.siblingsLimit.note(this.highestFence);
     const siblingsAbove = this.siblingsLimit.above;
     if (siblingsAbove !== watermark.siblingsAbove) await put(watermark.raise({ siblingsAbove }));
@@ -385,9 +396,9 @@ export class TombstoneGc extends Worker {
 
   /**
    * Lets scrub passes count that began before this node's last restart. That is safe only for passes that made this
-   * data directory flush (`SyncBarrier`). All members now know that the upgrade is finalised, and none has a higher
-   * fence yet, so every pass up to a higher fence does. A new directory id needs a new limit, because earlier passes
-   * compared the data that was lost.
+   * data directory flush (`SyncBarrier`), which earlier releases did not do. All members now know that the upgrade is
+   * finalised, so every pass up to a fence above today's highest does flush. That limit is stored as `flushed.above`.
+   * A new directory id needs a new limit, because earlier passes compared the data that was lost.
    */
   async #enableResumedPasses(): Promise<void> {
     const { confirmedDirectory, put, watermark } = this.#modules;
@@ -422,9 +433,11 @@ export class TombstoneGc extends Worker {
     // A read that fetched a value just before the pass replaced it may write it back until its deadline.
     // Each member waits out its own requests, so the limits of other members do not matter.
     const deliveryMs = Math.max(DELIVERY_MS_MIN, peerSuspectAfterMaxMs + DETECTION_MARGIN_MS);
+    // The command line keeps `forgetAfterMs` above any request timeout, so there the minimum is the timeout.
     const leftMs = Math.min(requestTimeoutMaxMs, forgetAfterMs) + deliveryMs;
     this.#pending ??= { compared: lowest, leftMs };
     if (this.#pending.leftMs > 0) return;
+    // Passes that ended during the wait need a wait of their own, and a member may have withdrawn its progress.
     const compared = Math.min(this.#pending.compared, lowest) as HlcTimestamp;
     this.#pending = undefined;
     // A power loss would undo writes without fsync, and bring back the older versions that they replaced.
@@ -454,6 +467,7 @@ export class TombstoneGc extends Worker {
    */
   #agedClockReading(): HlcTimestamp {
     const { clock, peers } = this.#modules;
+    // This time leaves out suspends, so that a reading never seems older than it is.
     const now = awakeNow(clock);
     const aheadMs = Math.min(0, ...peers().map((peer) => this.#peerStates.get(peer)?.aheadMs ?? 0));
     const timestamp = timestampOfMs(Math.max(0, clock.wallMs() + aheadMs));
@@ -466,6 +480,7 @@ export class TombstoneGc extends Worker {
     const readings = isRedundant ? this.#readings : [...this.#readings, { at: now, timestamp }];
     const isOld = ({ at }: { readonly at: Instant }): boolean =>
       now - at >= this.#options.forgetAfterMs;
+    // Of the readings that are old enough, only the newest is kept.
     const old = readings.findLast(isOld);
     this.#readings = readings.filter((reading) => reading === old || !isOld(reading));
     if (old === undefined) return NO_TIMESTAMP;

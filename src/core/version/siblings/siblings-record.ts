@@ -33,6 +33,8 @@ export interface ActorEntry {
 }
 
 const TIMESTAMP_BYTES = 8;
+/** An entry's actor, `discarded` and count of siblings. */
+const ENTRY_HEAD_BYTES = CONTEXT_ENTRY_BYTES + 2;
 /** Format, mode, and the counts of recent writes and of actors. */
 const FIXED_BYTES = 1 + 1 + 1 + 2;
 
@@ -48,19 +50,22 @@ const FIXED_BYTES = 1 + 1 + 1 + 2;
  *     | CRC-32 of record key and everything before, 4
  *
  * Sizes in bytes follow a comma; `format` and `mode` are one byte each, shown with their values. The mode
- * says which of two optional parts are present: `retried` and `prunedUpTo`.
+ * is a tag of the encoding, and says which optional parts are present: none (2), `retried` (5), `prunedUpTo` (6) or
+ * both (7). A record with `prunedUpTo` is called prunable.
  */
 export class SiblingsRecord {
   readonly kind = "record";
   readonly mode = "siblings";
   readonly bytes: Uint8Array;
+  /** The ids of the key's latest writes, by which a retry is recognised. */
   readonly recent: RecentWrites;
   readonly entries: readonly ActorEntry[];
-  /** Marks of retried writes, by which the duplicate versions of their other attempts are discarded. */
+  /** Each attempt of a retried write may create a version. This marks the one that counts, so the others can go. */
   readonly retried: RetriedWrites;
   /**
-   * A GC watermark of this cluster. Entries that were superseded by then are left out, also from every merge with this
-   * record. undefined if the record is not prunable: its entries have no `supersededAt`.
+   * A GC watermark of this cluster: a timestamp up to which every replica has all writes. Entries that were superseded
+   * by then are left out, also from every merge with this record. undefined if the record is not prunable: its entries
+   * have no `supersededAt`.
    */
   readonly prunedUpTo: HlcTimestamp | undefined;
 
@@ -89,7 +94,7 @@ export class SiblingsRecord {
 
   /**
    * No write that shaped the record has a higher timestamp. This can exceed `timestamp`, because a delete that leaves
-   * other values adds no version. Metadata without its recent writes may understate it.
+   * other values adds no version. A copy that was stripped of `recent` may report too low a value.
    */
   get lastWriteAt(): HlcTimestamp {
     return lastWriteOf(this.entries, this.recent);
@@ -247,8 +252,8 @@ function isPrunable(mode: number): boolean {
 }
 
 function sizeOf({ siblings, supersededAt }: ActorEntry): number {
-  if (supersededAt !== undefined) return CONTEXT_ENTRY_BYTES + 2 + TIMESTAMP_BYTES;
-  return CONTEXT_ENTRY_BYTES + 2 + siblings.reduce((sum, { bytes }) => sum + bytes.length, 0);
+  if (supersededAt !== undefined) return ENTRY_HEAD_BYTES + TIMESTAMP_BYTES;
+  return ENTRY_HEAD_BYTES + siblings.reduce((sum, { bytes }) => sum + bytes.length, 0);
 }
 
 /** A reader for what lies between the format and mode bytes and the checksum. */

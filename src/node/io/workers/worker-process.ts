@@ -30,14 +30,18 @@ interface Call {
   readonly resolve: (response: WorkerResponse) => void;
 }
 
-/** A member's handle on one worker process. It adds the worker's metrics and log lines to the member's. */
+/**
+ * A member's handle on one worker: a child process that serves some of the member's client connections, so that the
+ * member can use more than one CPU core. It adds the worker's metrics and log lines to the member's.
+ */
 export class WorkerProcess {
   readonly id: NodeId;
   /** Resolves when the process no longer exists, with the reason in words. */
   readonly ended: Promise<string>;
   isReady = false;
-  /** It has received SIGTERM. */
+  /** It has reported a SIGTERM. It keeps serving until `WorkerPool` stops it. */
   isTerminated = false;
+  /** The client connections that were handed over, and have not been closed or lost since. */
   connections = 0;
   /** The seconds since its last response, as `WorkerPool` counts them. */
   silentTicks = 0;
@@ -85,7 +89,7 @@ export class WorkerProcess {
     return oldest === undefined || performance.now() - oldest.sentAt < RESPONSE_MS_MAX;
   }
 
-  /** Passes on a connection from which nothing has been read. */
+  /** Passes on a connection from which nothing has been read. `arrival` tells the worker when it arrived. */
   handOver(socket: Socket, arrival: SharedArrival): void {
     this.connections += 1;
     // With a server, Node.js would track the socket across processes, and closing the server would wait for the worker.
@@ -118,7 +122,8 @@ export class WorkerProcess {
         sentAt: performance.now(),
         resolve,
       });
-      // A send fails only if the process is ending, which resolves the call.
+      // `keepOpen` leaves closing the socket to `handOver`. The callback ignores errors: a send fails only if the
+      // process is ending, which resolves the call.
       this.#child.send({ ...request, call }, socket, { keepOpen: true }, () => {});
     });
   }
@@ -140,13 +145,15 @@ export class WorkerProcess {
       case "response":
         this.silentTicks = 0;
         if (message.totals !== undefined) this.#addTotals(message.totals);
+        // The final totals, which a worker sends before it exits, respond to no call.
         if (message.call !== undefined) this.#resolveUpTo(message.call, message);
     }
   }
 
   /**
-   * Resolves the call `last`, and all earlier ones that got no response. A hand-over gets none if the worker had no
-   * file descriptor for the socket.
+   * Resolves the call `last`. A worker responds in order, so earlier calls that are still open will get no response,
+   * and are resolved too. That happens to a hand-over if the worker had no file descriptor for the socket, so its
+   * connection no longer counts.
    */
   #resolveUpTo(last: number, response: WorkerResponse): void {
     for (const [call, { hasSocket, resolve }] of this.#calls) {
@@ -162,10 +169,11 @@ export class WorkerProcess {
     const { telemetry } = this.#modules;
     for (const one of series) {
       const { name, labels, values } = one;
-      if (isGauge(one) ? !SUMMED_GAUGES.has(name) : MEMBER_COUNTERS.has(name)) continue;
+      const isMemberOnly = isGauge(one) ? !SUMMED_GAUGES.has(name) : MEMBER_COUNTERS.has(name);
+      if (isMemberOnly) continue;
       const id = [name, ...labels].join("\n");
       const before = this.#series.get(id)?.values;
-      // The gauges of a former peer are NaN.
+      // The gauges of a former peer are NaN, which would spoil the sum for good. Count them as 0.
       const now = values.map((value) => value || 0);
       this.#series.set(id, { ...one, values: now });
       telemetry.addSeries({ ...one, values: now.map((value, at) => value - (before?.[at] ?? 0)) });

@@ -122,6 +122,7 @@ class DirectConnection {
       this.#setTimeout(BODY_MS_MAX);
       return;
     }
+    // undefined: the bytes are not exactly one simple request.
     if (request === undefined || request === "incomplete") return this.#handOver(all);
     this.#partial = undefined;
     this.#isBusy = true;
@@ -155,13 +156,14 @@ class DirectConnection {
     else if (!this.#isBusy) this.#modules.socket.end();
   }
 
-  /** Reports unparsable input the way node:http does. */
+  /** Reports a truncated or missing request with node:http's own error code, so that the same listener responds. */
   #refuse(code: string): void {
     const { server, socket } = this.#modules;
     this.#removeListeners();
     server.emit("clientError", Object.assign(new Error("no request"), { code }), socket);
   }
 
+  /** @param isLast the response had `Connection: close` */
   #onSent(isLast: boolean): void {
     const { socket } = this.#modules;
     if (isLast || socket.readableEnded) {
@@ -191,6 +193,11 @@ class DirectConnection {
     if (this.#timeoutMs !== least) this.#setTimeout(least);
   }
 
+  /**
+   * The timeout depends on the state. A late body goes to node:http, and a connection without any request is refused.
+   * Otherwise the limit is `stuckMs` while busy, and the idle timeout between requests. When that is reached, the
+   * server's `timeout` listener ends the connection.
+   */
   #onTimeout(): void {
     const { server, socket } = this.#modules;
     if (this.#partial !== undefined) return this.#handOver(this.#partial);
