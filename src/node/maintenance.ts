@@ -99,6 +99,7 @@ export class Maintenance {
   readonly usage: UsageCounter;
   /** Has the members flush their disks, so that a crash cannot undo what the scrub has compared. */
   readonly #barrier: SyncBarrier;
+  readonly #damageRepair: DamageRepair;
   readonly #hints: Hints;
   readonly #sweeper: Sweeper;
   /** Their runs wait for peers, so closing does not wait for them. */
@@ -167,6 +168,7 @@ export class Maintenance {
       sweeper: this.#sweeper,
       tombstoneGc,
     });
+    this.#damageRepair = createDamageRepair(options, modules);
     this.#networkTasks = [
       this.scrub,
       this.changeRecovery,
@@ -176,7 +178,8 @@ export class Maintenance {
       this.transfers,
       this.treeExchange,
       createRemovedNames(self, modules, this.purger),
-      ...createKeyRepairs(options, modules),
+      this.#damageRepair,
+      new LeaseRevoker(options, { ...modules, repair }),
       this.intents,
     ];
     this.#storageTasks = [
@@ -197,6 +200,13 @@ export class Maintenance {
     // The flush has failed with a storage error.
     if (result === undefined) return { kind: "refused", reason: "no-space" };
     return { kind: "ok", value: utf8(JSON.stringify(result)) };
+  }
+
+  /** Either node may have missed writes while they were disconnected, and repairs may have waited for the peer. */
+  onPeerConnected(): void {
+    this.treeExchange.onMissed();
+    this.scrub.requestPass();
+    this.#damageRepair.onPeerConnected();
   }
 
   /** Records a hint: the peer has missed a write of this key. */
@@ -230,12 +240,6 @@ function repairOf({
     ownership.clientLoad.onRepair();
     return coordinator.repair(key, replicas);
   };
-}
-
-/** The tasks that repair single keys: those with corrupt records, and ended leases, which need a tombstone. */
-function createKeyRepairs(options: MaintenanceOptions, modules: MaintenanceModules): Worker[] {
-  const repair = repairOf(modules);
-  return [createDamageRepair(options, modules), new LeaseRevoker(options, { ...modules, repair })];
 }
 
 function createIntentRecovery(modules: MaintenanceModules): IntentRecovery {
