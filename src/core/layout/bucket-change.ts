@@ -324,10 +324,10 @@ function removedError({ removals }: ClusterConfig, name: BucketName): KvError {
   );
 }
 
-/** Compares only the fields that `a` has. */
+/** Includes the fields that only one of them has, such as a pending change of N. */
 function sameProperties(a: BucketProperties, b: BucketProperties): boolean {
-  const others = new Map<string, unknown>(Object.entries(b));
-  return Object.entries(a).every(([name, value]) => others.get(name) === value);
+  const names = [...Object.keys(a), ...Object.keys(b)];
+  return names.every((name) => Reflect.get(a, name) === Reflect.get(b, name));
 }
 
 /**

@@ -184,3 +184,11 @@ test("while a rebalance lowers N, a bucket's value limit can be changed but R an
     "w: n of 'default' is going from 3 to 2; change w after that rebalance has finished",
   );
 });
+
+test("a bucket keeps its pending change of N when an edit makes it equal to another bucket", () => {
+  const carts = CREATED.buckets.get(NAME);
+  const resizing = { ...carts, w: 2, ttlSeconds: 60, next: { n: 2, r: 2, w: 2 } };
+  const config = { ...CREATED, buckets: new Map(CREATED.buckets).set(NAME, resizing as never) };
+  const change = { ...CREATE, expect: "present", properties: { ttlSeconds: undefined } } as const;
+  expect(changedConfig(config, change).buckets.get(NAME)).toMatchObject({ next: resizing.next });
+});
