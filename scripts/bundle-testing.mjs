@@ -37,6 +37,6 @@ writeLicences(metafile, outdir);
 writeMetafile("testing", metafile);
 
 const types = readFileSync(join(built, "testing.d.ts"), "utf8");
-writeFileSync(join(outdir, "testing.d.cts"), types.replace("../client/client.ts", CLIENT));
+writeFileSync(join(outdir, "testing.d.cts"), types.replace("../../client/client.ts", CLIENT));
 writeFileSync(join(outdir, "testing.d.mts"), 'export * from "./testing.cjs";\n');
 writeFileSync(join(outdir, "testing.mjs"), 'export { startTestCluster } from "./testing.cjs";\n');
