@@ -7,8 +7,9 @@ export const DISKS: Readonly<Record<string, Mutant>> = {
     seeds: 50,
     checkers: ["durability", "regular", "monotonic-reads"],
     file: "src/node/store/batch-durability",
+    // Metadata stays durable. Otherwise a power cut could take the bucket with it, and leave nothing to check.
     find: "if (!needsFsync(content))",
-    replace: "if (true)",
+    replace: "if (metadata.length === 0)",
   },
   "storage-error-as-refusal": {
     breaks: "a write whose fsync failed is reported as rejected, although a restart may find it",
