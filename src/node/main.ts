@@ -124,15 +124,9 @@ export async function startNode(
   // Adjusts the CPU priority of LevelDB's compaction thread.
   const priority = await CompactionPriority.open(systemClock, telemetry);
   const open = isCoordinator ? openCoordinator : openMember;
-  const { storage, node } = await open(config, resources, (error) => {
-    // The outcome of the failed write is unknown until the data directory is reopened.
-    telemetry.log.error({ err: error }, "the storage failed; the node is stopping");
-    markIfCorrupt(config, error)
-      .catch((reason: unknown) =>
-        telemetry.log.error({ err: reason }, "the database could not be marked for salvage"),
-      )
-      .finally(() => ended.reject(directoryError(config, error)));
-  }).catch((error: unknown) => {
+  const { storage, node } = await open(config, resources, (error) =>
+    stopForStorage(config, error, { telemetry, fail: ended.reject }),
+  ).catch((error: unknown) => {
     throw directoryError(config, error);
   });
   opened = node;
@@ -187,6 +181,23 @@ export async function startNode(
       return stopping;
     },
   };
+}
+
+/** Ends the node after a failed write, whose outcome is unknown until the data directory is reopened. */
+function stopForStorage(
+  config: Config,
+  error: unknown,
+  {
+    telemetry,
+    fail,
+  }: Pick<ProcessResources, "telemetry"> & { readonly fail: (error: unknown) => void },
+): void {
+  telemetry.log.error({ err: error }, "the storage failed; the node is stopping");
+  markIfCorrupt(config, error)
+    .catch((reason: unknown) =>
+      telemetry.log.error({ err: reason }, "the database could not be marked for salvage"),
+    )
+    .finally(() => fail(directoryError(config, error)));
 }
 
 function asMember(node: ServedNode | undefined): Node {

@@ -124,16 +124,7 @@ export class Maintenance {
     this.scrub = new Scrub(options, { ...modules, ...scrubbing });
     this.treeExchange = createTreeExchange(options, modules);
     this.changeRecovery = new ChangeRecovery({ changes, clock, configManager, telemetry });
-    this.enrolment = new VoterEnrolment({
-      self,
-      changes,
-      clock,
-      configManager,
-      isUp,
-      membership,
-      store,
-      telemetry,
-    });
+    this.enrolment = new VoterEnrolment({ ...modules, self, isUp });
     this.stage = new Stage({ self, configManager, ownership, membership });
     this.#hints = new Hints(options, {
       clock,

@@ -288,6 +288,36 @@ export class Node extends BaseNode implements ServedNode {
   }
 }
 
+function createReplica(
+  options: NodeOptions,
+  { clock, telemetry }: Environment,
+  { ownership, store, timestamps }: Pick<PersistentParts, "ownership" | "timestamps" | "store">,
+): Replica {
+  const { tombstoneGc, resync } = ownership;
+  return new Replica(options, {
+    cache: store.cache,
+    changeLog: store.changeLog,
+    clock,
+    clockReading: () => timestamps.reading(),
+    commits: store.commits,
+    directory: store.directory,
+    // The write fence is the timestamp up to which replicas reject new writes, so that tombstones can be collected.
+    fence: () => tombstoneGc.highestFence,
+    clusterWatermark: () => tombstoneGc.clusterWatermark,
+    history: store.history,
+    isInSync: (partition) => resync.isInSync(partition),
+    leases: store.leases,
+    onRequest: () => ownership.clientLoad.onRequest(),
+    quarantine: store.quarantine,
+    soleCopies: resync.soleCopies,
+    // During a copy: the timestamp up to which a `siblings` value that only this replica has counts as deleted.
+    staleUpTo: (key) => ownership.staleUpTo(key),
+    storage: store.storage,
+    stored: store.stored,
+    telemetry,
+  });
+}
+
 function createRequestParts(
   options: NodeOptions,
   environment: Environment,
@@ -301,28 +331,7 @@ function createRequestParts(
   const { guards, membership, running } = cluster;
   const { tombstoneGc, resync } = ownership;
   const isInSync = (partition: number): boolean => resync.isInSync(partition);
-  const replica = new Replica(options, {
-    cache: store.cache,
-    changeLog: store.changeLog,
-    clock,
-    clockReading: () => timestamps.reading(),
-    commits: store.commits,
-    directory: store.directory,
-    // The write fence is the timestamp up to which replicas reject new writes, so that tombstones can be collected.
-    fence: () => tombstoneGc.highestFence,
-    clusterWatermark: () => tombstoneGc.clusterWatermark,
-    history: store.history,
-    isInSync,
-    leases: store.leases,
-    onRequest: () => ownership.clientLoad.onRequest(),
-    quarantine: store.quarantine,
-    soleCopies: resync.soleCopies,
-    // During a copy: the timestamp up to which a `siblings` value that only this replica has counts as deleted.
-    staleUpTo: (key) => ownership.staleUpTo(key),
-    storage: store.storage,
-    stored: store.stored,
-    telemetry,
-  });
+  const replica = createReplica(options, environment, parts);
   // A rebalance is still copying partitions to this node.
   const isInbound = (): boolean => !ownership.inboundTransfers.isFullyInSync;
   const local = { clock, clusterConfig, isInbound, membership, replica, running };
@@ -529,8 +538,7 @@ function memberStatusOf(
     get isTransferring() {
       return ownership.isTransferring;
     },
-    // `arriving*` describes the partitions that a rebalance is copying to this node. `MemberStatus` documents each
-    // field.
+    // `arriving*` describes the partitions that a rebalance is copying to this node.
     get arriving() {
       return ownership.inboundTransfers.left;
     },
@@ -566,7 +574,7 @@ function memberStatusOf(
     },
     get tombstoneGc() {
       const watermarkAgeMs = ageMsOf(store.watermark.local);
-      // The timestamp up to which the last complete anti-entropy pass (the scrub) compared the replicas.
+      // The timestamp up to which the last complete scrub compared the replicas.
       const { compared } = ownership.tombstoneGc.state;
       return {
         enabled: forgetAfterMs > 0 && antiEntropyKeysPerSecond > 0,

@@ -85,15 +85,12 @@ export class Listings {
     const { admission, cursors, sessions } = this.#modules;
     const until = admission.endOf(begun, request.timeoutMs);
     const wanted = { op: "list", bucket: request.bucket } as const;
-    // `not-applied` is the outcome that an error reports, since a listing changes nothing. `caughtUp` and `awaitLease`
-    // return undefined if there is nothing to wait for.
     const configWait = admission.caughtUp("not-applied", until, wanted);
     if (configWait !== undefined) await configWait;
     const { limit, timeoutMs } = request;
     const config = this.#modules.clusterConfig();
     const { layout } = config;
     const properties = bucketFor(config, request);
-    const { mode } = properties;
     const range = this.#rangeOf(request, config);
     const partitionKey = partitionKeyOfSelection(request, range.partitionSegments);
     const partition = partitionKey && partitionOfPartitionKey(range, partitionKey);
@@ -117,16 +114,8 @@ export class Listings {
       // The configuration may have changed during the wait, so start again.
       return this.#list(request, begun);
     }
-    // What `admission` needs to time, log and refuse the request.
-    const facts = {
-      op: "list",
-      mode,
-      key: undefined,
-      request,
-      timeoutMs,
-      begun,
-      refused: "not-applied",
-    } as const;
+    const about = { op: "list", mode: properties.mode, key: undefined } as const;
+    const facts = { ...about, request, timeoutMs, begun, refused: "not-applied" } as const;
     const page = async (deadline: Deadline): Promise<Listed> => {
       // A value that the session has seen expire must not reappear because a replica's clock is behind.
       const aliveAt = session?.state.clock ?? NO_TIMESTAMP;

@@ -81,10 +81,10 @@ async function requestDigests(
 ): Promise<ReadQuorum> {
   const { key, deadline } = plan;
   const r = plan.r + plan.extra;
+  // The quorum gets both watermarks, and applies the second one to `siblings` records.
   const quorum = new ReadQuorum(
     key,
     { replicas: order, needed: r },
-    // The quorum gets both watermarks, and applies the second one to `siblings` records.
     modules.clusterWatermark(key),
     modules.clusterWatermark(key, "siblings"),
   );

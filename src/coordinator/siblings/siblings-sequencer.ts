@@ -142,10 +142,7 @@ export class SiblingsSequencer {
     }
     checkConnected(plan, modules);
     if (modules.buggify("pause-before-write")) await sleep(modules.clock, BUGGIFY_PAUSE_MS);
-    // A peer that has not reported yet may know of versions from before this node's restart that the local disk has
-    // lost. `doubt` therefore forces a new actor, unless this process has created the current one.
-    if (!modules.hasAllPeerReports()) this.#trust.doubt();
-    if (!this.#trust.isTrusted) await this.#renewActor(plan);
+    if (!this.#trustsActor()) await this.#renewActor(plan);
     const { writeId } = plan.identity;
     const assigned = await assignTimestamp(plan, modules.timestamps);
     // `successor` permanently drops the siblings that have expired by `clock`. So take it now, when `assignTimestamp`
@@ -162,15 +159,9 @@ export class SiblingsSequencer {
       own: assigned.timestamp,
       newest: highestTimestamp(query.newest, before, context),
     });
-    // Version vectors drop their entries up to `pruneUpTo`, so no new version may be that old. The message names the
-    // write fence, up to which replicas reject client writes, and which is never below a GC watermark.
-    if (pruneUpTo !== undefined && timestamp <= pruneUpTo)
-      throw notSequenced(plan, "was delayed until the write fence had passed the write");
-    const version = versionOf(plan, {
-      timestamp,
-      latest: assigned.latest,
-      actor: modules.timestamps.actor,
-    });
+    checkAbovePruned(plan, timestamp, pruneUpTo);
+    const { actor } = modules.timestamps;
+    const version = versionOf(plan, { timestamp, latest: assigned.latest, actor });
     const recent = recentOf(timestamp, plan.identity);
     // A mark says which attempt of a retried write counts. If the bucket is mirrored to another cluster, `prunableUpTo`
     // lowers the watermark, so that the marks stay until that cluster has them too.
@@ -185,18 +176,23 @@ export class SiblingsSequencer {
     this.#settled.noteStored(plan, { before, record, wasRepaired: isUnsettled });
     // Another attempt of this write may still be running (`hasRival`: one has queried a replica). Before the
     // acknowledgement, make sure that its version cannot outlive this one.
-    if (attempt !== undefined && (plan.isRetry === true || query.hasRival))
-      await fenceAttempts(
-        plan,
-        order,
-        { tag: attempt.tag, stored: { record, timestamp, actor: version.actor } },
-        modules,
-      );
+    if (attempt !== undefined && (plan.isRetry === true || query.hasRival)) {
+      const stored = { record, timestamp, actor };
+      await fenceAttempts(plan, order, { tag: attempt.tag, stored }, modules);
+    }
     return {
       version,
       acked,
       context: contextAfterWrite(version, { context, before, record, watermark: stable }),
     };
+  }
+
+  /** Whether the local disk certainly has every version that the current actor has created. */
+  #trustsActor(): boolean {
+    // A peer that has not reported yet may know of versions from before this node's restart that the local disk has
+    // lost. `doubt` therefore forces a new actor, unless this process has created the current one.
+    if (!this.#modules.hasAllPeerReports()) this.#trust.doubt();
+    return this.#trust.isTrusted;
   }
 
   #renewActor(plan: SequencerPlan): Promise<void> {
@@ -243,4 +239,17 @@ async function readLocalRecord(
   if (record === undefined) return undefined;
   assert(record.mode === "siblings", "a key has one mode");
   return record;
+}
+
+/**
+ * Version vectors drop their entries up to `pruneUpTo`, so no new version may be that old. The message names the write
+ * fence, up to which replicas reject client writes, and which is never below a GC watermark.
+ */
+function checkAbovePruned(
+  plan: SequencerPlan,
+  timestamp: HlcTimestamp,
+  pruneUpTo: HlcTimestamp | undefined,
+): void {
+  if (pruneUpTo !== undefined && timestamp <= pruneUpTo)
+    throw notSequenced(plan, "was delayed until the write fence had passed the write");
 }

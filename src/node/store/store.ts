@@ -156,17 +156,7 @@ export class Store implements StoreParts {
     });
     const watermark = await GcWatermark.open(storage);
     const changeLog = await ChangeLog.open({ clock, clusterConfig: current.get, storage });
-    // The write history goes to disk only once the upgrade is finalised: after a downgrade, nothing would maintain it.
-    const isStored = (): boolean => isFinal(current.get(), FEATURES.attempts.since);
-    const history = await WriteHistory.open(storage, {
-      clock,
-      fence: () => watermark.fence,
-      // The generation tells a bucket from a removed one of the same name, whose write ids must not be found.
-      generationOf: (key) => current.get().removals?.generations.get(bucketOfRecordKey(key)) ?? 0,
-      isStored,
-      // An earlier run may have accepted writes without storing their ids.
-      wasUnstored: !directory.isNew && !isStored(),
-    });
+    const history = await openHistory({ clock, current, directory, storage, watermark });
     const commits = new CommitQueue(options, {
       cache,
       changeLog,
@@ -285,4 +275,25 @@ async function openDirectory(
   const found = directory.isNew ? await findClusterConfig(id, first, storage) : known;
   current.set(found.clusterConfig);
   return { directory, hadConfig: found.isStored };
+}
+
+function openHistory({
+  clock,
+  current,
+  directory,
+  storage,
+  watermark,
+}: Pick<StoreModules, "clock" | "current"> &
+  Pick<StoreParts, "directory" | "storage" | "watermark">): Promise<WriteHistory> {
+  // The write history goes to disk only once the upgrade is finalised: after a downgrade, nothing would maintain it.
+  const isStored = (): boolean => isFinal(current.get(), FEATURES.attempts.since);
+  return WriteHistory.open(storage, {
+    clock,
+    fence: () => watermark.fence,
+    // The generation tells a bucket from a removed one of the same name, whose write ids must not be found.
+    generationOf: (key) => current.get().removals?.generations.get(bucketOfRecordKey(key)) ?? 0,
+    isStored,
+    // An earlier run may have accepted writes without storing their ids.
+    wasUnstored: !directory.isNew && !isStored(),
+  });
 }
