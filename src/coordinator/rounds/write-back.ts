@@ -32,7 +32,7 @@ export type WriteBack = Extract<ReadAction, { kind: "write-back" }>;
  */
 export async function writeBack(
   plan: WriteBackPlan,
-  { record, holders }: WriteBack,
+  { record, holders, stale }: WriteBack,
   modules: RoundModules,
 ): Promise<number> {
   const { key, deadline, extra, preferenceList, r, w } = plan;
@@ -42,7 +42,7 @@ export async function writeBack(
   const quorum = new WriteQuorum({ replicas: preferenceList, needed });
   for (const node of holders) quorum.add(node, { kind: "ok", value: "applied" });
   const behind = preferenceList.filter((node) => !holders.has(node));
-  for (const node of behind) metrics.staleReplies.with(node).add();
+  for (const node of stale) metrics.staleReplies.with(node).add();
   const round = new Round<"applied">(
     {
       name: "write-back",

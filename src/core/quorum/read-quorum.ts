@@ -19,6 +19,8 @@ export type ReadAction =
       readonly kind: "write-back";
       readonly record: KvRecord;
       readonly holders: ReadonlySet<NodeId>;
+      /** The replicas that responded with anything else. */
+      readonly stale: readonly NodeId[];
     };
 
 /**
@@ -152,6 +154,7 @@ export class ReadQuorum {
       kind: "write-back",
       record: merged,
       holders: new Set(holders.map(({ node }) => node)),
+      stale: this.#records.flatMap((replica) => (replica.digest === digest ? [] : [replica.node])),
     };
   }
 }

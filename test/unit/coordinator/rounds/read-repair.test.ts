@@ -86,7 +86,10 @@ describe("replicas that differ", () => {
     expect(n3.record(key)?.version.timestamp).toBe(read.version?.timestamp);
     // "met" means that the write-back reached its quorum.
     expect(readRepairCount(n3, "met")).toBe(1);
-    expect(n3.telemetry.count("staleReplies", "n3")).toBe(1);
+    // The replica that the read did not query is repaired too, but is not reported as stale.
+    expect(cluster.nodes.map(({ id }) => n3.telemetry.count("staleReplies", id))).toEqual([
+      0, 0, 1,
+    ]);
     // The repair was fsynced before the read returned.
     n3.losePower();
     expect(await cluster.run(n3.start().then(() => n3.record(key)?.version.timestamp))).toBe(
