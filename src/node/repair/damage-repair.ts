@@ -57,6 +57,7 @@ export class DamageRepair extends Worker {
   #due: Task[] = [];
   /** The tasks that pause after a failed attempt. */
   readonly #backingOff = new Set<Task>();
+  #connections = 0;
   /** The renewal in progress, which concurrent repairs share. */
   #renewal: Promise<void> | undefined;
   #renewals = 0;
@@ -84,6 +85,7 @@ export class DamageRepair extends Worker {
    * not shorten the delay before a first attempt, on which the invariant depends.
    */
   onPeerConnected(): void {
+    this.#connections += 1;
     if (this.#backingOff.size === 0) return;
     for (const task of this.#backingOff) this.#due.push({ ...task, retryMs: RETRY_MS });
     this.#backingOff.clear();
@@ -104,11 +106,14 @@ export class DamageRepair extends Worker {
     // Counts as a running operation, so that a rebalance waits for it before it deletes the partition here. `cohort` is
     // only the handle that `end` needs.
     const cohort = running.begin();
+    const connections = this.#connections;
     const result = await this.#repair(task);
     running.end(cohort);
     this.#modules.telemetry.metrics.recordRepairs.with(result).add();
     this.#inFlight -= 1;
-    if (result !== "repaired") void this.#backOff(task);
+    // A peer that connected during the attempt restarts the backoff too.
+    const retryMs = connections === this.#connections ? task.retryMs : RETRY_MS;
+    if (result !== "repaired") void this.#backOff({ ...task, retryMs });
     this.#runDue();
   }
 

@@ -26,8 +26,6 @@ const TICK_MS_MAX = 1_000;
  * its sender's failure detector suspects the receiver.
  */
 const DELIVERY_MS_MIN = 1_000;
-/** Added to the failure detector's longest timeout, for the heartbeat that it needs and for late timers. */
-const DETECTION_MARGIN_MS = 400;
 
 export interface TombstoneGcOptions {
   /** The minimum age at which a tombstone is collected. 0 disables tombstone garbage collection. */
@@ -36,6 +34,7 @@ export interface TombstoneGcOptions {
   readonly antiEntropyKeysPerSecond: number;
   readonly requestTimeoutMaxMs: number;
   readonly peerSuspectAfterMaxMs: number;
+  readonly heartbeatEveryMs: number;
 }
 
 interface TombstoneGcModules {
@@ -427,12 +426,14 @@ export class TombstoneGc extends Worker {
   /** Step 3 of the protocol. */
   async #raiseWatermark(): Promise<void> {
     const { commits, watermark, generation, put } = this.#modules;
-    const { forgetAfterMs, peerSuspectAfterMaxMs, requestTimeoutMaxMs } = this.#options;
+    const { forgetAfterMs, heartbeatEveryMs, peerSuspectAfterMaxMs, requestTimeoutMaxMs } =
+      this.#options;
     const lowest = this.#lowest("compared");
     if (!this.#stillHasCompared(lowest) || lowest <= watermark.local) return;
     // A read that fetched a value just before the pass replaced it may write it back until its deadline.
     // Each member waits out its own requests, so the limits of other members do not matter.
-    const deliveryMs = Math.max(DELIVERY_MS_MIN, peerSuspectAfterMaxMs + DETECTION_MARGIN_MS);
+    // Detection takes one interval to send a heartbeat, its timeout, and at most another interval to notice that.
+    const deliveryMs = Math.max(DELIVERY_MS_MIN, peerSuspectAfterMaxMs + 2 * heartbeatEveryMs);
     // The command line keeps `forgetAfterMs` above any request timeout, so there the minimum is the timeout.
     const leftMs = Math.min(requestTimeoutMaxMs, forgetAfterMs) + deliveryMs;
     this.#pending ??= { compared: lowest, leftMs };

@@ -24,6 +24,7 @@ async function startMember(peerSuspectAfterMaxMs = 600) {
       antiEntropyKeysPerSecond: 1,
       requestTimeoutMaxMs: 5_000,
       peerSuspectAfterMaxMs,
+      heartbeatEveryMs: 200,
     },
     {
       clock,
