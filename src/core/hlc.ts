@@ -48,8 +48,11 @@ export class Hlc {
 /**
  * The timestamp of a write, given `own` from this node's clock and the `newest` that the key's replicas have reported.
  * It is always above `newest`, so that non-overlapping acknowledged writes keep their real-time order under any clock
- * skew. If `newest` is ahead of the node's clock, its successor is used for this key only, and the clock is not
- * advanced.
+ * skew.
+ *
+ * If `newest` is ahead of the node's clock, its successor is used for this key only. Unlike in the paper, the clock is
+ * not advanced: order is needed only within a key, and `newest` provides it. Advancing would spread one fast clock's
+ * error to every key that this node writes, and from those to the other nodes.
  */
 export function timestampAfter({
   own,

@@ -12,13 +12,15 @@ const DECAY = 0.9;
 
 /**
  * Admits read batches while the byte budget has capacity for their responses. Value sizes are unknown in advance, so
- * each is estimated as the largest recent one.
+ * each is estimated by a decaying maximum: a larger value raises the estimate at once, and each smaller one lowers it
+ * by at most 10%.
  */
 export class ResponseBudget {
   readonly #queue: AdmissionQueue;
   #expectedBytes = VALUE_BYTES_MAX;
 
   constructor(options: { readonly requestTimeoutMaxMs: number }, modules: AdmissionQueueModules) {
+    // `bound` is the public label under which the metrics count refusals. Here it stands for `BUDGET_BYTES`.
     const about = { bound: "batchAnswersBytesMax", what: "batches with large answers" };
     this.#queue = new AdmissionQueue(
       { ...options, ...about },

@@ -22,7 +22,8 @@ export function peerIdentityOf(local: Mirror, cursor: string | undefined): strin
 
 /**
  * What the target records about the source's feed when it has received the source's last write. `since` identifies that
- * feed. The promotion raises the mirror's epoch, so the handover belongs to the next one.
+ * feed: it is the version of the source's cluster configuration that enabled it, not a time. The promotion raises the
+ * mirror's epoch, so the handover belongs to the next one.
  *
  * @param checkpoint the target's progress in the source's feed, at the end of the logs of the read-only source
  */
@@ -31,7 +32,8 @@ export function handoverFrom(source: SiteState, checkpoint: Checkpoint): Handove
   if (since === undefined) return undefined;
   const keptMs = 1_000 * source.properties.deletesKeptSeconds;
   const kept = timestampOfMs(Math.max(0, source.wallMs - keptMs));
-  // The source keeps a tombstone until the target has it (`watermark`), and for at least `deletesKeptSeconds`.
+  // The source keeps a tombstone until the target has it (`watermark`), and for at least `deletesKeptSeconds`. So
+  // this is an upper bound on what it has collected. An overestimate is safe: it can only reject a usable cursor.
   const collectedUpTo = Math.min(checkpoint.watermark, kept) as HlcTimestamp;
   return { epoch: checkpoint.epoch + 1, since, collectedUpTo };
 }
@@ -45,7 +47,7 @@ export function handoverFrom(source: SiteState, checkpoint: Checkpoint): Handove
  *   until the mirror's next epoch. After a forced one, the subscriber may have a key that never arrived here, and no
  *   tombstone would remove it.
  * - This site has every delete that the subscriber has not seen. That fails if the old source had collected a tombstone
- *   above the cursor's fence before this site copied the bucket.
+ *   that the subscriber had yet to receive, before this site copied the bucket.
  *
  * @returns undefined if the cursor is not from the old source, or a condition fails
  * @throws KvError `cursor-invalid`
@@ -59,13 +61,16 @@ export function handedOverCursor(
   if (handover === undefined || handover.epoch !== mirror?.epoch) return undefined;
   if (!finalisation || identity === undefined || identityOfCursor(text) !== identity)
     return undefined;
-  // Parse it as the old source would, under that cluster's identity.
+  // Parse it as the old source would, under that cluster's identity. A cluster gets its identity when it first
+  // finalises an upgrade, so `parseCursor` looks for it in `finalisation`.
   const clusterConfig = { finalisation: { ...finalisation, identity } };
   const cursor = parseCursor({ ...scope, clusterConfig }, text);
-  // The fence is the timestamp up to which the subscriber has all changes. In an initial snapshot it has no older data,
-  // so only the deletes since the start of that snapshot matter.
-  const { fence } = cursor.snapshot?.hasCopy === false ? cursor.snapshot : cursor;
-  return cursor.since === handover.since && fence >= handover.collectedUpTo ? cursor : undefined;
+  // A cursor's `fence` (not the replicas' write fence) is the timestamp up to which the subscriber has all changes. In
+  // its initial snapshot it has no older data, so only the deletes since the start of that snapshot matter.
+  const initialSnapshot = cursor.snapshot?.hasCopy === false ? cursor.snapshot : undefined;
+  const needsDeletesAbove = (initialSnapshot ?? cursor).fence;
+  const isSameFeed = cursor.since === handover.since;
+  return isSameFeed && needsDeletesAbove >= handover.collectedUpTo ? cursor : undefined;
 }
 
 /** A checkpoint's cursor ends with a dot and a partition. */

@@ -55,7 +55,10 @@ export class FrameSplitter {
     this.#payloadBytesMax = payloadBytesMax;
   }
 
-  /** Whether unconsumed bytes are buffered: part of a frame, or complete frames. */
+  /**
+   * Whether a frame has arrived only in part, provided that `next` has returned undefined since the last `push`. Before
+   * that, it is also true for complete frames that have not been taken.
+   */
   get isAmidFrame(): boolean {
     return this.#available > 0;
   }

@@ -83,7 +83,10 @@ export function clusterConfigJson({
   };
 }
 
-/** The canonical text: two configurations are equal if their texts are. */
+/**
+ * The text by which configurations are compared: equal texts mean equal configurations. Maps are not sorted, so the
+ * converse holds only for copies of one configuration, whose order survives storing and sending.
+ */
 export function clusterConfigText(config: ClusterConfig): string {
   return JSON.stringify(clusterConfigJson(config));
 }
@@ -115,13 +118,21 @@ export function propertiesJson(
 }
 
 /**
- * @param known the layout to reuse if the JSON has none (which means the first layout) or describes the same one
- * @returns undefined if the JSON is not a cluster configuration
- * @throws KvError if any part is invalid; `directory-refused` if only a later release can read it
+ * Parses JSON that a node has written: it comes with a checksum, from this node's disk or an authenticated peer. The
+ * validation is not complete. Each mirror and each count in `removedSegments` is taken on trust. A `layout`, `mirrors`
+ * or `removedSegments` that is not an object counts as absent, as does a `votedSince` or `changesSince` that is not a
+ * number.
+ *
+ * @param known the caller's layout. It is reused if the JSON describes the same one, and stands in for the first
+ *   layout, which the JSON omits. If `known` is a later one, that result has the wrong layout. But it is also older
+ *   than the caller's configuration, so `ConfigManager.adopt` ignores it.
+ * @returns undefined if a required field is missing, or a validated field has the wrong form
+ * @throws KvError for an invalid name, id or bucket property; `directory-refused` if this release cannot use the JSON
  */
 export function parseClusterConfig(json: unknown, known: Layout): ClusterConfig | undefined {
   const fields = fieldsOf(json);
   const layoutFields = fields?.has("layout") === true ? fieldsOf(fields.get("layout")) : undefined;
+  // Only an absent layout falls back to `known`. One that `parseLayout` rejects makes the whole result undefined.
   const layout = layoutFields === undefined ? known : parseLayout(layoutFields, known);
   const buckets = fields && layout && parseBuckets(fields.get("buckets"), layout, layoutFields);
   const [version, removed] = ["version", "removed"].map((name) => fields?.get(name));
@@ -147,7 +158,10 @@ export function parseClusterConfig(json: unknown, known: Layout): ClusterConfig 
   };
 }
 
-/** Parses the fields added by later releases. @returns undefined if a field is invalid */
+/**
+ * Parses the optional fields that later releases added, except `removedSegments` and `mirrors`, which the caller reads.
+ * @returns undefined if one of them, other than `votedSince`, is invalid
+ */
 function parseLaterFields(
   fields: ReadonlyMap<string, unknown>,
 ):

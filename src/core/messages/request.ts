@@ -154,7 +154,11 @@ interface Row<Q, R> {
    * a removed bucket away from a new one of the same name. `any`: the request does not say which buckets it reaches.
    */
   readonly buckets: "none" | "any" | ((request: Q) => readonly BucketName[]);
-  /** The response is evidence of what the replica stores or lacks, so a replica that may have lost data withholds it. */
+  /**
+   * The response is evidence of what the replica stores or lacks. A member refuses such a request from a
+   * coordinator-only node until a majority has had the chance to report that its disk was rolled back. Requests from
+   * members are not affected, so one that only members send does not need the flag.
+   */
   readonly isQuery?: true;
   /** Served even to a peer whose layout epoch is far from this node's: it needs this to catch up, or to show its status. */
   readonly isServedInAnyEpoch?: true;
@@ -212,7 +216,8 @@ const ACCEPT_TAGS = { client: 0x17, repair: 0x1e };
 
 /**
  * A tag is the byte that identifies a request on the wire. Every tag has an even number of bits set, so that one
- * flipped bit never turns a request into another. `decodersByTag` asserts at startup that no tag is used twice.
+ * flipped bit never turns a request into another. Nothing checks that, so count the bits of a new tag. `decodersByTag`
+ * asserts only that no tag is used twice.
  */
 const REQUESTS = {
   // From a coordinator to a replica, about one key. `ports/peer-handler.ts` and `ports/sequencer.ts` describe these.
@@ -461,7 +466,7 @@ const REQUESTS = {
     buckets: "any",
     isQuery: true,
   }),
-  /** A step of a tree exchange, the comparison of two members' Merkle trees. */
+  /** A step of a tree exchange, the comparison of two members' Merkle trees. Only members send it: no `isQuery`. */
   tree: row<Request<"tree", { readonly tree: TreeRequest }>, TreeResponse>({
     tag: 0x59,
     encode: (writer, { tree }) => encodeTreeRequest(writer, tree),
@@ -483,7 +488,7 @@ const REQUESTS = {
     buckets: "none",
     isServedInAnyEpoch: true,
   }),
-  /** Fetches, changes or votes on the cluster configuration, which is the "document". */
+  /** Fetches, changes or votes on the cluster configuration. "Document" is the protocol's name for that. */
   document: row<Request<"document", { readonly question: ConfigRequest }>, ConfigResponse>({
     tag: 0x1b,
     encode: (writer, { question }) => encodeConfigRequest(writer, question),
@@ -555,7 +560,7 @@ const REQUESTS = {
     response: REPORT,
     buckets: ({ bucket }) => [bucket],
   }),
-  /** How far the member has purged the removed buckets. Needs the feature `removals`. */
+  /** Deletes nothing: only asks how far the member has purged the removed buckets. Needs the feature `removals`. */
   purge: row<Request<"purge">, Report>({
     tag: 0xd1,
     decode: (reader) => finished(reader, { kind: "purge" }),
@@ -574,7 +579,10 @@ const REQUESTS = {
     response: REPORT,
     buckets: "none",
   }),
-  /** Starts or shows a compaction (feature `compaction`), or flushes for the scrub (feature `sync-barriers`). */
+  /**
+   * Two requests that both serve tombstone GC. `compact` and `show` start a compaction and report its progress (feature
+   * `compaction`). `flush` makes the member fsync what the sender's scrub has compared (feature `sync-barriers`).
+   */
   gc: rowWithVariants<
     Request<"gc", { readonly action: CompactionAction | "flush" }>,
     Report,
@@ -586,7 +594,11 @@ const REQUESTS = {
     response: REPORT,
     buckets: "none",
   }),
-  /** A `MemberRequest` about a mirror, as JSON after a CRC-32 (`writeSealed`). Needs the feature `mirrors`. */
+  /**
+   * A `MemberRequest` about a mirror, as JSON after a CRC-32 (`writeSealed`). Needs the feature `mirrors`. It names a
+   * bucket, but `buckets` is "none": no record travels in either direction, and the member deletes records only while
+   * its own configuration says that the bucket's mirror is purging them.
+   */
   mirror: row<Request<"mirror", { readonly json: Uint8Array }>, Report>({
     tag: 0xc6,
     encode: (writer, { json }) => writeSealed(writer, json),
@@ -594,7 +606,10 @@ const REQUESTS = {
     response: REPORT,
     buckets: "none",
   }),
-  /** A `PauseRequest`, with which a backup pauses writes. Needs the feature `transactions`. */
+  /**
+   * A `PauseRequest`, with which a backup pauses writes. Needs the feature `transactions`. It is a query because the
+   * response claims that no transaction's lock is left on the member, which a disk that lost one would also claim.
+   */
   pause: row<Request<"pause", { readonly json: Uint8Array }>, Report>({
     tag: 0xb4,
     encode: (writer, { json }) => writeSealed(writer, json),

@@ -20,9 +20,12 @@ import type { Version } from "./version.ts";
 // 2. A scrub that began after that has compared every key on all of its replicas, so n3 has the tombstone too.
 // 3. Every member has waited out the requests in flight, which might carry a copy of A, and has flushed its disk.
 //
-// So no replica has A or can be sent it, and a tombstone up to the watermark means the same as no record. Each replica
-// may remove it at its own pace. While n3 is down, the watermark stands still. A disk that is restored from before the
-// delete is detected, and its resync drops A. Another site may still send A, so the limit is lower in a mirrored bucket.
+// So no replica has A, no copy of it is on its way, and a tombstone up to the watermark means the same as no record.
+// Each replica may remove it at its own pace. Step 3 rests on a timing assumption: a repair that the network delays
+// beyond the wait must make its sender suspect the receiver, which stops the watermark (see `TombstoneGc`).
+//
+// While n3 is down, the watermark stands still. A disk that is restored from before the delete is detected, and its
+// resync drops A. Another site may still send A, so the limit is lower in a mirrored bucket.
 //
 // The watermark is also a past reading of the slowest member's clock. A value that had expired by then is absent for
 // every reader, and counts as a tombstone.

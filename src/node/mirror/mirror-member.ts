@@ -55,9 +55,12 @@ export interface MemberRequest {
    */
   readonly barrier?: number | undefined;
   /**
-   * With any value, the member refuses while a resync or a rebalance is copying records to it.
+   * With any value, the member refuses unless it is quiescent: it is not resyncing, no rebalance is in progress, and
+   * all other members respond promptly.
    *
-   * - `settled` requires only that. (Release 0.7.0 does not know this value, and treats it as `check`.)
+   * - `settled` reads no records. While this site hands over to its peer (phase `demoting`), it also requires that
+   *   coordinator-only nodes have the configuration, and ends the bucket's transactions. (Release 0.7.0 does not know
+   *   this value, and treats it as `check`.)
    * - `check` also sets `isEmpty` in the response, which takes a scan of every partition.
    * - `purge` first deletes some of the bucket's records.
    */
@@ -85,7 +88,7 @@ interface MirrorMemberModules {
   /** As {@link MemberState.fence}. */
   readonly fence: () => HlcTimestamp;
   readonly timestamp: () => HlcTimestamp;
-  /** No resync or rebalance is copying records to this member, and all other members respond promptly. */
+  /** This member is not resyncing, no rebalance is in progress, and all other members respond promptly. */
   readonly isQuiescent: () => boolean;
   /** A coordinator-only node may still hold a lease on an earlier cluster configuration. */
   readonly areCoordinatorsLagging: () => boolean;
@@ -195,37 +198,64 @@ export class MirrorMember {
 
   async #respond(bytes: Uint8Array): Promise<ReplicaResponse<Report>> {
     if (this.#isClosed) return { kind: "refused", reason: "stopping" };
-    const { clock, clusterConfig, isQuiescent, store } = this.#modules;
+    const { clusterConfig } = this.#modules;
     // Not validated further: the sender is authenticated.
     const { bucket, barrier, records, checkpoint, report } = parseJson(bytes) as MemberRequest;
     if (clusterConfig().version < (barrier ?? 0)) return OUTDATED;
-    // `demoting`: this site is the source, and has become read-only so that the target can take over without losing a
-    // write. That must wait for coordinator-only nodes too. One that still takes this site for the source would serve
-    // stale `strong` reads afterwards.
-    const isHandingOver =
-      records === "settled" && clusterConfig().mirrors?.get(bucket)?.phase === "demoting";
+    const isHandingOver = records === "settled" && this.#isDemoting(bucket);
+    // A coordinator-only node that still takes this site for the source would serve stale `strong` reads afterwards.
     if (isHandingOver && this.#modules.areCoordinatorsLagging()) return OUTDATED;
-    // The empty step waits for the commit in progress, which may have been admitted under an earlier configuration.
-    if (barrier !== undefined) await store.commits.betweenCommits(async () => {});
-    if (isHandingOver) {
-      // A committed transaction may still apply its writes to a read-only bucket. End them all now, or one could appear
-      // after the target's last read.
-      if (!(await this.#modules.drainIntents(bucket))) return BUSY;
-      await store.commits.betweenCommits(async () => {});
-    }
+    if (barrier !== undefined) await this.#waitForCommitInProgress();
+    if (isHandingOver && !(await this.#endTransactions(bucket))) return BUSY;
+
     const state = this.#bucket(bucket);
-    if (report !== undefined) {
-      // Deleted first, so that the map stays in order of arrival.
-      state.reports.delete(report.node);
-      state.reports.set(report.node, { report, at: clock.now() });
-    }
-    if (!state.isLoaded) {
-      const key = storageKey(bucket);
-      const [stored] = await store.storage.getMany([key]);
-      this.remember(bucket, stored && (decodeMeta(key, stored) as Checkpoint | undefined));
-      state.isLoaded = true;
-    }
+    if (report !== undefined) this.#noteReport(state, report);
+    if (!state.isLoaded) await this.#loadCheckpoint(bucket, state);
     if (checkpoint !== undefined && !(await this.#store(bucket, checkpoint))) return OUTDATED;
+    return this.#serveRecords(bucket, records);
+  }
+
+  /** This site is the source, and has become read-only so that the target can take over without losing a write. */
+  #isDemoting(bucket: BucketName): boolean {
+    return this.#modules.clusterConfig().mirrors?.get(bucket)?.phase === "demoting";
+  }
+
+  /** Queues an empty step behind the commit in progress, which an earlier configuration may have admitted. */
+  #waitForCommitInProgress(): Promise<void> {
+    return this.#modules.store.commits.betweenCommits(async () => {});
+  }
+
+  /**
+   * A committed transaction may still apply its writes to a read-only bucket. So a handover ends them all, or a write
+   * could appear after the target's last read.
+   *
+   * @returns false if some remain
+   */
+  async #endTransactions(bucket: BucketName): Promise<boolean> {
+    if (!(await this.#modules.drainIntents(bucket))) return false;
+    await this.#waitForCommitInProgress();
+    return true;
+  }
+
+  #noteReport({ reports }: BucketState, report: WorkerReport): void {
+    // Deleted first, so that the map stays in order of arrival.
+    reports.delete(report.node);
+    reports.set(report.node, { report, at: this.#modules.clock.now() });
+  }
+
+  async #loadCheckpoint(bucket: BucketName, state: BucketState): Promise<void> {
+    const key = storageKey(bucket);
+    const [stored] = await this.#modules.store.storage.getMany([key]);
+    this.remember(bucket, stored && (decodeMeta(key, stored) as Checkpoint | undefined));
+    state.isLoaded = true;
+  }
+
+  /** Does what {@link MemberRequest.records} asks for, if anything, and builds the response. */
+  async #serveRecords(
+    bucket: BucketName,
+    records: MemberRequest["records"],
+  ): Promise<ReplicaResponse<Report>> {
+    const { isQuiescent } = this.#modules;
     const wasQuiescent = isQuiescent();
     if (records === "purge") await this.#renewActor(bucket);
     const isEmpty =
@@ -233,7 +263,8 @@ export class MirrorMember {
         ? await this.#purge(bucket)
         : records === "check" && (await this.#keys(bucket, 1)).length === 0;
     // A resync or a rebalance could copy records back to this member, so its response proves nothing while one runs.
-    // That is checked only after the purge, because they cannot finish until the records are deleted.
+    // Refusing before the purge would deadlock: replicas reject copies of a bucket that is being purged, so a resync or
+    // a rebalance cannot finish until its sources have deleted the bucket's records.
     if (records !== undefined && !(wasQuiescent && isQuiescent()))
       return { kind: "refused", reason: "resynchronising" };
     return { kind: "ok", value: encodeMeta(EMPTY_BYTES, { ...this.state(bucket), isEmpty }) };
@@ -247,10 +278,15 @@ export class MirrorMember {
     const { checkpoint, stored } = state;
     if (checkpoint?.mirrorId !== received.mirrorId || checkpoint.epoch !== received.epoch)
       return false;
-    // A change of one of these fields is written at once, because recovery needs it: `cursor` is the position in the
-    // peer's change feed, `ceiling` bounds the timestamps of the received records, and the marks are counters that
-    // detect a restore from older disks. The others, such as the lag and the clock offset, change even while the mirror
-    // is idle, and wait for `IDLE_STORE_MS`.
+    // A change of one of these fields is written at once, because recovery needs it:
+    //
+    // - `cursor` is the position in the peer's change feed.
+    // - `ceiling` bounds the timestamps of the received records.
+    // - `mark` is a counter that this site stores before it shows it to the peer, which stores it as `peerMark` and
+    //   echoes it. An echo above every member's `mark` proves that this site was restored from older disks.
+    //
+    // The others, such as the lag and the clock offset, change even while the mirror is idle, and wait for
+    // `IDLE_STORE_MS`.
     const fields = ["mirrorId", "epoch", "cursor", "ceiling", "mark"] as const;
     const isSame =
       fields.every((name) => stored?.checkpoint[name] === checkpoint[name]) &&

@@ -16,6 +16,14 @@ const ATTEMPTS_MAX = 2 ** 18;
  * attempt could still arrive and overwrite that later write. So the response to a query has the highest timestamp of
  * the write's other attempts (`rivalOf`), and the retry makes sure that later writes go above it. See
  * docs/design/017-write-ids.md.
+ *
+ * A note is kept for two minutes. It must last only until the retry, which a client must send within one
+ * (`RETRY_HORIZON_MS`). The retry stores its guard in the key's record, so the first attempt may then stall for longer.
+ *
+ * A retry that comes after the note is gone is outside the guarantee, and `isComplete` does not reveal that. By default
+ * the first attempt's coordinator has long stopped sending, so only a write that is in the network or on a minority of
+ * the replicas remains. In an `lww` bucket, it wins only if its timestamp was two minutes ahead of the retry's clock.
+ * In a `siblings` bucket, it may appear as an extra sibling.
  */
 export class AttemptLog {
   readonly #clock: Clock;

@@ -16,9 +16,15 @@ export interface ReplicaModules extends StoreRecords {
   readonly clockReading: () => HlcTimestamp;
   /** False if the partition may be missing acknowledged writes, so its content cannot be trusted. */
   readonly isInSync: (partition: number) => boolean;
-  /** While the key is being copied here: the watermark up to which the other replicas have all its versions. */
+  /**
+   * For a `siblings` key: a local value up to this timestamp is stale if an in-sync replica lacks it, because that
+   * replica has had every version up to it. undefined unless a resync or a rebalance is copying partitions here.
+   */
   readonly staleUpTo: (key: RecordKey) => HlcTimestamp | undefined;
-  /** The buckets that have lost writes which no other replica can supply. The replica refuses to read them. */
+  /**
+   * Tracks the buckets of which this node had the only copy. If it has lost writes of one, no resync can bring them
+   * back, so the replica `refuses` to read that bucket. `refusesAny` cheaply tells whether there is any.
+   */
   readonly soleCopies: { readonly refusesAny: boolean; refuses(bucket: BucketName): boolean };
   /** Called for each key that is read, written or voted on. */
   readonly onRequest: () => void;
@@ -27,7 +33,7 @@ export interface ReplicaModules extends StoreRecords {
   /** The monotonic timers that measure the TTLs of values in `strong` buckets. */
   readonly leases: LeaseTimers;
   readonly directory: Pick<Directory, "state">;
-  /** The cluster GC watermark. All replicas store the same up to this timestamp. */
+  /** The cluster GC watermark. Every replica has each version up to this timestamp, or a newer one of its key. */
   readonly clusterWatermark: () => HlcTimestamp;
   /** The write fence. This replica rejects new writes and ballots with a timestamp at or below it. */
   readonly fence: () => HlcTimestamp;

@@ -101,9 +101,10 @@ const NO_PROGRESS = { fence: NO_TIMESTAMP, compared: NO_TIMESTAMP, local: NO_TIM
  * fence, because the scrub must spread old versions, and its deadline counts from its arrival. Instead, its sender
  * holds the watermark back. A connection delivers in order, so the heartbeats behind the repair get no response either.
  * The sender then suspects the receiver (`blocker`) and does not raise its `local`, so the repair still meets the
- * tombstone. A reconnect closes the old connection, and drops what was left in it. This part of the invariant depends
- * on timing: the wait in step 3 includes the failure detector's timeout. Coordinator-only nodes have no `local` to
- * hold back, so replicas do reject their repairs of values up to `highestWatermarkFor`.
+ * tombstone. A reconnect cannot get heartbeats past the repair: the receiver destroys the old connection before it
+ * serves the new one (`PeerListener`), which also drops the bytes that it has buffered but not yet handled. This part
+ * of the invariant depends on timing: the wait in step 3 includes the failure detector's timeout. Coordinator-only
+ * nodes have no `local` to hold back, so replicas do reject their repairs of values up to `highestWatermarkFor`.
  *
  * Nothing advances while a member is down or out of sync, or during a rebalance, because the pass would miss a replica.
  * Data that predates the watermark can still come back on a disk, and that is handled elsewhere: a resync drops it from a

@@ -15,7 +15,11 @@ const ALGORITHMS: ReadonlyMap<string, string> = new Map([
 ]);
 /** In a request that sends a whole representation both cover the same bytes. */
 const FIELDS = ["content-digest", "repr-digest"] as const;
-/** One member of the dictionary, with any parameters. */
+/**
+ * Those headers are comma-separated lists (RFC 8941 dictionaries). This matches one member, `algorithm=:BASE64:`.
+ * Parameters after a semicolon are ignored, but one with a quoted string does not match: it could contain a comma, at
+ * which `membersOf` splits.
+ */
 const MEMBER = /^[ \t]*([a-z*][a-z0-9_.*-]*)=:([A-Za-z0-9+/]*={0,2}):(?: *;[^"]*)?[ \t]*$/;
 
 /**

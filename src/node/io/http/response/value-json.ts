@@ -9,7 +9,10 @@ import { isConflict, siblingsEtag, siblingsJson } from "./sibling-responses.ts";
 
 // Values as JSON, for the responses that have many keys: batches, listings and the change feed.
 
-/** One entry of a response that contains several keys. */
+/**
+ * One entry of a response that contains several keys. It may have any field. Those in `AddedField` are named so that
+ * `json.etag = …` compiles under `noPropertyAccessFromIndexSignature`.
+ */
 export type EntryJson = Record<string, unknown> & Partial<Record<AddedField, unknown>>;
 type AddedField =
   | "value"
@@ -25,7 +28,9 @@ type AddedField =
   | "quorum";
 
 /**
- * Adds a key's value and metadata, or its siblings, to an entry. A spread would cost several microseconds on Node.js 20.
+ * Adds a key's value and metadata, or its siblings, to an entry. It mutates `json`, because merging objects with a
+ * spread would cost several microseconds per key on Node.js 20.
+ *
  * @returns false if the key has no value
  */
 export function addValue(

@@ -5,7 +5,10 @@ import { batchEntries, readLog } from "../format/log-file.ts";
 import type { Manifest } from "../format/manifest.ts";
 import { readSynced } from "./sync-witness.ts";
 
-/** The key of the node's commit position. Only batches with fsync write it, so it shows which batches had one. */
+/**
+ * The key of the node's commit position. Only batches with fsync write it, so it shows which batches had one. It must
+ * match `POSITION_KEY` in `node/store/directory.ts`: the prefix of all metadata keys, "m", and the name "position".
+ */
 const POSITION_KEY = "mposition";
 
 /**
@@ -27,6 +30,7 @@ export async function findLogDamage(
   const synced = await readSynced(database);
   const logs = await filesIn(database, "log");
   // LevelDB fsyncs the directory before the manifest names a log, and deletes the log only when it names a later one.
+  // `logNumber` is the oldest log that is still needed. It is 0 (no log) while the database is being created.
   const missing = [logNumber, ...synced.keys()].find(
     (number) => number > 0 && number >= logNumber && !logs.has(number),
   );
