@@ -49,7 +49,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "key-not-found": {
     title: "The key has no value",
-    doc: "R replicas responded and none has a value. `deleted: true` means that a tombstone was found: the key was deleted by the write that `writeId` names.",
+    doc: "R replicas responded, and the key was never written, was deleted or has expired. `deleted: true` means that a tombstone was found: the key was deleted by the write that `writeId` names.",
   },
   "method-not-allowed": {
     title: "The method is not allowed on this route",
@@ -65,11 +65,11 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "members-refused": {
     title: "The membership change was rejected",
-    doc: "The detail gives the cause: a bucket needs more members than would remain, no majority would remain, the id or address is already in use, another node responds at the address, or another change is in progress while release 0.2.0 may still be running. `kv plan show` shows the progress of a rebalance, and `kv plan cancel` cancels one that has not finished.",
+    doc: "The detail gives the cause, for example: a bucket needs more members than would remain, no majority would remain, a member declared dead is still connected, the id or address is already in use, another node responds at the address, or another change is in progress while release 0.2.0 may still be running. `kv plan show` shows the progress of a rebalance, and `kv plan cancel` cancels one that has not finished.",
   },
   "data-at-stake": {
     title: "Acknowledged writes may be lost",
-    doc: "For some keys, the change removes W or more replicas as dead, so writes that only those replicas acknowledged would be lost. The detail names the buckets and how many of the 256 partitions are affected. Restart one of those nodes if you can; otherwise confirm the loss with `--accept-data-loss`. While such partitions are moving, a new plan is rejected for the same reason: wait until the current rebalance has finished.",
+    doc: "For some keys, the change removes W or more replicas as dead, so writes that only those replicas acknowledged would be lost. The detail names the buckets and how many of the 256 partitions are affected. Restart one of those nodes if you can; otherwise confirm the loss with `--accept-data-loss`. While partitions that lost all their replicas are moving, a new plan is rejected too: wait until the current rebalance has finished.",
   },
   "dev-failed": {
     title: "The kv dev action failed",
@@ -85,7 +85,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "bucket-exists": {
     title: "The bucket exists with different properties",
-    doc: "`mode` cannot change after a bucket is created, and `n` cannot change until the upgrade to release 0.3.0 is finalised. Choose another name, or omit these two properties. A delayed change also gets this error if its bucket may have been removed and created again since it was sent; repeat it only if it is meant for the new bucket.",
+    doc: "`kv bucket create` (`If-None-Match: *`) does not change an existing bucket: use `kv bucket set`. `mode` and `partitionSegments` never change, and `n` not until the upgrade to release 0.3.0 is finalised: omit them, or choose another name. A delayed change also gets this error if its bucket may have been removed and created again since it was sent; repeat it only if it is meant for the new bucket.",
   },
   "bucket-removed": {
     title: "The bucket was removed",
@@ -141,7 +141,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "value-too-large": {
     title: "The value is too large",
-    doc: "The limit is the bucket's `valueBytesMax` (default 1 MiB). Split the value, or store it elsewhere and keep a reference to it here.",
+    doc: "The limit is the bucket's `valueBytesMax` (default 1 MiB), or 16 KiB for a lease or a write with `wait`. Split the value, or store it elsewhere and keep a reference to it here.",
   },
   "batch-too-large": {
     title: "The batch is too large",
@@ -153,7 +153,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   overloaded: {
     title: "The node is overloaded",
-    doc: "The node rejected the request to apply backpressure, or the request timed out while transactions held its key. Retry after `Retry-After`, or try another node.",
+    doc: "The node rejected the request to apply backpressure, or the request timed out while transactions held its key or a backup paused writes. Retry after `Retry-After`, or try another node.",
   },
   "rate-limited": {
     title: "The user has exceeded its rate limit",
@@ -233,7 +233,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "starting-or-draining": {
     title: "This node cannot serve requests now",
-    doc: "Try another node. Despite its name, this code has several causes, which the field `reason` distinguishes. `starting`: the node is new and has not yet been contacted by its cluster. `draining`: it is shutting down. `left-cluster`: it is no longer a member. `no-majority`: its configuration lease has expired because it has no contact with a majority of members. `config-stale`: it is waiting for the current cluster configuration. `peers-outdated`: its `--peers` lists none of the current members. `paused`: its process was paused during the request while the cluster configuration changed. `other-cluster`: it does not belong to the cluster that the header `Quorate-Cluster` names. `reason` is absent if the node relays the error of another node, and later releases may add values.",
+    doc: "Try another node. Despite its name, this code has several causes, which the field `reason` distinguishes. `starting`: the node is new and has not yet been contacted by its cluster, or is checking a mirror after an absence. `draining`: it is shutting down. `left-cluster`: it is no longer a member. `no-majority`: its configuration lease has expired because it has no contact with a majority of members. `config-stale`: it is waiting for the current cluster configuration. `peers-outdated`: its `--peers` lists none of the current members. `paused`: the request was delayed while the cluster configuration changed. `other-cluster`: it does not belong to the cluster that the header `Quorate-Cluster` names. `reason` is absent if the node relays the error of another node, and later releases may add values.",
   },
   "members-missing": {
     title: "The change cannot be completed yet",
@@ -253,7 +253,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "write-unknown": {
     title: "The write may or may not become visible",
-    doc: "Fewer than W replicas acknowledged the write in time, but at least one may have applied it. A transaction may have committed, and then all of its writes take effect. Retry with the same `KV-Write-Id`, the write's idempotency key.",
+    doc: "Fewer than W replicas acknowledged the write in time, but at least one may have applied it or an earlier attempt. A transaction may have committed, and then all of its writes take effect. Retry with the same `KV-Write-Id`, the write's idempotency key.",
   },
   "read-timeout": {
     title: "Too few replicas responded in time",
@@ -265,7 +265,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "quota-exceeded": {
     title: "The bucket has reached its size quota",
-    doc: "The bucket rejects writes that add bytes. Reads, deletes, touches, overwrites that are no larger, and increments of existing counters still work. So do locks, up to 1/16 of the quota or 64 KiB. A transaction is rejected if it would create or enlarge any key of the bucket, even if it deletes others. Delete keys, wait for values to expire, or raise the quota with `kv bucket set NAME --quota-bytes N`.",
+    doc: "The bucket rejects writes that add bytes. Reads, deletes, touches, overwrites that are no larger, and increments of existing counters still work. So do locks, up to 1/16 of the quota (at least 64 KiB). A transaction is rejected if it would create or enlarge any key of the bucket, even if it deletes others. Delete keys, wait for values to expire, or raise the quota with `kv bucket set NAME --quota-bytes N`.",
   },
   "gateway-unavailable": {
     title: "No node could be reached",
@@ -277,7 +277,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   forbidden: {
     title: "The request is not allowed",
-    doc: "If the detail names your user, the node's `--users` file does not grant the role or bucket that the request needs. A node with `--tls-clients verified` requires a certificate signed by the CA in its `--tls-ca`: pass one with `--cert` and `--key` (`KV_CERT`, `KV_KEY`). A cross-origin browser request is rejected unless `--cors-origins` lists the origin. A browser request that uses a public host name for a node without authentication is rejected unless `--public-names` lists the name. Any other 401 or 403 comes from a node's peer port or from a proxy: use the client port, or check the proxy's rules.",
+    doc: "If the detail names your user, the node's `--users` file does not grant the role or bucket that the request needs. A node with `--tls-clients verified` requires a certificate signed by the CA in its `--tls-ca`: pass one with `--cert` and `--key` (`KV_CERT`, `KV_KEY`). A cross-origin browser write is rejected unless `--cors-origins` lists the origin. A browser request that uses a public host name for a node without authentication is rejected unless `--public-names` lists the name. Any other 401 or 403 comes from a node's peer port or from a proxy: use the client port, or check the proxy's rules.",
   },
   "gateway-timeout": {
     title: "No node responded in time",

@@ -170,7 +170,7 @@ export const METRICS = {
   readRepairs: {
     kind: "counter",
     name: "kv_read_repairs_total",
-    help: "Read repairs: reads that wrote the newest version to stale replicas before responding, by result",
+    help: "Read repairs: reads that wrote the newest version to stale replicas, before responding or in the background, by result",
     labels: ["result"],
   },
   sessionReads: {
@@ -212,7 +212,7 @@ export const METRICS = {
   hints: {
     kind: "gauge",
     name: "kv_hints",
-    help: "Hints: keys whose writes the peer missed, to be repaired when it is back; at most 100,000",
+    help: "Hints: keys whose writes the peer missed, to be repaired when it is back; capped at about 100,000",
     labels: ["peer"],
   },
   forgottenRecords: {
@@ -546,7 +546,7 @@ export const METRICS = {
   mirrorProblem: {
     kind: "gauge",
     name: "kv_mirror_problem",
-    help: "1 if a mirror cannot make progress; kv status prints the cause",
+    help: "1 if a mirror cannot make progress or has a warning; kv status prints the cause",
     labels: ["bucket"],
   },
   mirrorReceivedRecords: {
@@ -564,7 +564,7 @@ export const METRICS = {
   mirrorRetainedLimit: {
     kind: "gauge",
     name: "kv_mirror_retained_limit_bytes",
-    help: "The value of kv_mirror_retained_bytes above which the mirror detaches",
+    help: "The value of kv_mirror_retained_bytes above which the mirror of an lww or strong bucket detaches; a nearly full disk lowers the limit to 64 MiB",
     labels: ["bucket"],
   },
   mirrorClockOffset: {

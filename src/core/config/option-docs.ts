@@ -50,12 +50,13 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   requestTimeoutMaxMs:
     "upper limit on a request's timeout; use the same value on every node, because a node waits this long before it resyncs lost data",
   spareDelayMs:
-    "maximum wait for a replica before sending a hedged request, in reads and timestamp queries; the 99th percentile of response times is used if it is lower",
+    "maximum wait for a replica before sending a hedged request, in reads of keys and timestamp queries; the 99th percentile of response times is used if it is lower",
   spareDelayMinMs: "minimum wait before sending a hedged request, unless --spare-delay-ms is lower",
   operationsMax: "maximum client operations in flight on this node; more are rejected with 429",
   backgroundRepairsMax:
     "maximum background read repairs in flight (buckets with readRepair=background); more are skipped and left to later reads",
-  clientConnectionsMax: "maximum open connections on the client port; more are closed immediately",
+  clientConnectionsMax:
+    "maximum open connections on the client port, if the open-file limit allows; more are closed immediately",
   clientBytesMax:
     "memory for large values in transit to and from clients; when it is full, more are rejected with 429. One eighth is for values being written; further writes wait",
   clientHeadersTimeoutMs:
@@ -75,7 +76,7 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   recordCacheBytes:
     "memory for the cache of recently used records; unless set, a quarter of --storage-memory-bytes",
   diskFreeBytesMin:
-    "free disk space below which client writes are rejected; repairs and locks continue down to about a quarter of it, and deletes to an eighth; default: the database's size, within 256 MiB to 4 GiB, and less on a small disk",
+    "free disk space below which client writes are rejected; repairs and locks continue down to a quarter of it at the lowest, and deletes to an eighth; default: 256 MiB to 4 GiB, growing with the database, and less on a small disk (docs/operate/sizing.md)",
   diskPollMs: "interval between checks of the free disk space",
   peerQueueBytesMax: "maximum bytes queued for one peer; further messages fail immediately",
   peerInFlightMax: "maximum requests in flight to one peer; more fail immediately",
@@ -98,9 +99,9 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   resyncBytesPerSecond:
     "rate limit, in bytes per second, for copying missing data from other replicas; `kv plan limit` overrides it",
   antiEntropyKeysPerSecond:
-    "keys per second that the anti-entropy scrub compares; hints repair up to 10 times and Merkle-tree exchanges up to 100 times as many; 0 disables all three, but not `kv repair`",
+    "keys per second that the anti-entropy scrub compares; hints repair up to 10 times and Merkle-tree exchanges up to 100 times as many; 0 disables all three and tombstone garbage collection, but not `kv repair`",
   antiEntropyEveryMs:
-    "pause between scrub passes, and between Merkle-tree exchanges; it ends early when a peer reconnects",
+    "pause between scrub passes, and between Merkle-tree exchanges (at least 10 s); it ends early when a peer reconnects",
   forgetAfterMs:
     "minimum time before tombstones and expired values are garbage-collected, so that older versions cannot reappear; 0: keep them forever",
   finaliseAfterMs:
