@@ -242,9 +242,11 @@ export function sizeOf({ version, siblings }: ReadResult): number {
 /**
  * Converts an unexpected exception to `internal`, so that a bug in one item does not hide the results of the others.
  */
-function asKvError(error: unknown, { log }: Telemetry): KvError {
+function asKvError(error: unknown, { log, metrics }: Telemetry): KvError {
   if (error instanceof KvError) return error;
-  log.error({ err: error }, "internal error in a batch item");
+  // The batch's response is a success, so the HTTP layer neither logs nor counts this. The alert KvBug needs both.
+  log.error({ err: error }, "bug");
+  metrics.problems.with("internal").add();
   return new KvError(
     "internal",
     "this operation of the batch failed unexpectedly; see the node's log",
