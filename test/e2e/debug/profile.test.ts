@@ -89,7 +89,8 @@ describe("profiling a node with an injected memory leak and busy loop", () => {
     console.info(summary);
     // The first row below the table's header: share, function, location, callers.
     expect(summary).toMatch(/CALLED FROM\n.*% +plantedLeak +\S+\.js:\d+ +handleKey < /);
-    expect(summary).not.toContain("plantedGarbage");
+    // It allocates 100 MiB. A sample of 32 KiB may hit what stays, such as the function's compiled code.
+    expect(summary).not.toMatch(/MiB +\S+ +plantedGarbage/);
     expect(JSON.parse(readFileSync(join(cwd, "kv1.heapprofile"), "utf8"))).toMatchObject({
       head: { callFrame: { functionName: "(root)" }, children: expect.any(Array) },
       samples: expect.any(Array),

@@ -42,6 +42,15 @@ describe("a batch (N=3 R=W=2)", () => {
     ]);
   });
 
+  test("reports a bug in one item as `internal`, and counts it for the alert", async () => {
+    const cluster = await VirtualCluster.open();
+    const node = cluster.node(1);
+    const items = [{ ...put("k", "v"), writeId: Symbol("no text") as never }, get("other")];
+    const results = await cluster.run(node.operations.batch({ items, timeoutMs: undefined }));
+    expect(results.map(summaryOf)).toEqual([["internal", "unknown"], undefined]);
+    expect(node.telemetry.count("problems", "internal")).toBe(1);
+  });
+
   test("is idempotent when resent with the same write ids", async () => {
     const cluster = await VirtualCluster.open();
     const batch = { items: [put("a", "v", "w-a"), put("b", "v", "w-b")], timeoutMs: undefined };
