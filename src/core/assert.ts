@@ -4,8 +4,8 @@ export class AssertionError extends Error {
 }
 
 /**
- * Stays on in production, so that the operation ends before it can do damage. A background job logs the error and tries
- * again later. An error that nothing catches stops the node.
+ * Assertions stay on in production, so that a faulty operation ends before it can do damage. A background job logs the
+ * error and tries again later. An error that nothing catches stops the node.
  */
 export function assert(condition: unknown, message: string): asserts condition {
   if (!condition) throw new AssertionError(message);

@@ -64,8 +64,9 @@ interface PeeringModules {
  * Much of the wiring guards against a data directory that was lost or restored from an old copy. A node cannot detect
  * that alone: after it starts, its peers report what they remember of its directory, and `resync` compares.
  *
- * The configuration lease is a node's proof that its cluster configuration is current. Heartbeat responses extend it by
- * confirming the configuration's version, so this node reports version 0 when it must not confirm one.
+ * A node may coordinate requests only while it holds a configuration lease, the proof that its cluster configuration is
+ * current (`membership/config-lease.ts`). Heartbeat responses extend that lease by confirming the configuration's
+ * version, so this node reports version 0 when it must not confirm one.
  */
 export class Peering {
   readonly #modules: PeeringModules;
@@ -77,15 +78,16 @@ export class Peering {
     const { membership, telemetry, maintenance } = modules;
     const { resync } = ownership;
     this.#modules = modules;
-    // An old copy of the directory may not list the coordinator-only nodes whose leases this node has extended.
+    // `Coordinators` stores which coordinator-only nodes hold a lease from this node. A data directory that was
+    // restored from an old copy may lack some of them.
     coordinators.isDirectoryCurrent = () => resync.hasWaitedForPeers && resync.isFullyInSync;
     this.#heartbeats = this.#createHeartbeats(options);
     this.#server = new PeerServer({
       clock,
       clusterConfig,
       handlers: this.#createHandlers(options),
-      // Coordinator-only nodes may read here only once a majority has reported. They remember nothing of this
-      // directory themselves, and would take a lost record for an absent one.
+      // Coordinator-only nodes remember nothing of this data directory, and would take a lost record for an absent one.
+      // So they may read here only once a majority of the members has reported what it remembers.
       isDirectoryVerified: () => resync.hasMajorityOfReports,
       telemetry,
     });
@@ -160,6 +162,13 @@ export class Peering {
     return mayReportVersion ? state : { ...state, configVersion: 0 };
   }
 
+  /**
+   * `report` builds this node's heartbeat response; `HeartbeatResponse` describes each field. The `on…` callbacks pass
+   * what peers report to the parts that wait for it.
+   *
+   * The configuration's `voters` are the members whose majority decides a configuration change. They are unset until
+   * the cluster uses majority voting, and `isConfigInEffect` and `claims` are false until then.
+   */
   #createHeartbeats(options: PeeringOptions): Heartbeats {
     const { clock, coordinators, clusterConfig, configManager, ownership } = this.#modules;
     const { membership, rng, store, telemetry, maintenance } = this.#modules;
@@ -178,13 +187,12 @@ export class Peering {
         readOnly: store.space.readOnly,
         transferring: ownership.isTransferring,
         isVersionWithheld: !this.#mayReportVersion && configManager.announcedVersion > 0,
-        // No node uses an earlier configuration any more. This flag and `claims` apply only once `voters` is set, which
-        // means that configuration changes are decided by majority vote.
+        // No node uses an earlier configuration any more.
         isConfigInEffect:
           clusterConfig().voters !== undefined && membership.propagation.checkInEffect(),
         // A coordinator-only node may still hold a lease on an earlier configuration.
         lagging: coordinators.areLagging,
-        // After an accepted data loss, this data directory votes in place of the lost one.
+        // A vote is bound to a data directory. After `--accept-data-loss`, this one claims the vote of the lost one.
         claims: clusterConfig().voters !== undefined && store.directory.claims,
         watermark: tombstoneGc.state,
         // The oldest layout that this node's operations still use. A rebalance waits for them.
@@ -214,10 +222,12 @@ export class Peering {
   }
 
   /**
-   * Whether this node may report its configuration version. Once changes are decided by majority vote (`voters`), a
-   * peer's configuration lease rests on a majority of these reports. A node that has lost data may have forgotten a
-   * newer version. So it withholds its report until peers have had time to detect a loss, and after a loss until its
-   * data directory has a new id.
+   * Whether this node may report its configuration version. With `voters`, a peer's configuration lease rests on a
+   * majority of these reports. Suppose that n1 and n2 have version 8, n3 still has 7, and n1 is restored from a copy
+   * with 7. If n1 reported that, n3 would have a majority for its outdated version.
+   *
+   * So a starting node withholds the version until its peers have had time to reveal a data loss. After a loss, it
+   * withholds it until its data directory has a new id, which peers can tell from the one that had the vote.
    */
   get #mayReportVersion(): boolean {
     const { clusterConfig, ownership, store } = this.#modules;

@@ -66,6 +66,10 @@ interface Message<Q> {
  * Like `Round`, for many keys at once, as in a batch. The keys that have the same replicas form a subgroup. Each
  * subgroup selects its replicas and ends by itself, but the requests of all subgroups for one node travel in one
  * message. `I` is what is sent for a key, `T` a replica's response for it, and `Q` the quorum of a subgroup.
+ *
+ * Subgroups put their requests into an outbox per node (`#enqueue`), and `#flush` sends each outbox as one message.
+ * `#receive` splits the response among the subgroups. `#finish` collects those that have ended, and `run` passes them
+ * to `onEnded`. They linger for the others first, so that the caller's next round can share its messages too.
  */
 export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
   readonly #plan: GroupRoundPlan<I, T, Q>;
@@ -78,7 +82,7 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
   #isFlushing = false;
   /** The number of subgroups that have not ended. */
   #pending: number;
-  /** The end of the last subgroup that failed. */
+  /** The round's outcome for `RoundMonitor`: `met`, or else that of the last subgroup that failed. */
   #end: RoundEnd = "met";
   /** Not yet passed to `onEnded`. */
   #ended: EndedSubgroup<Q>[] = [];
@@ -134,8 +138,8 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
     for (const subgroup of this.#subgroups) this.#queryEnough(subgroup, now);
     // These two have no replica left to hedge with: a write goes to all of them, and a forward to its one sequencer.
     if (name !== "write" && name !== "forward") {
-      // Each round adds to the budget for hedged requests. The more messages it has, the more often one is slow, so it
-      // counts as the number of single-key rounds, of `first` messages each, that would send as many.
+      // Each round adds to the budget for hedged requests, and more messages mean more slow ones. If a single key
+      // starts with 2 requests (`first`), a round of 6 messages adds as much as 3 single-key rounds.
       const messages = this.#outbox.size + this.#digestOutbox.size;
       this.#modules.hedging.begun(messages / (quorums[0]?.first ?? 1));
       this.#monitor.watch((at, isLong) => this.#onOverdue(at, isLong));

@@ -11,7 +11,7 @@ import { Round, type RoundModules } from "./round.ts";
 export interface WriteBackPlan {
   readonly key: RecordKey;
   readonly preferenceList: readonly NodeId[];
-  /** Replicas beyond N while the partition moves. Every quorum grows by as many. */
+  /** Replicas beyond N while a rebalance moves the partition. With 1, a quorum of 2 out of 3 becomes 3 out of 4. */
   readonly extra: number;
   readonly r: number;
   readonly w: number;

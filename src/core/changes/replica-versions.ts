@@ -22,7 +22,11 @@ export function mergedOf({ key, records }: ReplicaVersions): KvRecord | undefine
   );
 }
 
-/** Whether enough replicas have the merged record for later reads to see it. If not, it needs a read with repair. */
+/**
+ * Whether enough replicas have the merged record for later reads to see it. If not, it needs a read with repair.
+ *
+ * @param holders how many replicas are enough (`holdersNeeded`): 2 with N=3 and R=W=2
+ */
 export function isStable(versions: ReplicaVersions, holders: number, now: HlcTimestamp): boolean {
   const merged = mergedOf(versions);
   if (merged?.mode === "strong" && !isDecided(merged, now)) return false;
@@ -30,13 +34,18 @@ export function isStable(versions: ReplicaVersions, holders: number, now: HlcTim
   return versions.records.filter((metadata) => digestOf(metadata) === digest).length >= holders;
 }
 
-/** Whether the record that was read is at least as new as everything that the replicas reported. */
+/**
+ * Whether `found`, the result of that read, is at least as new as everything that the replicas reported. It may not be:
+ * only n1 reported the newest version, and the read reached n2 and n3.
+ */
 export function covers(found: KvRecord | undefined, versions: ReplicaVersions): boolean {
   const reported = mergedOf(versions);
-  // A register's versions are ordered by ballot, and the read has just decided which is the latest.
+  // `strong` versions are ordered by Paxos ballot, and the read has just decided which is the latest.
   if (reported === undefined || reported.mode === "strong") return true;
+  // Finding no record is as good as finding the reported tombstones: either way, the key does not exist.
   if (found === undefined) return reported.versions.every(({ content }) => content === undefined);
   const metadata = metadataOf(versions.key, found);
+  // The reports have nothing newer if merging them in changes nothing.
   return digestOf(merge(versions.key, metadata, reported)) === digestOf(metadata);
 }
 

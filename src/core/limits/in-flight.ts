@@ -2,7 +2,7 @@
 export const NOT_IN_FLIGHT = 2 ** 32 - 1;
 /** Numbers fit into four bytes, and start again from 0 after the last. */
 const NUMBER_COUNT = NOT_IN_FLIGHT;
-/** A power of two, like every later number of slots: two numbers with different slots never share one after growing. */
+/** A number's slot is its remainder by the slot count. The count only doubles, so growing never causes a collision. */
 const SLOTS_INITIAL = 64;
 
 /**

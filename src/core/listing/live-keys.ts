@@ -51,7 +51,8 @@ export class LiveKeys<T> {
   }
 
   /**
-   * Shortens the page if it is on course to have far too many keys.
+   * Shortens the page if it is on course to have far too many keys. With `keysMax` 1,000, a tenth of the partitions
+   * should supply about 100 keys. If they have supplied more than 158, the page now ends at the 132nd.
    *
    * @param share the fraction of partitions added so far
    */
@@ -87,7 +88,7 @@ export class LiveKeys<T> {
   }
 }
 
-/** How many standard deviations above their expected number of keys the partitions so far may have. */
+/** `fit` keeps the expected number of keys plus this many standard deviations, so that the page is rarely short. */
 const SPREAD = 3;
 /** `fit` tolerates this factor above its limit, because sorting costs more than reading a few keys too many. */
 const SLACK = 1.2;

@@ -46,12 +46,15 @@ interface LocalCompactionModules {
 }
 
 /**
- * Runs `kv compact` on this member, to free disk space now. It has three phases: scrub until the cluster GC watermark
- * has reached the write fence, sweep the tombstones below the watermark, and compact LevelDB. These are the usual
- * background jobs, only sooner and faster, so it collects nothing that the rules of tombstone GC would keep.
+ * Runs `kv compact` on this member, to free disk space now. It runs the usual background jobs, only sooner and faster,
+ * so it collects nothing that the rules of tombstone GC (`TombstoneGc`) would keep. Those rules use two timestamps:
  *
- * Members reject writes up to the write fence. A pass of the scrub, which compares all keys between replicas, then
- * proves that every replica has all writes up to it. The watermark is the timestamp up to which that is proven.
+ * - The write fence is at least `forgetAfterMs` in the past. Members reject client writes with timestamps up to it.
+ * - The cluster GC watermark follows the fence, once every member's scrub (a comparison of all keys between replicas)
+ *   has proved that all replicas have the writes up to there. Only tombstones up to the watermark may be collected.
+ *
+ * The phases are `scrubbing` until the watermark has reached the fence, `collecting` the tombstones, `compacting`
+ * LevelDB, and `done`.
  */
 export class LocalCompaction extends Worker {
   readonly #options: TombstoneGcOptions;
@@ -123,7 +126,15 @@ export class LocalCompaction extends Worker {
       );
   }
 
-  /** Waits until the cluster GC watermark has reached the current write fence. @returns why it has not */
+  /**
+   * Waits until the cluster GC watermark has reached the current write fence. It gives up in three cases:
+   *
+   * - Tombstone GC stays blocked for `BLOCKED_MS_MAX`, for example because a member is down.
+   * - `PASSES_MAX` passes of this member's scrub have not reached the fence.
+   * - This member's scrub has reached it, but the other members take too long (`PEERS_MS_MAX`).
+   *
+   * @returns why it gave up; undefined on success, or if the node is stopping
+   */
   async #raiseWatermark(): Promise<string | undefined> {
     const { clock, scrub, tombstoneGc } = this.#modules;
     // Set again, because an early `#compact` may have changed it.
@@ -144,8 +155,8 @@ export class LocalCompaction extends Worker {
       // Until a pass of this member covers the target, it requests one after another, up to `PASSES_MAX`.
       const isOwnPassComplete = state.compared >= target;
       if (isOwnPassComplete) {
-        // Only the others are missing. After the last pass, each member also waits out the longest request timeout
-        // before it raises its watermark. `Math.min` keeps the first deadline.
+        // Wait for the other members' scrubs. After the last of them, each member also waits out the longest request
+        // timeout before it raises its watermark. `Math.min` keeps the first deadline.
         deadline = Math.min(
           deadline,
           now + PEERS_SLOWER_MAX * (now - begun) + PEERS_MS_MAX + this.#options.requestTimeoutMaxMs,

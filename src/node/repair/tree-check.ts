@@ -64,8 +64,8 @@ export class TreeCheck extends Worker {
         isEnded: () => this.isStopped,
         onPage: (keys) => this.#pacer.pace(keys.length),
         onDone: (actual) => {
-          const kept = store.trees.of(partition);
-          if (kept !== undefined && !areEqual(kept, actual))
+          const maintained = store.trees.of(partition);
+          if (maintained !== undefined && !areEqual(maintained, actual))
             discardWrongTrees(partition, this.#modules);
         },
       },

@@ -23,7 +23,10 @@ const SETTLE_MS = 1_000;
 const EVERY_MS_MIN = 10_000;
 /** A request waits this long for a peer that is busy. */
 const BUSY_MS_MAX = 600_000;
-/** Having repaired this many keys, a node defers its peers' comparisons, which would mostly list what it lacks. */
+/**
+ * A node that has repaired this many keys in one exchange is catching up. It refuses its peers' comparisons as
+ * `overloaded` meanwhile, because they would mostly list the keys that it lacks itself.
+ */
 const CATCHING_UP_KEYS = 1_000;
 /**
  * Keys are repaired at up to this multiple of `antiEntropyKeysPerSecond`. That is the rate of the scrub, the slow
@@ -53,6 +56,14 @@ interface TreeExchangeModules extends Omit<RecordPullerModules, "isEnded" | "rea
  * the records that this node lacks. An exchange only pulls, so the peer catches up in its own round. This class
  * schedules and paces the rounds, and serves the requests of the peers' rounds through `TreeReader`.
  *
+ * An exchange ends as `verified` (this node has all that the peer had), `unreachable` or `incomplete`. A round starts:
+ *
+ * - routinely, `antiEntropyEveryMs` after the last one;
+ * - urgently, when this node may have missed writes (`onMissed`): a peer has connected or has reported that this node
+ *   is behind, trees were rebuilt, or a rebalance has brought new partitions;
+ * - urgently, when an operator requests a repair (`runNow`);
+ * - as a retry with exponential backoff, while a connected peer is not `verified`.
+ *
  * A round only speeds up repair. Tombstone garbage collection relies on the scrub alone, so a wrong tree cannot
  * resurrect a value. See docs/design/003-anti-entropy.md.
  */
@@ -62,7 +73,10 @@ export class TreeExchange extends Worker {
   readonly #reader: TreeReader;
   readonly #puller: RecordPuller;
   readonly #peers = new Map<NodeId, PeerConvergence>();
-  /** For each peer, the trees that differed although it had nothing to pull. They are skipped while that lasts. */
+  /**
+   * For each peer, the trees that differ although there is nothing to pull, as when only one side has collected a
+   * tombstone. Later exchanges skip such a tree until the difference changes.
+   */
   readonly #knownDifferences = new Map<NodeId, KnownDifferences>();
   /** The peers that have writes that this node has missed. */
   readonly #peersAhead = new Set<NodeId>();
@@ -83,7 +97,7 @@ export class TreeExchange extends Worker {
    * this node, so that two nodes that are both catching up never wait for each other.
    */
   #repairedWithoutWaiting = 0;
-  /** The work since the last pause, as a number of keys that the scrub compares. */
+  /** The work since the last pause, in units of the scrub's rate limit: `REPAIR_PACE` repaired keys cost 1. */
   #cost = 0;
 
   constructor(
@@ -96,7 +110,7 @@ export class TreeExchange extends Worker {
     const perSecond = (): number => options.antiEntropyKeysPerSecond || Infinity;
     this.#pacer = new Pacer(this, {
       clientLoad: modules.clientLoad,
-      // Unlike `#isUrgent`, this holds for every round: the pacer leaves time to clients only while they are busy.
+      // Unrelated to `#isUrgent`. It makes the pacer yield only while clients are busy, which suits every round.
       isUrgent: () => true,
       perSecond,
     });
@@ -169,7 +183,7 @@ export class TreeExchange extends Worker {
     if (this.isStopped) return { kind: "refused", reason: "stopping" };
     if (request.kind === "behind") {
       this.onMissed();
-      // The peer only looks at whether the response is `ok`, so one reason stands for all three causes.
+      // `notifyBehind` ignores the reason for a refusal, so `resynchronising` stands for any obstacle to pulling.
       const canPull =
         this.#isEnabled && this.#state !== "building" && !this.#modules.store.space.readOnly;
       return canPull

@@ -31,7 +31,7 @@ export interface SalvageCount {
   kept: number;
   /** Entries with a bad checksum or format. */
   damaged: number;
-  /** Pages that lack an unknown amount of data. */
+  /** Pages in which the scan met corruption, and so missed an unknown number of entries. */
   gaps: number;
 }
 
@@ -50,9 +50,12 @@ interface Salvage {
 
 /**
  * Copies the intact content of a corrupt database into a new one, page by page with fsync. It runs at startup, called
- * by `io/level/database.ts`, which handles the files. It copies the records with a valid checksum, the peers' directory
- * histories, the cluster configuration and the timestamp lease (an upper limit on the timestamps that this node has
- * assigned).
+ * by `io/level/database.ts`, which handles the files. It copies, in this order:
+ *
+ * 1. The cluster configuration and the timestamp lease (an upper limit on the timestamps that this node has assigned).
+ * 2. What this node remembers of its peers' data directories (`PEERS`), by which they detect their own data loss.
+ * 3. The records that are stored under their own key (`RECORDS`), if their checksum is valid.
+ * 4. Likewise the large records (`VALUE_RANGE`), which have only their metadata under their own key.
  *
  * What must hold: the new database never passes for the old one. A lost block may have held the newest version of any
  * key, so a record with a valid checksum can still be outdated, and nothing shows which. If n1 kept its directory id
@@ -134,8 +137,8 @@ async function copyIntact(
     count.damaged += entries.length - intact.length;
     if (page.damaged) count.gaps += 1;
     const last = page.ended ? undefined : page.entries.at(-1)?.key;
-    // `progress` must not free a table with a skipped record. `read` may have changed the keys, so the last key of the
-    // page is reported, which is at or above every skipped one.
+    // `progress` deletes only LevelDB tables that were copied in full, so it needs the last key that was skipped as
+    // damaged. `read` may have changed the keys, so the page's last key stands in: it is at or above every skipped one.
     const skipped = intact.length < entries.length ? page.entries.at(-1)?.key : undefined;
     await progress?.copied(last ?? range.before, skipped);
     if (last === undefined) return;

@@ -14,7 +14,7 @@ import { Worker } from "../background/worker.ts";
 import type { Fingerprint, SavedSizes } from "../store/quotas/stored-sizes.ts";
 import type { Store } from "../store/store.ts";
 
-/** Pages are small because commits wait for them. */
+/** Pages are small because the store commits no writes while one is counted. */
 const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
 const RECORDS_PER_SECOND = 50_000;
 const RETRY_MS = 5_000;

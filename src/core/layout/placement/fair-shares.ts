@@ -19,18 +19,26 @@ const HALVINGS = 48;
  * Shares are proportional to weight, under two constraints: no member owns more than all partitions, and each partition
  * spreads evenly across zones. Whatever a constraint adds to or removes from some members is redistributed among the
  * others by the same rule.
+ *
+ * Take 256 partitions with n = 3, and equal members: six in zone A and two in zone B. By weight alone each would own 96
+ * partitions, and zone B only 192. But every partition needs a replica in B, so B gets 256 (128 per member), and A the
+ * other 512 (85.3 per member).
  */
 export function fairShares(members: readonly Weighted[], n: number): readonly number[] {
   const zones = new Map<Zone | undefined, Weighted[]>();
   for (const member of members) zones.set(member.zone, [...(zones.get(member.zone) ?? []), member]);
-  const rounds = replicasPerZone([...zones.values()], n);
-  /** A zone's share at `perUnit` partitions per unit of weight, clamped to keep the zones even. */
+  const perZone = replicasPerZone([...zones.values()], n);
+  /**
+   * A zone's share at `perUnit` partitions per unit of weight. It is clamped, because a zone has `perZone` or
+   * `perZone + 1` replicas of each partition, and at most one per member.
+   */
   const zoneShare = (zone: readonly Weighted[], perUnit: number): number => {
-    const least = PARTITION_COUNT * Math.min(rounds, zone.length);
-    const most = PARTITION_COUNT * Math.min(rounds + 1, zone.length);
+    const least = PARTITION_COUNT * Math.min(perZone, zone.length);
+    const most = PARTITION_COUNT * Math.min(perZone + 1, zone.length);
     return Math.min(Math.max(partitionsOf(zone, perUnit), least), most);
   };
-  // First divide all replicas among the zones, and then each zone's share among its members.
+  // First divide all replicas among the zones, and then each zone's share among its members. The clamping makes shares
+  // non-linear in `perUnit`, so each step searches for the value at which they add up to the total.
   const perUnit = bisect(PARTITION_COUNT * n, (it) =>
     sum([...zones.values()].map((zone) => zoneShare(zone, it))),
   );
@@ -57,11 +65,15 @@ export function hasWeights(members: readonly Weighted[]): boolean {
   return new Set(members.map(({ weight = 1 }) => weight)).size > 1;
 }
 
-/** The number of replicas that each partition has in every zone with at least that many members. */
+/**
+ * The number of replicas of a partition that every zone gets, as far as it has members for them. With n = 3, that is 1
+ * for two zones of two members, and 0 for four zones.
+ */
 function replicasPerZone(zones: readonly (readonly Weighted[])[], n: number): number {
-  let rounds = 0;
-  while (rounds < n && sum(zones.map((zone) => Math.min(zone.length, rounds + 1))) <= n) rounds++;
-  return rounds;
+  let perZone = 0;
+  while (perZone < n && sum(zones.map((zone) => Math.min(zone.length, perZone + 1))) <= n)
+    perZone++;
+  return perZone;
 }
 
 /** The partitions that the members own together, at `perUnit` partitions per unit of weight. */

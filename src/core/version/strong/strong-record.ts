@@ -33,8 +33,8 @@ export const STRONG_OVERHEAD_BYTES =
  *     mode      1 byte: 3 (`MODE_STRONG`), 4 with a window (`MODE_COUNTER`), 8 with an intent (`MODE_INTENT`)
  *     promised  20 bytes
  *     accepted  20 bytes
- *     window    in modes 4 and 8: its length in 2 bytes, then its bytes
- *     intent    in mode 8
+ *     window    in modes 4 and 8: a counter's recent increments, preceded by their length in 2 bytes
+ *     intent    in mode 8: a transaction's lock on the key, or its commit record
  *     value     a record of one version, or nothing
  *     checksum  4 bytes: CRC-32 of the record key and everything above
  */
@@ -93,9 +93,11 @@ export class StrongRecord {
   }
 
   /**
-   * Whether the only promise since the accepted proposal is the one that came with it: accepting a proposal also
-   * promises its proposer's next ballot. Any other promise may belong to a proposal in flight that builds on an older
-   * value: a resync merges registers, and can pair a promise with a value that its proposer never saw.
+   * Whether nothing else has been promised since the accepted proposal. Accepting ballot b also promises b + 1,
+   * the same proposer's next ballot, so that promise does not count.
+   *
+   * Any other promise may belong to a proposal in flight that builds on an older value than this one. That is possible
+   * because a resync merges registers, and can pair a promise with a value that its proposer never saw.
    */
   get isUncontested(): boolean {
     return this.promised === ballotAfter(this.accepted);

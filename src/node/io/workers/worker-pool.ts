@@ -21,7 +21,10 @@ const SILENT_TICKS_MAX = { starting: 60, ready: 10 };
 /** The delay before a replacement doubles while workers end within `STABLE_MS` of their start. */
 const BACKOFF_MS = { first: 500, max: 30_000 };
 const STABLE_MS = 10_000;
-/** A crash loop is so many failures in a row, of workers that each ran for less than this. That includes hung starts. */
+/**
+ * A slot is in a crash loop after `failures` workers in a row have failed within `runMsMax` of their start. That is
+ * longer than the 60 s after which a hung start is killed, so hung starts count too.
+ */
 const CRASH_LOOP = { failures: 3, runMsMax: 90_000 };
 
 interface WorkerPoolOptions {
@@ -68,9 +71,10 @@ export class WorkerPool implements Workers {
   /** Workers that have ended since the last tick. */
   #toReleaseAgain: NodeId[] = [];
   /**
-   * The member's HTTP API; undefined before `start`. Workers send the requests that they do not serve to its `relay`
-   * address. Its `onChange` must be called when the ready workers, and so the member's share of the budgets, may
-   * change.
+   * The member's HTTP API; undefined before `start`.
+   *
+   * - `relay`: the address to which workers send the requests that they do not serve.
+   * - `onChange`: recomputes the member's share of the byte budget. Call it when the ready workers may have changed.
    */
   #owner: Parameters<Workers["start"]>[0] | undefined;
   #timer: NodeJS.Timeout | undefined;
