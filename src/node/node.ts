@@ -76,7 +76,7 @@ export interface NodeModules extends CommonModules {
   readonly separatedBytesMin?: number;
   /** The size of a counter's write-id window. Simulations lower it, so that entries are evicted. */
   readonly incrementWindowMax?: number;
-  /** Called when the storage has failed permanently. The outcome of the last batch is unknown, and the node must stop. */
+  /** Called when the storage has failed permanently. The last batch's outcome is unknown, and the node must stop. */
   readonly onStorageError: (error: unknown) => void;
 }
 
@@ -122,9 +122,9 @@ interface NodeParts {
 /**
  * A member of the cluster: a replica for its own partitions, and a coordinator for all of them.
  *
- * This file is the composition root, and has no logic of its own. `open` creates the parts in groups (see `NodeParts`), and
- * hands each part what it needs of the earlier ones. The clock, the disk and the network are passed in, so `main.ts` runs
- * this on the real ones, and the simulator runs the same code on virtual ones.
+ * This file is the composition root, and has no logic of its own. `open` creates the parts in groups (see `NodeParts`),
+ * and hands each part what it needs of the earlier ones. The clock, the disk and the network are passed in, so
+ * `main.ts` runs this on the real ones, and the simulator runs the same code on virtual ones.
  */
 export class Node extends BaseNode implements ServedNode {
   readonly memberStatus: MemberStatus;
@@ -310,7 +310,8 @@ function createReplica(
     onRequest: () => ownership.clientLoad.onRequest(),
     quarantine: store.quarantine,
     soleCopies: resync.soleCopies,
-    // During a copy: the timestamp up to which a `siblings` value that only this replica has counts as deleted.
+    // During a resync or a rebalance: if only this replica has a `siblings` value up to this timestamp, the others have
+    // deleted it and collected its tombstone.
     staleUpTo: (key) => ownership.staleUpTo(key),
     storage: store.storage,
     stored: store.stored,

@@ -49,9 +49,8 @@ type FeedPage = Pick<ChangesPage, "isCurrent" | "missingMembers"> & { readonly n
  * Snapshots include tombstones, and run in storage order. And a cursor never gets too old, because this site keeps each
  * tombstone until the peer has it.
  *
- * The feed has two sources: the replicas' change logs, and a snapshot of the bucket for a peer without a usable cursor.
- * `snapshotStart` creates the cursor of a snapshot or, with `isNow`, one at the end of the logs. `hasCopy` makes a
- * snapshot include tombstones.
+ * The peer pulls pages with a cursor. Normally they come from the replicas' change logs. A peer without a usable cursor
+ * first gets a snapshot of the whole bucket, and then the logs from the point at which that snapshot began.
  *
  * The functions that build a page append its records to a shared `records` array, and return only the cursor.
  */
@@ -62,7 +61,7 @@ export class RecordFeed {
     this.#modules = modules;
   }
 
-  /** The cursor for future changes only. */
+  /** The cursor at the end of the logs (`isNow`), which skips the snapshot and yields only future changes. */
   end(bucket: BucketName): Promise<string> {
     return this.#run(bucket, async (plan) =>
       cursorText(plan, await snapshotStart({ plan, hasCopy: true, isNow: true }, this.#modules)),
@@ -73,7 +72,7 @@ export class RecordFeed {
    * The next records after `since`. A missing or unusable cursor starts a snapshot. A snapshot can take long, so each
    * of its responses begins with one page of new changes.
    *
-   * @param isDrain read the logs of all replicas, as a planned promotion must
+   * @param isDrain this is the last read before the sites swap roles, so it must cover the logs of all replicas
    */
   async changes(
     bucket: BucketName,
@@ -83,12 +82,12 @@ export class RecordFeed {
   ): Promise<RecordPage> {
     const { clock, clusterWatermark } = this.#modules;
     const { inbound, role } = mirror;
-    // At the end of the feed this site reports a GC watermark, and the peer raises its inbound fence to it: the
-    // timestamp up to which it has all of this site's writes. `inbound` is this site's fence for the other direction.
-    // `inbound.start` is its initial value, and `inbound.settled` the value up to which all local replicas are equal.
+    // The last page of the feed carries a GC watermark, which tells the peer: you now have all writes up to this
+    // timestamp. The peer raises its inbound fence to it. A site that has itself received records (`inbound`) may lack
+    // older ones on some replicas, so it reports no more than `inbound.settled`, up to which they are equal.
     //
-    // The watermark is normally capped at `inbound.settled`. In a two-way mirror, where both sites send, each fence
-    // would then wait for the other and neither would advance. So there the cap applies only until `start` has settled.
+    // In a two-way mirror that cap would stall both sites: A's `settled` follows what B reports, and B's follows what A
+    // reports. So there the cap ends once `settled` has reached `start`, the fence with which this site began.
     const isUncapped =
       role === "two-way" && inbound !== undefined && inbound.settled >= inbound.start;
     const records: KeyedRecord[] = [];
@@ -225,6 +224,7 @@ export class RecordFeed {
       const feed = { bucket, prefix: EMPTY_BYTES };
       const addValues: ChangesPlan["addValues"] = async (changes) => changes;
       const basePlan = planOf(config, { feed, limit: LOG_ENTRIES_MAX, deadline, addValues });
+      // Tombstones are kept until the peer has them, so no cursor is too old.
       const plan = { ...basePlan, deletesKeptMs: Infinity };
       const result = await read(plan);
       // The result counts only if the configuration is still confirmed, and no rebalance has gone ahead without
@@ -240,7 +240,7 @@ export class RecordFeed {
 }
 
 /**
- * Replaces the bucket's quorums. With an R or W of 1 or N, these would stop the mirror when one replica fails.
+ * Replaces the bucket's own quorums, which may need every replica: with N=3 and R=3, one failure would stop the mirror.
  *
  * - `majority` suffices to send changes.
  * - `complete` overlaps every write quorum, which a snapshot and the end of the feed need.

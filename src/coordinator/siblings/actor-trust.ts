@@ -26,7 +26,10 @@ export class ActorTrust {
     this.#mayLackVersions = true;
   }
 
-  /** Records that an earlier run may have created versions as this actor that no peer has reported yet. */
+  /**
+   * Call this before a write while some peer has not reported since the restart. That peer may know of versions from an
+   * earlier run that the local disk has lost. An actor that this process has created has no such versions.
+   */
   doubt(): void {
     if (!this.#isNew) this.#mayLackVersions = true;
   }

@@ -14,9 +14,12 @@ import { copiedProperties, type CopiedProperties } from "../mirror/properties.ts
 // How the creation, modification and removal of buckets and their mirrors change the cluster configuration. All
 // functions are pure, and return the same object if a change has no effect, so that a retry is harmless.
 //
-// A mirror replicates a bucket to or from another cluster. Bucket removals are numbered. A removed name stays reserved
-// until every member has deleted its records, and is then released for reuse. A bucket's generation is the highest
-// released number at its creation, so a later bucket of the same name has a higher one.
+// A mirror replicates a bucket to or from another cluster.
+//
+// A bucket's name can be reused, and generations tell the buckets of one name apart. Removals are numbered: suppose
+// that `carts` is removal 3. The name stays reserved until every member has deleted its records, and removal 3 is then
+// released. A new bucket's generation is the highest released number, so the next `carts` has at least 3, and the old
+// one had less.
 
 /** Buckets are limited because every node has all of them, sends them in one message, and compares them serially. */
 export const BUCKETS_MAX = 4_096;
@@ -48,8 +51,8 @@ export type BucketChange = WithGeneration &
         readonly name: BucketName;
         readonly properties: Partial<BucketProperties>;
         /**
-         * `absent`: create the bucket; if it exists, it must already have these properties. `present`: modify an existing
-         * bucket.
+         * `absent`: create the bucket; if it exists, it must already have these properties. `present`: modify an
+         * existing bucket.
          */
         readonly expect: "any" | "absent" | "present";
       }
@@ -74,7 +77,9 @@ export interface MirrorsChange {
   readonly changes: readonly MirrorChange[];
 }
 
-/** Releases the names of the removals up to this number, whose records all members have deleted. Only nodes create it. */
+/**
+ * Releases the names of the removals up to this number, whose records all members have deleted. Only nodes create it.
+ */
 export interface NamesChange {
   readonly kind: "release-names";
   readonly upTo: number;
@@ -90,8 +95,9 @@ export function stamped<Change extends BucketChange | MirrorChange>(
   config: ClusterConfig,
   wallMs: number,
 ): Change {
-  // If the bucket is absent, another attempt of this change may create it first. That bucket must pass
-  // `checkGeneration`, so allow the highest generation that the removals so far can give it. A removal creates nothing.
+  // If the bucket is absent, another attempt of this change may create it first, and `checkGeneration` must accept that
+  // bucket. After 3 removals it gets a generation of at most 3, so allow 3. If it is removed in turn, its successor
+  // gets at least 4, and is refused. A `remove` creates no bucket, so it needs no such margin.
   const ifAbsent = change.kind === "remove" ? 0 : (config.removals?.last ?? 0);
   const generation = generationOf(config, change.name) ?? ifAbsent;
   return { ...change, stamp: { generation, wallMs: Math.floor(wallMs) } };

@@ -53,7 +53,7 @@ import {
 //     plan, take-back            starts a rebalance that combines several changes; cancels a rebalance
 //     advance                    moves the rebalance to its next stage
 //     introduce, retire          records the data directory and address with which a member votes; removes a vote
-//     settle                     records that every member knows the first voters
+//     settle                     records that every member has the version that introduced `voters`
 //     finalise                   ends an upgrade, which enables the new release's features
 //     transfer-limit             limits the bandwidth of data transfers
 //

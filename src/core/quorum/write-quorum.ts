@@ -28,14 +28,14 @@ export class WriteQuorum {
     return this.#isOutOfSpace;
   }
 
-  /** False once W is out of reach: sending the write to further replicas could then only do harm. */
+  /** False once W is out of reach: sending to further replicas would only spread a write that has failed. */
   wantsMore(): boolean {
     return this.#tally.verdict() !== "unreachable";
   }
 
   /**
-   * `unreachable` is final as soon as one replica has applied the write or may have. Until then the verdict stays
-   * `pending`, because the remaining responses may still prove that nothing was applied.
+   * When W is out of reach, the verdict is `unreachable`, unless all responses so far are rejections and some are still
+   * missing. It then stays `pending`: if those are rejections too, the write can be reported as `not-applied`.
    */
   verdict(): Verdict {
     const verdict = this.#tally.verdict();

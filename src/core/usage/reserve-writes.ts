@@ -11,7 +11,11 @@ import { ttlMsOf, type Content, type Version } from "../version/version.ts";
 
 // Which writes are still accepted when a disk or a bucket's quota is full. Clients must be able to free space, so
 // deletes pass. So do small leases (locks, elections and registrations), because a consumer may have to take a lock
-// before it can delete. A lease is recognised by the request's `lease` flag, or by a label in its content type.
+// before it can delete.
+//
+// A lease is a `strong` value with a TTL, which a client marks in one of two ways. It sets the request's `lease` flag,
+// with a TTL of at most 60 s; that is an exclusive lease, stored with the kind `requested`. Or it adds a label to the
+// content type, as in `text/plain; lease=10`.
 
 /** The parts of a client's write that decide whether it passes. A delete has neither `content` nor `update`. */
 export interface RequestedWrite {
@@ -43,18 +47,21 @@ export function reserveWriteIn(record: KvRecord): ReserveWrite | undefined {
   const values = record.versions.filter(({ content }) => content !== undefined);
   if (record.mode === "strong" && values.some(isLease))
     return values.every(isSmall) ? "lease" : undefined;
-  // A delete that leaves other siblings adds no version, and shows only in the record's list of recent writes. A record
-  // without values is a delete in any mode.
+  // The last write was a delete if it is newer than every value. With siblings from 10 and 11, a delete of the first at
+  // 12 adds no version, and shows only in the list of recent writes. In the other modes, a delete leaves no value.
   const lastWrite = record.mode === "siblings" ? newestListed(record.recent) : NO_TIMESTAMP;
   return values.every(({ timestamp }) => timestamp < lastWrite) ? "delete" : undefined;
 }
 
 /**
- * Whether a write adds no bytes to an `lww` or `strong` key. An increment counts as none, because a counter has at most
- * 17 characters.
+ * Whether a write adds no bytes to an `lww` or `strong` key, so that a bucket at its quota can accept it. An increment
+ * counts as adding none, because a counter has at most 17 characters. Of an absent key, only a touch (a change of TTL)
+ * adds none.
  *
- * A lease may be stored beyond the quota, so it must not become an ordinary value. That would free the allowance for
- * the next lease, without limit. A read cannot ensure this, because a lease may be written just after it, so the
+ * Turning a lease into an ordinary value counts as growth. A full bucket has a small extra allowance for leases, and a
+ * client could otherwise exceed the quota without limit: write a lease, make it an ordinary value, and repeat.
+ *
+ * The coordinator checks this against a read. The key may change just after that, so for a `strong` key the Paxos
  * proposer checks again.
  *
  * @param present undefined if the key has expired or was never written

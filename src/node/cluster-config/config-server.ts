@@ -22,9 +22,10 @@ interface ConfigServerModules {
 }
 
 /**
- * Serves peers' requests about the cluster configuration, which `ConfigClient` sends. Paxos messages go to `Ballots`.
- * The other requests fetch the configuration (`get`), deliver a newer one (`adopt`) or forward a change (`change`), and
- * are all answered with the resulting configuration. Failures are returned as responses.
+ * Serves peers' requests about the cluster configuration, which `ConfigClient` sends. Paxos messages go to `Ballots`:
+ * `promise`, `accept`, and `take`, which announces the decision. The other requests fetch the configuration (`get`),
+ * deliver a newer one (`adopt`) or forward a change (`change`), and are all answered with the resulting configuration.
+ * Failures are returned as responses.
  */
 export class ConfigServer {
   readonly #modules: ConfigServerModules;
@@ -52,6 +53,7 @@ export class ConfigServer {
     const { layout } = configManager.current;
     if (request.ask === "change") return changes.enqueue(request.change, deadline);
     // `toTake` announces a change that every member must store. It is better refused now than stored by only some.
+    // `upkeep` is the class of writes that includes the node's own metadata.
     if (request.ask === "get" && request.toTake === true && !store.space.admits("upkeep")) {
       throw new KvError(
         "change-unknown",

@@ -149,13 +149,13 @@ export class PeerSite {
     const [next] = [ours, theirs]
       .flatMap((page) => (page.next === undefined ? [] : [fromBase64url(page.next) as Key]))
       .toSorted(compareBytes);
-    // Normally, ignore values that have expired by either clock, because that site may have dropped them. Before a
-    // reseed, ignore only those that have expired by both, so that no live value is left out of the saved file.
+    // The sites' clocks may disagree on what has expired. Suppose that they read 100 and 105, and a value expires at
+    // 103. Normally the comparison uses 105 and ignores the value, because the faster site may have dropped it. For a
+    // reseed it uses 100, so that the saved file omits no value that is still live at one site.
     const clocks = [clock.wallMs(), theirs.wallMs];
     // A reseed is due or under way: this site is read-only until it gets one, or the peer has asked for a new copy.
-    const isFrozen = mirror.phase === "diverged" || theirs.mirror.phase === "joining";
-    // A value that has expired by either clock has expired by the later one, and by both if by the earlier one.
-    const now = timestampOfMs(isFrozen ? Math.min(...clocks) : Math.max(...clocks));
+    const isForReseed = mirror.phase === "diverged" || theirs.mirror.phase === "joining";
+    const now = timestampOfMs(isForReseed ? Math.min(...clocks) : Math.max(...clocks));
     const pairs = pairRecords(ours.records, theirs.records, next);
     const live = pairs.filter((pair) => countValues(pair, now) > 0);
     const differences = live.filter((pair) => !haveSameValues(pair, now));

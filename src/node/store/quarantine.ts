@@ -79,7 +79,8 @@ export class Quarantine {
   }
 
   /**
-   * The number of keys repaired so far. A read that started before it increased may return already repaired corruption.
+   * The number of keys repaired so far. If it changes during a storage read, the reader must read again: it may have
+   * got the corrupt bytes from before the repair, and would quarantine the key a second time.
    */
   get released(): number {
     return this.#released;

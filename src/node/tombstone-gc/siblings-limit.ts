@@ -1,14 +1,15 @@
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 
 /**
- * The timestamp that a GC watermark must exceed before it applies to `siblings` records.
+ * The timestamp that a GC watermark must exceed before it applies to `siblings` records. It exists for upgrades.
  *
- * Releases up to 0.7.0 neither fenced nor always compared these records, so their watermarks prove nothing about them.
- * The limit is the highest write fence at the time when the upgrade was finalised. Each member takes its own reading of
- * that fence. Every reading is valid for the whole cluster, so the lowest one counts.
+ * A watermark of 200 normally proves that replicas reject new writes up to 200 (the write fence), and that a scrub has
+ * made them equal up to there. Releases up to 0.7.0 did not ensure either for `siblings` records. So when the upgrade
+ * is finalised, each member notes the highest write fence that it knows: every higher fence follows the new rules. If
+ * n1 notes 200 and n2, a little later, 210, both limits are safe for the whole cluster, and all nodes use 200.
  *
- * A node must also learn the limit from heartbeats. If its disk is restored to a state from before finalisation, it has
- * no limit of its own. Its resync would then keep old values, and bring back what the others have collected since.
+ * Nodes also learn the limit from heartbeats, because a disk that is restored to a state from before finalisation has
+ * none. Without a limit, that node's resync would keep old values, and bring back what the others have collected since.
  */
 export class SiblingsLimit {
   #above: HlcTimestamp | undefined;
