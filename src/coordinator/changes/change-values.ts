@@ -15,6 +15,7 @@ const WEIGHT_MAX = 4 * PAGE_WEIGHT_MAX;
  */
 export class ChangeValues {
   readonly #modules: ReadValuesModules;
+  /** Used as a weighted semaphore: it counts page weights, not bytes. */
   readonly #budget = new ByteBudget(WEIGHT_MAX);
 
   constructor(modules: ReadValuesModules) {
@@ -25,7 +26,7 @@ export class ChangeValues {
    * Adds each key's current value, which may be newer than its change.
    *
    * @param timeoutMs timeout of the reads, excluding the time in the queue
-   * @returns the first changes, as many as fit into a page and could be read in time
+   * @returns a prefix of `changes`: as many as fit into a page and could be read in time
    * @throws KvError when the first value cannot be read
    */
   async add(

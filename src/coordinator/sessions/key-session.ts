@@ -41,8 +41,8 @@ export class KeySession {
   /**
    * Returns nothing older than the session has seen, however small the requested R. R replicas suffice if they return
    * exactly the version that the session saw. Any other result needs a quorum, because it might exist on a single
-   * replica and not be found again. More than a quorum is queried if more replicas may be missing, or have lost, what
-   * the session saw.
+   * replica and not be found again. A quorum is not always enough: after a write with w=1 and N=3, two replicas may
+   * lack it, so the read asks all three.
    *
    * @throws KvError as `read` does
    */

@@ -75,11 +75,17 @@ interface Counter {
 }
 
 /**
- * The increments of a counter that share one Paxos proposal. In each round, `apply` takes them in order of arrival. It
- * skips those whose write id is in the counter's window of recent increments or in the write history, checks the bounds
- * of the others, and adds them up. Only the last version is stored.
+ * The increments of a counter that share one Paxos proposal: the batch's members. In each round, `apply` takes them in
+ * order of arrival, checks their bounds and adds them up. Only the last version is stored.
  *
- * An increment with a condition must be the only member, because its response reports the register.
+ * A retry must not count twice, so each member's write id is first looked up in three places:
+ *
+ * - The recent writes: the key's latest writes other than increments. A match means that the client reused an id.
+ * - The window: the latest increments and their results, stored in the register. A retry gets its first result again.
+ * - The write history: the increments that have left the window. Each replica keeps one, and the prepare phase asks it.
+ *
+ * An increment with a condition must be the only member. If the condition fails, the response has the key's decided
+ * record, which other members would have changed.
  */
 export class IncrementBatch implements OperationBatch {
   readonly purpose = "client";
@@ -146,7 +152,7 @@ export class IncrementBatch implements OperationBatch {
           ? versionOf({ ...plan, content }, { timestamp, latest: assigned.latest, actor })
           : { ...version, timestamp, actor, writeId: identity.writeId, content };
       counter.value = value;
-      // The window notes a retry, because the first attempt may still arrive and must then find the id.
+      // Without a write history, the window keeps a retry's id for longer, because the first attempt may still arrive.
       counter.window.add(identity, { timestamp, value, isRetry: increment.attempt === "retry" });
       setOutcome(member, { kind: "counted", timestamp, value }, version);
       timestamp = (timestamp + 1) as HlcTimestamp;

@@ -8,9 +8,18 @@ import type { Applied, OperationBatch } from "./operation-batch.ts";
  * The Paxos proposal that stores a `strong` key received from the other site of a mirror, if its version is newer than
  * the local one.
  *
- * Up to the bucket's inbound `fence`, this site may have garbage-collected tombstones. A value that old could be a
- * delayed copy of one that was deleted since, so it is stored only over an older value. A tombstone resurrects nothing
- * and always passes. It has to: the tombstone of an expiry is as old as its value.
+ * Up to the bucket's inbound `fence`, this site may have garbage-collected tombstones, so a value that old could
+ * resurrect a deleted key. Say the fence is 30, and a value with timestamp 10 arrives. What the key has here decides:
+ *
+ * - Nothing: drop it. The key may have been deleted at 20, and that tombstone collected.
+ * - A value from 5: store it. A delete at 20 would have replaced that value, so there was none.
+ * - A tombstone from 5: drop it. A delayed response of the other site may have stored that tombstone again, after the
+ *   one from 20 was collected.
+ *
+ * A received tombstone resurrects nothing, so the fence does not apply to it. Nor could it: an expiry's tombstone has
+ * its value's timestamp plus one, which may be far below the fence.
+ *
+ * No client waits for this batch. Its caller needs only the error if it fails, so it has no responses or outcomes.
  */
 export function mirroredRegister(
   { registerValue, window: received }: StrongRecord,
@@ -28,8 +37,6 @@ export function mirroredRegister(
       registerValue.timestamp <= (prepared.registerValue?.timestamp ?? NO_TIMESTAMP)
     )
       return undefined;
-    // An older value here proves that no newer version was collected, so a value below the fence is a late write.
-    // An older tombstone proves nothing: a delayed page may have just stored it again.
     return registerValue.isDeleted ||
       registerValue.timestamp > fencedUpTo ||
       prepared.registerValue?.isDeleted === false

@@ -9,8 +9,8 @@ import { LIST_ENTRIES_MAX, type OrderedPage, type PageEntry } from "../listing/m
 import { partitionOfRecordKey, recordKey, type RecordKey } from "../record-key.ts";
 import { recordOf, type KvRecord } from "../version/record.ts";
 
-// The `list` request, with which the coordinator of a listing reads a range of keys from one replica, and the page that the
-// replica returns. Keys are placed by hash, so a range spans many partitions, and the request names those to search.
+// The `list` request, with which the coordinator of a listing reads a range of keys from one replica, and the page that
+// the replica returns. Keys are placed by hash, so a range spans many partitions. The request names those to search.
 //
 // The layouts, with sizes in bytes. Variable fields follow their length, and an empty `after` means none.
 //
@@ -18,9 +18,9 @@ import { recordOf, type KvRecord } from "../version/record.ts";
 //               bitmap of partitions | [aliveAt, 8, or the keys, as the request's tag says]
 //     response  clock, 8 | [scanned, 4] | page kind, 1 | [through] | each entry: key, record, [valueBytes, 4]
 //
-// A "feature" below is a protocol extension that older releases do not understand.
-//
 // The response does not mark `scanned` and `valueBytes`. The decoder knows from the request whether to expect them.
+//
+// A "feature" below is a protocol extension that older releases do not understand.
 
 /** Requests a replica's records for a key range in some of its partitions. */
 export interface ListRequest {

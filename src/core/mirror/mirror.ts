@@ -18,12 +18,22 @@ import { isExpired } from "../version/version.ts";
 
 export type MirrorRole = "source" | "target" | "two-way";
 
+/**
+ * The usual sequences are:
+ *
+ *     the site with the data                waiting → active
+ *     a site that gets a new copy           joining → clearing → copying → active
+ *     the target of a planned promotion     active → promoting → active, as the source
+ *     its source                            active → demoting → active, as the target
+ *     the target of a forced promotion      active → waiting, as a source
+ *     its source, once it learns of that    active → diverged
+ */
 export type MirrorPhase =
-  /** This site accepts writes, and no peer follows it. */
+  /** This site accepts writes, and no peer replicates them. */
   | "waiting"
   /** This site asks the peer for a new copy. */
   | "joining"
-  /** The members delete the old copy. */
+  /** This site's members delete its old copy. */
   | "clearing"
   /** The new copy is incomplete. */
   | "copying"
@@ -33,7 +43,7 @@ export type MirrorPhase =
   | "demoting"
   /** This site may have writes that the peer lacks. It is read-only until an operator reseeds it. */
   | "diverged"
-  /** Only `inbound` and `timestampFloor` still apply, until the GC watermark has passed them. */
+  /** The mirror is gone, but `inbound` and `timestampFloor` apply until the GC watermark has passed them. */
   | "removed";
 
 /**
@@ -64,11 +74,14 @@ export interface CollectedDeletes {
   readonly directories: readonly string[];
 }
 
-/** What a planned promotion has recorded about the old source's change feed. */
+/**
+ * What the new source records about the old source's change feed in a planned promotion, so that subscribers of that
+ * feed can bring their cursors here (`core/changes/handover.ts`).
+ */
 export interface Handover {
   /** The epoch that the promotion began. */
   readonly epoch: number;
-  /** The configuration version that enabled that feed, as in its cursors. */
+  /** Identifies the feed in its cursors: the version of the old source's configuration that enabled it. */
   readonly since: number;
   /** The old source had collected no tombstone above this timestamp. */
   readonly collectedUpTo: HlcTimestamp;
@@ -94,7 +107,7 @@ export interface Mirror {
   readonly handover?: Handover | undefined;
   /** The `site` of the peer's half. */
   readonly peerSite?: string | undefined;
-  /** The peer's revision to which the current phase responds. */
+  /** The peer's `revision` to which this site last reacted. A polled state that is no newer causes no reaction. */
   readonly peerRevision: number;
   /** The peer has every tombstone up to this timestamp. */
   readonly peerFence: HlcTimestamp;
@@ -114,9 +127,12 @@ export interface Mirror {
   readonly inbound?: InboundFence | undefined;
   /** Where the peer starts in this site's change feed; undefined: with a snapshot. */
   readonly startCursor?: string | undefined;
-  /** Two-way only: any value up to this timestamp that the peer has, it has copied from this site. */
+  /**
+   * Two-way only. The peer began as a copy of this site, so all its values up to this timestamp came from here. It is
+   * one input to `CollectedDeletes.upTo`.
+   */
   readonly seededUpTo?: HlcTimestamp | undefined;
-  /** Set while joining after a reseed, and so only if this site still has an old copy. */
+  /** Set if this site is `joining` for a reseed, and so has an old copy. Absent when it joins for the first time. */
   readonly collected?: CollectedDeletes | undefined;
   /**
    * Set in the first stage of `clearing`, which waits for requests on the old copy to end before it deletes that. A
@@ -199,7 +215,10 @@ export function isPurging(mirror: Mirror | undefined): boolean {
   return mirror?.phase === "clearing" && mirror.keepsOldCopy !== true;
 }
 
-/** Whether tombstones are kept for the peer. A diverged site keeps them so that its deletes can be saved. */
+/**
+ * Whether tombstones are kept for the peer. A diverged site sends nothing but keeps them too: a reseed first saves the
+ * keys that differ to a file, which must include this site's deletes.
+ */
 export function retainsTombstones({ role, phase, isDetached }: Mirror): boolean {
   return role !== "target" && !isDetached && phase !== "waiting" && phase !== "removed";
 }

@@ -122,8 +122,8 @@ export function partitionsOf({ layout, buckets }: ClusterConfig, node: NodeId): 
 }
 
 /**
- * Whether the node should have the key. A node that is only becoming its replica may not, even if it owns the partition
- * for other buckets.
+ * Whether the node should already have the key. That is false for a node that a rebalance is only now making its
+ * replica, even if the node owns the partition for other buckets.
  */
 export function isSourceOf(
   { buckets, layout }: ClusterConfig,
@@ -135,9 +135,10 @@ export function isSourceOf(
 }
 
 /**
- * Whether a record from a replica that is out of sync must be ignored. An in-sync replica has every record up to its
- * local GC watermark, or a newer one, unless the key was deleted and its tombstone collected. So such a record adds
- * nothing, or resurrects a deleted key.
+ * Whether a record from a replica that is out of sync must be ignored, because its key may have been deleted and the
+ * tombstone collected. Say n2 is in sync and was copied, its local GC watermark is 30, and n3 offers a record from 10.
+ * Either n2 had that record or a newer one, so it adds nothing, or n2 has collected the key's tombstone, and the record
+ * would resurrect the key.
  *
  * @param watermarks the local GC watermarks of the in-sync replicas that were copied, as they apply to the record's mode
  */

@@ -24,13 +24,13 @@ import type { Quarantine } from "../store/quarantine.ts";
 import type { ReadTickets, RecordCache } from "../store/record-cache.ts";
 import { NEWER, type StoredRecords } from "../store/stored-records.ts";
 
-/** The records that one page may scan across all partitions, most of them dead. */
+/** The records that one page may scan across all partitions, including dead (deleted or expired) ones. */
 const PAGE_RECORDS_MAX = 32 * 1024;
 /** The same limit for one partition. Processing its records blocks the event loop. */
 const RUN_RECORDS_MAX = 2_048;
-/** The first partition of a page is read for this multiple of its share of the keys, and at least this many records. */
-const FIRST_SLACK = 1.25;
-const FIRST_RECORDS_MIN = 128;
+/** A probe (see `#readPartition`) looks for this multiple of its share of the page's keys, and at least this many. */
+const PROBE_SLACK = 1.25;
+const PROBE_RECORDS_MIN = 128;
 /** After dead records, the next scan reads this many times the records read so far. */
 const GROWTH = 3;
 /** Generous, because a page ends where a run ends, and a few large records among small ones should not end it. */
@@ -107,12 +107,13 @@ export class LiveFinder {
   }
 
   /**
-   * @returns `heavy` if the records are so large that only those of the page should be read
+   * @returns `heavy` if the records are too large to scan. `Lister` then finds the keys first, and reads only those.
    * @throws StorageError
    */
   async find(query: LiveKeyQuery): Promise<ListPage | Failure | "heavy"> {
     const { range, partitions, responseBytesMax, refusal } = query;
-    // In a bucket with partition keys, consecutive keys share a partition, so one says nothing about the others.
+    // With `partitionSegments`, keys with the same leading segments share a partition. The number of keys in one
+    // partition then does not predict that in the others.
     const isUniform = range.partitionSegments === undefined;
     const keys = new LiveKeys<KvRecord>(query, orderOf(range));
     const cost = new PageCost(this.#modules.clock, query.deadline);
@@ -156,24 +157,31 @@ export class LiveFinder {
    * between the stretches that are known to be dead (deleted or expired). `dead` supplies those gaps, and is told about
    * each record so that it learns new stretches.
    *
+   * A listing is spread if it ascends and whole keys are hashed, so that each partition has about the same share of the
+   * page. How much is read depends on that:
+   *
+   * - A spread listing whose page has no end yet (`through`): this partition is a probe. It reads only about its share
+   *   of the page's keys and records, and the key at which it stops becomes the end.
+   * - A spread listing whose page has an end: the scan stops at that key, so it may ask for `RUN_RECORDS_MAX` at once.
+   * - Any other listing: this partition may have the whole page. The scan asks for `keysMax` records, which suffice if
+   *   all are live, and for more only after dead ones.
+   *
    * @returns a run whose `reach` is the last key scanned if it is incomplete, and undefined if it is complete
    */
   async #readPartition(scan: PartitionScan, query: LiveKeyQuery): Promise<ReadRun | Failure> {
     const { range, aliveAt, keysMax, partitions } = query;
     const { partition, through } = scan;
-    // An ascending listing whose keys are placed by hash, so that each partition has about the same share of the page.
     const isSpread = range.partitionSegments === undefined && range.reverse !== true;
-    // One of the first partitions, which are read before the end of the page is known, and so determine it. Only these
-    // need to keep to their share of the page's limits: the others have about as many records up to that key.
+    // Only a probe must keep to its share of the records: later partitions have about as many up to the same key.
     const recordShare =
       isSpread && through === undefined ? PAGE_RECORDS_MAX / partitions.length : Infinity;
     const recordsMax = Math.min(Math.ceil(recordShare), RUN_RECORDS_MAX);
-    const isFirst = recordShare !== Infinity;
+    const isProbe = recordShare !== Infinity;
     const keyShare = Math.max(
-      FIRST_RECORDS_MIN,
-      Math.ceil((FIRST_SLACK * keysMax) / partitions.length),
+      PROBE_RECORDS_MIN,
+      Math.ceil((PROBE_SLACK * keysMax) / partitions.length),
     );
-    const liveMax = isFirst ? Math.min(keysMax, keyShare) : keysMax;
+    const liveMax = isProbe ? Math.min(keysMax, keyShare) : keysMax;
     const live: PageEntry<KvRecord>[] = [];
     const entries: StoragePage["entries"][number][] = [];
     const dead = this.#dead.begin(partition, boundsIn(range, partition, through), aliveAt);
@@ -182,11 +190,9 @@ export class LiveFinder {
       for (let gap = dead.nextGap(); gap !== undefined; gap = dead.nextGap()) {
         if (live.length >= liveMax || entries.length >= recordsMax)
           return { live, entries, reach: keyOf(entries.at(-1)) };
-        // The size of the next scan. In a later partition of a spread listing, `through` ends the scan, so it can ask
-        // for the maximum. Any other scan might run to the partition's end. It asks for `least`, which suffices if all
-        // records are live, and for more only after dead ones.
-        const least = isFirst ? Math.max(liveMax, FIRST_RECORDS_MIN) : keysMax;
-        const wanted = isSpread && !isFirst ? recordsMax : Math.max(least, GROWTH * entries.length);
+        // The size of the next scan, for the three cases above.
+        const least = isProbe ? Math.max(liveMax, PROBE_RECORDS_MIN) : keysMax;
+        const wanted = isSpread && !isProbe ? recordsMax : Math.max(least, GROWTH * entries.length);
         const entriesMax = Math.min(wanted, recordsMax - entries.length);
         // Taken before the read. The cache accepts a record only if its ticket shows that no write has come since.
         const tickets = query.warmsCache === true ? this.#modules.cache.tickets() : undefined;

@@ -90,7 +90,7 @@ export class TimestampLease implements Timestamps {
     return new TimestampLease(opts, modules);
   }
 
-  /** Changes when the data directory renews its actor. */
+  /** Can change during a run: `Directory` renews it if `siblings` versions that it created may have left the disk. */
   get actor(): ActorId {
     return this.#directory.actor;
   }

@@ -4,12 +4,12 @@ import { leastOf, type Weighted } from "./fair-shares.ts";
 
 /**
  * Look-ahead for weighted placement, which fills each partition's preference list one position at a time. Members are
- * indices into the member list.
+ * indices into the member list. A deadline is a position, counted from 1, and not a time.
  *
  * Say that a member is so heavy that its fair share at N=2 is all partitions. It must then be within the first two
- * positions of every list, so its deadline is 2. A zone likewise has a deadline for its first, second and further
- * members in a list. A greedy choice could postpone them until it cannot meet them all. So this class narrows the
- * candidates for a position to those that cannot wait.
+ * positions of every list, so its deadline is 2. Zones have deadlines too: if a zone's share at N=5 is twice the number
+ * of partitions, every list needs a second member of that zone by position 5. A greedy choice could postpone members
+ * and zones until it cannot meet all deadlines. So this class narrows the candidates to those that cannot wait.
  */
 export class Deadlines {
   readonly #zoneOf: readonly (Zone | undefined)[];
@@ -23,7 +23,8 @@ export class Deadlines {
   /** @param shares `shares[n - 1][member]` is the number of partitions that the member should own with n replicas */
   constructor(members: readonly Weighted[], shares: readonly (readonly number[])[]) {
     this.#zoneOf = members.map(({ zone }) => zone);
-    /** The lowest n at which the share that `of` selects is at least this many partitions. */
+    // The lowest n at which the share that `of` selects, rounded down, is at least this many partitions. There always
+    // is one: when n is the number of members, each of them owns all partitions.
     const firstWith = (partitions: number, of: (share: readonly number[]) => number): number =>
       1 + shares.findIndex((share) => leastOf(of(share)) >= partitions);
     this.#ofMembers = members.map((_, member) =>
@@ -44,9 +45,10 @@ export class Deadlines {
   }
 
   /**
-   * The candidates for the next position whose deadlines cannot wait.
+   * The candidates that cannot wait for a later position, by their own deadlines and then by those of their zones. If
+   * all can wait, it returns them all.
    *
-   * @param candidates members of the zones that the order uses least
+   * @param candidates members of the zones that have the fewest members in `order`
    * @param order the partition's preference list so far
    */
   pressing(candidates: readonly number[], order: readonly number[]): readonly number[] {
@@ -56,6 +58,7 @@ export class Deadlines {
       free.map((member) => this.#ofMember(member)),
       order.length,
     );
+    // This can be empty: the members that cannot wait may all be in zones whose turn it is not.
     const due = candidates.filter((member) => this.#ofMember(member) <= latest);
     return this.#ofPressingZones(due.length > 0 ? due : candidates, order);
   }
@@ -63,7 +66,7 @@ export class Deadlines {
   #ofPressingZones(candidates: readonly number[], order: readonly number[]): readonly number[] {
     const zones = [...new Set(candidates.map((member) => this.#zoneOf[member]))];
     if (zones.length === 1) return candidates;
-    // The order uses all of the candidates' zones equally often, so the first stands for all.
+    // How many members each of these zones already has in `order`. That is the same for all, so count the first's.
     const uses = order.filter((member) => this.#zoneOf[member] === zones[0]).length;
     const deadline = (zone: Zone | undefined): number =>
       this.#ofZones.get(zone)?.[uses] ?? Infinity;

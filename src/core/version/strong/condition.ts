@@ -9,13 +9,17 @@ export interface Condition {
   readonly ifMatch?: readonly string[] | undefined;
   /** The key's current version must have none of these ETags; with `*`, there must be no current version. */
   readonly ifNoneMatch?: readonly string[] | undefined;
-  /** Whether the write asks for an exclusive lease. Release 0.6.0 neither sets nor reads it. */
+  /**
+   * Whether the write asks for an exclusive lease: a TTL that never ends early, as a lock needs (`lease.ts`). Release
+   * 0.6.0 neither sets nor reads it.
+   */
   readonly lease?: boolean | undefined;
 }
 
 /**
- * Clients request a repair by writing with this condition, `If-Match: "none"`. No version has that ETag, so nodes that
- * treat it as an ordinary condition also write nothing.
+ * A repair proposes a `strong` key's current value again to all its replicas, so that stale ones catch up. Clients
+ * request it by writing with this condition, `If-Match: "none"`. No version has that ETag, so a node that treats it as
+ * an ordinary condition also leaves the value unchanged.
  */
 export const REPAIR: Condition = { ifMatch: ['"none"'] };
 
@@ -60,8 +64,9 @@ export function isRuledOut(condition: Condition | undefined, recent: RecentWrite
 }
 
 /**
- * Whether a write with `wait` failed only because the key has a value, so that it may wait again under its id. With the
- * reason `superseded`, an earlier attempt was applied and has since been replaced, so the id is used up.
+ * For a put with `wait`, which queues until the key has no value, as when it acquires a lock. Whether it failed only
+ * because the key still has one, so that it may wait again under the same write id. With the reason `superseded`, an
+ * earlier attempt was applied and has since been replaced, so the id is used up.
  */
 export function isStillHeld(error: unknown): error is KvError {
   return (

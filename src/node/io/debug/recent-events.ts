@@ -8,7 +8,7 @@ interface LoggedEvent {
   readonly line: string;
 }
 
-/** A bounded buffer of the newest log lines, as they were written after redaction. */
+/** A bounded buffer of the newest log lines, as they were written after redaction, for `GET /v1/debug/state`. */
 export class RecentEvents {
   readonly #events: LoggedEvent[] = [];
   readonly #counts = new Map<string, number>();

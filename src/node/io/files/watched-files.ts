@@ -47,7 +47,7 @@ export interface WatchedFilesModules {
   readonly appliedFiles?: AppliedFiles | undefined;
 }
 
-/** The content to start with: in a worker that of its member, and otherwise that of the files. */
+/** The content to start with. A worker process takes what the main process has applied; any other reads the files. */
 export async function firstContent<T>(
   what: string,
   read: () => Promise<T>,
@@ -58,7 +58,7 @@ export async function firstContent<T>(
 
 /**
  * Polls files that may change while the node runs, such as certificates and access tokens, and applies their new
- * content. If that is unusable, the old content stays in use.
+ * content. If that is unusable, the old content stays in use. `Worker` is a background task, not a worker process.
  */
 export class WatchedFiles<T> extends Worker {
   readonly #source: Source<T>;

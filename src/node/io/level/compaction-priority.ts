@@ -7,8 +7,9 @@ import { Worker } from "../../background/worker.ts";
 const THREADS = "/proc/self/task";
 const POLL_MS = 1_000;
 /**
- * Linux then gives the thread a tenth of a core that a request thread wants too. It needs that much: it also writes
- * out full write buffers, and briefly holds the mutex that every read takes. An unprivileged process cannot undo this.
+ * At this niceness, the compaction thread gets a tenth of a core for which it competes with a request thread. It needs
+ * that much: it also writes out full write buffers, and briefly holds the mutex that every read takes. An unprivileged
+ * process cannot raise the priority again.
  */
 export const NICENESS = 10;
 
