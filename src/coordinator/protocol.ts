@@ -89,7 +89,7 @@ export interface ReadOperation {
 
 export interface WriteOperation {
   readonly request: Omit<WriteRequest, "content" | "timeoutMs">;
-  /** undefined: a delete or an update. */
+  /** undefined: a delete, or an update (a touch or an increment, which derives the new value from the stored one). */
   readonly content: Content | undefined;
   readonly target: Target;
   readonly w: number;

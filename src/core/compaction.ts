@@ -33,8 +33,10 @@ export interface CompactionProgress {
 /** Tombstones and expired values that cannot be collected yet. */
 export interface KeptRecords {
   /**
-   * `age`: they are younger than `forgetAfterMs`. `watermark`: they are old enough, but the GC watermark has not passed
-   * them. `changes`: the bucket's change feed keeps them. `mirror`: the other site of its mirror may still need them.
+   * - `age`: they are younger than the tombstone grace period, `forgetAfterMs`.
+   * - `watermark`: they are old enough, but the GC watermark has not passed them.
+   * - `changes`: the bucket's change feed keeps them.
+   * - `mirror`: the other cluster of the bucket's mirror may still need them.
    */
   readonly cause: "age" | "watermark" | "changes" | "mirror";
   /** Set for `changes` and `mirror`. */

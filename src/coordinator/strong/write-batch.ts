@@ -70,8 +70,8 @@ interface Member extends BatchMember {
  */
 export class WriteBatch implements OperationBatch {
   /**
-   * The purpose of the accept phase. It is `client` whenever a member is applied, because a read-only mirror of the
-   * bucket refuses only writes with that purpose.
+   * Tells replicas whether the accept request is a `client` write or a `repair`. It is `client` whenever a member is
+   * applied, even a delete, because a replica of a read-only mirror refuses only `client` writes.
    */
   purpose: WritePurpose;
   readonly preparePurpose: WritePurpose;
@@ -107,7 +107,18 @@ export class WriteBatch implements OperationBatch {
     return isUnchanged;
   }
 
-  /** Sets each write's outcome. @returns the register's next value; undefined if no write was applied */
+  /**
+   * Sets each write's outcome. The first of these cases decides it:
+   *
+   * 1. Its write id was applied before: `known`, or `failed` if that write had other content.
+   * 2. An earlier round may have applied it, and the register can no longer tell: `failed`.
+   * 3. A transaction holds the key: `locked`.
+   * 4. Its condition does not hold: `unmet`.
+   * 5. Another attempt of it cannot be ruled out, or it would exceed the quota: `failed`.
+   * 6. Otherwise: `written`.
+   *
+   * @returns the register's next value; undefined if no write was applied
+   */
   apply(
     prepared: Prepared,
     initial: Version | undefined,
@@ -212,7 +223,10 @@ function unverifiedFailure(plan: ForwardPlan, { history }: Prepared): Outcome | 
   };
 }
 
-/** Fails a write to a full bucket if the key has changed since the coordinator found that it adds nothing. */
+/**
+ * A bucket that has reached its quota accepts only writes that do not enlarge their key (`mustNotGrow`). The
+ * coordinator has checked that, but the key may have changed since.
+ */
 function quotaFailure(plan: ForwardPlan, live: Version | undefined): Outcome | undefined {
   if (plan.mustNotGrow !== true || addsNothing(plan, live)) return undefined;
   return { kind: "failed", error: growthError() };
@@ -236,7 +250,11 @@ function knownOutcome(member: Member, known: KnownWrite, live: Version | undefin
   return { kind: "known", timestamp, effects };
 }
 
-/** Fails a member that an earlier round may have applied, if the recent writes no longer show whether it did. */
+/**
+ * Fails a member that an earlier round may have applied, if the register no longer shows whether it did. Say round 1
+ * reached one replica and was preempted, and other proposers have made 16 writes since. The id is then missing from the
+ * recent writes whether or not they built on round 1, so applying the member now could apply it twice.
+ */
 function evictedFailure(
   { plan, unknownSince: timestamp }: Member,
   { registerValue }: Prepared,

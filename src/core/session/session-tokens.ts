@@ -10,20 +10,23 @@ import { FRESH_SESSION, SEEN_MAX, Session, type Fingerprint, type Seen } from ".
 export const NEW_SESSION = "new";
 
 const FINGERPRINT_BYTES = 8;
-/** The clock and the stale replicas with which a token begins. */
+/** The first two fields of a token; `SessionTokens` shows the layout. */
 const HEADER_BYTES = 8 + 2;
 const SEEN_BYTES = FINGERPRINT_BYTES + 8 + 4 + 2;
 
 /**
- * Converts sessions to and from client tokens: opaque, and signed because they raise the next write's timestamp.
+ * Converts a `Session`, which gives a client read-your-writes and monotonic reads, to and from the opaque token that
+ * the client sends with each request. Tokens are signed, because they raise the timestamp of the client's next write.
  *
- *     clock, 8 | stale replicas, 2 | of each key seen: fingerprint, 8 | timestamp, 8 | writer, 4 | stale replicas, 2
+ * A token has at most 1,024 characters. Its body is, with sizes in bytes:
  *
- * Numbers are sizes in bytes. A token has at most 1,024 characters.
- *
- * A session gives a client read-your-writes and monotonic reads. For each recent key (a fingerprint is its hash), it
- * has the newest version seen: its timestamp, a hash of its write id (`writer`), and how many replicas may lack it.
- * The first two fields summarise all older keys.
+ *     clock            8  the session's next write gets a higher timestamp
+ *     stale replicas   2  how many replicas may lack what the session has seen of any key that is not listed below
+ *     for each of up to 32 recent keys:
+ *       fingerprint    8  the key's hash
+ *       timestamp      8  of the newest version that the session has seen
+ *       writer         4  the hash of that version's write id
+ *       stale replicas 2  how many replicas may lack that version
  */
 export class SessionTokens {
   readonly #seal: Seal;
@@ -64,7 +67,7 @@ export class SessionTokens {
   }
 
   /**
-   * @param mirror that of the request's bucket
+   * @param mirror set if the request's bucket is replicated to or from another cluster
    * @throws KvError `session-invalid`
    */
   parse(token: string, mirror?: Mirror): Session {
@@ -97,8 +100,9 @@ export class SessionTokens {
 }
 
 /**
- * Whether a session that another cluster issued may continue in a bucket. That cluster must be a mirror's peer, and
- * must not be accepting writes to the bucket, which a read here could miss.
+ * Decides whether a session from the cluster `identity` may continue here, after a failover from that cluster. It must
+ * be the peer of one of this cluster's mirrors. And the request's bucket must be neither two-way nor read-only here:
+ * the peer could then still accept writes to it, which a read here might miss.
  *
  * @returns how many replicas may lack a mirrored write; undefined if the session must be rejected
  */

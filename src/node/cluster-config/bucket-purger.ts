@@ -43,9 +43,12 @@ interface BucketPurgerModules {
   readonly clientLoad: Pick<ClientLoad, "checkBusy">;
   readonly clock: Clock;
   readonly clusterConfig: () => ClusterConfig;
-  /** False while the configuration may be a salvaged one, in which a name is reserved that has since been reused. */
+  /**
+   * False until this node has learned the cluster's current configuration. A salvaged one may still list a name as
+   * removed that a new bucket has since reused, so nothing is purged until then.
+   */
   readonly hasClusterConfig: () => boolean;
-  /** The cluster's only node has salvaged records under this name, and only its operator knows if they are wanted. */
+  /** A salvage has kept the only copy of this bucket's records, but not its definition. An operator must decide. */
   readonly awaitsOperator: (name: BucketName) => boolean;
   /** A salvage may have kept records of this bucket while it lost the configuration that describes them. */
   readonly isSalvaged: (name: BucketName) => boolean;
@@ -136,7 +139,7 @@ export class BucketPurger extends Worker {
 
   /**
    * Purges the names to which `next` gives a new generation, and must finish before `next` is stored. It finds records
-   * only in a data directory that was rolled back.
+   * only in a data directory that was restored to an older state.
    */
   async prepareFor(next: ClusterConfig): Promise<void> {
     const { clusterConfig, isSalvaged, store } = this.#modules;

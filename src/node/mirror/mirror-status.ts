@@ -10,8 +10,14 @@ import type { MirrorModules } from "./modules.ts";
 import type { SiteSummary } from "./local-site.ts";
 
 /**
- * What `kv mirror status` shows for one bucket. It combines this site's state in the cluster configuration with the
- * members' checkpoint and the worker's last report, which includes what the worker has seen of the other site.
+ * What `kv mirror status` shows for one bucket. A mirror replicates the bucket between two clusters: this site and its
+ * peer. The status combines:
+ *
+ * - `mirror`: this site's role and phase, from the cluster configuration.
+ * - `summary.checkpoint`: how far replication has got. `complete` is the moment up to which this site's copy has every
+ *   write, and `peerComplete` is the same for the peer's copy.
+ * - `summary.report`: the last report of the worker, the member that runs the mirror. It includes the peer's state as
+ *   the worker last saw it.
  */
 export function statusOf(
   bucket: BucketName,
@@ -37,7 +43,7 @@ export function statusOf(
   }
   // The other site was promoted while this source was still writable.
   const wasReplaced = role === "source" && phase === "diverged";
-  // A report on an earlier revision may name a problem that has been solved.
+  // The revision counts the mirror's changes of state. A report from before the latest may name a solved problem.
   const current = report?.revision === revision ? report : undefined;
   const peerProblem = current?.peerProblem && `the peer reports: ${current.peerProblem}`;
   const [properties, peerProperties] = [

@@ -170,7 +170,7 @@ export class CommitQueue {
   #running: Promise<void> | undefined;
   #scheduled = false;
   #state: "open" | "closing" | "failed" = "open";
-  /** Whether any batch since the storage was opened was written without fsync, and if a tracked one has followed. */
+  /** `none`: every batch so far had an fsync. Otherwise, whether a tracked batch has followed the last buffered one. */
   #buffered: BufferedWrites = "none";
   readonly #listeners: ((key: RecordKey) => void)[] = [];
 
@@ -321,7 +321,8 @@ export class CommitQueue {
    */
   #fitsReserve({ key, record }: ProposedWrite, purpose: WritePurpose | MaintenanceWrite): boolean {
     const { intents, space } = this.#modules;
-    // Ending a transaction's intent may use more of the reserve than placing it, or its key could not even be deleted.
+    // Releasing a transaction's lock (its intent) may use more of the reserve than taking it did. Otherwise the key
+    // could stay locked, and could then not even be deleted to free space.
     if (purpose === "repair" && key !== undefined && intents.has(key))
       return space.admits("upkeep");
     if (record === undefined) return purpose === "repair" && space.admits("delete");

@@ -280,11 +280,15 @@ export class Sweeper extends Worker {
   }
 
   /**
-   * Whether the record's bucket was removed. The cluster configuration lists a removed bucket only until all nodes have
-   * deleted its data, so a data directory that was rolled back may have records of a bucket that is not listed at all,
-   * or whose name now belongs to a bucket with other partition keys.
-   * Such records are deleted up to the cluster GC watermark. That cannot affect a new bucket that this node does not
-   * know yet, because all of its records are above the watermark.
+   * Whether the record belongs to a removed bucket. The cluster configuration lists one as `removed` only until all
+   * nodes have deleted its data. A data directory that was restored to an older state can still have its records after
+   * that. They show in one of two ways:
+   *
+   * - No bucket has that name.
+   * - A new bucket has the name, but assigns its keys to partitions by another rule (`isPlacedBy`).
+   *
+   * In these two cases, records are deleted only up to the cluster GC watermark. That protects a new bucket that this
+   * node does not know yet, because all of its records are above the watermark.
    */
   #isOrphan(
     key: RecordKey,

@@ -27,18 +27,23 @@ export function promise(key: RecordKey, stored: StrongRecord | undefined, ballot
     : undefined;
 }
 
-/** The accept phase: the proposal is stored as it is, and also promises its proposer's next ballot. */
+/**
+ * The accept phase: the proposal is stored as it is, unless a higher ballot was promised. The proposer has set
+ * `proposal.promised` to its next ballot, so that its next proposal for the key can skip the prepare phase.
+ */
 export function accept(stored: StrongRecord | undefined, proposal: StrongRecord): Next {
   return stored === undefined || proposal.accepted >= stored.promised ? proposal : undefined;
 }
 
 /**
- * Merges two registers (the records of a `strong` key) during a resync; otherwise a register changes only through
- * proposals. The resyncing replica counts in no quorum until it has copied from enough others that, together, have
- * accepted and promised everything in the lost register on which any node relied.
+ * Merges two copies of a register: the result has the latest accepted proposal and the highest promise. This is how a
+ * replica that has lost its data rebuilds its acceptor state in a resync. It does not vote until it has copied from
+ * N − W + 1 others, so at least one source knows each promise and each proposal that had a majority.
  *
- * The copy may show as accepted a proposal that the lost register had promised to reject. That is harmless as long as
- * it is not counted as a vote; see {@link StrongRecord.isUncontested}.
+ * The result may show a vote that the replica never cast. Say only n3 has accepted ballot 5, and n1 and n2 have
+ * promised ballot 9. n1 loses its disk and copies from both, so it has "accepted 5, promised 9". n1 and n3 now look
+ * like a majority for 5, although the proposer of 9 never saw that value and may still replace it. So reads do not
+ * trust a register with such a later promise; see {@link StrongRecord.isUncontested}.
  */
 export function mergeStrong(
   key: RecordKey,

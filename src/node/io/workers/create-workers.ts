@@ -14,6 +14,7 @@ import { WorkerPool } from "./worker-pool.ts";
 interface Member {
   readonly clusterConfig: ClusterConfig;
   readonly memberStatus: { readonly isMember: boolean };
+  /** Ends the configuration lease of a worker that has exited, so that no configuration change waits for it. */
   release(worker: NodeId): Promise<void>;
 }
 
@@ -68,10 +69,19 @@ function obstacleOf({ clusterConfig, memberStatus }: Member): string | undefined
   return `the cluster is new, or its upgrade to ${since} is not finalised`;
 }
 
-/** The member keeps half of the byte budget, because it alone serves rate-limited users, feeds and waiting reads. */
+/**
+ * The options of each of `count` workers. The node's limits are divided, so that all of its processes together stay
+ * within them. With 3 workers:
+ *
+ * - Each worker gets a sixth of `clientBytesMax`. The member keeps half, because it alone serves rate-limited users,
+ *   change feeds and waiting reads.
+ * - Each process gets a quarter of `operationsMax`. Here the member does not keep half, because a worker's share must
+ *   fit whole batches.
+ */
 function workerConfig(config: Config, count: number, { accepted }: ClusterSecret): Config {
   const shareOf = (total: number): number => Math.max(1, Math.floor(total / count));
-  // With TLS, the member's certificate names only the address in the list.
+  // A worker reaches its member at the address on which that listens. With TLS it must use the member's address in
+  // `peers` instead, because the certificate names only that one.
   const localAddress =
     config.tlsCert === undefined ? reachableAddress(config.peerListen) : undefined;
   return {
@@ -82,13 +92,12 @@ function workerConfig(config: Config, count: number, { accepted }: ClusterSecret
       peer.id === config.id ? { ...peer, address: localAddress ?? peer.address } : peer,
     ),
     clientBytesMax: shareOf(config.clientBytesMax / 2),
-    // The member's share is no larger, because a worker needs room for whole batches.
     operationsMax: Math.max(1, Math.floor(config.operationsMax / (count + 1))),
     // The member has already given the clients notice when it tells a worker to stop.
     drainNoticeMs: 0,
     // A worker that stops itself reports its missed writes and ends its lease. The member kills it at its own timeout.
     drainTimeoutMs: Math.floor(config.drainTimeoutMs * 0.9),
-    // The files may already contain the secrets for the member's next start.
+    // Pass the secrets in use, not their files, which may already contain those for the member's next start.
     secret: accepted[0],
     // An accepted secret that is undefined stands for peers without a secret.
     secretFormer: accepted.length > 1 ? (accepted[1] ?? NO_SECRET) : undefined,

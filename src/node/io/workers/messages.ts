@@ -5,18 +5,20 @@ import type { RelayAddress } from "../http/relay.ts";
 import type { SharedArrival } from "../http/request/send-times.ts";
 import type { ProcessUsage, SeriesValues } from "../telemetry.ts";
 
-// The IPC messages between a member and a worker. Both run the same build, so they need no compatibility.
+// The IPC messages between a member and its workers, the child processes that serve its client connections
+// (`--workers`). Both run the same build, so the messages need no compatibility between releases.
 
 export interface WorkerStart {
   readonly kind: "start";
   /** The member's release. The installed files may have been replaced since it started. */
   readonly version: string;
-  /** `id` is the member's. */
+  /** The worker's options. `config.id` is the member's id. */
   readonly config: Config;
+  /** The worker's own id. */
   readonly id: NodeId;
   /** The member's loopback port, to which the worker forwards the requests that only the member can serve. */
   readonly relay: RelayAddress;
-  /** The member and its workers. */
+  /** The number of the node's processes: the member and its workers. */
   readonly processes: number;
   /** The users, certificates and mirror credentials that the member has loaded. Workers do not read those files. */
   readonly files: ReadonlyMap<string, unknown>;

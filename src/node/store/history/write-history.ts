@@ -36,7 +36,10 @@ import {
   type HistoryPage,
 } from "./history-pages.ts";
 
-/** About 50 MiB of memory and 21 to 29 MiB on disk. It covers a retry's minute at 17,000 evictions a second. */
+/**
+ * About 50 MiB of memory and 21 to 29 MiB on disk. A full table drops its oldest ids early. At 17,000 evictions a
+ * second it still reaches back one minute, which is how far a retry is checked for an earlier attempt.
+ */
 const HISTORY_ENTRIES_MAX = 2 ** 20;
 /** Spreads the removal of a burst's pages over later commits. */
 const PAGES_REMOVED_MAX = 64;
@@ -101,7 +104,7 @@ export class WriteHistory implements EvictedWrites {
   #gapCount = 0;
   /** Converts the monotonic clock to the history's time, which continues from the last stored page. */
   #timeOffsetMs: number;
-  /** Evicted increments may be missing before this time: 0, the start of the history's time, if `wasUnstored`. */
+  /** Evicted increments may be missing before this time. If `wasUnstored` it is 0, the history's start. */
   readonly #incrementsSince: number;
   #stored: StoredExtent;
   /** What `#stored` becomes when the staged batch is written; undefined if that batch has no pages. */
@@ -166,8 +169,9 @@ export class WriteHistory implements EvictedWrites {
   }
 
   /**
-   * Called when a commit has merged a record that arrived. An id that is evicted on arrival is hidden from `find`
-   * until that commit is stored, because finding it means that the replica has the write.
+   * Called when a commit has merged an incoming `lww` or `siblings` record into the stored one. Say write A arrives
+   * after 16 newer writes of its key. `merged` does not list A, so its id goes straight into the history. It is hidden
+   * from `find` until the commit is stored, because finding an id tells a coordinator that this replica has the write.
    */
   noteArrived(key: RecordKey, arrived: KvRecord, merged: KvRecord | undefined): void {
     if (merged === undefined) return;
@@ -176,11 +180,14 @@ export class WriteHistory implements EvictedWrites {
       if (isNew || this.#uncommitted.has(textOf(id)))
         this.#uncommitted.set(textOf(id), this.#batch);
     };
-    if (arrived !== merged) this.#note(key, arrived.recent, merged.recent, hide);
+    if (arrived !== merged) this.#addEvicted(key, arrived.recent, merged.recent, hide);
     if (arrived.mode === "siblings") this.#noteUnlisted(key, arrived, hide);
   }
 
-  /** Remembers the ids of siblings that had already left their record's list when they first reached this replica. */
+  /**
+   * Adds the ids of old siblings that the incoming record still holds, but no longer lists among its last 16 writes.
+   * This replica may never have had them in a list, so no eviction would add them.
+   */
   #noteUnlisted(
     key: RecordKey,
     { entries, recent }: SiblingsRecord,
@@ -213,14 +220,16 @@ export class WriteHistory implements EvictedWrites {
   }
 
   noteEvicted(key: RecordKey, before: RecentWrites, after: RecentWrites): void {
-    this.#note(key, before, after);
+    this.#addEvicted(key, before, after);
   }
 
   /**
-   * Adds the ids that `before` lists and `after` has evicted. They count as decided if the two lists overlap enough to
-   * prove that `after` descends from `before`. `onEvicted` is told whether each id was new to the table.
+   * Adds the ids that `before` lists and `after` has evicted. `onEvicted` is told whether each id was new to the table.
+   *
+   * For a `strong` key, `before` may be a Paxos proposal that this replica accepted and that was then abandoned. So the
+   * ids are flagged as decided only if the two lists overlap enough to prove that `after` was built on `before`.
    */
-  #note(
+  #addEvicted(
     key: RecordKey,
     before: RecentWrites,
     after: RecentWrites,
@@ -243,7 +252,7 @@ export class WriteHistory implements EvictedWrites {
     }
   }
 
-  /** The same for a counter, which lists its increments in a longer window, each with the resulting value. */
+  /** Like `noteEvicted`, for a counter. It lists its increments in a longer window, each with the resulting value. */
   noteEvictedIncrements(key: RecordKey, before: Uint8Array, after: Uint8Array): void {
     const [agedUpTo, now] = [this.#agedUpTo(), this.#now()];
     for (const evicted of evictedEntries(before, after)) {

@@ -12,8 +12,8 @@ interface ResponseModules {
 }
 
 /**
- * The fast path's replacement for node:http's `ServerResponse`. It writes directly to the socket, with the headers and
- * a short body in one write.
+ * Replaces node:http's `ServerResponse` on the fast path, which serves simple key requests without node:http
+ * (`direct-connection.ts`). It writes directly to the socket, with the headers and a short body in one write.
  */
 export class BufferedResponse implements HttpResponder {
   readonly #modules: ResponseModules;
