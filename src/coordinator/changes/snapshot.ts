@@ -42,9 +42,11 @@ const STRAGGLER_MS = 1_000;
  * Creates the cursor for the start of a snapshot or, with `isNow`, for future changes only. `hasCopy`: the subscriber
  * already has keys of the bucket, so the snapshot must include tombstones.
  *
- * A cursor's fence is the timestamp up to which everything has been delivered. All replicas agree up to the GC
- * watermark, so a complete snapshot has delivered everything up to it, and it becomes the fence. Until then it waits in
- * `snapshot.fence`. A cursor's `since` is the version of the cluster configuration that enabled the feed.
+ * A cursor's `fence` is the timestamp up to which every change has been delivered. All replicas agree up to the GC
+ * watermark, so a complete snapshot has delivered everything up to the watermark at its start. That watermark is kept
+ * in `snapshot.fence`, and becomes the cursor's fence after the last page.
+ *
+ * A cursor's `since` is the version of the cluster configuration that enabled the feed.
  *
  * @throws KvError `read-unavailable`
  */

@@ -22,7 +22,7 @@ import type { StepModules } from "./steps.ts";
  * which the failure detector suspects a silent node.
  */
 const WAIT_MS_MAX = 200;
-/** The time limit for ending an overdue transaction. */
+/** The time limit for ending a transaction whose intent is overdue: it has made others wait for as long as it may. */
 const RESOLVE_MS_MAX = 2_000;
 /** The `sinceMs` of a plain write, one outside transactions. It sorts first, because it holds up no one. */
 const PLAIN_WRITE = -Infinity;
@@ -59,7 +59,10 @@ export class IntentQueues {
     this.#modules = modules;
   }
 
-  /** Runs a step of a transaction, in its turn if it is a lock. */
+  /**
+   * Runs a step of a transaction. A `lock` step either waits in the key's queue or fails at once if the key is taken;
+   * the coordinator chooses which, with `waitsSinceMs`.
+   */
   async runStep(
     request: SequencerRequest,
     deadline: Deadline,
@@ -67,8 +70,8 @@ export class IntentQueues {
   ): Promise<SequencerResponse> {
     const { key, step } = request;
     const queue = step?.kind === "lock" ? this.#queues.get(keyTextOf(key)) : undefined;
-    // A repeated lock must not queue behind those that wait for its own intent. On the transaction's primary key, the
-    // step has only the start of the intent's id.
+    // A repeated lock must not queue behind those that wait for its own intent. The ids are compared by prefix, because
+    // on the primary key the proposer appends a hash of its ballot to the step's id.
     const isHolder = step?.kind === "lock" && queue?.holder?.startsWith(step.id) === true;
     const waits = waitsForIntents(step);
     // A lock that does not wait fails if others are queued, so that it cannot overtake them.
@@ -91,7 +94,8 @@ export class IntentQueues {
     blocked?: SequencerResponse,
   ): Promise<SequencerResponse> {
     const { clock } = this.#modules;
-    // A quarter of the time left ends the wait well before the deadline passes, even if that has been halved.
+    // The proposer gives itself only half of the request's time (`Deadline.halve`), so that the coordinator can still
+    // try another replica. Waiting for at most a quarter stays well within that half.
     const until = clock.now() + Math.min(WAIT_MS_MAX, (deadline.endsAt - clock.now()) / 4);
     const sinceMs = (step?.kind === "lock" ? step.waitsSinceMs : undefined) ?? PLAIN_WRITE;
     const waiter: Waiter = { sinceMs, wake: undefined };

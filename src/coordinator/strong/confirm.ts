@@ -8,7 +8,10 @@ import type { RegisterPlan } from "./query-register.ts";
 import type { ProtocolModules } from "../protocol.ts";
 
 interface ConfirmPlan extends RegisterPlan {
-  /** true, the default: the proposer uses the bucket's W. false: it uses `w`, which is higher. */
+  /**
+   * true, the default: the proposer takes W, a majority, from its own cluster configuration. false: it uses `w`, for a
+   * repair that asks for more replicas than a majority.
+   */
   readonly usesBucketW?: boolean;
 }
 

@@ -8,12 +8,14 @@ import type { ForwardPlan } from "../rounds/forward.ts";
 import type { WritePlan } from "../rounds/replicate.ts";
 
 // Decides the content and the kind of lease of a `strong` key's next version, where they depend on the current one.
-// `core/version/strong/lease.ts` explains the kinds: `plain` is an ordinary TTL, and the other two may be locks.
+//
+// A lease is a value's TTL, measured by timers on the replicas. `core/version/strong/lease.ts` explains its kinds:
+// `plain` is an ordinary TTL, `requested` is a lock that the client has asked for, and `inferred` may be a lock.
 
 /**
- * The kind of lease that a write asks for, should it have a TTL. A conditional write is `requested` as a lock by a
- * flag, or by the `; lease=` label that the client's locks add to the content type. Any other conditional write may be
- * a lock too, which is `inferred`.
+ * The kind of lease that a write gets if it has a TTL. Only a conditional write can take a lock. The client says that
+ * it does with the condition's `lease` flag, or with the `; lease=` label that its locks add to the content type. Any
+ * other conditional write may be a lock too, so its kind is `inferred`.
  */
 export function leaseKindFor(
   condition: Condition | undefined,
@@ -25,8 +27,11 @@ export function leaseKindFor(
 }
 
 /**
- * The plain write that a plan amounts to. A touch takes its content from the version that this round found, so however
- * late it runs, it cannot bring back an earlier one. A touch or a conditional write of an exclusive lease renews it.
+ * Completes a write from the key's current value:
+ *
+ * - A touch, which writes the current value again with a new TTL, becomes a put. Its content is the one that this Paxos
+ *   round found, so however late it runs, it cannot bring back an earlier value.
+ * - A conditional write over a `requested` lease renews the lock, so it is `requested` too, even without flag or label.
  *
  * @param live the key's value; undefined if it has none
  */

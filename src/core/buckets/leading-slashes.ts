@@ -3,7 +3,7 @@ import { excerpt } from "../errors.ts";
 import { partitionKeyOfPrefix } from "../partition-key.ts";
 
 const SLASH = 0x2f;
-/** Fewer keys may share a partition key by chance. */
+/** How many keys it takes to trust their common prefix. Fewer may share one by chance. */
 export const SAMPLE_MIN = 1_000;
 
 export function hasLeadingSlash(key: Uint8Array): boolean {
@@ -11,11 +11,17 @@ export function hasLeadingSlash(key: Uint8Array): boolean {
 }
 
 /**
- * Detects a common mistake with keys in the style of etcd. A leading slash ends an empty first segment, so the partition
- * key has one name less than its user expects: none with one segment, and `/user` for `/user/42/cart` with two.
+ * Detects a common mistake with keys in the style of etcd, which puts all of them in one partition.
+ *
+ * In a bucket with `partitionSegments`, a key's first segments (its partition key) decide its partition. A leading
+ * slash ends an empty first segment, which counts too. So with 2 segments, `/user/42/cart` has the partition key
+ * `/user`, not `/user/42`. With 1 segment, its partition key is empty.
+ *
+ * Callers add the keys that are written to one bucket. If their common prefix contains a whole partition key, `warning`
+ * reports it.
  */
 export class LeadingSlashes {
-  /** The keys added, without repetitions of the first one. */
+  /** How many keys were added, not counting repetitions of the first one. */
   #count = 0;
   #firstLength = 0;
   /** Their longest common prefix. */
@@ -28,7 +34,7 @@ export class LeadingSlashes {
     let length = 1;
     while (length < common.length && common[length] === key[length]) length += 1;
     if (length < common.length) this.#common = common.subarray(0, length);
-    // Rewriting the first key proves nothing.
+    // A key that equals the first one is not counted: one key that is written 1,000 times says nothing about others.
     if (this.#count === 0 || length < Math.max(this.#firstLength, key.length)) this.#count += 1;
   }
 

@@ -31,8 +31,8 @@ export function removalOf(
   { peer, nodeInfo }: { readonly peer: NodeId; readonly nodeInfo: NodeInfo | undefined },
 ): string | undefined {
   const directory = nodeInfo?.directoryId;
-  // A peer is rejected if it was declared dead, or if its data directory is listed as removed. The exception is a
-  // node that still counts as a member (`isFullMember`), as one does until its decommission has ended.
+  // A peer that an operator has declared dead is always rejected. One whose data directory is listed as removed is
+  // rejected only once it no longer counts as a member (`isFullMember`), that is, after its decommission has ended.
   const isDirectoryRemoved = directory !== undefined && removedDirectories?.has(directory) === true;
   if (!layout.isDead(peer) && (!isDirectoryRemoved || layout.isFullMember(peer))) return undefined;
   return `'${peer}' was removed from the cluster: to add it again, start it with an empty directory`;

@@ -3,28 +3,29 @@ import type { Clock, Instant } from "../../ports/clock.ts";
 import type { MetadataStorage, ScanBounds, ScanRange, StoragePage } from "../../ports/storage.ts";
 import type { ReadTicket, RecordCache } from "../store/record-cache.ts";
 
-/** About 16 full pages. One run is kept per partition, so all of them take about 16 MiB at most. */
+// A read-ahead cache for listings. Keys are spread by hash, so a page of a listing takes only about four records from
+// each partition, and opening an iterator costs far more than reading them. So a scan reads further than its page
+// needs, and the next pages are served from the result. That result, a partition's consecutive records, is a run.
+
+/** Enough for about 16 pages. One run is kept per partition, so all of them take about 16 MiB at most. */
 const RUN: ScanBounds = { entriesMax: 64, bytesMax: 64 * 1024 };
 /** Runs expire after this time, because disk corruption is detected only when records are read again. */
 const RUN_MS_MAX = 5_000;
 
-/** The first entries of a range. */
+/** The first entries of a key range, or all of them if `ended`. */
 interface Run extends ScanRange, Pick<StoragePage, "entries" | "ended"> {
   readonly ticket: ReadTicket;
   readonly readAt: Instant;
 }
 
 interface ReadAheadModules {
-  /** Its tickets show whether a partition may have been written since it was read. */
+  /** A partition's ticket is a counter of its commits. If it has changed, a run may be outdated. */
   readonly cache: Pick<RecordCache, "partitionTicket" | "isBeingWritten">;
   readonly clock: Pick<Clock, "now">;
   readonly storage: Pick<MetadataStorage, "scanMetadata">;
 }
 
-/**
- * Keeps the records that the next pages of a listing will need. A page takes only about four records from each
- * partition, and opening an iterator costs far more than reading them. Any write to a partition invalidates its run.
- */
+/** Keeps the latest run of each partition. Any write to a partition invalidates its run. */
 export class ReadAhead {
   readonly #modules: ReadAheadModules;
   readonly #runs = new Map<number, Run>();
@@ -46,9 +47,10 @@ export class ReadAhead {
   }
 
   /**
-   * Reads the range and what follows it, up to `end`.
+   * Reads a new run, which begins with `range`, the keys that the current page needs.
    *
-   * @returns all entries of the range; undefined if there are too many, or the scan met corruption, possibly beyond it
+   * @param end where the whole listing ends in this partition; the run stops there at the latest
+   * @returns all entries of `range`; undefined if they exceed a run, or if any part of the scan met corruption
    * @throws StorageError
    */
   async fill(
@@ -62,7 +64,7 @@ export class ReadAhead {
     const { entries, ended, damaged } = await storage.scanMetadata({ after, before: end }, RUN);
     if (damaged) return undefined;
     const run = { after, before: end, entries, ended, ticket, readAt };
-    // A scan may exceed its byte limit by one record of any size.
+    // A scan may exceed its byte limit by one record of any size. A run with such a large record is not kept.
     const isSmall = entries.every(({ value }) => value.length <= RUN.bytesMax);
     if (isSmall) this.#runs.set(partition, run);
     return pageIn(run, range);

@@ -32,6 +32,13 @@ import { rangeOf } from "./scan-server.ts";
 import { keyWatermark, mirrorOfKey } from "../../core/mirror/mirror.ts";
 import { changedAt } from "../../core/merkle/record-hash.ts";
 
+// Keeps deleted keys from coming back when a node copies a partition from other replicas, its sources. A copy is either
+// a resync after data loss, or an inbound transfer in a rebalance. `Copier` passes each page of a source's records to
+// `comparePage`, and calls `purge` at the end. `LocalOnlyKeys` has an example and the safety conditions.
+//
+// A GC watermark is the timestamp up to which tombstones may be collected (`core/version/gc-eligibility.ts`). A
+// register is the Paxos state of a `strong` key. A mirrored bucket is replicated to or from another cluster.
+
 /** The page size for reading the local data directory. */
 const LOCAL_PAGE = { entriesMax: 1_000, bytesMax: 256 * 1024 };
 
@@ -46,7 +53,10 @@ export interface LocalOnlyKeysModules {
    * No record with a higher timestamp has ever been garbage-collected.
    */
   readonly highestFence: () => HlcTimestamp;
-  /** `applied` returns `NO_TIMESTAMP` for a watermark from before `siblings` records were collected. */
+  /**
+   * `applied` returns the watermark if it holds for `siblings` records too, and otherwise `NO_TIMESTAMP`. One that was
+   * reached under a release up to 0.7.0 does not, because those releases did not always compare such records.
+   */
   readonly siblingsLimit: { applied(watermark: HlcTimestamp): HlcTimestamp };
   readonly storage: Pick<MetadataStorage, "scanMetadata">;
 }
@@ -166,9 +176,9 @@ export class LocalOnlyKeys {
    * Removes what all sources in `copied` lack, up to their GC watermark:
    *
    * - An `lww` record is deleted.
-   * - A `strong` register (the key's Paxos state) loses its value, but keeps its promise.
-   * - A `siblings` record loses each such value, even if the key has been written again, and gets back the values that
-   *   those superseded.
+   * - A `strong` register loses its value, but keeps its promise.
+   * - A `siblings` record loses each value that they lack, even if the key has been written again. It gets back the
+   *   sources' values that the removed ones had superseded.
    * - In an `lww` bucket that is mirrored to another cluster, the local version is replaced by the sources' older one.
    *   The watermark passes a version only after anti-entropy has spread it, so no running replica had this one. If it
    *   is a tombstone and stayed, it could be collected before the other cluster has it, which would then keep the value
@@ -234,8 +244,10 @@ export class LocalOnlyKeys {
           highestFence(),
           creationOf(clusterConfig(), key),
         ) as HlcTimestamp;
-        // A key that the source has needs no closer look, with three exceptions: `siblings` records are compared value
-        // by value, a mirrored `lww` record may be reverted (see `purge`), and an empty register counts as absent.
+        // A key that the source has is skipped, with three exceptions:
+        // - A `siblings` record is compared value by value.
+        // - A mirrored `lww` record may be reverted to the source's older version (see `purge`).
+        // - A register that has no value on the source counts as absent there.
         const hasKey = remote !== undefined && remote.mode !== "siblings";
         const mayRevert = remote?.mode === "lww" && mirrorOfKey(clusterConfig(), key) !== undefined;
         if (hasKey && !mayRevert && !isEmptyRegister(remote, highestFence())) continue;
@@ -278,7 +290,10 @@ function creationOf({ mirrors, removals }: ClusterConfig, key: RecordKey): HlcTi
   return wallMs === undefined ? NO_TIMESTAMP : timestampOfMs(wallMs);
 }
 
-/** A source that has collected a register stores the key again with its next promise, but still lacks the value. */
+/**
+ * Whether a source's record is a register without a value. Having the key then proves nothing: the source may have
+ * collected the register, and stored the key again only to record a later Paxos promise.
+ */
 function isEmptyRegister(record: KvRecord, fence: HlcTimestamp): boolean {
   return record.mode === "strong" && hasNoValue(record, fence);
 }

@@ -15,7 +15,7 @@ import { requestPeer } from "../request-peer.ts";
 import type { QuotaCounter } from "./quota-counter.ts";
 
 const RESPONSE_MS_MAX = 1_000;
-/** How long to wait for a slow member whose partitions the others have reported. */
+/** How often to check whether the responses so far cover every partition, so that slow members can be skipped. */
 const STRAGGLER_MS = 25;
 
 export interface MeasureModules {
@@ -29,7 +29,11 @@ export interface MeasureModules {
 
 /**
  * Estimates the size of a bucket with a quota, from the members' sums per partition (`QuotaCounter`). It returns when
- * all members that are up have responded, or earlier if every partition has been reported by some replica.
+ * all members that are up have responded, or earlier if every partition has been reported by some replica. Partitions
+ * that no member has reported are extrapolated from the others.
+ *
+ * @param part `all` measures every value. `leases` measures only the keys of locks and the like, which have a small
+ *   allowance in a full bucket.
  */
 export async function measureBucket(
   bucket: BucketName,
@@ -38,7 +42,7 @@ export async function measureBucket(
 ): Promise<BucketSize> {
   const { clock, clusterConfig, membership, quotaCounter, self } = modules;
   const reports = [quotaCounter?.sizesOf(bucket, part) ?? []];
-  // Every peer that responds at all, even if slowly.
+  // `late` is a level of the failure detector: it includes peers that respond, but slowly.
   const peers = clusterConfig()
     .layout.others(self)
     .filter((peer) => membership.isAtLeast(peer, "late"));
@@ -57,7 +61,10 @@ export async function measureBucket(
   }
 }
 
-/** The size of each partition, followed by the size of the leases in each. Empty if the member fails. */
+/**
+ * A peer's sizes for both parts, in one array: `PARTITION_COUNT` entries for `all`, and then as many for `leases`.
+ * Empty if the request fails.
+ */
 async function requestSizes(
   peer: NodeId,
   bucket: BucketName,

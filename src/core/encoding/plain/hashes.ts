@@ -7,7 +7,7 @@ export function hash(_: "sha256", data: string | Uint8Array, encoding: "hex" | "
   return Buffer.from(sha256(bytesOf(data))).toString(encoding);
 }
 
-/** `hash.ts` then uses its own tables. */
+/** Browsers have no native CRC-32. Without one, `hash.ts` computes it with its own lookup tables. */
 export const crc32 = undefined;
 
 export function timingSafeEqual(a: Uint8Array, b: Uint8Array): boolean {

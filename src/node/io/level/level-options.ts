@@ -8,19 +8,25 @@ const MiB = 1024 * 1024;
 export const WRITE_BUFFER_BYTES_MIN = 4 * MiB;
 /** A start after a crash replays up to two write buffers from the log. */
 const WRITE_BUFFER_BYTES_MAX = 128 * MiB;
-/** A larger filter gains little from 32-bit hashes. */
+/** `KeyFilter`, which rules out absent keys, uses 32-bit hashes, so more memory would gain it little. */
 const KEY_FILTER_BYTES_MAX = 1024 * MiB;
 /**
  * The size of a large compaction, in write buffers: 12 tables of level 0, or 25 half-size tables of other levels. Its
  * input is deleted only when its output is complete.
  */
 export const COMPACTION_BUFFERS = 13;
-/** The free space to keep, in write buffers. Repairs may use three quarters of it, and a compaction must still fit. */
+/**
+ * The free disk space to keep, in write buffers. Client writes stop below it, but repairs may go on until a quarter is
+ * left (see `FreeSpace`). Those 16 buffers still have space for a compaction.
+ */
 export const HEADROOM_BUFFERS = 64;
 
-/** LevelDB keeps 990 tables open. With this many, the database can double before a read must open one. */
+/**
+ * The table size aims at this number of tables. LevelDB keeps at most 990 open, so the database can nearly double
+ * before a read must open a file.
+ */
 const TABLES_WANTED = 500;
-/** A database is reopened for tables of this many times their size, well before it has 990 of them. */
+/** The database is reopened once the wanted table size is this multiple of the current one: at about 750 tables. */
 const TABLE_GROWTH = 1.5;
 /** Below the 10 MiB that level 1 holds. */
 const TABLE_BYTES_MIN = 8 * MiB;
@@ -51,7 +57,7 @@ export interface LevelOptions {
 /**
  * Larger write buffers mean fewer rewrites of each byte, but larger compactions. So the buffer is as large as both the
  * memory and the free-space watermark allow. The watermark is the free disk space below which the node is read-only:
- * `diskFreeBytesMin`, or a default if that is 0.
+ * `diskFreeBytesMin`. If that is unset or 0, the buffer is sized for the default watermark.
  */
 export function levelOptions(
   { storageMemoryBytes = STORAGE_MEMORY_BYTES, diskFreeBytesMin = 0, ...fixed }: StorageLimits,
@@ -59,7 +65,8 @@ export function levelOptions(
 ): LevelOptions {
   const { writeBufferBytes, blockCacheBytes, keyFilterBytes } =
     divideStorageMemory(storageMemoryBytes);
-  // The default watermark follows the buffer, and must not make a node read-only that starts with little free space.
+  // The default watermark grows with the buffer (`HEADROOM_BUFFERS`). Only half of the free space counts, so that a
+  // large buffer does not make a node read-only that starts on a nearly full disk.
   const defaultHeadroom = Math.min(totalBytes * WATERMARK_FRACTION, freeBytes / 2);
   const headroom = diskFreeBytesMin > 0 ? diskFreeBytesMin : defaultHeadroom;
   const allowed = Math.min(writeBufferBytes, headroom / HEADROOM_BUFFERS, WRITE_BUFFER_BYTES_MAX);

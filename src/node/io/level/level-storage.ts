@@ -59,7 +59,7 @@ declare module "level" {
 const CURRENT = "CURRENT";
 /** The free space that LevelDB may need to open, in addition to that for rewriting its logs as tables. */
 const OPEN_BYTES = 4 * 1024 * 1024;
-/** How often a manual compaction looks for the new log, while writes wait for it. */
+/** How often `#compact` checks whether LevelDB has switched to a new memtable and log. Writes wait until it has. */
 const SWITCH_POLL_MS = 1;
 /** A manual compaction waits while level 0 has this many tables, because automatic ones are then more urgent. */
 const BUSY_TABLES = 6;
@@ -110,7 +110,7 @@ export class LevelStorage implements Storage {
   #isHalfReopened = false;
   /** A scan has met a corrupt block. */
   #isDamaged = false;
-  /** The search at startup completed, and its findings are repaired: no lookup can return an overwritten version. */
+  /** No lookup can return an overwritten version: `findMisorderedKeys` completed, and those keys are repaired. */
   #isOrdered = false;
 
   private constructor(

@@ -9,7 +9,7 @@ import type { GarbageCounts } from "./garbage-file.ts";
 import { splitRange, type KeyRange } from "./split-range.ts";
 
 const MiB = 1024 * 1024;
-/** A range is the records of one partition, or its separately stored values; see `rangeOf`. */
+/** Each partition has two key ranges: its records, and its separated values, which are stored apart from them. */
 const RANGE_COUNT = 2 * PARTITION_COUNT;
 const CHECK_EVERY_MS = 5_000;
 /** A range is compacted once this share of it is garbage, so a freed byte costs at most three rewritten ones. */
@@ -91,7 +91,7 @@ export class RangeCompactor extends Worker {
     this.#modules = modules;
   }
 
-  /** Adds the garbage counts that the previous run saved. They are first checked after the next write. */
+  /** Adds the garbage counts that the previous process saved. They are first checked after the next write. */
   restore(counts: GarbageCounts): void {
     for (const [range, bytes] of counts) this.#changesOf(range).garbage += bytes;
     this.#savedJson = JSON.stringify(counts);

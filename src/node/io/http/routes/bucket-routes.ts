@@ -14,7 +14,7 @@ import type { RouteModules } from "./route.ts";
 
 // Lists, creates, changes and removes buckets, which are entries in the cluster configuration, and reports their sizes.
 
-const ONE = "/v1/buckets/";
+const BUCKET_PATH_PREFIX = "/v1/buckets/";
 
 /** `GET /v1/buckets` */
 export async function handleBuckets(
@@ -31,7 +31,7 @@ export async function handleBuckets(
 export async function handleBucket(exchange: Exchange, modules: RouteModules): Promise<void> {
   const { method } = exchange.request;
   const { path, timeoutMs } = parseConfigRequest(exchange);
-  const name = parseBucketName(path.slice(ONE.length));
+  const name = parseBucketName(path.slice(BUCKET_PATH_PREFIX.length));
   if (method === "DELETE") {
     checkConditionals(exchange.request, "write");
     await changeConfig(exchange, modules, { requested: { kind: "remove", name }, timeoutMs });
@@ -86,7 +86,10 @@ function bucketJson({ buckets }: ClusterConfig, name: BucketName): object {
   return { name, ...propertiesJson(properties), quotaBytes: properties.quotaBytes };
 }
 
-/** `GET /v1/usage`: the estimated size of the buckets that the user may access. It needs no quorum. */
+/**
+ * `GET /v1/usage`: the estimated size of the buckets that the user may access. It needs no quorum. Like other
+ * monitoring responses, it is sent even when the byte budget for clients is exhausted.
+ */
 export async function showUsage(exchange: Exchange, { view }: RouteModules): Promise<void> {
   const { timeoutMs } = parseConfigRequest(exchange);
   exchange.respondOverBudget();
