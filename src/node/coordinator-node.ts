@@ -37,7 +37,10 @@ import { collectConvergence } from "./convergence/convergence-reports.ts";
 import { MirrorService } from "./mirror/mirror-service.ts";
 import { mirrorModulesOf } from "./mirroring.ts";
 
-/** A vote on the configuration is bound to a data directory, or claimed from a lost one. This node has neither. */
+/**
+ * A member votes on configuration changes under the id of its data directory, and `claims` the vote of a lost directory
+ * after `--accept-data-loss`. This node has no data directory, and so no vote.
+ */
 const NO_VOTE = { directory: undefined, claims: false } as const;
 const ID_SUFFIX_BYTES = 3;
 /** How much of the configured name {@link ephemeralNodeId} keeps before its random suffix. */

@@ -139,8 +139,10 @@ function needsProposal(
 }
 
 /**
- * Whether no other proposal can still replace the decided one as if it had never existed. Accepting a proposal also
- * promises its proposer's next ballot. Any other promise may belong to a proposal that builds on an older value.
+ * Whether the replicas have promised no other ballot since they accepted this value. (Accepting ballot b also promises
+ * b + 1, the same proposer's next one, which does not count.) Any other promise may belong to a proposal in flight that
+ * builds on an older value, and would undo the one that this read returns. Classic Paxos rules that out, but here a
+ * resync merges registers, and can pair a promise with a value that its proposer never saw.
  */
 function isUncontested({ decided }: RegisterQuorum): boolean {
   const register = asRegister(decided.record);
@@ -150,9 +152,9 @@ function isUncontested({ decided }: RegisterQuorum): boolean {
 /**
  * Whether some clock says that the value has expired. A proposal then has to decide, because others may say otherwise.
  *
- * `clock` comes from the replicas' responses. A value with a lease (as in etcd) expires by a timer on each replica. A
- * replica whose timer has ended reports the value's expiry time as its clock reading, however far ahead that is. So a
- * lease is checked against the raw reading first.
+ * `clock` is the reading that the replicas have reported, and `timestamps.latest` caps it at the allowed clock skew. A
+ * value with a lease (as in etcd) expires by a timer on each replica instead. A replica whose timer has ended reports
+ * the value's expiry time as its reading, however far ahead that is. So a lease is also checked without the cap.
  */
 function mayHaveExpired({ decided, clock }: RegisterQuorum, timestamps: Timestamps): boolean {
   const version = asRegister(decided.record)?.version;

@@ -54,7 +54,8 @@ interface Request {
  *   {@link LATE_MS}.
  *
  * Times are the caller's monotonic milliseconds. Suspecting a healthy peer only costs time. But failing to suspect one
- * is unsafe: `TombstoneGc` relies on a stalled connection being suspected within `peerSuspectAfterMaxMs`.
+ * is unsafe: a repair that is stuck in a stalled connection could bring back a deleted value once its tombstone is
+ * gone. `TombstoneGc` stops while any peer is suspected, and relies on that happening within `peerSuspectAfterMaxMs`.
  */
 export class FailureDetector {
   readonly #options: FailureDetectorOptions;

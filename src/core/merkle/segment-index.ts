@@ -26,6 +26,8 @@ interface Range {
  * A key's entry in the segment index. It has no value, so only creating or removing a key changes the index:
  *
  *     'i' | partition, 2 | bucket | partitionSegments, or 0x00 | slot, 2 | key
+ *
+ * `partitionSegments` is a bucket property that every record key contains. It is unrelated to a tree's segments.
  */
 export function indexKey(key: RecordKey, slot: number): Uint8Array {
   const slotAt = bucketNameEnd(key) + 1;

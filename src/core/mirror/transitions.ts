@@ -14,9 +14,10 @@ import type { SiteState } from "./site-messages.ts";
 //
 // - A promotion makes the target the source. A reseed replaces a site's copy with a new one from the other site.
 // - Each promotion and reseed raises the epoch. Records flow only between sites of the same epoch.
-// - A receiving site drops mirrored records up to its inbound fence. The fence has settled once all of the site's
-//   replicas are equal up to it, and the site collects tombstones only up to a settled fence.
-// - A site's clients write with timestamps above its `timestampFloor`.
+// - A receiving site drops mirrored records with a timestamp up to its inbound fence, so that a late copy of a deleted
+//   value cannot bring it back. The fence has settled once all of the site's replicas are equal up to it, and the site
+//   collects tombstones only up to a settled fence.
+// - A site's clients write with timestamps above its `timestampFloor`, so that the peer's fence does not drop them.
 //
 // This is the state machine of a mirror, as pure functions from a site's state to its next one. `local` is this site's
 // state, and `peer` what it last polled from the other site. A site changes only its own state, in response to an
@@ -32,8 +33,8 @@ import type { SiteState } from "./site-messages.ts";
 //                           active, as source     ◀──     (once the target has its last write)
 //                                                 ──▶     active, as target (`becomeTarget`)
 //
-// Outside these, a site is `waiting` (writable, and no peer follows it), `diverged` (read-only until a reseed) or
-// `removed`.
+// A site deletes its old copy in `clearing`, and receives the new one in `copying`. Outside these sequences, it is
+// `waiting` (writable, and no peer replicates from it), `diverged` (read-only until a reseed) or `removed`.
 //
 // Each change of phase raises `revision`, and a reaction stores the peer's revision that caused it in `peerRevision`.
 // So a delayed response cannot complete a promotion that was cancelled and started again.
@@ -154,16 +155,16 @@ export function highest(...timestamps: readonly (number | undefined)[]): HlcTime
  */
 function floorAbove(
   local: Mirror,
-  { mirror, properties, timestamp }: SiteState,
+  { mirror: peer, properties, timestamp }: SiteState,
   ceiling?: HlcTimestamp,
 ): HlcTimestamp {
-  // `mirror` is the peer's state. A demoting peer is about to become this site's target.
-  const receives = mirror.role === "two-way" || mirror.phase === "demoting";
+  // A demoting peer is about to become this site's target.
+  const peerReceives = peer.role === "two-way" || peer.phase === "demoting";
   const tokens = properties.mode === "strong" ? highest(timestamp, ceiling) : NO_TIMESTAMP;
   return highest(
     local.timestampFloor,
     tokens,
-    ...(receives ? [timestamp, mirror.inbound?.start] : []),
+    ...(peerReceives ? [timestamp, peer.inbound?.start] : []),
   );
 }
 
@@ -281,8 +282,8 @@ export function promoteByForce(
 ): Mirror {
   return enterPhase(local, "waiting", {
     role: "source",
-    // The new epoch must be above the peer's, so that the peer yields. If this site was demoting at epoch 4, the peer
-    // may have completed its promotion and be at 5.
+    // The new epoch must be above the peer's, so that the peer yields. An active or promoting target at epoch 4 shares
+    // that epoch with its source, so 5 is enough. The peer of a demoting or diverged site may already be at 5.
     epoch: local.epoch + (local.phase === "active" || local.phase === "promoting" ? 1 : 2),
     isPaused: false,
     isRestored: undefined,

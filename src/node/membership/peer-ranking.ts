@@ -5,7 +5,7 @@ import type { MonitoredModules } from "./liveness-monitor.ts";
 
 /** The peer with the lowest cost is queried first. */
 const COST = {
-  /** Like a member's local replica. */
+  /** A worker process prefers the member that started it, as a member prefers its local replica. */
   ownMember: -1,
   healthy: 0,
   distantOrRebalancing: 1,
@@ -26,7 +26,7 @@ const DISTANT_MS_MIN = 20;
  */
 export class PeerRanking {
   readonly #modules: MonitoredModules;
-  /** For a worker, its member, which is on the same machine. */
+  /** Set only in a worker process: the member that started it, on the same machine. */
   readonly #ownMember: NodeId | undefined;
 
   constructor(

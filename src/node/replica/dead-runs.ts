@@ -7,6 +7,13 @@ import { isLive } from "../../core/version/view.ts";
 import type { ScanRange } from "../../ports/storage.ts";
 import type { WriteObserver, WrittenRecord } from "../store/record-cache.ts";
 
+// Lets listings skip dead records: tombstones and expired values, which stay in storage until they are collected. For
+// example, a client uses its keys as a queue, and has deleted jobs 1 to 9,000. Each listing of the next job would first
+// read those 9,000 tombstones.
+//
+// A run is a range of keys that has only dead records. `DeadRuns` caches the runs, and drops those that a write makes
+// wrong. `DeadScan` guides one listing past them, and finds new ones. `LiveFinder` uses both.
+
 /** A write drops the run that contains its key, so it makes the next listing read at most this many records again. */
 const RUN_RECORDS_MAX = 256;
 /** Reading fewer records is cheaper than ending a scan before them and starting another after them. */
@@ -32,9 +39,9 @@ interface Run extends Interval {
   readonly deadSince: HlcTimestamp;
   readonly records: number;
   /**
-   * The run covers only the space from the start of a listing up to its first record, and at most that record. A client
-   * that uses its keys as a stack writes into that space, and each push drops the run there. So that run is never
-   * merged, and the long runs behind it survive the push.
+   * The run reaches from where a listing starts to no further than its first record, and is never merged. This is for
+   * a client that uses its keys as a stack, and lists them in reverse. If it has popped keys 9,000 down to 1, the edge
+   * covers 9,000 and all above. Pushing 9,001 then drops only the edge, and the long runs below it survive.
    */
   readonly isEdge: boolean;
   /** The number of the last scan that added or skipped it. */
@@ -42,13 +49,12 @@ interface Run extends Interval {
 }
 
 /**
- * Caches runs of dead records (deleted or expired), which listings then skip in either direction. The head of a queue
- * is therefore read once, and not by each poll.
+ * Caches runs of dead records, which listings then skip in either direction.
  *
  * Invariant: no record within a run is live from the run's `deadSince` on. Otherwise a listing would omit a live key.
  * A dead record stays dead until it is written, so two rules suffice:
- * - A batch drops the runs that contain its values before it reaches the storage.
- * - A scan adds no run that contains a value of a batch that overlapped the scan, which it may not have seen.
+ * - Before the commit queue stores a batch, each key that gets a value in it drops the run that contains that key.
+ * - A scan adds no run over a key that got a value during the scan, because it may have read the key before that.
  *
  * Skipped records are not checked for corruption; the scrub does that.
  */

@@ -17,8 +17,9 @@ export interface ReplicaModules extends StoreRecords {
   /** False if the partition may be missing acknowledged writes, so its content cannot be trusted. */
   readonly isInSync: (partition: number) => boolean;
   /**
-   * For a `siblings` key: a local value up to this timestamp is stale if an in-sync replica lacks it, because that
-   * replica has had every version up to it. undefined unless a resync or a rebalance is copying partitions here.
+   * The timestamp up to which the other replicas have had every version of a `siblings` key. Say it is 100, and the
+   * local record, from an old disk, has a value from 90 that an in-sync replica lacks. That value was deleted and its
+   * tombstone collected, so it must be dropped. undefined unless a resync or a rebalance is copying partitions here.
    */
   readonly staleUpTo: (key: RecordKey) => HlcTimestamp | undefined;
   /**
@@ -26,7 +27,7 @@ export interface ReplicaModules extends StoreRecords {
    * back, so the replica `refuses` to read that bucket. `refusesAny` cheaply tells whether there is any.
    */
   readonly soleCopies: { readonly refusesAny: boolean; refuses(bucket: BucketName): boolean };
-  /** Called for each key that is read, written or voted on. */
+  /** Called for each key that is read, written or voted on, so that background work can yield to clients. */
   readonly onRequest: () => void;
   /** The write history: the write ids that no longer fit into their records, by which retries are still recognised. */
   readonly history: EvictedWrites;
@@ -35,6 +36,6 @@ export interface ReplicaModules extends StoreRecords {
   readonly directory: Pick<Directory, "state">;
   /** The cluster GC watermark. Every replica has each version up to this timestamp, or a newer one of its key. */
   readonly clusterWatermark: () => HlcTimestamp;
-  /** The write fence. This replica rejects new writes and ballots with a timestamp at or below it. */
+  /** The write fence of tombstone GC. This replica rejects new writes and ballots with a timestamp at or below it. */
   readonly fence: () => HlcTimestamp;
 }

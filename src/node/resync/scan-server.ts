@@ -57,8 +57,8 @@ export class ScanServer {
   async scan(request: ScanRequest, deadline: Instant): Promise<ReplicaResponse<ScanResponse>> {
     const response = await this.#read(request, deadline);
     if (response.kind !== "ok") return response;
-    // A hint describes the page that the peer has from another replica. Only a response to one reports `isBusy`, which
-    // asks the peer to yield to this node's clients.
+    // `hint` (unrelated to hinted handoff) describes the page that the peer has from another replica, so that an equal
+    // one need not be sent. `isBusy` asks the peer to yield to this node's clients, and is reported only with a hint.
     const { hint } = request;
     if (hint === undefined) return { kind: "ok", value: { page: response.value, isBusy: false } };
     const isBusy = this.#modules.clientLoad.checkBusy();

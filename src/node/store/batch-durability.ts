@@ -2,6 +2,9 @@ import type { StorageWrite } from "../../ports/storage.ts";
 import type { MetadataWrite, QueuedWrite } from "./commit-requests.ts";
 import type { KeyCommit } from "./key-commit.ts";
 
+// `CommitQueue` stores all queued writes as one atomic LevelDB batch (group commit). These pure functions decide
+// whether that batch needs an fsync, and whether peers must be able to detect its loss.
+
 /**
  * How durable a batch is. The commit position is a counter in the data directory that peers remember. If a node
  * restarts with a lower position than its peers remember, they know that it has lost data.
@@ -20,7 +23,7 @@ export type BatchDurability =
 /** What has been written without fsync since the data directory was opened. */
 export type BufferedWrites =
   | "none"
-  /** Some, after the last tracked batch. The next batch with fsync must be tracked. */
+  /** Some, after the last tracked batch. The commit position does not count them until the next batch with fsync. */
   | "untracked"
   /** Some, but all before the last tracked batch. */
   | "tracked";
@@ -50,7 +53,9 @@ export function planBatch(content: BatchContent, buffered: BufferedWrites): Batc
     return { durability: "buffered", writes };
   }
   const metadataCount = writes.length;
-  // An unchanged record may come from a buffered batch. It is written again, so that this fsync covers it.
+  // A write that changes nothing is acknowledged as durable too, but the stored record may come from a buffered batch.
+  // An fsync covers only LevelDB's current log file, and that batch may be in an earlier one. So the record is written
+  // again.
   addRecords(writes, commits, buffered === "none" ? "changed" : "all");
   const peersDependOnIt =
     writes.length > metadataCount ||

@@ -4,7 +4,8 @@ import { isNodeId, type NodeId } from "../../../core/ids.ts";
 
 /**
  * An optional handshake header that gossips the advertised addresses of other members. Two members that have both moved
- * can then find each other through a third. As with the dialler's own address, the proof does not cover it.
+ * can then find each other through a third. Like the dialler's own address, it is not covered by the handshake's proof
+ * of the cluster secret (`proofOf`).
  */
 const HEADER = "kv-peer-addresses";
 

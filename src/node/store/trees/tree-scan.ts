@@ -22,7 +22,10 @@ export interface HashedRecord extends HashedKey {
   readonly metadata: MetadataRecord;
 }
 
-/** `indexes` names a bucket whose on-disk key index the caller is building, so that commits maintain it meanwhile. */
+/**
+ * The arguments of {@link scanTrees}. If the caller builds a bucket's segment index from the scanned keys, it names
+ * that bucket in `indexes`, so that concurrent commits maintain the index too.
+ */
 interface TreeScan extends Pick<Observer, "indexes" | "partition"> {
   /** The record keys of the partition, or of one bucket in it. */
   readonly range: ScanRange;

@@ -43,7 +43,7 @@ interface UserAccessModules {
   readonly rates: UserRates;
 }
 
-/** The access of an authenticated user. It writes its decisions to the audit log. */
+/** The access of an authenticated user. The audit log gets the denials, and what operators were allowed to do. */
 export class UserAccess implements RequestAccess {
   readonly #audited: AuditedRequest;
   readonly #modules: UserAccessModules;

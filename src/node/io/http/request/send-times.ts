@@ -4,19 +4,26 @@ import { RETRY_HORIZON_MS } from "../../../../core/attempts/attempt.ts";
 import type { Clock, Instant } from "../../../../ports/clock.ts";
 import { Worker } from "../../../background/worker.ts";
 
+// Estimates how long ago a client may have sent a request, so that one which waited in a socket while this process was
+// paused is not taken for new. `SendTimes` explains how. The functions before it carry an estimate from one process of
+// a node to another: from the main process to a worker with a connection, and back with a relayed request.
+
 const TICK_MS = 1_000;
 /** A longer interval between two ticks was a pause, during which connections may have piled up. */
 const PAUSE_MS_MIN = 2 * TICK_MS;
 /** The time to accept and read those connections. Node.js accepts one per turn of the event loop. */
 const TICKS_AFTER_PAUSE = 5;
 
-/** When a client may have sent something, and whether it may have waited since in a paused process. */
+/** What is known about the age of a request or a connection. */
 interface Arrival {
   /** When the first of the node's processes got it. */
   readonly receivedAt: Instant;
   /** A lower bound on when the client sent it: see `SendTimes`. */
   readonly sentAfter: Instant;
-  /** A process was paused meanwhile, so it may really be as old as `sentAfter` allows. */
+  /**
+   * There is a sign of delay, such as a pause of a process, so it may really be as old as `sentAfter` allows. Only then
+   * does `ReusedNames` rely on that bound to refuse a request.
+   */
   readonly showsDelay: boolean;
 }
 

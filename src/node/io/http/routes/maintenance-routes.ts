@@ -26,7 +26,7 @@ export async function handleRepair(exchange: Exchange, { view }: RouteModules): 
 
 /** `GET /v1/compaction` shows its progress, and `POST` also starts one. Neither needs a quorum. */
 export async function handleCompaction(exchange: Exchange, { view }: RouteModules): Promise<void> {
-  // Its report names buckets.
+  // Even `GET` is only for operators, because the report names buckets.
   exchange.access.authorize({ role: "operator" });
   const { isStart, timeoutMs } = await parseRequest(exchange, "compaction");
   respondJson(exchange, await view.compaction(isStart ? "compact" : "show", timeoutMs));
@@ -46,6 +46,7 @@ export async function handlePause(exchange: Exchange, { view }: RouteModules): P
   respondJson(exchange, { at: new Date(atMs).toISOString(), clockErrorMs, buckets });
 }
 
+/** `POST` starts the job. It needs an operator, and takes no options or conditional headers. */
 async function parseRequest(
   exchange: Exchange,
   job: string,
@@ -60,6 +61,7 @@ async function parseRequest(
       throw new KvError("request-invalid", `a ${job} covers all buckets, and takes no options`);
     }
   }
+  // Exempts the response from the clients' byte budget, so that it is sent even when that is exhausted.
   exchange.respondOverBudget();
   return { isStart, timeoutMs };
 }
