@@ -39,9 +39,9 @@ interface CoordinationModules extends Omit<
 }
 
 /**
- * Builds the `Coordinator`, which runs client requests, together with what it needs besides the replicas: the signers of the
- * tokens that clients carry, the GC watermark that applies to each key, and the lists of clients that wait for a change.
- * It needs no local data, so members and coordinator-only nodes both have one.
+ * Builds the `Coordinator`, which runs client requests, together with what it needs besides the replicas: the signers
+ * of the tokens that clients carry, the GC watermark that applies to each key, and the lists of clients that wait for a
+ * change. It needs no local data, so members and coordinator-only nodes both have one.
  */
 export class Coordination {
   readonly coordinator: Coordinator;
@@ -57,8 +57,8 @@ export class Coordination {
       ...modules,
       clusterWatermark: (key, mode) => {
         const { clusterWatermark: all, siblingsLimit } = tombstoneGc;
-        // A watermark from before the upgrade that brought their garbage collection does not apply to `siblings`
-        // records. In a mirrored bucket it may be lower still, because the other site may yet send older versions.
+        // Releases up to 0.7.0 did not collect `siblings` records, so a watermark from before the upgrade does not
+        // apply to them. A mirrored bucket's may be lower still, because the other cluster may yet send older versions.
         const watermark = mode === "siblings" ? siblingsLimit.applied(all) : all;
         return bucketWatermark(key && mirrorOfKey(clusterConfig(), key), watermark);
       },

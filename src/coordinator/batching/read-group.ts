@@ -15,7 +15,10 @@ type Found = ReadResponse | DigestResponse;
 /**
  * Reads a group of a batch's keys in one round, with one message per node: each key's record from one replica, and its
  * digest from R − 1 others. A key whose responses differ, or whose value is too large for a group's response, is then
- * read as a single operation. A subgroup is the keys that have the same replicas, and so can share one quorum.
+ * read as a single operation.
+ *
+ * A group is the keys that share their bucket and quorum settings. A subgroup is those of them that also have the same
+ * replicas, and so can share one quorum.
  */
 export function readGroup(
   { first, subgroups, quorumSize: r }: Group<ReadItem>,

@@ -117,7 +117,7 @@ async function lookUp(
         const ascending = partitions.toSorted((a, b) => a - b);
         replica.list({ ...request, partitions: ascending }, modules.deadline.at, onResponse);
       },
-      // No member is essential: a key with too few responses falls back to a quorum read.
+      // Any slow member may be skipped after a short wait: a key with too few responses falls back to a quorum read.
       isEnough: () => true,
     },
     modules,

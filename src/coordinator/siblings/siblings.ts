@@ -57,7 +57,8 @@ export function dropExpired(
   { clusterWatermark, replicas }: Pick<ReadModules, "clusterWatermark" | "replicas">,
 ): Promise<unknown> {
   const watermark = clusterWatermark(key);
-  // Expiry is judged by the cluster's GC watermark, not by a clock, so that all replicas agree on it.
+  // Expiry is judged by the cluster's GC watermark, not by a clock, so that all replicas agree on it. If no value
+  // is left, the versions are kept as tombstones, because the change feed must still report them.
   const left = hasNoValue(record, watermark)
     ? withoutValues(key, record, watermark)
     : withoutExpired(key, record, watermark);

@@ -50,7 +50,7 @@ export function bucketNotFound(name: BucketName): KvError {
 
 export const DEFAULT_BUCKET: BucketName = parseBucketName("default");
 export const VALUE_BYTES_MAX = 1024 * 1024;
-/** Each waiting write keeps its value in memory. */
+/** The limit for a write that waits until its key is absent, as for a lock: its value stays in memory meanwhile. */
 export const WAITING_VALUE_BYTES_MAX = 16 * 1024;
 export const SIBLINGS_MAX = 32;
 

@@ -10,20 +10,31 @@ import type { Checkpoint } from "../mirror/checkpoint.ts";
 import type { Handover, Mirror } from "../mirror/mirror.ts";
 import type { SiteState } from "../mirror/site-messages.ts";
 
-// Lets change feed subscribers move to the other cluster after a mirror's planned promotion. A cursor normally works
-// only in the cluster that issued it. But the promoted site has all writes of the old source, so it records which feed
-// it took over (`handoverFrom`), and accepts that feed's cursors by starting a snapshot (`handedOverCursor`). See
-// docs/design/015-mirrors.md.
+// Lets change feed subscribers move to another cluster and keep their copy of the bucket.
+//
+// A mirror replicates a bucket between two clusters ("sites"), from a writable source to a read-only target. A planned
+// promotion swaps their roles without losing a write. Say that A was the source, and B is promoted. A cursor normally
+// works only in the cluster that issued it, so a subscriber of A would have to start again with an empty copy. Instead:
+//
+// 1. During the promotion, B records which feed it takes over (`handoverFrom`).
+// 2. When the subscriber brings its cursor to B, B checks it against that record (`handedOverCursor`).
+// 3. The cursor's positions in A's logs mean nothing on B. So B sends a snapshot that includes tombstones, and the
+//    subscriber applies it to the copy that it has.
+//
+// See docs/design/015-mirrors.md.
 
-/** The peer's cluster identity, from a cursor of its change feed if that has one. */
+/**
+ * The other site's cluster identity, by which this site recognises that site's cursors. It is read from one of those
+ * cursors. If that has no identity in it, the one that is already stored is kept.
+ */
 export function peerIdentityOf(local: Mirror, cursor: string | undefined): string | undefined {
   return identityOfCursor(withoutPartition(cursor)) ?? local.peerIdentity;
 }
 
 /**
  * What the target records about the source's feed when it has received the source's last write. `since` identifies that
- * feed: it is the version of the source's cluster configuration that enabled it, not a time. The promotion raises the
- * mirror's epoch, so the handover belongs to the next one.
+ * feed: it is the version of the source's cluster configuration that enabled it, not a time. Every promotion raises the
+ * mirror's epoch, and the handover is valid only in the epoch that this promotion is about to begin.
  *
  * @param checkpoint the target's progress in the source's feed, at the end of the logs of the read-only source
  */
@@ -65,8 +76,9 @@ export function handedOverCursor(
   // finalises an upgrade, so `parseCursor` looks for it in `finalisation`.
   const clusterConfig = { finalisation: { ...finalisation, identity } };
   const cursor = parseCursor({ ...scope, clusterConfig }, text);
-  // A cursor's `fence` (not the replicas' write fence) is the timestamp up to which the subscriber has all changes. In
-  // its initial snapshot it has no older data, so only the deletes since the start of that snapshot matter.
+  // A cursor's `fence` (not the replicas' write fence) is the timestamp up to which the subscriber has all changes. A
+  // subscriber that is still in its initial snapshot began with an empty copy. So it never had the keys that were
+  // deleted earlier, and needs only the deletes above the snapshot's own `fence`.
   const initialSnapshot = cursor.snapshot?.hasCopy === false ? cursor.snapshot : undefined;
   const needsDeletesAbove = (initialSnapshot ?? cursor).fence;
   const isSameFeed = cursor.since === handover.since;

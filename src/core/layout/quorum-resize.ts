@@ -11,9 +11,10 @@ export type WantedSizes = Pick<ReplicaSizes, "n"> & Partial<ReplicaSizes>;
  * N, R and W of a bucket after a change of N. A quorum that was a majority, or all replicas, remains so, and R + W > N
  * is preserved.
  *
- * While the bucket's partitions are moving, quorums are those of the smaller N plus all additional replicas
- * (`movingReplicaSet`). That is enough for both sides as long as R and W change in the same direction as N, and by no
- * more than N does.
+ * While the bucket's partitions are moving, each quorum must contain a quorum of the old replicas and one of the new.
+ * It is that of the smaller N plus all additional replicas (`movingReplicaSet`). For example, N=3, W=2 becomes N=5,
+ * W=3. A write then needs 2 + 2 of the 5 replicas, which include at least 2 of the old 3. Those 4 would be too few for
+ * a new W of 5. So R and W may change only in the same direction as N, and by no more than N does.
  *
  * @throws KvError `bucket-property-invalid`
  */

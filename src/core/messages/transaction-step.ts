@@ -11,8 +11,8 @@ import type { Intent, KeyText } from "../version/strong/intent.ts";
 // intents on the other keys, the secondaries, are released. See docs/design/019-transactions.md.
 
 /**
- * One atomic change of a register on behalf of a transaction. It travels as JSON in a `SequencerRequest`, which also has
- * the write id and the value. Every step may be repeated, and may arrive at any later time.
+ * One atomic change of a register on behalf of a transaction. It travels as JSON in a `SequencerRequest`, which also
+ * has the write id and the value. Every step may be repeated, and may arrive at any later time.
  */
 export type Step = LockStep | CommitStep | ReleaseStep | ForgetStep | QueryStep | RejectStep;
 

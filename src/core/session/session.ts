@@ -79,7 +79,10 @@ export class Session {
     return timestamp > this.state.clock ? timestamp : this.state.clock;
   }
 
-  /** Whether one replica may be enough, because its record can be the very version that was seen. */
+  /**
+   * Whether the session remembers exactly which version of the key it saw. A read can then start with fewer replicas
+   * than `replicasToRead`, and stop if they return that version (`hasSeen`).
+   */
   knowsVersionOf(key: Fingerprint): boolean {
     return (this.#find(key)?.timestamp ?? NO_TIMESTAMP) !== NO_TIMESTAMP;
   }

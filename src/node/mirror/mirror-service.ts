@@ -29,14 +29,17 @@ import { applyAction, applyPromotion, removeMirror } from "./operator-actions.ts
 
 /** Limit on the pages of records that a node builds concurrently. */
 const PAGES_MAX = 64;
-/** An operator's request is repeated if a worker changes the mirror at the same time. */
+/** An operator's request is repeated if a `MirrorWorker` changes the mirror at the same time. */
 const ATTEMPTS_MAX = 4;
 /** How long a request waits for this node's cluster configuration to be confirmed as current. */
 const LEASE_MS_MAX = 2_000;
 
 /**
- * The API of mirrors, on any node. It runs the operator's commands (`kv mirror`), and `serve` responds to the other
- * site, the peer, which polls this site's state and pulls its records. `MirrorWorker` is the side that polls and pulls.
+ * The API of mirrors, on any node. A mirror replicates a bucket between two clusters ("sites"), normally from a
+ * writable source to a read-only target. The other site is the peer. This class has two kinds of caller:
+ *
+ * - The operator, whose commands (`kv mirror`) call methods such as `status`, `apply` and `promote`.
+ * - The peer's `MirrorWorker`, the background task that polls this site's state and pulls its records (`serve`).
  *
  * A mirror's role and phase (`Mirror`) are in the cluster configuration. Its replication progress (`Checkpoint`) and
  * its worker's report are kept by the members, and `localSite` combines theirs into a `SiteSummary`.
@@ -147,8 +150,9 @@ export class MirrorService implements Mirrors {
     // The peer relies on this node's clock: to choose the timestamps of its own writes, and to tell up to when its copy
     // is complete.
     this.#modules.checkClock();
-    // A drain needs a barrier on all members. If that fails, the request is served as a normal one for changes, so
-    // replication continues while the promotion waits.
+    // A drain must not miss a write that is still in progress, so it first waits for those on all members: a barrier.
+    // If that fails, the request is served as a normal one for changes, so replication continues while the promotion
+    // waits.
     const afterBarrier =
       request.kind === "drain"
         ? await this.#drainBarrier(bucket, mirror).catch(() => undefined)
@@ -186,8 +190,8 @@ export class MirrorService implements Mirrors {
   }
 
   /**
-   * Waits until no member can commit an earlier write. With `settled`, a member also refuses while a resync or a
-   * rebalance is copying records to it.
+   * Waits until every member has the current configuration, and has finished the writes that it admitted under earlier
+   * ones. The argument `"settled"` also makes it fail while a resync or a rebalance copies records to a member.
    *
    * On a demoting source, each member also ends the transactions that have an intent (a lock with a staged write) on
    * it. Doing so can copy an intent to a member that has already responded, so a second barrier ends those copies.
@@ -199,9 +203,11 @@ export class MirrorService implements Mirrors {
   }
 
   /**
-   * Hides that this bucket is ready for its promotion until all buckets of that promotion are. A bucket is ready
-   * when its `drainedRevision` is the mirror's current revision: the first drain has ended in this phase. The source
-   * stops accepting writes when it sees that, and would otherwise be read-only while the slowest bucket catches up.
+   * The checkpoint to show to the source while this site, the target, is being promoted.
+   *
+   * After its first drain, the target sets `drainedRevision` to the mirror's current revision. The source becomes
+   * read-only as soon as it sees that. But buckets that are promoted together become writable together, so a small one
+   * would stay read-only while a large one catches up. The field is therefore hidden until all of them have drained.
    */
   async #checkpointForPeer(bucket: BucketName, checkpoint: Checkpoint): Promise<Checkpoint> {
     const { clusterConfig, localSite } = this.#modules;

@@ -19,7 +19,7 @@ import { isWritable, mirrorOfKey, type MirrorConfig } from "../../core/mirror/mi
 // A "copy" is the transfer of a partition to this node from other replicas ("sources"), in a resync or a rebalance.
 // An in-sync source has had every version up to its GC watermark. So a local version up to that watermark that the
 // sources lack is stale, for example because this disk was restored from a backup. Merging cannot remove it, since its
-// tombstone has been collected. The tasks `purge`, `discard`, `revert` and `correct` do.
+// tombstone has been collected. The maintenance tasks `purge`, `discard`, `revert` and `correct` remove it instead.
 
 /** A write that is waiting in the commit queue. */
 export interface QueuedWrite {
@@ -98,7 +98,7 @@ export type MaintenanceTask = { readonly key: RecordKey } & (
       readonly kind: "rewrite";
     }
   | {
-      /** Ends the quarantine of a damaged record. `record` is what enough peers hold; undefined if they hold nothing. */
+      /** Ends the quarantine of a damaged record. `record` is what enough peers hold; undefined if they have none. */
       readonly kind: "restore";
       readonly record: KvRecord | undefined;
       readonly deadline: Instant;

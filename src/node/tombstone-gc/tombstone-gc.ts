@@ -47,7 +47,10 @@ interface TombstoneGcModules {
   readonly isSteady: () => boolean;
   /** Whether the peer responds promptly and has every write that it acknowledged. */
   readonly isInSync: (peer: NodeId) => boolean;
-  /** Changes when this node is found to be missing data, and when partitions move to other replicas. */
+  /**
+   * Changes when this node is found to be missing data, and when partitions move to other replicas. Scrub passes of an
+   * earlier generation compared other data or other replicas, so they no longer count.
+   */
   readonly generation: () => string;
   /** This node has every write that it acknowledged, and knows all buckets. */
   readonly isFullyInSync: () => boolean;
@@ -107,10 +110,20 @@ const NO_PROGRESS = { fence: NO_TIMESTAMP, compared: NO_TIMESTAMP, local: NO_TIM
  * nodes have no `local` to hold back, so replicas do reject their repairs of values up to `highestWatermarkFor`.
  *
  * Nothing advances while a member is down or out of sync, or during a rebalance, because the pass would miss a replica.
- * Data that predates the watermark can still come back on a disk, and that is handled elsewhere: a resync drops it from a
- * restored disk, `HandoffCleanup` deletes it from a former replica, and the data directory of a removed member is never
- * readmitted. Wall clocks decide only when a tombstone is deleted, not whether that is safe. See
+ * Data that predates the watermark can still come back on a disk, and that is handled elsewhere: a resync drops it
+ * from a restored disk, `HandoffCleanup` deletes it from a former replica, and the data directory of a removed member
+ * is never readmitted. Wall clocks decide only when a tombstone is deleted, not whether that is safe. See
  * docs/design/005-tombstone-gc.md.
+ *
+ * In the code, each tick runs `#advance`. Step 1 is `#raiseFence`, step 2 is the scrub's calls of `beginPass` and
+ * `onPassComplete`, and step 3 is `#raiseWatermark`. `#enableModes` and `#enableResumedPasses` exist for upgrades from
+ * earlier releases. The getters combine the members' `local` values in several ways. If this node is n1, and n1, n2 and
+ * n3 report 100, 200 and 300:
+ *
+ *     lowestWatermark    100  what `Sweeper` uses; it drops while a member is out of sync
+ *     clusterWatermark   100  the highest that `lowestWatermark` has been since this node started
+ *     watermarkOfOthers  200  the lowest without this node
+ *     highestWatermark   300  no node can have collected a tombstone above it
  */
 export class TombstoneGc extends Worker {
   readonly #options: TombstoneGcOptions;
@@ -156,8 +169,7 @@ export class TombstoneGc extends Worker {
   /** What this member reports in its heartbeat responses. */
   get state(): WatermarkState {
     const { generation, isFullyInSync } = this.#modules;
-    // Passes of an earlier generation compared other data or other replicas. A member that is out of sync reports
-    // no progress.
+    // After a change of generation only `local` still holds. A member that is out of sync reports no progress at all.
     const isStale = generation() !== this.#generation;
     const known = isStale ? { ...NO_PROGRESS, local: this.#announced.local } : this.#announced;
     const state = isFullyInSync() ? known : NO_PROGRESS;
@@ -380,8 +392,8 @@ export class TombstoneGc extends Worker {
   /**
    * Starts to collect registers and `siblings` records once the upgrade that supports it is finalised. Earlier releases
    * did not fence or compare them, so a watermark that those releases prepared proves nothing about them. Only a
-   * watermark above today's highest fence applies: nothing blocks this tick, so all members know of the finalisation,
-   * and follow the new rules for every higher fence.
+   * watermark above the current highest fence applies. This runs only while there is no `blocker`, so all members know
+   * of the finalisation, and follow the new rules for every higher fence.
    */
   async #enableModes(): Promise<void> {
     const { watermark, isFinal, put } = this.#modules;
@@ -397,7 +409,7 @@ export class TombstoneGc extends Worker {
   /**
    * Lets scrub passes count that began before this node's last restart. That is safe only for passes that made this
    * data directory flush (`SyncBarrier`), which earlier releases did not do. All members now know that the upgrade is
-   * finalised, so every pass up to a fence above today's highest does flush. That limit is stored as `flushed.above`.
+   * finalised, so every pass up to a fence above the current highest flushes. That limit is stored as `flushed.above`.
    * A new directory id needs a new limit, because earlier passes compared the data that was lost.
    */
   async #enableResumedPasses(): Promise<void> {
@@ -431,11 +443,12 @@ export class TombstoneGc extends Worker {
       this.#options;
     const lowest = this.#lowest("compared");
     if (!this.#stillHasCompared(lowest) || lowest <= watermark.local) return;
-    // A read that fetched a value just before the pass replaced it may write it back until its deadline.
-    // Each member waits out its own requests, so the limits of other members do not matter.
-    // Detection takes one interval to send a heartbeat, its timeout, and at most another interval to notice that.
+    // The wait has two parts. `deliveryMs` is how long the failure detector may take to suspect a peer that a repair
+    // has not reached: one interval to send a heartbeat, its timeout, and at most another interval to notice that.
     const deliveryMs = Math.max(DELIVERY_MS_MIN, peerSuspectAfterMaxMs + 2 * heartbeatEveryMs);
-    // The command line keeps `forgetAfterMs` above any request timeout, so there the minimum is the timeout.
+    // The other part is the longest request timeout, during which a read may still write back a value that the pass has
+    // replaced. Each member waits out its own requests, so the limits of other members do not matter. `forgetAfterMs`
+    // is never the smaller of the two in a configuration that the command line accepts.
     const leftMs = Math.min(requestTimeoutMaxMs, forgetAfterMs) + deliveryMs;
     this.#pending ??= { compared: lowest, leftMs };
     if (this.#pending.leftMs > 0) return;

@@ -57,7 +57,7 @@ export type WindowVerdict =
    * - `evicted`: it may have been applied, but nothing remembers that for certain.
    * - `retries-full`: it was not applied, but the window has no room to keep this retry. A delayed first attempt would
    *   then count again.
-   * - `unverified`: the proposer cannot tell whether a retry has overtaken this attempt. It may for the next attempt.
+   * - `unverified`: the proposer cannot tell yet whether a retry has overtaken this attempt. The client may try again.
    */
   | { readonly kind: "reused" | "evicted" | "retries-full" | "unverified" };
 
@@ -69,6 +69,9 @@ export type WindowVerdict =
  * a lost response and the retry, the first attempt has been evicted. A miss is a proof only if the window has evicted
  * nothing that could be this increment, or if the replicas' write histories, which receive the evicted entries, do not
  * have it either.
+ *
+ * Until the upgrade that introduces the histories is finalised, the window works alone. It then pins each entry that a
+ * retry applied: it keeps it beyond the last 1,024, in case the delayed first attempt still arrives.
  *
  * @param history what the replicas' write histories say; undefined until the cluster keeps increments in them
  */
@@ -93,16 +96,16 @@ export function lookUp(
   const isCovered = window.isComplete || (after !== undefined && window.isCompleteAfter(after));
   if (history !== undefined)
     return isCovered ? { kind: "new" } : lookUpEvicted(window, { identity, increment }, history());
-  // The rest applies until this node knows that the upgrade which brought the histories is finalised. Another proposer
-  // may know already, and may have evicted the retry that overtook this attempt into the histories. This proposer must
-  // then add nothing at all: it would encode the window without the flag `reliesOnHistory`, which records that.
+  // The rest applies while this node does not know of the finalisation. Another proposer may know already, and may have
+  // evicted the retry that overtook this attempt into the histories, which this node does not consult. It must then add
+  // no increment at all: it would write the window back without its history flag, and so hide those evictions.
   if (window.reliesOnHistory) return { kind: "unverified" };
   // Only a retry can have overtaken a first attempt, and without histories the window keeps what retries applied.
   if (attempt === "first") return { kind: "new" };
   if (!isCovered) return { kind: "evicted" };
-  // An entry that a retry applies is kept until it ages out, so the number of those is limited.
-  // Retries with `after` have a higher limit. A caller that marks every call as a retry sends no `after`, and so cannot
-  // use up that reserve.
+  // A retry's entry is pinned, so the number of those is limited. Retries that send `after` have a higher limit. The
+  // client omits `after` when its caller declares a call to be a retry, so a caller that declares this for every call
+  // cannot use up the room that the client's own retries need.
   const hasRoom = after === undefined ? window.acceptsRetries : window.hasRetryReserve;
   return { kind: attempt === "retry" && !hasRoom ? "retries-full" : "new" };
 }

@@ -9,8 +9,17 @@ import type { WriteIdentity, WriteIdHash } from "../write-identity.ts";
 // - The window, in this file, lists the latest ones. It is replicated as part of the register.
 // - Each replica's write history keeps those that the window has evicted, for 10 minutes.
 //
-// Histories are used only once the upgrade that introduced them is finalised. Without them, the window pins each entry
-// that a retry applied until it ages out, because the delayed first attempt may still arrive.
+// An entry leaves the window when newer ones need its place, or when it ages out: it is then so old that no attempt of
+// it is expected any more (`WindowLimits.agedUpTo`).
+//
+// Release 0.7.0 keeps no histories, so the window has two modes:
+//
+// - Without histories, until the upgrade from that release is finalised: an evicted entry is forgotten. So an entry
+//   that a retry applied is "pinned": it stays until it ages out, because its delayed first attempt may still arrive.
+// - With histories: nothing is pinned, and every entry has `FLAG_HISTORY`. If entries were forgotten before the switch,
+//   the window begins with a "gap" entry, which has the timestamp of the newest of them.
+//
+// `lookUp` in `counter.ts` uses the window to decide whether an increment may be applied.
 
 /** The number of a counter's latest increments that are remembered. They usually take 12 to 15 KiB. */
 export const INCREMENT_WINDOW_MAX = 1_024;
@@ -31,7 +40,7 @@ const FLAG_NEGATIVE = 4;
 const FLAG_HISTORY = 8;
 /** See {@link Entry.isDecided}. */
 const FLAG_DECIDED = 16;
-/** A marker, not an increment: those up to its timestamp may have been evicted without entering a write history. */
+/** The gap entry, which is no increment. Increments up to its timestamp may be in neither the window nor a history. */
 const FLAG_GAP = 32;
 
 /** An increment that was applied. */
@@ -49,7 +58,10 @@ export interface Entry extends Counted {
   readonly operands: number;
   /** A retry applied it, so its first attempt may still arrive. */
   readonly isRetry: boolean;
-  /** It was in a register that a majority had accepted, so its proposal cannot have been abandoned. */
+  /**
+   * It was in a register that a majority had accepted. A replica may also store an entry whose proposal was abandoned,
+   * so only an entry with this mark proves, once it is in a history, that the increment took effect.
+   */
   readonly isDecided: boolean;
   readonly isGap: boolean;
 }
@@ -69,7 +81,7 @@ export interface WindowLimits {
   readonly entriesMax: number;
   /** No attempt of an increment with this timestamp or an earlier one is expected any more. */
   readonly agedUpTo: HlcTimestamp;
-  /** All replicas keep evicted increments in their write history. Until then, entries that retries applied are kept. */
+  /** The mode: true once the upgrade is finalised, so that all replicas keep evicted increments in their history. */
   readonly hasHistory?: boolean | undefined;
 }
 
@@ -87,7 +99,7 @@ export class IncrementWindow {
   readonly #entries: Entry[] = [];
   /** The number of entries at the end that this proposal has added. */
   #added = 0;
-  /** The decoded window had `FLAG_HISTORY`. */
+  /** The stored window had `FLAG_HISTORY`. Its last proposer set that, so it may differ from `limits.hasHistory`. */
   #hadHistory = false;
   /** The write histories have every evicted increment with a later timestamp. */
   #gapUpTo = NO_TIMESTAMP;
@@ -106,8 +118,8 @@ export class IncrementWindow {
     if (bytes.length === 0) return;
     const reader = new ByteReader(bytes);
     this.#evictedUpTo = reader.u64() as HlcTimestamp;
-    this.#hadHistory = hasHistory(bytes);
-    // Whatever such a window has evicted is in no history.
+    this.#hadHistory = hasHistoryFlag(bytes);
+    // What a window without `FLAG_HISTORY` has evicted is in no history.
     if (!this.#hadHistory) this.#gapUpTo = this.#evictedUpTo;
     let entry: Entry | undefined;
     while (!reader.ended) {
@@ -155,8 +167,8 @@ export class IncrementWindow {
   }
 
   /**
-   * Like `acceptsRetries`, but by bytes. Entries are smaller than the size limit assumes, so this allows more. The
-   * extra room is for real retries: a client that marks every request as a retry gets only `acceptsRetries`.
+   * A higher limit than `acceptsRetries`, for retries that send `after`. It counts the real bytes of the pinned entries
+   * instead of their number. Most are well below `ENTRY_BYTES_MAX`, so more than `entriesMax` of them fit.
    */
   get hasRetryReserve(): boolean {
     return this.#retryBytes + ENTRY_BYTES_MAX <= this.#limits.entriesMax * ENTRY_BYTES_MAX;
@@ -192,7 +204,8 @@ export class IncrementWindow {
     // Only a proposal that adds increments changes the window's `FLAG_HISTORY`, or evicts entries for room.
     const withHistory = added > 0 ? this.#limits.hasHistory === true : this.#hadHistory;
     const excess = added > 0 ? entries.length - this.#limits.entriesMax : 0;
-    // An increment enters a history only through a replica that has stored it, so its own proposal keeps it.
+    // A replica fills its history from the window that it had stored before (`evictedEntries`). So a proposal must not
+    // evict the entries that it adds itself: they would reach no history.
     const evictable = withHistory ? Math.min(excess, entries.length - added) : excess;
     // Without histories, a retry's entry must stay: its first attempt may still arrive, and would count again.
     const isPinned = ({ isRetry }: Entry): boolean => isRetry && !withHistory;
@@ -243,7 +256,7 @@ export function withoutAged(
 
 /** Strips the history flags and gaps from a mirrored window, for a cluster that does not use write histories yet. */
 export function withoutHistory(window: Uint8Array): Uint8Array {
-  if (!hasHistory(window)) return window;
+  if (!hasHistoryFlag(window)) return window;
   const reader = new ByteReader(window);
   const writer = new ByteWriter(window.length + ENTRY_BYTES_MAX);
   writer.u64(reader.u64());
@@ -268,7 +281,7 @@ export function* evictedEntries(
   before: Uint8Array,
   after: Uint8Array,
 ): Generator<Entry, void, undefined> {
-  if (!hasHistory(after)) return;
+  if (!hasHistoryFlag(after)) return;
   const evictedUpTo = evictedUpToOf(after);
   const reader = new ByteReader(before, 8);
   let entry: Entry | undefined;
@@ -285,7 +298,7 @@ export function operandsOf(contentHash: number): number {
 }
 
 /** Reads the flags of the first entry, which follow the 8 bytes of the newest evicted timestamp. */
-function hasHistory(window: Uint8Array): boolean {
+function hasHistoryFlag(window: Uint8Array): boolean {
   return ((window[8] ?? 0) & FLAG_HISTORY) !== 0;
 }
 
