@@ -114,7 +114,8 @@ export class ChangeFeed {
     const until = clock.now() + waitMs;
     const notifications = subscribers.begin({ bucket, prefix });
     let { since } = request;
-    // For a request without a cursor: the position before its first page. Later pages must not replace it.
+    // For a request without a cursor: the position before its first page, from which the subscriber resumes if it has
+    // applied only part of the response.
     let startCursor: string | undefined;
     let gatherMs = 0;
     try {
@@ -184,20 +185,24 @@ export class ChangeFeed {
       if (isNow) return { changes: [], cursor, isCurrent: true };
       return { ...(await this.#firstPage(cursor, plan)), start: cursor };
     }
-    // After a mirror's planned promotion, the cursor may come from the other cluster.
+    // If this cluster has taken the bucket over from another (a mirror's planned promotion), the cursor may come from
+    // there. Its log positions mean nothing here, so the subscriber needs a new snapshot.
     const handedOver = handedOverCursor(plan, since);
     if (handedOver !== undefined) return this.#restartSnapshot(handedOver, plan);
     const cursor = parseCursor(plan, since);
-    // These are the versions of the configuration that enabled the feed. They differ if it was enabled again since.
+    // Unlike the parameter, these two `since` fields are not cursors. Each is the version of the cluster configuration
+    // that enabled the feed, so they differ if it has restarted, for example by being turned off and on again.
     if (cursor.since !== plan.since)
       throw cursorTooOld("the bucket's change feed was interrupted after the cursor was issued");
     return this.resume(cursor, plan);
   }
 
   /**
-   * The page after the cursor. If too few members can continue from the cursor, it is the first page of a new snapshot.
+   * The page after the cursor, from the logs or from the snapshot that the cursor is in. If too few members can
+   * continue from the cursor, it is the first page of a new snapshot.
    *
-   * @throws KvError `read-unavailable` instead, for a minute, if members are down that may only be restarting
+   * @throws KvError `read-unavailable` if a new snapshot would not help, or if a member has been down for under a
+   * minute and may only be restarting; `cursor-too-old`
    */
   async resume(cursor: ChangeCursor, plan: ChangesPlan): Promise<ChangesPage> {
     const { snapshot, members } = cursor;
@@ -241,8 +246,8 @@ export class ChangeFeed {
       (snapshot === undefined
         ? readLogs(cursor, plan, this.#modules)
         : snapshotPage({ ...cursor, snapshot }, plan, this.#modules)));
-    // Only a response from the member itself resets its timer. If any successful page did, a subscriber that needs this
-    // member would wait for its restart for ever.
+    // Only a response from the member itself resets its timer. Say n1 is down, and only subscriber A needs it. If the
+    // successful pages of other subscribers reset the timer, A would never reach `RESTART_MS_MAX` and its new snapshot.
     for (const node of attempt.queried) {
       if (!attempt.unresponsive.includes(node)) this.#unresponsiveSince.delete(node);
     }

@@ -59,9 +59,11 @@ export interface SiblingsSequencerModules extends WriteModules {
  *
  * A GC watermark is a timestamp up to which all replicas have had every version. A write uses three of them:
  *
- * - `stable`: the versions up to it can be superseded without a read repair first.
+ * - `stable`: the versions up to it can be superseded without a read repair first. Once they are superseded, reads may
+ *   omit them, which `contextAfterWrite` must allow for.
  * - `pruneUpTo`: version vectors drop the entries that were superseded up to it.
- * - `watermark`: the record drops its marks of retried writes up to it.
+ * - `watermark`: the record drops its marks up to it. Two attempts of one write may each create a version, and a mark
+ *   says which of them counts (`RetriedWrites`).
  */
 export class SiblingsSequencer {
   readonly #modules: SiblingsSequencerModules;
@@ -105,7 +107,18 @@ export class SiblingsSequencer {
     }
   }
 
-  /** @param watchLocalWrite is given the local replica's response as a promise, once the record is sent to it */
+  /**
+   * The steps of a write:
+   *
+   * 1. Query the replicas for the key's newest timestamp, and for this write's id.
+   * 2. Read-repair the versions that the write will supersede, unless a quorum is known to have them.
+   * 3. If a replica knows the write id, confirm the earlier attempt and stop.
+   * 4. Build the next record from the local one, under a new actor if necessary.
+   * 5. Replicate it to W replicas.
+   * 6. If the write may have other attempts, fence them.
+   *
+   * @param watchLocalWrite is given the local replica's response as a promise, once the record is sent to it
+   */
   async #write(
     plan: SequencerPlan,
     watchLocalWrite: (response: Promise<ReplicaResponse<"applied">>) => void,
@@ -128,8 +141,8 @@ export class SiblingsSequencer {
       query.witnesses.length === 0 && this.#settled.lacks(plan, above(stable, context), query);
     if (isUnsettled) {
       context = await settle(plan, stable, modules);
-      // A blind write's context now comes from that read, and may cover a write that followed the acknowledgement of
-      // another attempt. So look the write id up again.
+      // Since the query, another attempt may have been acknowledged, and a client may then have written B. A blind
+      // write takes its context from the repair's read, and would supersede B. So look the write id up again.
       if (isBlind) query = await queryTimestamp(plan, order, attempt, modules);
     }
     const { witnesses } = query;
@@ -163,8 +176,8 @@ export class SiblingsSequencer {
     const { actor } = modules.timestamps;
     const version = versionOf(plan, { timestamp, latest: assigned.latest, actor });
     const recent = recentOf(timestamp, plan.identity);
-    // A mark says which attempt of a retried write counts. If the bucket is mirrored to another cluster, `prunableUpTo`
-    // lowers the watermark, so that the marks stay until that cluster has them too.
+    // If the bucket is mirrored to another cluster, `prunableUpTo` lowers the watermark, so that the marks of retried
+    // writes stay until that cluster has them too.
     const watermark = prunableUpTo(plan.mirror, modules.highestWatermark());
     const write = { version, context, recent, clock, watermark, pruneUpTo };
     const record = successor(plan.key, before, write);

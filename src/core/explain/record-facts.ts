@@ -7,7 +7,8 @@ import { digestOf, type KvRecord } from "../version/record.ts";
 import { isHidden } from "../version/view.ts";
 import type { Content, Version } from "../version/version.ts";
 
-// The part of a key's explanation that describes one replica's record: its versions, their sizes and their expiry.
+// Describes one replica's record: its versions, their sizes and their expiry. This is part of a key's explanation, the
+// report that shows an operator what each replica stores (`explanation.ts`).
 
 /** The clock against which expiry is checked: the replica's or the coordinator's. */
 type ClockOwner = "replica" | "coordinator";

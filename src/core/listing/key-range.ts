@@ -11,7 +11,7 @@ import { recordKeyIn, type PlacedBucket } from "../record-key.ts";
 
 // The keys that a listing covers, in three forms: as the client selects them (`KeySelection`), as what remains for the
 // next page (`KeyRange`), and as the storage keys between which a replica scans one partition (`boundsIn`).
-// A storage key, or address, is the client's key after its partition and bucket.
+// A storage key, or address, consists of the partition, the bucket and the client's key, in that order.
 
 /** Keys of one bucket. "After", "before" and "through" always refer to the order in which they are listed. */
 export interface KeyRange extends PlacedBucket {

@@ -13,7 +13,7 @@ import type { CollectedDeletes } from "./mirror.ts";
 // Compares the records of a mirror's two sites key by key. The sites are two clusters that replicate a bucket, and the
 // other one is the peer. `kv mirror verify` reports the differences. A reseed, which replaces one site's copy with the
 // other's, saves them first. In a two-way mirror, both sites accept writes, so before a reseed the site that keeps its
-// copy takes over the other's changes (`reconcile`).
+// copy merges the other's changes into it (`reconcile`).
 
 export interface RecordPair {
   readonly key: RecordKey;
@@ -71,7 +71,7 @@ function isSameWrite(a: Version, b: Version): boolean {
 }
 
 interface ReconcileLimits {
-  /** For each site, which values it once had. If it lacks one, it has deleted it and collected the tombstone. */
+  /** For each site, what {@link wasDeleted} needs to tell a key that it has deleted from one that never arrived. */
   readonly local: CollectedDeletes;
   readonly peer: CollectedDeletes;
   /** This site's write fence: its replicas reject writes up to this timestamp. */
@@ -79,13 +79,14 @@ interface ReconcileLimits {
 }
 
 /**
- * What this site writes to take over the peer's change of a key, before a reseed deletes the peer's copy:
+ * What this site writes to merge the peer's change of a key, before a reseed deletes the peer's copy:
  *
  * - the peer's value or tombstone if it is newer, or if this site lacks the key and has not deleted it;
  * - a tombstone if the peer lacks the key because it has deleted it.
  *
- * An `lww` record keeps the peer's timestamp if it can. Otherwise, like a new tombstone, it gets the lowest one above
- * both the write fence and the local record, so that a concurrent client write still wins. Siblings are simply merged.
+ * An `lww` write needs a timestamp above both the write fence and the local record. It gets the lowest such one, so
+ * that a concurrent client write still wins. For example, with the fence at 100 and a local record at 80, the peer's
+ * value at 90 is written at 101, but one at 120 keeps its timestamp. Siblings are simply merged.
  *
  * @returns undefined if there is nothing to write
  */
@@ -112,7 +113,8 @@ export function reconcile(
 }
 
 /**
- * Whether a site that lacks this version once had it: the version is old enough to have arrived, or was written there.
+ * Whether a site that has no record of the key counts as having deleted this version, and collected the tombstone. It
+ * does if it may have received the version (`upTo`), or wrote the version itself (`directories`).
  */
 function wasDeleted(
   { timestamp, actor }: Version,

@@ -71,7 +71,10 @@ export class ConfigurationPropagation {
     if (member !== undefined) member.leaseGrantedAt = this.#modules.clock.now();
   }
 
-  /** For each peer: how long ago this node last extended its lease on the previous configuration. */
+  /**
+   * For each peer: how long ago this node last extended its lease on the previous configuration. The proposer of a
+   * change collects these from the voters, and computes when those leases have expired.
+   */
   previousLeaseAgesMs(): Readonly<Record<string, number>> {
     const now = this.#modules.clock.now();
     // Grants from before this node's start are not recorded, so the start stands in for them.

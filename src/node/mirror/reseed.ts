@@ -6,7 +6,12 @@ import { checkOrigin, writablePeer } from "./add-mirror.ts";
 
 // A reseed deletes this site's copy of a mirrored bucket, and copies it again from the other site, the peer. `kv mirror
 // reseed` calls `freeze`, saves the keys that differ to a file, and then calls `reseed`. The mirror's worker does the
-// purge and the copy (`Controller`).
+// purge and the copy (`Controller`). The mirror goes through these phases:
+//
+//     `freeze`       diverged    read-only
+//     `reseed`       joining     asks the peer for a new copy
+//     the worker     clearing    purges the old copy
+//                    copying     receives the new one, and then becomes active
 //
 // Invariant: every write that the purge destroys is at the peer or in that file. So the site is read-only on every
 // member before the comparison starts, and `reseed` requires the revision that `freeze` left. Otherwise someone could
@@ -24,9 +29,10 @@ export async function freeze(
   const { mirror: source } = await writablePeer(bucket, local, modules);
   // Refuses to replace this site's keys with those of an unrelated cluster or bucket at the same URLs.
   await checkOrigin(bucket, { local, peer: source }, modules);
-  // Fail while the site is still writable if a member is down.
+  // A barrier waits until every member has the current configuration, and has finished its writes under earlier ones.
+  // If a member is down, this first one fails before the site has become read-only.
   await localSite.barrier(bucket, local);
-  // Already frozen against this peer. `diverged` is the read-only phase from which a reseed starts.
+  // Already frozen against this peer.
   if (local.phase === "diverged" && local.peerId === source.id) return;
   await localSite.change(bucket, local, markDiverged(local, source));
   await localSite.barrier(bucket, local);
@@ -45,12 +51,14 @@ export async function reseed(
     throw mirrorRefused(
       "the mirror has changed since it was frozen, so the saved differences may be incomplete; start again",
     );
-  // A two-way peer first merges this site's changes, and needs this to tell deleted keys from those that never arrived.
+  // In a two-way mirror, the peer first merges this site's changes (`reconcile`). `collected` tells it whether a key
+  // that is missing here was deleted, and its tombstone garbage-collected, or has never arrived.
   const collected = localSite.collectedDeletes(
     bucket,
     local,
     await localSite.barrier(bucket, local),
   );
+  // In a one-way mirror, the site that receives the copy is the target, even if it was the source before.
   const role = local.role === "two-way" ? local.role : "target";
   await localSite.change(
     bucket,

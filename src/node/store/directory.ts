@@ -48,7 +48,7 @@ interface Identity {
   readonly startEpoch: number;
   /** Part of the actor id. Absent if an earlier release wrote the entry; it then equals the start epoch. */
   readonly actorEpoch?: number;
-  /** The previous runs, oldest first. */
+  /** The previous runs, oldest first. A run lasts from a start of the node to its shutdown or crash. */
   readonly runs?: readonly EndedRun[];
   /** The last run ended with {@link Directory.close}, so every version that it created is on disk. */
   readonly clean: boolean;
@@ -241,7 +241,10 @@ export class Directory {
     return { directoryId, startEpoch, position: this.#position };
   }
 
-  /** Since when only this release has used it, in milliseconds since 1970; 0 if no other release ever did. */
+  /**
+   * Since when only this release has used it, in milliseconds since 1970; 0 if no other release ever did. The delay
+   * before an upgrade is finalised automatically counts from the latest such time among the members (`finalAtMs`).
+   */
   get since(): number {
     return this.#identity.since ?? 0;
   }

@@ -13,8 +13,8 @@ export class AddressBook {
   /** The address that another member has gossiped. */
   #gossiped: Address | undefined;
   #next: Address;
-  /** The best guess while the peer is up: `#found`, or an address that it has newly advertised since. */
-  #last: Address | undefined;
+  /** Where to dial once the peer is known to be up: `#found`, or an address that it has newly advertised since. */
+  #bestGuess: Address | undefined;
   /** Where the last successful dial reached the peer. Its advertised address may not be reachable from here. */
   #found: Address | undefined;
   /** Addresses at which the last dial was refused or the host name did not resolve. */
@@ -54,13 +54,13 @@ export class AddressBook {
 
   /** Records that the peer is up, and the address that it advertises. */
   advertise(advertised: Address | undefined): void {
-    // Only a new address is news. A repeated one must not displace the address at which a dial has succeeded.
+    // If the peer only repeats its advertised address, keep preferring the one at which a dial has succeeded.
     if (advertised !== undefined && !isSameAddress(advertised, this.#advertised))
-      this.#last = advertised;
+      this.#bestGuess = advertised;
     this.#advertised = advertised;
     this.#unreachable.clear();
     // The peer is up, so stop cycling through the candidates and dial the likeliest one.
-    this.#next = this.#last ?? this.#next;
+    this.#next = this.#bestGuess ?? this.#next;
   }
 
   /**
@@ -77,7 +77,7 @@ export class AddressBook {
   /** Records a successful dial. */
   found(at: Address): void {
     this.#found = at;
-    this.#last = at;
+    this.#bestGuess = at;
     this.#unreachable.delete(addressText(at));
   }
 

@@ -5,14 +5,14 @@ import { METRICS } from "../../../ports/metrics.ts";
 /** The upper bounds of the latency histograms' buckets. */
 export const BOUNDS_MS = METRICS.requestDuration.buckets.map((seconds) => seconds * 1_000);
 
-/** What one combination of labels has counted so far. */
+/** Reads the current values of one series: a counter's total, or the count in each bucket of a histogram. */
 type Series = () => ArrayLike<number>;
 
 const READS: ReadonlySet<string> = new Set(["read", "list"]);
 const WRITES: ReadonlySet<string> = new Set(["write", "delete", "transaction"]);
 /**
- * The values of the label `round`. `mint`, a forwarded write, is in neither set, because its time includes that of
- * other replicas.
+ * The kinds of round, as the label `op` of the replica metrics names them. `learn` is the timestamp query. `mint`, a
+ * forwarded write, is in neither set, because its time includes that of other replicas.
  */
 const REPLICA_READS: ReadonlySet<string> = new Set(["read", "learn", "list"]);
 const REPLICA_WRITES: ReadonlySet<string> = new Set(["write", "write-back", "promise", "accept"]);
@@ -25,7 +25,11 @@ export class RequestCounts {
   readonly #clients = new Sum();
   readonly #replicas = new Map<string, Sum>();
 
-  /** Registers a new series of any metric. Those that do not count requests are ignored. */
+  /**
+   * Registers a new series of any metric. Those that do not count requests are ignored.
+   *
+   * @param labels the label values, in the order in which `METRICS` lists their names
+   */
   add(metric: string, labels: readonly string[], series: Series): void {
     if (metric === "requests" || metric === "requestDuration") {
       const [op = "", , result = ""] = labels;

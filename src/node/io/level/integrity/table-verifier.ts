@@ -41,8 +41,8 @@ interface TableVerifierModules {
  * Verifies the checksums of LevelDB's table files in the background, because LevelDB reads them unverified, and a
  * damaged block can hide a key or expose an older version. It runs two jobs:
  *
- * - A pass over all tables: every hour, right after a start for those that the start left out, and when a read has met
- *   corruption.
+ * - A pass over all tables, every hour and when a read has met corruption. The check before LevelDB opens the database
+ *   (`startup-check.ts`) verifies only the first 256 MiB of tables, so a pass over the rest follows it at once.
  * - A poll that keeps a hard link to each table (`HeldTables`), and verifies the table once more after a compaction has
  *   deleted it. The compaction's output has new, valid checksums, so only its input can show the damage.
  */
@@ -56,10 +56,10 @@ export class TableVerifier {
   readonly #polls = new SerialQueue();
   /** When each table that is not held yet was first seen. */
   #seenAt = new Map<number, Instant>();
-  /** The tables that the next pass is limited to. */
+  /** The tables that the startup check has left for the first pass; undefined if the next pass covers all tables. */
   #unverified: readonly number[] | undefined;
   #lastUrgentAt = -Infinity;
-  /** Of the pass that is running. `#nextUrgency` is that of the next one. */
+  /** The urgency of the running pass, which sets its read rate. */
   #urgency: Urgency = "routine";
   #nextUrgency: Urgency = "routine";
   #isDamaged = false;
@@ -113,8 +113,8 @@ export class TableVerifier {
     const now = this.#modules.clock.now();
     if (now - this.#lastUrgentAt < PASS_EVERY_MS) return;
     this.#lastUrgentAt = now;
+    // Speed up the running pass, if any. It may already be past the corrupt table, so another urgent one follows.
     this.#urgency = "corruption";
-    // The current pass may be past the corrupt table.
     this.#nextUrgency = "corruption";
     this.#passes.wake();
   }
@@ -189,7 +189,8 @@ export class TableVerifier {
       if (this.#passes.isStopped) return;
       if (wanted?.includes(number) === false) continue;
       if ((await findTableDamage(database, name, pace)) === undefined) continue;
-      // It may have been incomplete while it was read, or compacted before. Only a live table that fails again counts.
+      // This may be a false alarm: LevelDB may still have been writing the table, or may no longer use it. So damage is
+      // reported only if the table is live and fails a second read.
       if (!(await isLive(database, number))) continue;
       const damage = await findTableDamage(database, name, pace);
       if (await isLive(database, number)) this.#report(damage);
