@@ -19,6 +19,6 @@ export interface NodeRoutes {
   readonly partitionSegments: number;
   /** The partitions that the node stores. */
   readonly reads: readonly number[];
-  /** Those whose writes it should coordinate. */
+  /** Those whose writes it should coordinate: all in an `lww` bucket, otherwise those whose first replica it is. */
   readonly writes: readonly number[];
 }

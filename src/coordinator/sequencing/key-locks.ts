@@ -1,11 +1,18 @@
 import type { Clock, Instant, Timer } from "../../ports/clock.ts";
 
-/** A lock is held for two rounds and two fsyncs. A holder that takes longer than this is stuck, even on a slow disk. */
+/**
+ * A write holds its lock for two round trips to the replicas and two fsyncs. A holder that takes longer than this is
+ * stuck, even on a slow disk.
+ */
 const HOLD_MS_MAX = 2_000;
 
 interface LockTimeouts {
-  /** Give up if any single holder keeps the lock longer than the time from the start of the wait to this instant. */
+  /**
+   * Halfway through the write's remaining time (`Deadline.halve`). If that is 500 ms away, the waiter gives up once any
+   * one holder has had the lock for 500 ms, so that the coordinator still has time to try another replica.
+   */
   readonly halfAt: Instant;
+  /** The end of the full timeout. The wait ends then, even if the queue advances. */
   readonly until: Instant;
 }
 
@@ -17,7 +24,8 @@ interface Lock {
 }
 
 /**
- * In-memory FIFO locks, with which a sequencer runs one write of a key at a time. The caller must limit the waiters.
+ * In-memory FIFO locks, with which a sequencer (the replica to which a coordinator forwards a write) runs one write of
+ * a key at a time. The caller must limit the waiters.
  */
 export class KeyLocks {
   readonly #clock: Clock;

@@ -80,7 +80,8 @@ function fromReports(
 ): RegisterHistory {
   return (plan) => {
     const at = lookedUp.indexOf(plan);
-    // Not looked up: a read, or a write without a send time, for which no history can be conclusive.
+    // Not looked up: a read, or a write without a send time (an internal one, or one from before an upgrade enabled
+    // `attempts`). The invariant does not cover such a write, because nothing says how far back a history must reach.
     if (at < 0) return ABSENT;
     // If a write is newer than the list's oldest entry but not on the list, it was never evicted. The replica has it
     // from an abandoned proposal, and it does not count.

@@ -123,9 +123,9 @@ export function propertiesJson(
  * or `removedSegments` that is not an object counts as absent, as does a `votedSince` or `changesSince` that is not a
  * number.
  *
- * @param known the caller's layout. It is reused if the JSON describes the same one, and stands in for the first
- *   layout, which the JSON omits. If `known` is a later one, that result has the wrong layout. But it is also older
- *   than the caller's configuration, so `ConfigManager.adopt` ignores it.
+ * @param known the caller's layout, which is reused if the JSON describes the same one or has none. Only JSON of the
+ *   first epoch has none. A caller in a later epoch then gets the wrong layout, but `ConfigManager.adopt` ignores that
+ *   configuration, because it is older than the caller's.
  * @returns undefined if a required field is missing, or a validated field has the wrong form
  * @throws KvError for an invalid name, id or bucket property; `directory-refused` if this release cannot use the JSON
  */

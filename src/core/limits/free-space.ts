@@ -95,11 +95,15 @@ interface DiskMeasurement {
  *     32 MiB (1/8)          also deletes
  *     16 MiB (1/16)         everything
  *
- * If a compaction is large compared with the watermark, repairs and deletes stop earlier, so that one still fits. Free
- * inodes have a watermark with the same stages.
+ * If a compaction is large compared with the watermark, repairs and deletes stop earlier, so that one still fits. If it
+ * needs 96 MiB, repairs stop at 128 MiB. Deletes have a floor at 108 MiB, below which they may use only 3 MiB more, the
+ * overdraft. Free inodes have a watermark with the stages of the table.
  *
  * Between measurements, the bytes written are subtracted. Only a measurement can show that space was freed, and client
  * writes resume only well above the watermark, so that the node does not flap.
+ *
+ * If a write fails for lack of space all the same, the storage accepts no more until it has been reopened.
+ * {@link mayReopen} says when enough is free for that.
  */
 export class FreeSpace {
   /** The watermark that the operator has set; undefined: it is derived from the disk. */
@@ -147,7 +151,7 @@ export class FreeSpace {
     if (write === "upkeep") return this.#freeRatio >= LAST_FRACTION;
     if (write === "delete")
       return this.#freeRatio >= DELETE_FRACTION && this.#overdraftBytes <= this.#overdraftBytesMax;
-    // Repairs and leases remain.
+    // The write is a repair or a lease.
     const { min, max } = REPAIR_FRACTION;
     const { compactionBytes = 0, freeBytes } = this.#disk;
     const keptBytes = Math.min(compactionBytes * REPAIR_COMPACTIONS, this.#watermarkBytes * max);
@@ -216,9 +220,9 @@ export class FreeSpace {
   }
 
   /**
-   * LevelDB repeats the failed compaction as soon as it is open, so that must fit. Each reopening costs a new actor id
-   * (the node's name in version vectors), so if the disk fills again, the next one waits for more space than the last
-   * one had.
+   * The free space that reopening the storage needs. LevelDB repeats the failed compaction as soon as it is open, so
+   * that must fit. Each reopening costs a new actor id (the node's name in version vectors), so if the disk fills
+   * again, the next one waits for more space than the last one had.
    */
   get #reopenBytes(): number {
     const neededBytes = Math.max(

@@ -24,9 +24,9 @@ export interface MemberReport {
 }
 
 /**
- * The members that take part in the current rebalance: those that join or gain partitions. Before any partition moves,
- * they must be up and have dropped data from earlier ownership, which could resurrect deleted keys. Then they must
- * copy. All other members have nothing to do and may be down.
+ * The members that take part in the current rebalance: those that join or gain partitions. In the stage `planned`,
+ * before any partition moves, they must be up and have dropped data from earlier ownership, which could resurrect
+ * deleted keys. In the stage `moving` they must copy. All other members have nothing to do and may be down.
  */
 export function participants({
   buckets,
@@ -34,7 +34,7 @@ export function participants({
   voters,
 }: Pick<ClusterConfig, "buckets" | "layout" | "voters">): readonly NodeId[] {
   const members = layout.members.map(({ id }) => id);
-  // Without majority voting, every member must store each stage.
+  // Without majority voting, every member must store the configuration of each stage.
   if (voters === undefined) return members;
   const distinctBuckets = [...new Set(buckets.values())];
   const gaining = new Set(

@@ -18,7 +18,7 @@ interface Group {
  * The quorum of a `strong` read, which tries to do without a Paxos round. It looks for a proposal that a majority has
  * accepted: that one is decided, and nothing newer had been decided when the read started. While a write is in flight
  * the replicas differ, and querying one more usually resolves that. The verdict is `unreachable` also if a majority
- * responds but disagrees.
+ * responds but disagrees. The read then queries again, and finally runs a Paxos round (`readRegister`).
  */
 export class RegisterQuorum {
   readonly #tally: Tally;
@@ -32,7 +32,7 @@ export class RegisterQuorum {
 
   /**
    * Adds the response to its group; call this once, before `add`. A replica outside the largest group counts as failed,
-   * so that the round queries another one. It has refused nothing: the reason `outbid` is only borrowed.
+   * so that the round queries another one. The reason `outbid` is a stand-in: no ballot was preempted.
    */
   classify(
     response: ReplicaResponse<ReadResponse | DigestResponse>,

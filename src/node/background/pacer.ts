@@ -6,7 +6,7 @@ import { TokenBucket } from "../../core/limits/token-bucket.ts";
 
 // The pause after a step is `factor` times the step's duration, up to `pauseMsMax`. So with a factor of 9 the job works
 // a tenth of the time, and with 2 a third.
-/** Work that is not urgent, always. */
+/** Work that is not urgent, whether or not clients are busy. */
 const ROUTINE = { factor: 9, pauseMsMax: 5_000 };
 /** Urgent work, while clients are busy. */
 const YIELDING = { factor: 2, pauseMsMax: 1_000 };

@@ -53,18 +53,18 @@ export class PeerConnections {
     this.#layout = clusterConfig().layout;
     const { members, transfer } = this.#layout;
     const ids = new Set(members.map(({ id }) => id));
-    // Only the layout of a rebalance marks members as dead. A node is gone once that has ended, so ask the old layout.
+    // Only the previous layout says whether a node was declared dead: the mark ends with the rebalance that removes it.
     const former = this.#targets.filter(({ id }) => !ids.has(id) && !before.isDead(id));
-    const leaving = transfer?.stage === "moving" ? [] : former;
+    const lingering = transfer?.stage === "moving" ? [] : former;
     // Disconnect later: from the nodes that have left, or from all of them if this node has left.
-    if (leaving.length > 0 || !this.#needsConnections(members)) {
+    if (lingering.length > 0 || !this.#needsConnections(members)) {
       const timer = clock.after(this.#options.requestTimeoutMaxMs, () => {
         this.#disconnectTimers.delete(timer);
         this.#disconnectFormerPeers();
       });
       this.#disconnectTimers.add(timer);
     }
-    return this.#connectTo([...members, ...leaving]);
+    return this.#connectTo([...members, ...lingering]);
   }
 
   close(): void {

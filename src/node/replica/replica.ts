@@ -168,11 +168,12 @@ export class Replica implements PeerHandler {
   ): void {
     // Counts the load, so that background work can yield to clients.
     this.#modules.onRequest();
-    // `staleUpTo` is set while the key is being copied here. The local `siblings` record may then be from an old disk,
-    // with values that the other replicas have deleted and collected. A record from an in-sync replica shows which, so
-    // the commit corrects the local one with it, up to that watermark. Two kinds of record may themselves lack values
-    // up to the watermark, and cannot be used: one from another cluster (`isMirrored`), and a repair by a
-    // coordinator-only node (the only write with `above`).
+    // While partitions are copied here, the local `siblings` record may be from an old disk. Say that `staleUpTo` is
+    // 100, and the local record has a value from 90 that the incoming one lacks. The other replicas have deleted that
+    // value and collected its tombstone, so the commit drops it (`correctsUpTo`).
+    //
+    // Two kinds of incoming record may lack a value that is still live, and so prove nothing: one from another cluster
+    // (`isMirrored`), and a repair by a coordinator-only node (the only write with `above`).
     const canCorrect = write.isMirrored !== true && write.above === undefined;
     const correctsUpTo =
       write.record.mode === "siblings" && canCorrect

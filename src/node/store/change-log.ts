@@ -81,13 +81,18 @@ interface ChangeLogModules {
  * What must hold: an entry number is never used twice, even after a power loss has undone entries without fsync. A
  * subscriber that has read up to 500 resumes at 501, and would miss a new change that got the number 499. So numbers
  * are reserved in blocks with fsync, which the code calls the lease, and a restart continues above the reserved ones.
+ *
+ * The log has one deliberate gap. Old `lww` records that a resync or a rebalance copies here get no entry, or
+ * subscribers would receive the whole partition again. Say that partition 7 is copied, and records up to timestamp 200
+ * are skipped (`State.skipped`). When the copy ends, 200 is noted for partition 7 (`State.copied`). For that partition,
+ * this log then serves only subscribers that already have everything up to 200 ({@link copiedTo}).
  */
 export class ChangeLog {
   readonly #modules: ChangeLogModules;
   readonly #logged: Map<BucketName, BucketLog>;
   readonly #copied: Map<number, HlcTimestamp>;
   readonly #marks: LogMarks;
-  /** Buckets for which every record written from now on gets a log entry. */
+  /** Logged buckets whose log misses no further write: the batches that began before their logging did are stored. */
   readonly #ready: Set<BucketName>;
   /** As `State.skipped`. */
   #skipped: HlcTimestamp;
@@ -169,8 +174,8 @@ export class ChangeLog {
    */
   copiedTo(partition: number, bucket: BucketName): HlcTimestamp {
     const copied = this.#copied.get(partition) ?? NO_TIMESTAMP;
-    // A mirror replicates a bucket between clusters, called sites. Every copy has been logged since this site began to
-    // receive its records, at `inbound.start`.
+    // A mirror replicates a bucket between clusters, called sites. While this site receives the bucket, `stage` skips
+    // none of its records. So the gap ends no later than `inbound.start`, when the site began to receive.
     const start = this.#mirrorOf(bucket)?.inbound?.start ?? copied;
     return this.watermarkOf(bucket, start < copied ? start : copied);
   }
@@ -279,9 +284,8 @@ export class ChangeLog {
       const mirror = this.#mirrorOf(bucket);
       // In a two-way mirror both sites take writes. The mark keeps a change from being sent back to where it came from.
       const isMirrored = mirror?.role === "two-way" && commit.isMirrored === true;
-      // A copy comes from a resync or a rebalance. The other replicas logged such an old version long ago, and logging
-      // it again would replay the whole partition. That does not follow if the bucket receives mirrored records
-      // (`inbound`), which can arrive with any timestamp.
+      // Skip a copied version that is so old that the other replicas have logged it. In a bucket that receives mirrored
+      // records (`inbound`), age proves nothing: they can arrive with any timestamp.
       if (isCopy && isLww && merged.timestamp <= othersWatermark && mirror?.inbound === undefined)
         skipped = othersWatermark;
       else writes.push(this.#entry(bucket, key, isLww ? merged.timestamp : now, isMirrored));

@@ -9,9 +9,9 @@ export const SUPERSEDED_ACTORS_MAX = 32;
  * version, but only the 32 most recently superseded of the others. Each crash of a node adds an actor, and the context
  * must fit into a header even while garbage collection cannot prune them.
  *
- * Omitting an actor is safe: a smaller context discards less, never more, and the record keeps the actor's entry. It
- * only matters to a replica that has missed all those actors' writes and then sequences this client's write. With R + W
- * > N, that replica is repaired before it writes (`SettledVersions`).
+ * Omitting an actor is safe: a smaller context discards less, never more, and the record keeps the actor's entry. The
+ * omission matters only if the replica that applies this client's next write has missed all those actors' writes. With
+ * R + W > N, that replica is repaired before it writes (`SettledVersions`).
  */
 export function clientContext(record: SiblingsRecord | undefined): CausalContext {
   if (record === undefined) return NOTHING_SEEN;

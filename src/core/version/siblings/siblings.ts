@@ -21,21 +21,29 @@ import {
   withoutCollected,
 } from "./retried-writes.ts";
 
+// The two operations on the record of a `siblings` key: `supersede` applies a client's write, and `mergeSiblings`
+// merges the records of two replicas. Concurrent versions stay until a write that has seen them supersedes them.
+//
+// A record has one entry per actor (the identity under which a node creates versions): that actor's versions, and the
+// timestamp up to which its earlier ones are `discarded`. Say that n1 writes A at 10. A client reads A, and writes B
+// through n2 at 20. The record is then:
+//
+//     n1: discarded 10, no versions
+//     n2: B at 20
+//
+// The entry of n1 keeps a stale replica from bringing A back. It can be pruned once the GC watermark (`prunedUpTo`) has
+// reached its `supersededAt`, the time at which it lost its last version: here 20. A record stores these two fields
+// only in the prunable format.
+//
+// A record also has two lists that make retries idempotent. `recent` has the ids of its latest writes. `retried` has
+// marks: if the attempts of one write may have created several versions, a mark names the one that counts.
+
 /**
- * Merges two records of a `siblings` key, in which concurrent versions stay until a write that has seen them supersedes
- * them. A record has one entry per actor (the identity under which a node creates versions): that actor's versions, and
- * the timestamp up to which its earlier ones are `discarded`.
- *
  * For each actor, the merge keeps the higher `discarded` timestamp and all versions of both sides above it. Taking only
  * the other side's versions that are newer than the newest local one would not be commutative, and would lose
  * acknowledged versions.
  *
- * Pruning removes an entry without versions once the GC watermark (`prunedUpTo`) has passed its `supersededAt`, the
- * time at which it lost the last one. The order of merges can then decide whether a redundant entry remains. It never
- * decides which versions do. Only a record that has a `prunedUpTo` is prunable, and stores `supersededAt`.
- *
- * A record also has two lists that make retries idempotent. `recent` has the ids of its latest writes. `retried` has
- * marks: if the attempts of one write may have created several versions, a mark names the one that counts.
+ * With pruning, the order of merges can decide whether a redundant entry remains. It never decides which versions do.
  */
 export function mergeSiblings(
   key: RecordKey,
@@ -66,8 +74,8 @@ export function withChanges(
 }
 
 /**
- * Encodes a state. If a marked version is no longer live, the versions of that write's other attempts are dropped, or a
- * superseded value would come back through them.
+ * Encodes the record, without the duplicates of superseded writes. Say that two attempts of PUT A have each created a
+ * version, and a client has read and overwritten only the marked one. The other must go too, or A would come back.
  */
 function siblingsRecord(
   key: RecordKey,

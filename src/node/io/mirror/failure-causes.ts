@@ -4,7 +4,8 @@ import { messageOf } from "../../../core/errors.ts";
 import { LOST_SITE_DOC } from "../../../core/mirror/obstacles.ts";
 import { tlsFailureOf } from "../../../core/tls-failure.ts";
 
-// Turns a failed request to the other site of a mirror into one line for `kv mirror status`, with the likely fix.
+// Turns a mirror's failed request into one line for `kv mirror status`, with the likely fix. A mirror replicates a
+// bucket between two clusters, and "the peer" is the other cluster.
 
 const CAUSE_LENGTH_MAX = 300;
 
