@@ -32,6 +32,7 @@ interface BatchesModules extends Omit<BatchModules, "planner" | "responseBudget"
 export class Batches {
   readonly #modules: BatchesModules & BatchModules & { readonly responseBudget: ResponseBudget };
   readonly #itemsMax: number;
+  /** The first of the three budgets. Its `ByteBudget` counts items, as that of `singleReads` counts reads. */
   readonly #queue: AdmissionQueue;
 
   constructor(options: BatchesOptions, modules: BatchesModules) {
@@ -59,6 +60,7 @@ export class Batches {
     const { admission, responseBudget, clock, writeBudget } = this.#modules;
     const refused = "not-applied";
     const user = items[0]?.user;
+    // What the batch needs of the response budget, in reads, and of the write budget, in bytes.
     let [reads, size] = [0, 0];
     for (const item of items) {
       const bytes = item.kind === "read" ? 0 : (item.content?.value.length ?? 0);

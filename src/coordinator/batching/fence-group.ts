@@ -22,9 +22,12 @@ export interface StoredRetry extends Pick<QueryingAttempt, "tag"> {
 
 /**
  * The last step of the retried `lww` writes in a batch, with one message per node. An earlier attempt of such a write
- * may still be in flight. If its timestamp is higher than the stored one, it could arrive after the client's next write
- * and overwrite that. So this queries the replicas for the timestamps of other attempts. A write for which one may be
- * higher runs again as a single operation, which fences it (`fenceAttempts`).
+ * may still be in flight. Say it has timestamp 150, the retry is stored at 100, and the client's next write gets 101.
+ * The earlier attempt could then arrive and overwrite that next write.
+ *
+ * Each attempt announces its timestamp to the replicas in its timestamp query phase, so this asks them for the highest
+ * one. If that is above the retry's, or too few replicas respond, the write runs again as a single operation. That
+ * fences the other attempts, by making the key's later writes take timestamps above 150 (`fenceAttempts`).
  */
 export function checkRetries(
   retries: readonly StoredRetry[],
@@ -55,7 +58,10 @@ class RetryCheck implements SubgroupQuorum<TimestampQuery, TimestampQueryRespons
   readonly replicas: readonly NodeId[];
   readonly first: number;
   readonly retry: StoredRetry;
-  /** Counts only the replicas that have stored the write: no further attempt can pass its query on those. */
+  /**
+   * Counts only the witnesses: the replicas that have stored the write. Their report is final, because an attempt that
+   * queries one of them later finds the write id, and creates no version.
+   */
   readonly witnesses: WitnessQuorum;
 
   constructor(retry: StoredRetry) {

@@ -4,7 +4,7 @@ import type { Sum, WindowVerdict } from "../../core/version/strong/counter.ts";
 import type { Increment } from "../../core/version/update.ts";
 import type { WriteIdentity } from "../../core/version/write-identity.ts";
 
-/** Why a proposer did not apply an increment. */
+/** Why a Paxos proposer did not apply an increment. {@link WindowVerdict} explains the kinds that concern retries. */
 export type Rejection =
   | Exclude<Sum | WindowVerdict, { kind: "counted" | "known" | "new" }>
   | { readonly kind: "bucket-full" };

@@ -47,7 +47,7 @@ export interface WatermarkState {
   readonly compared: HlcTimestamp;
   /** The local GC watermark: up to here, the node's disk has everything that any replica has, or a newer version. */
   readonly local: HlcTimestamp;
-  /** The highest write fence that the node has seen from any node, in any run. */
+  /** The highest write fence that the node has seen from any node, in any run. Its peers adopt it as their fence. */
   readonly highestFence: HlcTimestamp;
   /**
    * Only a GC watermark above this applies to `siblings` records, because releases up to 0.7.0 did not fence or always
@@ -63,7 +63,8 @@ export interface WatermarkState {
  *
  * - `requests`: the member's own.
  * - `coordinator`: that of the named coordinator-only node.
- * - `restarted`: unknown, because the member no longer knows which nodes it served.
+ * - `restarted`: unknown, because the member has restarted and no longer knows which nodes it served. `oldestEpoch` is
+ *   then 0, which stands for any layout.
  */
 export type DrainReport = { readonly oldestEpoch: number } & (
   | { readonly cause: "requests" | "restarted" }
@@ -77,34 +78,35 @@ export interface HeartbeatResponse {
   readonly configVersion: number;
   /** Its wall clock at the time of the response, in Unix milliseconds. */
   readonly wallMs: number;
-  /** Its data directory may be missing acknowledged writes, so it counts in no read or query quorum. */
+  /** Its data directory may be missing acknowledged writes, so it counts for no read or timestamp query. */
   readonly resynchronising: boolean;
   /** Its disk is nearly full: it accepts repairs, but no client writes. */
   readonly readOnly: boolean;
   /** The node still has partitions to copy or drop in the current stage of a rebalance. */
   readonly transferring: boolean;
   /**
-   * A member's vote on configuration changes is bound to its data directory. After `--accept-data-loss`, its new
-   * directory claims the vote of the lost one.
+   * Its data directory takes over the vote of the one that it lost. A member's vote on configuration changes is bound
+   * to its directory, so a new one has none by itself. An operator allows the takeover with `--accept-data-loss`.
    */
   readonly claims?: boolean | undefined;
-  /** This configuration is in effect: no node uses an earlier one any more. */
+  /** The configuration `configVersion` is in effect: no node uses an earlier one any more. */
   readonly isConfigInEffect?: boolean | undefined;
   /**
-   * A coordinator-only node may still use an earlier configuration, because this node has not notified it of a later
-   * one.
+   * It is not this node that lags: a coordinator-only node may still hold a lease that this node confirmed for an
+   * earlier configuration. The configuration does not list such nodes, so the members report on their behalf.
    */
   readonly lagging?: boolean | undefined;
   /** It has just started, and reports version 0 until its peers have had time to reveal that it has lost data. */
   readonly isVersionWithheld?: boolean | undefined;
-  /** Requests a status report from the sender of the heartbeat. */
+  /** Asks the coordinator-only node that sent the heartbeat to send this member its status report. */
   readonly wantsReport?: boolean | undefined;
   readonly watermark: WatermarkState;
   /** The oldest layout that its operations still use. Every supported release sends it. */
   readonly drain?: DrainReport | undefined;
   /**
-   * Its monotonic clock at the time of the response, by which the receiver translates its own instants to that clock.
-   * Only with `drain`, and only to a node whose release has the feature `heartbeat-clock`.
+   * Its monotonic clock at the time of the response. A peer that forwards a write to this node gives the write's send
+   * time on that clock, so that this node can tell how long the write was delayed. Sent only with `drain`, and only to
+   * a node whose release has the feature `heartbeat-clock`.
    */
   readonly now?: number | undefined;
 }

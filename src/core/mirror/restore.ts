@@ -4,9 +4,13 @@ import { isReceiving, type Mirror } from "./mirror.ts";
 import type { SiteState } from "./site-messages.ts";
 import { arePaired, enterPhase } from "./transitions.ts";
 
-// What a mirror does after `node/mirror/restore-check.ts` has found that this whole site was restored from older data
-// directories. A target may simply catch up from its old checkpoint. Any other site becomes read-only until an operator
-// decides which copy to keep. `local` is this site's state of the mirror, and `peer` the other site's.
+// What a mirror does after `node/mirror/restore-check.ts` has found that this whole site (one of the mirror's two
+// clusters) was restored from older data directories. A target, the read-only site, may be able to catch up from its
+// old checkpoint. Otherwise the site becomes read-only until an operator either reseeds it, which replaces its copy
+// with the other site's, or promotes it.
+//
+// `local` is this site's state of the mirror, and `peer` the other site's. A site's `revision` counts its changes of
+// phase, and its `peerRevision` is the other site's revision to which it last reacted.
 
 /**
  * Whether this is a target whose source still has every tombstone that the restored copy lacks. Otherwise, a key that
@@ -20,15 +24,15 @@ export function canCatchUp(
 ): boolean {
   if (local.role !== "target" || !isReceiving(local) || !arePaired(local, peer.mirror))
     return false;
-  // The source ignores revisions that it has already seen, so a target whose revision went back could not continue.
+  // If the restore took this site from revision 7 back to 5, the source would ignore its next two changes as stale.
   if (local.revision < peer.mirror.peerRevision || peer.mirror.role !== "source") return false;
   // The source keeps every tombstone above `peerFence` for this site, and this site has everything up to `watermark`.
   if (watermark >= peer.mirror.peerFence) return true;
-  // A pause can outlast any time limit.
+  // What follows assumes that this site catches up soon, but an operator may leave the mirror paused for any time.
   if (local.isPaused || peer.mirror.isPaused) return false;
   // The source no longer keeps the missing tombstones for the mirror, but its change feed does for
-  // `deletesKeptSeconds`. Require that half of that time is left to catch up. The feed does not keep the version
-  // vectors of siblings.
+  // `deletesKeptSeconds`. Half of that time must be left to catch up: with 7 days, the restored copy must be complete
+  // up to 3.5 days ago. A `siblings` bucket never qualifies, because the feed does not keep its version vectors.
   const keptSeconds = [properties, peer.properties].map((each) => each?.deletesKeptSeconds ?? 0);
   const keptSinceMs = peer.wallMs - (1_000 * Math.min(...keptSeconds)) / 2;
   return peer.properties.mode !== "siblings" && (complete?.senderMs ?? 0) >= keptSinceMs;
@@ -39,7 +43,7 @@ export function canCatchUp(
  * grants a lock twice.
  */
 export function markRestored(local: Mirror, peer: SiteState): Mirror {
-  // The peer ignores revisions that it has seen before.
+  // Continue above the last revision to which the peer has reacted, or it would ignore this site's changes as stale.
   const revision = Math.max(local.revision, peer.mirror.peerRevision);
   return enterPhase({ ...local, revision }, "diverged", {
     isRestored: true,
@@ -70,7 +74,8 @@ export function restoreProblem(
     ? ["this site", "here", "at the peer", peer]
     : ["the peer", "at the peer", "here", local];
   const promote = `'kv mirror promote ${bucket} --force --yes' ${atOther} if that site is read-only, then `;
-  // Until its purge, a site that is being reseeded still has the later writes.
+  // The usual advice is to reseed the restored site from the other one. That is unsafe if the other one was itself
+  // getting a new copy: it may have only part of the keys, yet still have later writes that it has not deleted.
   const advice = ["joining", "clearing", "copying"].includes(other?.phase ?? "")
     ? `the copy ${atOther} was being made or replaced, so either site may lack keys. Run 'kv mirror rm ${bucket} --yes' at both sites, which keeps their keys, compare them, and add the mirror again with --replace at the one that should follow`
     : `run ${local.role === "two-way" ? "" : promote}'kv mirror reseed ${bucket} --save FILE --yes' ${atRestored}, and re-apply the unreplicated writes from its file`;

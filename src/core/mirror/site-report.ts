@@ -3,9 +3,12 @@ import type { BucketName } from "../ids.ts";
 import { generationOf } from "../buckets/removals.ts";
 import { isWritable, mirrorOf, type Mirror, type MirrorConfig } from "./mirror.ts";
 
-// The node's side of client failover between the two sites of a mirror. The client requests a `SiteReport` from each
-// site to find the one that accepts the bucket's writes. It then names that site's mirror and epoch in a header of its
-// requests, and a site that is not that writable site rejects them (`mirrorRefusal`).
+// The node's side of client failover. A mirror replicates a bucket between two clusters, called sites. Normally the
+// source accepts writes and the target is read-only, until a promotion makes the target the source.
+//
+// The client requests a `SiteReport` from each site to find the one that accepts the bucket's writes. It then names
+// that site's mirror and epoch in a header of its requests. A site rejects them if it has become read-only, or if it
+// does not have that mirror, as after a rebuild (`mirrorRefusal`).
 
 /**
  * A request header with a value from {@link mirrorCondition}. Its name does not begin with `KV-`, because older nodes
@@ -21,7 +24,10 @@ type SiteConfig = MirrorConfig &
     readonly finalisation?: { readonly identity: string } | undefined;
   };
 
-/** One site's state of a mirror, as far as clients need it. `epoch` grows with every promotion and reseed. */
+/**
+ * One site's state of a mirror, as far as clients need it. Each site has its own `id`, and `peerId` is the other's.
+ * `epoch` grows with every promotion, and whenever a site's copy is replaced (a reseed).
+ */
 export type MirrorHalf = Pick<Mirror, "id" | "peerId" | "peerSite" | "role" | "epoch"> & {
   readonly writable: boolean;
 };
@@ -30,17 +36,26 @@ export type MirrorHalf = Pick<Mirror, "id" | "peerId" | "peerSite" | "role" | "e
 export interface SiteReport {
   /** The cluster's identity, or its name until it has one. */
   readonly cluster: string;
-  /** See {@link siteOf}. */
+  /**
+   * Only without `mirror`; see {@link siteOf}. If it equals the other site's `peerSite`, this is the bucket that was
+   * paired with that site, and not a rebuilt one.
+   */
   readonly site?: string | undefined;
-  /** The bucket exists and has no mirror, although others have one. So this is no newly rebuilt cluster. */
+  /**
+   * The bucket exists and has no mirror, while other buckets of this cluster have one. So it is probably unmirrored on
+   * purpose. In a cluster without any mirror, it could also be an empty bucket after a rebuild.
+   */
   readonly local?: boolean | undefined;
   /** Absent if the bucket has no mirror, or does not exist. */
   readonly mirror?: MirrorHalf | undefined;
 }
 
 /**
- * Identifies this bucket of this cluster, so that a rebuilt cluster or a recreated bucket is not mistaken for it. A
- * bucket that does not exist yet gets the generation that its creation will give it.
+ * Identifies this bucket of this cluster, so that a rebuilt cluster or a recreated bucket is not mistaken for it. The
+ * generation is a number that tells a bucket from earlier ones of the same name. A bucket that does not exist yet gets
+ * `removals.released`, the generation that its creation would give it.
+ *
+ * @returns undefined until the cluster has an identity, which it gets when an upgrade is finalised
  */
 export function siteOf(config: SiteConfig, bucket: BucketName): string | undefined {
   const generation = generationOf(config, bucket) ?? config.removals?.released ?? 0;

@@ -10,7 +10,7 @@ export const TTL_FORM = `a number of seconds from 0.001 to ${TTL_SECONDS_MAX}`;
 export function ttlSecondsOf(text: string): number | undefined {
   const [, whole, fraction = ""] = /^(0|[1-9]\d{0,9})(?:\.(\d{1,20}))?$/.exec(text) ?? [];
   if (whole === undefined) return undefined;
-  // From the digits, because 1.1 * 1000 is above 1100 in floating point.
+  // From the digits, because 2.007 * 1000 is above 2007 in floating point.
   const ms = Number(whole + fraction.slice(0, 3).padEnd(3, "0"));
   const seconds = (/[1-9]/.test(fraction.slice(3)) ? ms + 1 : ms) / 1_000;
   return ms >= 1 && seconds <= TTL_SECONDS_MAX ? seconds : undefined;

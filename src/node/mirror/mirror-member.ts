@@ -35,7 +35,7 @@ const PURGE_MS_MAX = 3_000;
 
 interface WorkerReport {
   readonly node: NodeId;
-  /** The revision of the mirror to which the report refers. */
+  /** The revision of the mirror, which counts its changes of phase, to which the report refers. */
   readonly revision: number;
   readonly problem?: string | undefined;
   /** Unlike a problem, it does not make another member take over. */
@@ -51,7 +51,8 @@ export interface MemberRequest {
   readonly bucket: BucketName;
   /**
    * A configuration version. The member refuses unless it has that version or a later one. It responds once the commit
-   * in progress, which an earlier configuration may have admitted, has ended.
+   * in progress, which an earlier configuration may have admitted, has ended. So if that version made the bucket
+   * read-only, a response from every member proves that no replica accepts a client write any more.
    */
   readonly barrier?: number | undefined;
   /**
@@ -299,8 +300,8 @@ export class MirrorMember {
   }
 
   /**
-   * Takes a new writer identity before a `siblings` bucket is purged. A replica's version vector entry claims that it
-   * knows all earlier writes of its actor, which relies on having them on its own disk. The purge removes them.
+   * Takes a new actor, this node's writer identity in version vectors, before a `siblings` bucket is purged. A node may
+   * write under an actor only while its disk has all versions that the actor has written, and the purge removes them.
    */
   async #renewActor(bucket: BucketName): Promise<void> {
     const { buckets, mirrors } = this.#modules.clusterConfig();

@@ -30,6 +30,7 @@ export function isFencedByRemoval(
   const { version, released, drained } = stamp ?? NO_REMOVALS;
   // The sender may still run an operation that began before a removal whose name is free again.
   const isSenderStale = drained < (config.removals?.released ?? 0);
+  // The usual case: with the same configuration, and no such operation, both nodes mean the same buckets.
   if (version === config.version && !isSenderStale) return false;
   const { buckets } = specOf(request);
   if (buckets === "none") return false;

@@ -28,6 +28,7 @@ export function transferPacer(
   { clientLoad, clusterConfig }: TransferPaceModules,
 ): Pacer {
   const perSecond = (): number => clusterConfig().transferLimit ?? resyncBytesPerSecond;
+  // To the pacer, urgent means no pauses while clients are idle. That holds for work with `canWait` too.
   return new Pacer(worker, { canWait, clientLoad, isUrgent: () => true, perSecond });
 }
 

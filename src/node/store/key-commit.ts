@@ -92,8 +92,10 @@ export class KeyCommit {
 
   /**
    * Merges the writes into the stored record, and sets the fields above. A quarantined key, whose record was found
-   * corrupt, is merged like any other, but stays unconfirmed: it serves no reads until a restore from the peers. The
-   * stored record is not retained, because a batch of small writes may replace many large values.
+   * corrupt, is merged like any other. But the corrupt record may have been newer, so the result is stored as
+   * unconfirmed, and serves no reads until a restore has merged it with the peers' records.
+   *
+   * The stored record is not retained, because a batch of small writes may replace many large values.
    */
   merge(stored: Mergeable, fence: HlcTimestamp, sizes: Pick<StoredSizes, "covers">): void {
     const { history } = this.#modules;
@@ -151,8 +153,10 @@ export class KeyCommit {
   }
 
   /**
-   * The record into which the write is merged. During a resync, a `siblings` record first loses the values up to the GC
-   * watermark `correctsUpTo` that the incoming record lacks. They were superseded, but a merge can no longer tell.
+   * The record into which the write is merged: normally the current one. During a resync, a `siblings` record may come
+   * from an old disk. Say it has value A, which B has since superseded on the other replicas, and garbage collection
+   * has pruned the version vector entry that proves it. A plain merge would revive A as a sibling of B. So the values
+   * up to the GC watermark `correctsUpTo` that the incoming record lacks are removed first.
    */
   #baseFor({ correctsUpTo, record }: QueuedWrite): KvRecord | undefined {
     const { key, merged } = this;
@@ -179,8 +183,9 @@ export class KeyCommit {
    * store the deleted value. The replica cannot tell this from a key that was never deleted, so it refuses both.
    *
    * - A client write is refused at or below the fence. One that changes nothing is harmless, and is acknowledged.
-   * - A repair is refused only up to its own limit, `above`. Most repairs have none, because the scrub must spread old
-   *   versions, and tombstone GC waits for the repairs of members that are in flight.
+   * - A repair is refused only up to its own limit, `above`. One that a member sends has none, because the scrub (full
+   *   anti-entropy) must spread old versions, and tombstone GC waits for such repairs in flight. A repair from a
+   *   coordinator-only node has a limit, and so has a record that this replica fetches itself (`record-puller.ts`).
    * - A register is not checked here: `Replica` rejects its ballots up to the fence.
    */
   #isFenced({ above, isClientWrite }: QueuedWrite, record: KvRecord, fence: HlcTimestamp): boolean {
@@ -206,9 +211,9 @@ export class KeyCommit {
   }
 
   /**
-   * All writes came from the other site of a mirror, so the result need not be sent back there. That does not hold if
-   * the record has marks of retried writes: the other site may lack a mark, and still have the versions that it
-   * discards.
+   * All writes came from the other site of a mirror, so the result need not be sent back there. The exception is a
+   * `siblings` record with marks (`RetriedWrites`). A mark lets a merge discard the duplicate versions of a write that
+   * was retried. The other site may lack the mark, and so still have a duplicate.
    */
   get isMirrored(): boolean {
     if (this.merged?.mode === "siblings" && this.merged.retried.marks.length > 0) return false;
@@ -267,7 +272,7 @@ export function storedBytesOf(stored: Mergeable): number | undefined {
   return stored.kind === "full" ? (stored.record?.bytes.length ?? 0) : undefined;
 }
 
-/** Whether `merged` keeps nothing of `before` except its list of recent writes. */
+/** Whether `merged` keeps nothing of `before` except its list of recent writes, so the old value need not be read. */
 function replaces(merged: KvRecord | undefined, before: KvRecord): boolean {
   return merged === undefined || (merged.mode === "lww" && merged.timestamp > before.timestamp);
 }

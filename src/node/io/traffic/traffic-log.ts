@@ -62,7 +62,8 @@ export class TrafficLog extends Worker {
     const { total } = requests;
     // A paused process serves no requests, so all new counts belong to the first elapsed interval.
     const newest = [difference(total, this.#counted)];
-    // The other intervals are empty. One more than fits pushes the first out, if it is too old to be shown.
+    // The other intervals are empty. After more than `SAMPLES_MAX` intervals, the first is too old to be shown, so the
+    // limit is one higher: `slice` then drops it.
     while (newest.length < Math.min(ended, SAMPLES_MAX + 1)) newest.push(difference(total, total));
     this.#samples = [...this.#samples, ...newest].slice(-SAMPLES_MAX);
     this.#counted = total;
