@@ -29,8 +29,8 @@ export interface AdmissionModules {
   /** @throws KvError `clock-unsafe` if clock skew is too large to coordinate requests */
   readonly checkClock: () => void;
   /**
-   * Waits for a newer cluster configuration that this node knows of but has not received yet. A request to a mirror's
-   * source also waits until this node has checked that its peer was not promoted.
+   * Waits for a newer cluster configuration that this node knows of but has not received yet. If the bucket is mirrored
+   * to another cluster, it may also wait for a check that the other cluster has not taken over (`SourceCheck`).
    *
    * @returns undefined if there is nothing to wait for
    * @throws KvError `starting-or-draining` with this outcome when it has not arrived by `until`

@@ -127,12 +127,15 @@ export class SharedQueries {
  * What a write announces in its timestamp queries. An attempt is one try of a write; all have the same write id.
  * Replicas note it, so that a retry can find the other attempts (`fence-attempts.ts`).
  *
+ * Nothing is announced in two cases:
+ *
+ * - R + W ≤ N. The query may then miss the other attempts, so its responses would prove nothing.
+ * - The plan has no `sentAfter`, the earliest time at which the client can have sent the attempt. Internal writes have
+ *   none, and no write has one until the upgrade that introduced attempts is finalised.
+ *
  * @param reading of this node's clock. Mixed with the node's id, it makes the 32-bit `tag` that tells the attempts of
  * one write apart.
- * @param timestamp the attempt will write with this, or just above the key's newest if that is higher
- * @returns undefined without overlapping quorums, because nothing could be concluded from the responses. Also without
- * `sentAfter` (the earliest time at which the client can have sent the attempt), which is missing for internal writes,
- * and until the upgrade that introduced attempts is finalised.
+ * @param timestamp the one with which the attempt will write, unless it must go higher to supersede the key's newest
  */
 export function announcedAttempt(
   plan: WritePlan,
@@ -150,8 +153,9 @@ export function hasOverlap({ extra, preferenceList, r, w }: WritePlan): boolean 
 }
 
 /**
- * Turns "write id not found" into a refusal unless the replica remembers all writes of the key since another attempt
- * could have been applied. A replica with a shorter memory may have stored this write and dropped its id.
+ * Turns "write id not found" into a refusal if the replica's memory of write ids is too short to prove it. Suppose that
+ * another attempt may have been applied up to 60 s ago, and n2 remembers the key's write ids of the last 20 s only.
+ * Then n2 may have stored that attempt and dropped its id, so it must not count towards the quorum.
  */
 export function ifConclusive(
   response: ReplicaResponse<TimestampQueryResponse>,

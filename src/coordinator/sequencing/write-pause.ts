@@ -6,11 +6,14 @@ import { bucketOfRecordKey } from "../../core/record-key.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Deadline } from "../rounds/deadline.ts";
 
-/** Half of the default timeout, so that a write outlasts the pause. */
+/** Half of the default request timeout, so that a write that is held back does not time out. */
 const PAUSE_MS_MAX = 1_000;
 /** A write with a TTL may renew a lease, so it waits for at most this share of the TTL. */
 const TTL_SHARE_MAX = 0.25;
-/** After this long the coordinator has to ask again, so that its failure detector does not suspect this node. */
+/**
+ * A held request gets a response after this long, and its coordinator sends it again. With a longer silence, the
+ * coordinator's failure detector could suspect this node.
+ */
 const WAIT_MS_MAX = 200;
 
 /**

@@ -46,7 +46,8 @@ export interface TransactionPlan extends StepScope {
   readonly participants: readonly Participant[];
   /**
    * One of the written keys, whose replicas look up the transaction's write id (its idempotency key) to recognise a
-   * retry; undefined if nothing is written.
+   * retry; undefined if nothing is written. It need not be the primary: every retry must choose the same anchor, while
+   * the primary depends on the buckets' N, which may change, and may be a key that is only checked.
    */
   readonly anchor: Participant | undefined;
   /** The hash of all operations, which tells a retry from another use of the write id. */
@@ -63,20 +64,26 @@ export type AttemptEnd =
       readonly kind: "rejected";
       readonly index: number;
       readonly rejection: Rejection;
-      /** The anchor knew of no earlier attempt. */
+      /** The anchor knew of no earlier attempt. If false, that attempt's own writes may have made the check fail. */
       readonly isFirst: boolean;
     }
   /** The anchor knows the write id, or cannot rule it out. */
   | { readonly kind: "repeated"; readonly earlier: Exclude<Earlier, "absent"> }
   /** It met another intent while it held later keys, so waiting could have been a deadlock. */
   | { readonly kind: "conflict" }
-  /** Another node has ended it. That node may also have completed it, which the next attempt learns from the anchor. */
+  /**
+   * The commit step found neither its intent nor its commit record. Another node has aborted the attempt, or has
+   * already completed its commit. The next attempt learns from the anchor which it was.
+   */
   | { readonly kind: "lost" };
 
 /** What the anchor knows of the write id: the earlier write, `absent`, or why it cannot tell. */
 export type Earlier = NonNullable<StepResult["earlier"]>;
 
-/** One attempt to lock the keys of a transaction and to commit it. A request may make several. */
+/**
+ * One attempt to lock the keys of a transaction and to commit it. A request may make several (`run-transaction.ts`). An
+ * "earlier attempt" is any with the same write id, whether of this request or of another that the client has sent.
+ */
 export class Attempt {
   /** Whether it may have committed, whatever `run` returns or throws. */
   hasSentCommit = false;
@@ -137,6 +144,10 @@ export class Attempt {
 
   /**
    * An attempt waits only for a key that comes after all those it holds, so waits cannot form a cycle.
+   *
+   * With `parallel`, it locks the primary `a` and then tries `b`, `c` and `d` at once. If only `d` is busy, it waits
+   * for `d`. If `b` is busy and it has locked `c`, it ends in a `conflict`: the holder of `b` may be waiting for `c`.
+   *
    * @returns undefined if all keys are locked
    */
   async #lockAll(order: "parallel" | "sequential"): Promise<AttemptEnd | undefined> {

@@ -21,7 +21,7 @@ export interface ChangeCursor {
   readonly since: number;
   /** All changes up to this timestamp have been delivered. A member that has no position below starts from here. */
   readonly fence: HlcTimestamp;
-  /** Each member's state at this log position, or something newer, has been delivered. */
+  /** A position in each member's change log. Every change up to it, or a newer one of its key, has been delivered. */
   readonly members: ReadonlyMap<NodeId, LogPosition>;
   /** Set while a snapshot is in progress. Changes made meanwhile are delivered after it. */
   readonly snapshot?: SnapshotProgress | undefined;

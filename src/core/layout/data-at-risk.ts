@@ -37,8 +37,9 @@ export function dataAtRisk(
 }
 
 /**
- * Whether any partition is serving without a quorum of its previous replicas, because too many were declared dead. New
- * writes are then on none of the dead members, so those can never be readmitted.
+ * Whether any partition is serving without a quorum of its previous replicas, because too many were declared dead. The
+ * dead members can then never be readmitted. Take the replicas n1, n2 and n3 with R = W = 2, of which n1 and n2 are
+ * dead. Writes are now acknowledged without either of them, so if both came back, a read from the two would miss those.
  */
 export function servesWithoutQuorum({ buckets, layout }: ClusterConfig): boolean {
   const { dead = [], stage } = layout.transfer ?? {};

@@ -10,8 +10,8 @@ interface StorageMemory {
 }
 
 /**
- * Divides `--storage-memory-bytes`. The write buffer counts twice, which leaves an eighth for the indexes of open
- * tables.
+ * Divides `--storage-memory-bytes` into sixteenths: 4 for the record cache, 4 for each of the two write buffers, and 1
+ * each for the block cache and the key filter. The remaining 2 are left for the indexes of open tables.
  */
 export function divideStorageMemory(bytes: number): StorageMemory {
   const sixteenth = Math.floor(bytes / 16);

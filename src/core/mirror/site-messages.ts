@@ -5,22 +5,24 @@ import type { KvRecord } from "../version/record.ts";
 import type { Checkpoint } from "./checkpoint.ts";
 import type { Mirror, MirrorRole } from "./mirror.ts";
 
-// The requests that one site of a mirror sends to the other, and their responses. All of them only read: a site polls
-// its peer's state and pulls its records. `core/messages/mirror.ts` encodes them.
+// A mirror replicates a bucket asynchronously between two clusters, its sites. These are the requests that one site
+// sends to the other, its peer, and their responses. All of them only read: a site polls its peer's state and pulls its
+// records. `core/messages/mirror.ts` encodes them.
 
 export interface SiteRequest {
   /**
    * - `state` requests no records.
    * - `changes` reads the change feed from the cursor in `after`.
-   * - `drain` does the same from every replica, if all are available. A planned promotion uses it.
+   * - `drain` does the same from every replica, if all are available. A planned promotion, in which the writable and
+   *   the read-only site swap roles, uses it to miss no write.
    * - `scan` reads all keys in order, after the key in `after` (base64url).
    * - `buckets` lists all buckets, whichever bucket it is sent for. Releases up to 0.7.0 reject it.
    */
   readonly kind: "state" | "changes" | "drain" | "scan" | "buckets";
   readonly after?: string | undefined;
   /**
-   * The requesting site can store `siblings` records with a prunable version vector, or with the marks of retried
-   * writes. Releases up to 0.7.0 have neither.
+   * The requesting site can store the fields `prunedUpTo` and `retried` of a `siblings` record, which releases up to
+   * 0.7.0 do not have. Otherwise the response omits them (`portableBytes`).
    */
   readonly prunes?: boolean | undefined;
 }
@@ -42,7 +44,10 @@ export interface SiteState {
   readonly mirror: Mirror;
   readonly properties: BucketProperties;
   readonly wallMs: number;
-  /** At least the site's clock, its write fence and the bucket's timestamp floor. */
+  /**
+   * At least the site's clock, its write fence (up to which replicas reject client writes) and `mirror.timestampFloor`.
+   * When the peer takes over, it derives from this the lowest timestamp for its own writes (`floorAbove`).
+   */
   readonly timestamp: HlcTimestamp;
   readonly checkpoint: Checkpoint;
   /** The last failure of the site's worker, the member that runs the mirror. */
@@ -55,11 +60,17 @@ export interface RecordPage {
   readonly records: readonly KeyedRecord[];
   /** The `after` of the next request; undefined at the end of a scan, and if the site sends no changes now. */
   readonly next?: string | undefined;
-  /** Set if the page reaches the end of the change feed: the site's clock and GC watermark before it read the logs. */
+  /**
+   * Set if the page reaches the end of the change feed: the site's clock and GC watermark before it read the members'
+   * change logs. The receiver records them as the time and the timestamp up to which its copy is complete.
+   */
   readonly end?:
     | { readonly wallMs: number; readonly watermark: HlcTimestamp; readonly isDrain: boolean }
     | undefined;
-  /** Set in place of `end` if only these members, whose logs are unavailable, may have further acknowledged writes. */
+  /**
+   * Set in place of `end` if the page reaches the end of the available change logs, but those of these members could
+   * not be read. Acknowledged writes that only they stored may still be missing.
+   */
   readonly missingMembers?: readonly string[] | undefined;
 }
 

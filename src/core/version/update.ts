@@ -1,8 +1,8 @@
 import type { HlcTimestamp } from "../hlc.ts";
 
 /**
- * A write to a `strong` key that carries no content: the proposer derives the new version from the current one. Its
- * `content` is undefined, as that of a delete is.
+ * A write to a `strong` key that carries no value: the Paxos proposer derives the new version from the current one. The
+ * request's `content` is undefined, as for a delete, so only its `update` tells the two apart.
  */
 export type Update = Touch | Increment;
 
@@ -15,11 +15,18 @@ export interface Touch {
 export interface Increment {
   readonly kind: "increment";
   readonly delta: number;
+  /** An increment whose result would be below `min` or above `max` is rejected, not clamped. */
   readonly min?: number | undefined;
   readonly max?: number | undefined;
-  /** `unmarked`: the client chose the write id, but did not say whether it has sent it before. */
+  /**
+   * A retry must not be counted twice, so it is applied only if an earlier attempt can be ruled out. `unmarked`: the
+   * client chose the write id (the idempotency key) but sent no attempt number, so this may be a retry.
+   */
   readonly attempt: "first" | "retry" | "unmarked";
-  /** The timestamp of a version of the key that the client saw before its first attempt. */
+  /**
+   * The timestamp of a version of the key that the client saw before its first attempt. A counter remembers only its
+   * latest increments, but if those include all since this timestamp, they would include an earlier attempt.
+   */
   readonly after?: HlcTimestamp | undefined;
 }
 

@@ -30,10 +30,14 @@ interface ConfigManagerModules {
 
 /**
  * Holds the cluster configuration that this node uses. A newer one takes effect only after it is on this node's disk.
- * From the moment a peer announces a newer one until it is stored, the node coordinates no requests.
  *
- * A node that finds no configuration on its disk, or only one salvaged from a corrupt database, may have lost changes
- * that it acknowledged. It must then get the version from one member that knows the newest configuration.
+ * The node coordinates no requests while its configuration may be out of date (`isBehind`). There are four causes:
+ *
+ * - A peer's heartbeat has announced a newer version, which this node has not fetched and stored yet (`#knowsOfNewer`).
+ * - It started with no configuration on its disk, or only one salvaged from a corrupt database, so it may have lost
+ *   changes that it acknowledged. It waits until its peers have told it which version is the newest (`#awaitedPeers`).
+ * - Its `--peers` list seems to name only former members (`#isPeerListOutdated`, see `onLaterEpoch`).
+ * - It has left the cluster (`isMember`).
  *
  * The configuration's version counts all changes. Its layout (the members and their partitions) has a separate counter,
  * the epoch.
@@ -133,7 +137,8 @@ export class ConfigManager {
   /** Called when a peer has reported its configuration version. */
   onHeartbeatResponse(peer: NodeId, version: number): void {
     this.#peerVersions.set(peer, version);
-    // The maximum can decrease: a version whose only copy was lost with a disk was never acknowledged.
+    // The maximum can decrease. If only n2 had version 8 and n2 loses its disk, nobody can supply that version any
+    // more. The change was never acknowledged, so this node may stop waiting for it.
     this.#newestSeen = Math.max(...this.#peerVersions.values());
     this.#notifyWaiters();
     if (version === this.current.version) this.#onPeerHasSameVersion();
@@ -206,7 +211,7 @@ export class ConfigManager {
         "this member belongs to a different cluster, which is already finalised",
       );
     }
-    // `removals` numbers the removals of buckets. Without it, `prepare` cannot tell that a name is reused.
+    // `prepare` finds the reused bucket names in `removals`, the record of removed buckets.
     if (clusterConfig.removals !== undefined) await this.prepare?.(clusterConfig);
     await this.#modules.store.putClusterConfig(clusterConfigWrite(clusterConfig), clusterConfig);
     this.#modules.current.set(clusterConfig);

@@ -12,6 +12,8 @@ const MINORITY_MS_MIN = 2_000;
 /**
  * Detects that this node is partitioned from members that may still be serving ({@link isInMinority}). The node then
  * reports not ready, so that clients are routed elsewhere. It does not reject requests for this reason.
+ *
+ * It also detects that the other members have removed this node from the cluster (`isRemoved`).
  */
 export class IsolationGuard {
   readonly #modules: MonitoredModules;

@@ -19,7 +19,7 @@ const START_AFTER_MS = 100;
 const RETRY_MS = 5_000;
 /** The limit of the delay between two rebuilds of a partition, which starts at `RETRY_MS` and doubles. */
 const BACKOFF_MS_MAX = 300_000;
-/** The delay is reset if the trees have stayed valid for this long after it. */
+/** A partition's backoff returns to `RETRY_MS` if no rebuild is needed for this long after its delay has passed. */
 const BACKOFF_RESET_MS = 60_000;
 
 interface TreeBuilderModules {
@@ -57,7 +57,8 @@ export class TreeBuilder extends Worker {
         modules.telemetry.log.warn({ err }, "could not build a Merkle tree; will retry"),
     });
     this.#modules = modules;
-    // Urgent work may take a third of the time while clients are busy, and work that can wait a tenth.
+    // Both jobs run at full speed on an idle node. While clients are busy, a rebuild takes a third of the time, and
+    // growing (`canWait`) a tenth.
     const pace = { clientLoad: modules.clientLoad, isUrgent: () => true };
     // Growing can wait for clients: an overfull tree still finds every difference, and only compares more keys for it.
     this.#pacers = {

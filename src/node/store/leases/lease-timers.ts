@@ -17,7 +17,7 @@ interface LeaseTimer {
   readonly leaseId: string;
   readonly startedAt: number;
   readonly endsAt: number;
-  /** It started after a restart or well after the write, so the lease may end long before it. */
+  /** The timer started well after the write, as after a restart or a repair, so it may outlast the lease by far. */
   readonly isLate: boolean;
   /** The version's expiry by the wall clock; undefined once the version has been replaced. */
   expiresAt: number | undefined;
@@ -42,10 +42,12 @@ interface LeaseTimersModules {
  * A timer is kept at least until its lease ends. So a stored lease without a timer has either ended, or was stored
  * before this process started, or lost its timer to the memory limit; see `leftMs`.
  *
- * There are three kinds of lease (docs/design/012-leases.md). A `requested` one was asked for as a lock, and ignores
- * wall clocks unless it has lost its timer to the memory limit. An `inferred` one is a short conditional write, which
- * may be a lock or a one-time token, and so must neither end early nor be prolonged. A `plain` one is any other TTL, and
- * ends by its timer or the wall clock.
+ * There are three kinds of lease (docs/design/012-leases.md):
+ *
+ * - `requested`: the client asked for a lock. It ignores wall clocks, unless it has lost its timer to the memory limit.
+ * - `inferred`: a conditional write with a short TTL. It may be a lock, which must not end early, or a one-time token,
+ *   which must not be prolonged. So only a timer that started with the write counts; without one, the wall clock does.
+ * - `plain`: any other TTL. It ends by its timer or by the wall clock, whichever is first.
  *
  * All times except `expiresAt` are readings of {@link awakeNow}, a monotonic clock that stops during a suspend.
  */
@@ -160,11 +162,12 @@ export class LeaseTimers {
   }
 
   /**
-   * Drops the timers that are no longer needed.
+   * Finds the ended leases that need a tombstone, and drops the other ended timers. A requested lease always needs one.
+   * Any other needs one only if it still looks live by the wall clock: after the clock is set back by an hour, a 10 s
+   * lease ends by its timer while its `expiresAt` is still an hour away.
    *
    * @param slackMs the allowed offset between the nodes' wall clocks
-   * @returns the keys whose lease has ended and needs a tombstone: because it was requested, or because the wall clock
-   * gives it more than `slackMs`
+   * @returns the keys that need a tombstone
    */
   sweep(slackMs: number): readonly RecordKey[] {
     const { clock } = this.#modules;
