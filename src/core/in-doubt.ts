@@ -2,8 +2,8 @@ import { KvError } from "./errors.ts";
 
 /**
  * Sets the outcome of a retried write's error to `unknown`: however this attempt failed, an earlier one may have been
- * applied. `condition-unmet` and a transaction's rejection are left unchanged, because their outcome already covers
- * all attempts.
+ * applied. Two errors are left unchanged, because their outcome already covers all attempts: `condition-unmet`, and a
+ * transaction's rejection, which has the `index` of the operation that failed.
  */
 export function inDoubt<T>(error: T): T | KvError {
   if (!(error instanceof KvError) || error.outcome === "unknown") return error;

@@ -70,8 +70,8 @@ export class RunningOperations {
   /**
    * Call this before an operation succeeds. It concerns only coordinator-only nodes, which store no data: a rebalance
    * waits for their operations through the members that know them. If one rebalance has removed all of those members,
-   * the next one has not waited. So an operation that began while partitions were moving must fail two epochs later:
-   * the first has ended that rebalance, and the second has begun another.
+   * the next one has not waited. So an operation that began while partitions were moving, say in epoch 5, may still
+   * succeed in epoch 6, which ends that rebalance. It must fail from epoch 7, which begins another.
    *
    * @throws KvError `starting-or-draining` with this outcome
    */

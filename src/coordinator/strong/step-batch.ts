@@ -59,7 +59,8 @@ interface Effect extends Pick<StepResult, "earlier" | "rejection"> {
  * which recognises retries by their write id. A key lists its latest write ids in its record (the recent writes), and
  * its replicas keep older ones in their write histories. `coordinator/transactions/attempt.ts` sends the steps:
  *
- * - `lock` evaluates the key's check, and places an intent, which locks the key and stages its next version.
+ * - `lock` evaluates the key's check, and places an intent, which locks the key. If the transaction writes the key
+ *   (`step.writes`), the intent also stages its next version.
  * - `commit`, on the primary key, applies the staged version and replaces the intent with a commit record.
  * - `release` removes an intent, and applies its version if the transaction has committed.
  * - `forget` removes the commit record, and `query` only reports the intent.
@@ -103,16 +104,20 @@ export class StepBatch implements OperationBatch {
     this.listsWrite = step.kind === "commit" || (step.kind === "release" && !!step.committedAt);
   }
 
-  /** The purpose of the accept phase. A rejected lock only proposes the same value again, which is no new write. */
+  /**
+   * The purpose of the accept phase: `client` if it stages a write. A `lock` that is blocked or whose check fails
+   * stages nothing, and only proposes the register's value again, so it keeps the purpose of its prepare phase.
+   */
   get purpose(): WritePurpose {
     return this.#stagesWrite && this.#effect.change !== undefined ? "client" : this.preparePurpose;
   }
 
   /** Whether the proposer may skip the proposal. It also sets the effect that `responses` then reports. */
   changesNothing(prepared: Prepared, live: Version | undefined): boolean {
-    // Without a proposal, the proposer only checks that a majority has the digest of the register that it remembers.
-    // All empty registers have the same digest, so that check could pass although an intent was placed since, and was
-    // removed from only a minority. That intent may still commit, so only a proposal proves that it is gone.
+    // An empty register always needs a proposal. Without one, the proposer only checks that a majority has the digest
+    // of the register that it remembers, and all empty registers have the same digest. Say another proposer has since
+    // placed an intent on n1 and n2, and its removal has reached only n2. n2 and n3 then pass the check, but a later
+    // prepare phase on n1 and n3 finds the intent, which may still commit.
     if (prepared.registerValue === undefined && prepared.intent === undefined) return false;
     this.#effect = this.#effectOn(prepared, live);
     return this.#effect.change === undefined;
@@ -135,7 +140,7 @@ export class StepBatch implements OperationBatch {
   responses({ intent }: StrongRecord): readonly SequencerResponse[] {
     const { change, earlier, error, isBlocked, rejection } = this.#effect;
     if (error !== undefined) return [{ kind: "failed", error }];
-    // `locked` makes the step wait and run again. A step that only tries reports the other intent as its result.
+    // `locked` makes the step wait and run again. A `lock` that must not wait gets the other intent as its result.
     if (isBlocked === true && waitsForIntents(this.#step)) return [{ kind: "locked", intent }];
     const isApplied = change !== undefined;
     return [

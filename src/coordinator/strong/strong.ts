@@ -14,14 +14,19 @@ export const STRONG: Protocol = {
   forwarding: FORWARDING,
 };
 
-/** A read stops once a majority agrees, so a repair instead re-proposes the register's value to all replicas. */
+/**
+ * Proposes the register's value again, to all replicas. A read would not do: it returns as soon as a majority agrees,
+ * and leaves the other replicas stale.
+ */
 async function repair(
   { key, preferenceList, extra, r, w, deadline }: WriteBackPlan,
   modules: ProtocolModules,
 ): Promise<KvRecord | undefined> {
-  // A repair may ask for more replicas than a majority (`r` above `w`). Otherwise, and while a rebalance adds `extra`
-  // replicas, the proposer takes W from its own configuration: between two stages of a change of N, only it knows the
-  // size of a majority.
+  // `r` is the number of replicas to repair, and `w` a majority. With N = 3, `r` = 3 and `w` = 2, the proposal must
+  // wait for all three, so the proposer is sent that number. It uses the bucket's W from its own configuration if:
+  // - a majority is enough (`r <= w`);
+  // - a rebalance is moving the partition (`extra > 0`). N may be changing, and this node may be at another stage of
+  //   the rebalance than the proposer, so it does not know the size of the proposer's majority.
   const usesBucketW = r <= w || extra > 0;
   const plan = { key, preferenceList, extra, w: Math.max(r, w), usesBucketW, deadline };
   const { record } = await confirmRegister(plan, modules, "repair");

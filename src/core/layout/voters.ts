@@ -169,7 +169,8 @@ export function nextToRetire(
 
 /**
  * The layout with the member's new address. An address moves no partition, so the layout's version, its epoch, stays.
- * Only the first epoch is advanced: its members come from `--peers` and are not stored, so the address would be lost.
+ * The exception is epoch 1, which becomes 2. The layout of epoch 1 comes from `--peers` and is not stored, so the new
+ * address would be lost.
  */
 function withNewAddress(layout: Layout, { id, address }: IntroduceChange): Layout {
   const isMoved = (member: Member): boolean =>

@@ -5,9 +5,13 @@ import type { ReplicaResponse } from "../response.ts";
 import { Tally, type QuorumSize, type Verdict } from "./tally.ts";
 
 /**
- * The quorum of the last step of a retried `lww` or `siblings` write, which asks the replicas whether another attempt
- * (a rival) has queried them and may still write. Only a witness counts: a replica that has stored the write. Any rival
- * that queries it later finds the write id and stops, so its report is final.
+ * The quorum of the last step of a retried `lww` or `siblings` write. Another attempt with the same write id, a rival,
+ * may have stalled after its timestamp query phase, and could still overwrite a later write. Each attempt announces its
+ * timestamp to the replicas in that phase, so the retry asks them for rivals before it is acknowledged. If there may be
+ * one, `coordinator/rounds/fence-attempts.ts` makes sure that it loses against later writes.
+ *
+ * Only a witness counts towards the quorum: a replica that has stored the write. A rival that queries it from now on
+ * finds the write id and stops, so a witness's report is final.
  */
 export class WitnessQuorum {
   readonly #tally: Tally;
@@ -33,7 +37,7 @@ export class WitnessQuorum {
     return this.#highest;
   }
 
-  /** Whether another attempt may have passed its query. */
+  /** Whether a witness has been queried by another attempt, or cannot rule that out. */
   get mayHaveRival(): boolean {
     return this.#mayHaveRival;
   }

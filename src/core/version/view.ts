@@ -53,7 +53,7 @@ export function viewOf(record: KvRecord | undefined, clock: HlcTimestamp): Recor
 
 /** Whether a reader finds a value, or several, at this reading of the clock. */
 export function isLive(record: KvRecord, clock: HlcTimestamp): boolean {
-  // A listing asks this of every record, and the flags spare it the decoding.
+  // A listing calls this for every record, so the common case uses the record's flags and decodes no version.
   if (record.mode === "lww" && !record.expires) return !record.isDeleted;
   return record.versions.some((version) => isAlive(version, clock));
 }
@@ -70,8 +70,8 @@ function isAlive(version: Version, clock: HlcTimestamp): boolean {
 }
 
 /**
- * Whether readers treat the version as expired. No wall clock ends a lease that a client requested as exclusive: it is
- * live until its tombstone is written.
+ * Whether readers treat the version as expired. The exception is a lease (a lock with a TTL) that a client requested as
+ * exclusive. The wall clock does not end it, so it is live until its tombstone is written.
  */
 export function isHidden(version: Version, clock: HlcTimestamp): boolean {
   return isExpired(version, clock) && kindOfLease(version.lease) !== "requested";

@@ -27,7 +27,8 @@ async function textOf(
 ): Promise<string | undefined> {
   const file = options[name];
   if (file === undefined) return undefined;
-  // Never decoded as UTF-16: all releases must derive the same secret from a file. trim() removes a UTF-8 mark.
+  // Not read with `fileText`, which also decodes UTF-16: all releases must derive the same secret from a file. trim()
+  // removes a UTF-8 byte order mark.
   const text = await readFile(file, "utf8").catch((error: unknown) => {
     throw new KvError("option-invalid", `${flagOf(name)} ${file} cannot be read: ${String(error)}`);
   });

@@ -123,8 +123,8 @@ export class LocalSite {
    * Waits until every member has the current configuration, and has finished the writes that it admitted under earlier
    * ones.
    *
-   * @param records if set, a member also refuses while a resync or a rebalance is copying records to it. `settled`
-   * requires only that; for `check` and `purge`, see {@link isEmpty}.
+   * @param records with any value, a member refuses while a resync or a rebalance is copying records to it. `settled`
+   * reads no records. `check` and `purge` scan the bucket: see {@link isEmpty}.
    * @throws KvError `members-missing`
    */
   async barrier(
@@ -149,11 +149,14 @@ export class LocalSite {
   }
 
   /**
-   * Which values this site may have deleted without a trace. A two-way mirror accepts writes at both sites. Its reseed,
-   * which replaces one site's copy with the other's, must decide whether a key that only the peer has was deleted here
-   * or never arrived. Normally a delete leaves a tombstone that is kept for the peer, so the result is empty. A
-   * detached site has stopped keeping them. There, a missing value counts as deleted if this site once had it: it is
-   * no newer than `upTo`, or was written by one of this site's data `directories`.
+   * Which values this site may have deleted without keeping a tombstone. The reseed of a two-way mirror (one that
+   * accepts writes at both sites) needs this for each key that only the peer has: was it deleted here, or did it never
+   * arrive?
+   *
+   * Normally this site keeps its tombstones for the peer, so the result is empty. A detached site has stopped keeping
+   * them, so there a missing value counts as deleted if this site may once have had it. With `upTo` = 200, the peer's
+   * value at timestamp 150 counts as deleted. One at 250 does not, unless one of this site's data `directories` wrote
+   * it.
    */
   collectedDeletes(
     bucket: BucketName,
@@ -170,8 +173,9 @@ export class LocalSite {
       checkpoint.ceiling,
       timestampOfMs(checkpoint.complete?.senderMs ?? 0),
     );
-    // A deleted value would still have its tombstone here if it is within `deletesKeptSeconds`, or above the write
-    // fence, which garbage collection never passes. `highest` only keeps the result from being negative.
+    // Two limits exclude the values whose tombstone would still be here if they had been deleted. Garbage collection
+    // waits for `deletesKeptSeconds`, and never passes the write fence, the timestamp up to which replicas reject
+    // writes. `highest` only keeps the result from being negative.
     const keptMs = 1_000 * (buckets.get(bucket)?.deletesKeptSeconds ?? 0);
     const upTo = highest(Math.min(received, fence, timestampOfMs(clock.wallMs() - keptMs)));
     // `voters` maps each member to the id of its current data directory.

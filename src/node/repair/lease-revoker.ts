@@ -53,7 +53,7 @@ export class LeaseRevoker extends Worker {
       leases.needsRestore = false;
       if (!(await this.#restoreTimers())) leases.needsRestore = true;
     }
-    // Read before the sweep: it covers only running leases, and would omit one that ends during the revocations.
+    // `nextEnd` covers only running leases. Read after the revocations, it would omit one that ended during them.
     const { nextEnd } = leases;
     // `sweep` returns the keys whose lease has ended and needs a tombstone. A lease that is not exclusive needs none if
     // the wall clock ends it too, within the allowed clock skew.

@@ -130,7 +130,8 @@ export class RecordPuller {
     const deadline = clock.now() + this.#timeoutMs;
     // Copied, so that a cached record does not pin the page in which its key arrived.
     const keys = group.map(({ entry }) => copyBytes(entry.key) as RecordKey);
-    // The deletion of partitions that have moved away waits for running operations, so nothing is stored after it.
+    // A rebalance waits for running operations before it deletes a partition that has moved away. Counting the pull as
+    // one keeps it from storing records in a partition that was already deleted.
     const operation = running.begin();
     try {
       const response = await new Promise<GroupResponse<ReadResponse | DigestResponse>>(

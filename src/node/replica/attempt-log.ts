@@ -14,16 +14,16 @@ const ATTEMPTS_MAX = 2 ** 18;
  * A client that times out retries with the same write id, but its first attempt may still be alive. Say that it has
  * taken timestamp 300 and stalled. If the retry succeeded with 200, and another client then wrote with 250, the first
  * attempt could still arrive and overwrite that later write. So the response to a query has the highest timestamp of
- * the write's other attempts (`rivalOf`), and the retry makes sure that later writes go above it. See
- * docs/design/017-write-ids.md.
+ * the write's other attempts (`rivalOf`). The retry then stores a guard in the key's record (`fenceAttempts`), so that
+ * later writes go above 300. See docs/design/017-write-ids.md.
  *
- * A note is kept for two minutes. It must last only until the retry, which a client must send within one
- * (`RETRY_HORIZON_MS`). The retry stores its guard in the key's record, so the first attempt may then stall for longer.
+ * An entry is needed only until the retry, which a client must send within a minute (`RETRY_HORIZON_MS`), and is kept
+ * for two minutes. From the retry on, the guard protects the key, however long the first attempt stalls.
  *
- * A retry that comes after the note is gone is outside the guarantee, and `isComplete` does not reveal that. By default
- * the first attempt's coordinator has long stopped sending, so only a write that is in the network or on a minority of
- * the replicas remains. In an `lww` bucket, it wins only if its timestamp was two minutes ahead of the retry's clock.
- * In a `siblings` bucket, it may appear as an extra sibling.
+ * A retry that comes after the entry has expired is outside the guarantee, and `isComplete` does not detect it. The
+ * risk is small. With the default timeouts, the first attempt's coordinator has long stopped sending, so its write can
+ * only be in the network or on a minority of the replicas. In an `lww` bucket, that write wins only if its timestamp
+ * was two minutes ahead of the retry's clock. In a `siblings` bucket, it may appear as an extra sibling.
  */
 export class AttemptLog {
   readonly #clock: Clock;
@@ -53,7 +53,8 @@ export class AttemptLog {
   }
 
   /**
-   * If the key's newest timestamp is not below the proposed one, the attempt will take the next higher. Records that.
+   * Records the timestamp that the attempt will take if its proposed one is too low. An attempt that proposes 100 for a
+   * key whose `newest` timestamp is 150 will take 151.
    */
   noteAbove({ key, idHash, attempt }: TimestampQuery, newest: HlcTimestamp): void {
     if (attempt === undefined || attempt.timestamp === NO_TIMESTAMP || attempt.timestamp > newest)

@@ -56,6 +56,7 @@ export class MetadataReader {
     const { cache, stored } = this.#modules;
     const known = keys.map((key) => this.#metadataCache.lookUp(key, withRecent));
     const missing = keys.filter((_, i) => known[i] === undefined);
+    // A ticket is taken before the read, and invalidates the cached result if the key is written from then on.
     const tickets = missing.map((key) => cache.ticket(key));
     const found = missing.length === 0 ? [] : await stored.getMetadata(missing);
     const read = found.map((each, i): MetadataResult => {

@@ -6,8 +6,9 @@ import type { Telemetry } from "../../../../ports/telemetry.ts";
 
 /**
  * Leases (locks with a TTL) have a token bucket of their own, so that a burst of other requests does not cost a user
- * its locks. Other conditional writes look like the renewals and releases of some clients, and share it at a lower
- * priority. The highest priority comes first.
+ * its locks. Not every client marks its locks as leases, so unmarked requests that may renew or release one share that
+ * bucket, at a lower priority. The highest priority comes first, and `allowanceOf` in `routes/key-routes.ts` says which
+ * request gets which.
  */
 const LEASE_PRIORITIES = ["renewal", "release-or-ttl", "conditional-delete"] as const;
 

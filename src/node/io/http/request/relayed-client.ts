@@ -1,15 +1,23 @@
 import type { Duplex } from "node:stream";
 import type { SharedArrival } from "./send-times.ts";
 
-/** What a worker knows about the client of a request that it relays to its member. */
+/**
+ * The original client of a relayed request. With `--workers`, a worker process relays the requests that it cannot serve
+ * to the node's main process (`relay.ts`). That socket leads to the worker, so these facts travel with the request.
+ */
 export interface RelayedClient {
   readonly address: string | undefined;
   /** Empty if the client sent no valid certificate with a name. */
   readonly certificateName: string;
+  /** Why the client's certificate was rejected, if it was. */
   readonly certificateRejection: string | undefined;
   readonly requestId: string;
+  /** When the node received the request, and the earliest time at which the client may have sent it. */
   readonly arrival: SharedArrival;
 }
 
-/** For each connection from a worker, the client of its current request. Workers do not pipeline. */
+/**
+ * In the main process: for each connection from a worker, the client of its current request. Authentication and the
+ * audit log look here before they use the socket. One entry per connection is enough, because workers do not pipeline.
+ */
 export const RELAYED_CLIENTS = new WeakMap<Duplex, RelayedClient>();
