@@ -26,7 +26,8 @@ const STRAGGLER_MS = 1_000;
  * site needs a snapshot, a scan of the whole bucket. A partition is covered if a quorum of its logs are usable.
  *
  * Two quorums apply. The smaller one, in `plan`, suffices to send changes. But the page claims to be current only if it
- * has reached the end of enough logs to include every acknowledged write.
+ * has reached the end of enough logs to include every acknowledged write. For example, with N=3, W=1 and n3 down, the
+ * changes in the logs of n1 and n2 are still sent. No page is current, because n3 alone may have acknowledged a write.
  *
  * @param completeQuorums the quorums of logs that include every acknowledged write
  * @returns no page if the cursor needs a snapshot, or too few members respond
@@ -51,7 +52,7 @@ export async function readLogRecords(
     .map(completeQuorums)
     .every((set) => set.list.filter((node) => responses.has(node)).length >= membersNeeded(set));
   // Enough members are up and in sync, but some of their logs do not reach back to the cursor. No page would ever be
-  // current, so have the caller start a snapshot, which takes them into the cursor.
+  // current, so return none. The caller then starts a snapshot, which gives those members new positions.
   if (
     uncovered.length > 0 &&
     haveEnoughResponded &&
@@ -60,11 +61,11 @@ export async function readLogRecords(
     return { page: undefined, queried, unresponsive };
 
   const { consumed, unreadable } = await readEntries(cursor, responses, plan, records, modules);
-  // `isAtEnd`: the smaller quorum of logs has nothing more to send. If the page is still not current then, it names the
-  // members whose logs it lacks, so that the caller stops asking for more.
+  // `isAtEnd`: the smaller quorum of logs has been read to the end. `isCurrent`: so has the complete one.
   const ended = new Map([...coverage].filter(([node]) => consumed.get(node)?.ended === true));
   const isAtEnd = uncoveredPartitions(replicasOf, ended).length === 0;
   const isCurrent = isAtEnd && uncoveredPartitions(completeQuorums, ended).length === 0;
+  // If the page is at the end but not current, it names the members that it lacks, so that the caller stops asking.
   const missing = uncovered.flatMap((partition) =>
     completeQuorums(partition).list.filter((node) => coverage.get(node)?.has(partition) !== true),
   );
@@ -78,9 +79,11 @@ export async function readLogRecords(
 }
 
 /**
- * Appends the next changes to `records` while the cursor is in a snapshot, or has too few logs. Whichever logs respond
- * advance, because a position says only that this one member's changes up to it have been delivered. No member enters
- * or leaves the cursor: a snapshot relies on having read the same members throughout.
+ * Appends the next changes to `records` from whichever members respond. This keeps new changes flowing when
+ * {@link readLogRecords} cannot: during a snapshot, and while too few members are up.
+ *
+ * It needs no quorum, because a position says only that this one member's changes up to it have been delivered. It adds
+ * no member to the cursor and drops none: a snapshot relies on having read the same members throughout.
  *
  * @throws KvError as a read does
  */
@@ -92,7 +95,7 @@ export async function readAvailableLogs(
 ): Promise<ChangeCursor> {
   const logs = new Map(await requestNames(cursor, plan, modules, hasAnyLog));
   for (const [node, log] of logs) {
-    // The cursor has no position for this data directory. Treat its log as unusable, so that it does not enter.
+    // The cursor has no position for this data directory. Treat its log as unusable, so that it gets none.
     if (log.directory !== cursor.members.get(node)?.directory)
       logs.set(node, { ...log, through: undefined, entries: [] });
   }
@@ -195,7 +198,8 @@ async function readEntries(
       consumed.set(node, sliceBefore({ entries, through, ended }, { has: isUnsent }));
   }
   if (unreadable.size > 0) {
-    // The keys after an unreadable one would otherwise be sent with every page until it is repaired.
+    // Keep only the keys that the cursor passes in some log. If n1's log is a, b, c and n1 cannot read b, its position
+    // stays before b. Without this filter, c would be sent with every page until b is repaired.
     const consumedKeys = new Set(
       [...consumed.values()].flatMap(({ entries }) => entries.map(({ key }) => latin1Text(key))),
     );

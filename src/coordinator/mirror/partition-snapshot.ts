@@ -13,7 +13,7 @@ import { queryMembers } from "../changes/query-members.ts";
 import { resolveRecords } from "./read-records.ts";
 import { canSnapshot } from "../changes/snapshot.ts";
 
-/** How long to wait for a slow member. One that is skipped leaves the cursor, and may cause another snapshot later. */
+/** How long to wait for a slow member. Skipping it drops it from the cursor, which may cause another snapshot later. */
 const STRAGGLER_MS = 2_000;
 
 /** Requests the next records of one partition from a member, in storage order. */
@@ -29,7 +29,11 @@ export type ScanMember = (
  * goes partition by partition, which is the storage order. Both sites then read and write sequentially, whereas a page
  * in key order touches every partition.
  *
- * @returns no page if too few replicas respond
+ * `cursor.members` has the position at which each member's change log ended when the snapshot began. The mirror
+ * continues from there afterwards. A position claims that the other site has everything that the member stored before
+ * it, so a member that misses a page is dropped from the cursor (`changes/snapshot.ts` has an example).
+ *
+ * @returns no page if too few replicas respond, or if the cursor cannot do without one that did not
  * @throws KvError the error of a key that could not be read
  */
 export async function partitionSnapshotPage(
@@ -57,7 +61,8 @@ export async function partitionSnapshotPage(
   );
   const unresponsive = queried.filter((node) => !responses.has(node));
   const members = new Map([...cursor.members].filter(([node]) => !unresponsive.includes(node)));
-  // Waiting for a member that other partitions need is cheaper than starting again without it.
+  // Even with a quorum for this partition, dropping a member may leave another partition without one (`canSnapshot`).
+  // The snapshot would then have to restart, so it is cheaper to fail this page and wait for the member.
   if (
     responses.size < membersNeeded(replicas) ||
     (unresponsive.length > 0 && !canSnapshot({ ...cursor, members }, plan))
@@ -79,9 +84,11 @@ export async function partitionSnapshotPage(
   records.push(...(await resolveRecords(versions, plan, modules)));
   // `through` is the last key that all responses cover; undefined at the end of the partition.
   const next = through === undefined ? partition + 1 : partition;
-  const rest =
+  // After the last partition, the cursor loses its `snapshot`, so the next page comes from the logs. `fence` is the
+  // timestamp up to which the complete snapshot has delivered every change.
+  const nextCursor =
     next === PARTITION_COUNT
       ? { since: cursor.since, fence, members }
       : { ...cursor, members, snapshot: { ...cursor.snapshot, partition: next, after: through } };
-  return { queried, unresponsive, page: { changes: [], cursor: rest, isCurrent: false } };
+  return { queried, unresponsive, page: { changes: [], cursor: nextCursor, isCurrent: false } };
 }

@@ -25,8 +25,8 @@ export interface Committed {
  * which.
  *
  * Invariant: a transaction commits at most once per write id, and never after the client was told that a retry of it
- * was rejected. One of its written keys, the anchor, keeps the record. Every attempt must lock the anchor, which looks
- * the id up in its recent writes and its write history. A commit adds the id there before the anchor is unlocked.
+ * was rejected. One of its written keys, the anchor, remembers the outcome. Every attempt must lock the anchor, which
+ * looks the id up in its recent writes and its write history. A commit adds the id there before the anchor is unlocked.
  *
  * - Suppose that a transfer of 10 commits, and its response is lost. Without the lookup, the retry would transfer
  *   another 10, or fail a check that the transfer itself made false and report "nothing was written".

@@ -40,7 +40,7 @@ import { withRemovedDirectories } from "./voters.ts";
 // - If n3 is dead too, new writes are only on the next replicas. A plan with another target would delete them there, so
 //   that also needs the operator's consent (`checkDataAtRisk`).
 
-/** From this many members on the bucket `default` has three replicas, unless an operator chose otherwise. */
+/** The N that the bucket `default` gets when the cluster grows to this many members: see `grownDefault`. */
 const DEFAULT_N = 3;
 
 /** A member's new zone or weight. Undefined fields stay unchanged. */

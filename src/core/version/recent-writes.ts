@@ -15,7 +15,8 @@ import type { WriteIdentity, WriteIdHash } from "./write-identity.ts";
  * usable as proof:
  *
  * - The oldest entries leave first. So the list is complete above {@link listedAfter}, and a replica can compute which
- *   entries a commit evicts ({@link evictionsOf}). It moves those into its write history in the same batch.
+ *   entries a commit evicts ({@link evictionsOf}). In the same batch, it moves those into its write history,
+ *   where it remembers write ids that records no longer list.
  * - In `lww` and `siblings` records, what is kept depends only on the set of writes: the newest RECENT_MAX of those
  *   within RECENT_MS of the newest. Merging thus stays commutative, associative and idempotent, and replicas converge
  *   on the same bytes. Entries are ordered as their bytes are.
@@ -113,7 +114,8 @@ export function appended(
 
 /**
  * An entry that belongs to no write. It only makes later writes of an `lww` key take a higher timestamp than this one.
- * A retry adds it for the timestamp that a delayed attempt may still use, so that this attempt cannot beat them.
+ * Suppose that a retry is stored at 100, while a delayed attempt of the same write may still arrive with 120. The retry
+ * adds a placeholder at 120, so the next write gets at least 121, and the delayed attempt cannot overwrite it.
  */
 export function placeholderEntry(timestamp: HlcTimestamp): RecentWrites {
   return recentOf(timestamp, { idHash: NO_ID_HASH, contentHash: 0 });

@@ -46,7 +46,8 @@ const DRAINED_MS_MAX = 30_000;
  * change of state, and return the next state, which the worker stores by compare-and-set. Any member can repeat that
  * work.
  *
- * `local` is this site's state. Its `revision` rises with each change of phase. There are two main sequences:
+ * `local` is this site's state. Its `revision` rises with each change of phase, and its `epoch` with each promotion and
+ * reseed. Two sites are paired if each names the other as its peer, in the same epoch. There are two main sequences:
  *
  * - A first copy, or a reseed, which replaces an old copy: `joining`, `clearing`, `copying`, `active`.
  * - A planned promotion, which swaps the roles: the target is `promoting`, and the source `demoting` (read-only), until
@@ -101,8 +102,9 @@ export class Controller {
     const site = siteOf(clusterConfig(), this.#bucket);
     if (local.site !== site && local.phase !== "removed") return { ...local, site };
     const { inbound } = local;
-    // This site receives nothing, so it has no fence to advance. A removed mirror stays until the GC watermark has
-    // passed its `timestampFloor`, because until then client writes must still get timestamps above that floor.
+    // Without `inbound`, this site receives nothing and has no fence to advance. A removed mirror is then deleted, but
+    // only once the GC watermark has passed its `timestampFloor`. Until then, that field must keep the timestamps of
+    // client writes high enough, for example so that a lock never gets a lower fencing token than the peer has issued.
     if (inbound === undefined)
       return local.phase === "removed" && clusterWatermark() >= local.timestampFloor
         ? undefined
@@ -242,23 +244,26 @@ export class Controller {
   }
 
   /**
-   * Before this site accepts a two-way peer that is being reseeded, it takes over the changes that only the peer has,
-   * because the peer will then delete its copy. It works for a limited time, and continues at the next call.
+   * Merges the changes that only a two-way peer has, before a reseed deletes the peer's copy. Suppose that sites A and
+   * B both took writes while their link was down, and an operator now reseeds B from A. A first compares the two copies
+   * page by page, and applies B's writes and deletes (`reconcile`). Only then does it accept B.
+   *
+   * One call works for about `MERGE_MS_MAX`, and the next one continues from there.
    *
    * @param frozen the peer's state, which is read-only
    * @returns whether the merge is complete, or none is needed
    */
   async #mergeFrom(local: Mirror, frozen: Mirror): Promise<boolean> {
-    // Set when the peer begins a reseed. It says which of the keys that the peer lacks were deleted there, although
-    // their tombstones are gone.
+    // Set only if the peer joins for a reseed, and so has an old copy. For a key that the peer lacks, it tells whether
+    // the peer deleted it and collected the tombstone, or never received it.
     const { collected } = frozen;
-    // Sites are paired only within one epoch, which each reseed and promotion raises. In different epochs, the changes
-    // are already merged, or there is no way to distinguish them from stale keys.
+    // Only paired sites merge. If their epochs differ, the peer's changes are already merged, or cannot be told from
+    // stale keys.
     if (local.role !== "two-way" || collected === undefined || !arePaired(local, frozen))
       return true;
     // The peer was restored from older disks. Its values would undo deletes whose tombstones this site has collected.
     if (frozen.isRestored === true) return true;
-    // A site has one of these fields if it has completed a copy, or was the origin of one. With neither, its last
+    // `completeUpToMs`: the peer has completed a copy. `seededUpTo`: it was the origin of one. With neither, its last
     // reseed did not finish, so it has had no writes since that reseed's merge.
     if (frozen.completeUpToMs === undefined && frozen.seededUpTo === undefined) return true;
     const { clock, localSite, peerSite, writer } = this.#modules;
@@ -267,7 +272,8 @@ export class Controller {
     if (this.#merge?.id !== id) this.#merge = { id, after: undefined, unknownSince: new Map() };
     const until = clock.now() + MERGE_MS_MAX;
     do {
-      // The writer's notes on the records that it has left out of this page, kept while the page is repeated.
+      // `writer` stores a version below the inbound fence that this site does not know only if the peer sends it again,
+      // which proves that it was not deleted here. `unknownSince` remembers those versions from one scan to the next.
       const { unknownSince } = this.#merge;
       const received = { requestedAt: clock.now(), unknownSince, isComplete: true };
       const scanned = await peerSite.scan(bucket, local, this.#merge.after);
@@ -291,8 +297,7 @@ export class Controller {
       // below the write fence, so they count as the peer's and are checked against the inbound fence.
       const origin = scanned.properties.mode === "siblings" ? "peer" : "local";
       await writer.write(records, { bucket, mirror: local, origin, page: received });
-      // The writer clears `isComplete` if it has left out a record that it can judge only in a fresh copy of the page
-      // (see `PeerPage`). So scan the same page again.
+      // `writer` has cleared `isComplete` if it needs to see a version again (`unknownSince`), so repeat this page.
       if (!received.isComplete) continue;
       unknownSince.clear();
       if (page.next === undefined) return true;

@@ -22,7 +22,10 @@ const RETRY_MS = 1_000;
 const SOON_MS = 1;
 /** How many members try to run a mirror while none succeeds. One may lack a route to the peer, or its token. */
 const CANDIDATES = 3;
-/** What a member retains for the peer while its disk is nearly full. Freeing less would not be worth a reseed. */
+/**
+ * The most bytes of tombstones that a member keeps for the peer while its own disk is nearly full. Freeing less would
+ * not be worth the reseed that follows.
+ */
 const LOW_DISK_BYTES_MAX = 64 * 1024 * 1024;
 
 type Task = "poll" | "pull" | "advance" | "report";
@@ -32,11 +35,16 @@ type Task = "poll" | "pull" | "advance" | "report";
  *
  * - `poll` requests the state of the other site, the peer, and reacts to it (`Controller`, `RestoreCheck`).
  * - `pull` copies the peer's changes (`Puller`).
- * - `advance` takes the steps that are due at this site, and detaches the mirror if its tombstones take too much space.
- * - `report` sends any problem to the other members, and the checkpoint: how far this site has received those changes.
+ * - `advance` takes the steps that are due at this site. If the tombstones kept for the peer take too much space, it
+ *   detaches the mirror: replication stops until a reseed replaces one site's copy with the other's.
+ * - `report` sends the other members any problem, and the checkpoint: how far this site has copied the peer's changes.
  *
- * Every member has this object, but normally only one works (`#isWorker`). There is no election, because two workers do
- * no harm: records merge, any checkpoint is valid, and every change of state is a compare-and-set.
+ * Each step gets `local`, this site's state of the mirror in the cluster configuration. Its `revision` rises with each
+ * change of phase.
+ *
+ * Every member has this object, but normally only one member, the worker, runs the mirror (`#isWorker`). There is no
+ * election, because two workers do no harm: records merge, any checkpoint is valid, and every change of state is a
+ * compare-and-set.
  */
 export class MirrorWorker {
   readonly #bucket: BucketName;
@@ -44,7 +52,7 @@ export class MirrorWorker {
   readonly #controller: Controller;
   readonly #restoreCheck: RestoreCheck;
   /** The tasks run independently, so that an unresponsive peer or member delays only those that need it. */
-  readonly #workers: readonly Worker[];
+  readonly #loops: readonly Worker[];
   readonly #startedAt: number;
   readonly #failures = new Map<Task, unknown>();
   #puller: Puller | undefined;
@@ -63,29 +71,29 @@ export class MirrorWorker {
     this.#modules = modules;
     this.#controller = new Controller(bucket, options, modules);
     this.#restoreCheck = new RestoreCheck(bucket, modules);
-    this.#workers = [
-      this.#workerFor("poll", (local) => this.#poll(local)),
-      this.#workerFor("pull", (local) => this.#pull(local)),
-      this.#workerFor("advance", (local) => this.#advance(local)),
-      this.#workerFor("report", (local) => this.#report(local)),
+    this.#loops = [
+      this.#loopFor("poll", (local) => this.#poll(local)),
+      this.#loopFor("pull", (local) => this.#pull(local)),
+      this.#loopFor("advance", (local) => this.#advance(local)),
+      this.#loopFor("report", (local) => this.#report(local)),
     ];
     this.#startedAt = modules.clock.now();
   }
 
   start(): void {
-    for (const worker of this.#workers) worker.wake();
+    for (const loop of this.#loops) loop.wake();
   }
 
   stop(): void {
-    for (const worker of this.#workers) worker.stop();
+    for (const loop of this.#loops) loop.stop();
   }
 
   get #isStopped(): boolean {
-    return this.#workers.some(({ isStopped }) => isStopped);
+    return this.#loops.some(({ isStopped }) => isStopped);
   }
 
   /** @param step returns the pause before its next run */
-  #workerFor(task: Task, step: (local: Mirror) => Promise<number>): Worker {
+  #loopFor(task: Task, step: (local: Mirror) => Promise<number>): Worker {
     const { clock, clusterConfig, telemetry } = this.#modules;
     const current = (): Mirror | undefined => clusterConfig().mirrors?.get(this.#bucket);
     const run = async (): Promise<number> => {
@@ -110,8 +118,8 @@ export class MirrorWorker {
   }
 
   /**
-   * The bucket's name orders the live members. The first one always works, and each of the next two does unless one
-   * before it has recently reported success.
+   * A hash of the bucket's name ranks the live members, say as n2, n3, n4, n1. Then n2 is always a worker. So is n3,
+   * unless n2 has recently reported success, and so is n4, unless n2 or n3 has.
    */
   get #isWorker(): boolean {
     const { clock, clusterConfig, isUp, member, self } = this.#modules;
@@ -151,9 +159,9 @@ export class MirrorWorker {
       this.#polledRevision = local.revision;
     }
     const state = this.#peer;
-    // `diverge`: the peer was promoted without this site, which must become read-only at once. The restore check is
-    // skipped then, because it can need every member. Otherwise, each step runs only if the earlier ones have changed
-    // nothing, which they show by returning `local` itself.
+    // The restore check detects a site that was restored from older disks, and can need every member. So it is skipped
+    // on `diverge`: the peer was promoted without this site, which must become read-only at once.
+    // Each step runs only if the earlier ones have changed nothing, which they show by returning `local` itself.
     const isReplaced = reactionTo(local, state.mirror) === "diverge";
     let next = isReplaced ? local : await this.#restoreCheck.react(local, state);
     if (next === local) next = await this.#controller.react(local, state);
@@ -206,8 +214,8 @@ export class MirrorWorker {
     const { isDiskLow, member, telemetry } = this.#modules;
     const { retainedBytes } = member.state(this.#bucket);
     // A peer that is down must not fill this disk with the tombstones kept for it. So any member, not just the worker,
-    // can detach the mirror, after which it needs a reseed. A `siblings` mirror never detaches, because that reseed
-    // could not tell which siblings were superseded here.
+    // can detach the mirror. A `siblings` mirror never detaches, because the reseed that follows could not tell which
+    // siblings were superseded here.
     if (
       local.phase === "active" &&
       this.#modules.clusterConfig().buckets.get(this.#bucket)?.mode !== "siblings" &&

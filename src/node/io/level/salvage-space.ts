@@ -10,8 +10,9 @@ const MiB = 1024 * 1024;
 /** A salvage keeps the old tables if this multiple of their size is free: a copy, and room for its compactions. */
 export const COPY_SPACE_FACTOR = 1.5;
 /**
- * How many files exist beside their copies in a salvage that frees tables. The 12 tables of level 0 and the 2 logs span
- * all keys, so they stay to the end. Each other level adds the table with the metadata and that with the current key.
+ * How many old files cannot be freed yet, although they are partly copied. The 12 tables of level 0 and the 2 logs span
+ * all keys, so they stay to the end. Each other level adds two tables: the one with the metadata, and the one with the
+ * key that is being copied.
  */
 const UNFREED_FILES = 24;
 /** A compaction and two logs of the new database. */
@@ -19,7 +20,7 @@ const WORKING_BYTES = (COMPACTION_BUFFERS + 2) * WRITE_BUFFER_BYTES_MIN;
 /** The new database's write buffers grow with the free space, and then use up to an eighth of it. */
 const MARGIN = 1.15;
 
-/** Tells the operator how much space a salvage needs that has filled the disk. */
+/** After a salvage has failed on a full disk, tells the operator how much space it needs. */
 export async function spaceAdvice(damaged: string): Promise<string> {
   const names = (await readdir(damaged)).filter((name) => TABLE_OR_LOG.test(name));
   const sizes = await Promise.all(names.map((name) => sizeOfFiles(damaged, [name])));

@@ -37,13 +37,13 @@ class KeyIndex {
   }
 }
 
-/** The keys with a requested lease: a TTL that a client asked for as a lock, and whose end needs a tombstone. */
+/** The keys that a client has locked with a TTL (a `requested` lease). A restarted node restores their timers. */
 export const LEASE_INDEX = new KeyIndex(
   "l",
   (record) => kindOfLease(versionWithTtl(record)?.lease) === "requested",
 );
 
-/** The keys that a transaction uses. */
+/** The keys that have an intent, which is a transaction's lock. */
 export const INTENT_INDEX = new KeyIndex(
   "t",
   (record) => record?.mode === "strong" && record.intent !== undefined,
@@ -54,7 +54,7 @@ const INDEXES = [LEASE_INDEX, INTENT_INDEX];
 /**
  * The changes to all indexes when a record is replaced.
  *
- * @param before `unknown` also removes stale entries
+ * @param before the old record. `unknown` rewrites the key's entry in every index, which removes any stale one.
  */
 export function indexWritesOf(
   key: RecordKey,

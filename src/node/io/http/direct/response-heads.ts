@@ -1,7 +1,7 @@
 import { STATUS_CODES } from "node:http";
 
 /** Characters that are invalid in a header value; node:http rejects the same ones. */
-const NO_HEADER_TEXT = /[^\t\x20-\x7e\x80-\xff]/;
+const INVALID_CHARACTER = /[^\t\x20-\x7e\x80-\xff]/;
 
 /** The header at one position in the previous response. */
 interface Line {
@@ -13,8 +13,9 @@ interface Line {
 }
 
 /**
- * Serialises status lines and headers for the fast path. Most headers equal those at the same position in the previous
- * response with the same status, so they are reused without being validated or concatenated again.
+ * Serialises status lines and headers for the fast path, which serves simple key requests without node:http. Most
+ * headers equal those at the same position in the previous response with the same status, so they are reused without
+ * being validated or concatenated again.
  */
 export class ResponseHeads {
   readonly #byStatus = new Map<number, { readonly first: string; readonly lines: Line[] }>();
@@ -47,7 +48,7 @@ export class ResponseHeads {
 }
 
 function rewrite(line: Line, name: string, value: string): void {
-  if (NO_HEADER_TEXT.test(value))
+  if (INVALID_CHARACTER.test(value))
     throw new Error(`'${name}' contains a character that is invalid in a header`);
   if (name !== line.name) line.beginning = flat("\r\n", name, ": ");
   line.name = name;

@@ -25,7 +25,10 @@ export interface Route {
   readonly handle: (exchange: Exchange, modules: RouteModules) => Promise<void> | void;
   /** Served without a certificate or a user even where the other routes need one: health probes have neither. */
   readonly isOpen?: true;
-  /** A worker serves it. It relays all other routes to its member. */
+  /**
+   * A worker may serve the route itself. Workers are child processes that take a member's client connections, so that
+   * it uses more cores (`--workers`). They relay requests for all other routes to the member's main process.
+   */
   readonly isForWorkers?: true;
   /** Whether this node has the route. Undefined: every node has it. */
   readonly isEnabled?: (modules: RouteModules) => boolean;
@@ -46,7 +49,7 @@ export interface RouteModules {
   readonly telemetry: SystemTelemetry;
   readonly traffic: Pick<TrafficLog, "recent">;
   readonly process: () => ProcessView;
-  /** Set on a member that has workers. */
+  /** Set on a member that has worker processes. */
   readonly workers?: Workers | undefined;
   readonly dates: HttpDates;
   readonly requestTimeoutMaxMs: number;
