@@ -19,7 +19,10 @@ import type { GroupRun, Group, Indexed, Planner, ReadItem } from "./plan.ts";
 import { readGroup } from "./read-group.ts";
 import { writeGroup } from "./write-group.ts";
 
-/** Limit on a batch's concurrent reads of values that may be large. The response can exceed its limit by this many. */
+/**
+ * Limit on a batch's concurrent reads of values that may be large. The response's size is checked before each read, so
+ * it can exceed `RESPONSE_BYTES_MAX` by this many large values.
+ */
 const LARGE_READS_MAX = 16;
 
 export interface BatchModules extends ProtocolModules, AdmissionModules {

@@ -78,14 +78,14 @@ interface RecordWrite {
 }
 
 /**
- * The response that carried the records. Some versions can be stored only when the peer has sent them a second time, so
- * this state outlives a request: see `#areLate`.
+ * One page of records from the peer. A possible late write (see {@link RecordWriter}) is stored only when the peer has
+ * sent it a second time, so the same page may be requested more than once.
  */
 export interface PeerPage {
   readonly requestedAt: Instant;
   /**
-   * When this site first found no trace of each such version. The writer adds to it, and the caller keeps it until the
-   * page is complete.
+   * For each possible late write: when this site first found no trace of it. The writer adds entries, and the caller
+   * keeps them from one request to the next until the page is complete.
    */
   readonly unknownSince: Map<string, Instant>;
   /** The writer clears it if it has left out a record. The page must then be requested again. */
@@ -109,14 +109,19 @@ interface RecordWriterOptions {
  * When `write` resolves, each record is synced on a majority of its replicas and on at least W, unless
  * `page.isComplete` was cleared. The mirror's cursor then moves on, and the peer never sends the record again.
  *
- * Invariant: a version that this site has deleted is never stored again. Replicas normally ensure that by rejecting
- * writes below the write fence, but mirrored records can be of any age and bypass it. Suppose that the worker on n1
- * receives k=v at timestamp 100, and stalls. The worker on n2 takes over, and stores v and then its delete at 150. The
- * mirror's inbound fence, up to which everything has arrived, passes 150, and the tombstone is collected. If n1 now
- * stored its page, nothing would supersede v. So the writer checks the current inbound fence immediately before it
- * sends a record to the replicas, and tombstone GC waits for the messages in flight. A version up to the fence is
- * stored only if it proves to be a late write: one that this site has never had, although the fence has passed it
- * (`core/mirror/inbound-record.ts`).
+ * Invariant: a version that this site has deleted is never stored again. For client writes, replicas ensure that with
+ * the write fence, a timestamp up to which they reject writes. Mirrored records can be of any age, so they bypass it.
+ * They are checked against the inbound fence instead, the timestamp up to which this site has all of the peer's writes.
+ * "The fence" below means the inbound one.
+ *
+ * Suppose that the mirror's worker on n1 receives k=v at timestamp 100, and stalls. The worker on n2 takes over, and
+ * stores v and then its delete at 150. The fence passes 150, and the tombstone is collected. If n1 now stored its page,
+ * nothing would supersede v. So the writer drops the versions up to the fence. It checks the fence immediately before
+ * it sends a record to the replicas, and tombstone GC waits for the messages in flight.
+ *
+ * The exception is a late write: a version that this site has never had, although the fence has passed it. For example,
+ * it reached only one of the peer's replicas, which was then down for a long time. `#areLate` tells such a version from
+ * a deleted one; see also `core/mirror/inbound-record.ts`.
  */
 export class RecordWriter {
   readonly #timeoutMs: number;
@@ -234,8 +239,8 @@ export class RecordWriter {
    * The second request decides it, because this site collects a tombstone only after a majority of the peer's replicas
    * have it. From then on, the peer cannot send the deleted version. If it still sends one, that was never deleted.
    *
-   * Such a note expires when the fence rises, which is part of its id, and after `forgetAfterMs`. By then another
-   * worker could have stored the version, a client deleted it, and this site collected the tombstone.
+   * An entry of `unknownSince` expires after `forgetAfterMs`, or when the fence rises (its id includes the fence). By
+   * then another worker could have stored the version, a client deleted it, and this site collected the tombstone.
    */
   #areLate(ids: readonly string[], { page }: RecordWrite): boolean {
     const now = this.#modules.clock.now();

@@ -115,9 +115,9 @@ export class RoundMonitor {
   /**
    * Records a response in metrics, and in `request.failure` or `request.tookMs`.
    *
-   * The hedging delay is derived from reads, timestamp queries, and listings (which have their own delay). Writes and
-   * `forward` requests are excluded because they wait for disks. The local replica and hedged requests are excluded
-   * because their times are not representative.
+   * The hedging delay is derived from the response times of reads and timestamp queries. Listings feed a separate
+   * delay, because they have their own `Hedging`. Writes and `forward` requests are excluded because they wait
+   * for disks. The local replica and hedged requests are excluded because their times are not representative.
    */
   received(request: SentRequest, response: ReplicaResponse<unknown>, now: Instant): void {
     const name = this.#name;

@@ -35,7 +35,7 @@ export class VoteRounds {
     this.#shared = { promise: roundsOf("promise"), accept: roundsOf("accept") };
   }
 
-  /** @returns undefined if nothing was sent, and the phase must run alone */
+  /** @returns undefined, at once or through the promise, if nothing was sent. The caller then calls `runAlone`. */
   runShared(vote: KeyVote): Promise<KeyResult | undefined> | undefined {
     return this.#shared[vote.request.kind].run(vote);
   }

@@ -151,8 +151,8 @@ export class Layout {
 
   /**
    * The N replicas of a partition, in order (Dynamo, section 4.3). While the partition is moving, the list is longer:
-   * the previous replicas, then the new ones. Each quorum must grow by the same number, so that it contains a quorum of
-   * both the previous and the next replicas.
+   * the previous replicas, then the new ones. Each quorum must grow by the number of new replicas, so that it contains
+   * a quorum of both the previous and the next replicas.
    */
   preferenceList(partition: number, n: number): readonly NodeId[] {
     if (this.transfer?.stage !== "moving") return this.#current.list(partition, n);

@@ -5,17 +5,19 @@ import type { RecordKey } from "../record-key.ts";
 interface NextPage {
   readonly source: NodeId;
   readonly after: RecordKey | undefined;
-  /** Another source has already supplied keys beyond `after`, so this page is probably a duplicate. */
+  /** Another source has already been read beyond `after`, or to its end, so this page is probably a duplicate. */
   readonly isBehind: boolean;
-  /** The furthest key of any source, if that is ahead. A page that ends there brings this source level with it. */
+  /** Where the page must end at the latest: the furthest key read from any source. undefined if none is ahead. */
   readonly through: RecordKey | undefined;
 }
 
 /**
- * Decides which page a node requests next while it copies a key range from several other replicas, its sources. Each
- * source is read completely, with its own cursor. The one that is furthest behind goes next, so all read the same keys
- * at nearly the same time. Their pages are then mostly identical even while clients write, and only one of them has to
- * be sent.
+ * Decides which page a node requests next while it copies a key range from several other replicas, its sources
+ * (`node/resync/copier.ts`). Any one source may have missed a write, so each is read completely, with its own cursor.
+ *
+ * The source that is furthest behind goes next, which saves traffic. Say that n1 has just sent the keys a to f. n2 is
+ * then asked for the keys through f, and is given the digest of n1's page. If its own page is the same, it responds
+ * without the records. That is likely even while clients write, because both are read at nearly the same time.
  */
 export class SourceCursors {
   readonly #cursors: Map<NodeId, RecordKey | undefined>;

@@ -63,7 +63,8 @@ interface Votes {
 /**
  * The Paxos proposer for cluster configurations; any member can run it. Each version is one instance of single-decree
  * Paxos, whose acceptors (`Ballots`) are the voters of the version before it. There is no log and no leader. Voters are
- * the members that have a vote. It is bound to a data directory, because a node that loses its disk loses its promises.
+ * the members that have a vote. A vote belongs to a member's data directory, because a node that loses its disk loses
+ * its promises.
  *
  * Invariant 1: each version number has at most one configuration. Suppose that n1 and n2 accept n1's version 8, and n1
  * crashes before it tells anyone that it is decided. If n3 now decided its own version 8 with n2, the members could
@@ -73,10 +74,10 @@ interface Votes {
  *
  * Invariant 2: a version is proposed only when the one before it is in effect, which means that every node has it or
  * has lost its configuration lease, a majority's recent confirmation that its configuration is current. So nodes that
- * coordinate requests are at most one version apart. Safe changes rely on that. With N=3, going from R=1, W=3 over R=2,
- * W=3 to R=2, W=2 is safe step by step. But a partitioned node that still read with R=1 would miss writes that others
- * acknowledge with W=2. The stages of a rebalance work in the same way. A change also returns only once its own version
- * is in effect.
+ * coordinate requests are at most one version apart. Safe changes rely on that. With N=3, each step of (R=1, W=3) to
+ * (R=2, W=3) to (R=2, W=2) is safe. But a partitioned node two versions behind would still read with R=1, and miss
+ * writes that others acknowledge with W=2. The stages of a rebalance work in the same way. A change also returns only
+ * once its own version is in effect.
  *
  * See docs/design/002-buckets.md.
  */
@@ -278,8 +279,8 @@ export class MajorityChanges {
     const { voters = new Map<NodeId, string>(), layout } = clusterConfig;
     const absent = layout.members.filter(({ id }) => !responses.has(id));
     const votes = [...responses].filter(([id, vote]) => isVoter(clusterConfig, id, vote));
-    // Coordinator-only nodes, which store no data and do not vote, hold leases too. A voter reports
-    // `coordinatorsQuietMs`, the time since it last confirmed one, only if one may have an earlier configuration.
+    // Coordinator-only nodes, which store no data and do not vote, hold leases too. A voter omits `coordinatorsQuietMs`
+    // if none of them can still have a lease from it on an earlier configuration.
     const hasNoCoordinators = votes.every(
       ([, { coordinatorsQuietMs }]) => coordinatorsQuietMs === undefined,
     );

@@ -27,7 +27,7 @@ interface LeaseHolder {
   version: number;
   /** When it last sent a heartbeat and received this node's configuration version. */
   lastHeartbeatAt: Instant;
-  /** When this node last confirmed the previous configuration to it. */
+  /** When this node last confirmed its lease on an earlier configuration; undefined once it has the current one. */
   previousLeaseGrantedAt: Instant | undefined;
 }
 
@@ -69,10 +69,14 @@ interface CoordinatorsModules {
  * Invariant: while a lease that this member confirmed on an earlier configuration may be valid, this member reports so
  * (`areLagging`), even across a restart. Otherwise: n1 and n2 confirm the lease of c1, and a partition cuts c1 off. All
  * members restart and forget c1. A change reaches every member and counts as in effect at once, while c1 coordinates
- * with the old quorums until its lease ends. So a member writes the marker to disk before it confirms any such lease.
- * If it finds the marker at its start, it assumes for `LEASE_EXPIRY_MS` that such a lease exists.
+ * with the old quorums until its lease ends. So a member writes a marker to disk (`HAD_COORDINATORS_KEY`) before it
+ * confirms any such lease. If it finds the marker at its start, it assumes for `LEASE_EXPIRY_MS` that one exists.
  *
- * It also tracks which layouts their operations may still use, because a rebalance waits for those (`drainReports`).
+ * Two things are tracked for each node, because an operation can outlast the lease under which it began:
+ *
+ * - `#leaseHolders`: its lease. A configuration change waits for that (`quietMs`, `areLagging`).
+ * - `#operations`: the oldest layout that its operations may still use. A rebalance waits for that (`drainReports`).
+ *
  * See docs/design/010-coordinators.md.
  */
 export class Coordinators {
@@ -80,7 +84,7 @@ export class Coordinators {
   isDirectoryCurrent: () => boolean = () => true;
   readonly #modules: CoordinatorsModules;
   readonly #leaseHolders = new Map<NodeId, LeaseHolder>();
-  /** Leases that this node confirmed before its restart are no younger than this. */
+  /** When this node started, and so the latest time at which it can have confirmed a lease before the restart. */
   readonly #openedAt: Instant;
   readonly #operations = new Map<NodeId, KnownOperations>();
   /** An operation may begin as a lease ends, so it may end this long after the lease was confirmed. */
@@ -187,8 +191,8 @@ export class Coordinators {
     const now = this.#modules.clock.now();
     const known = this.#leaseHolders.get(from);
     const version = Math.max(configVersion, known?.version ?? 0);
-    // A node that has the current version has given up its earlier lease. For one that lags, the time stays as it
-    // is, because responses now report the current version and extend no lease on an earlier one.
+    // Say that this node has version 8. A sender that has 8 too has given up its lease on 7. For one that still has 7,
+    // `previousLeaseGrantedAt` stays as it is, because the response reports 8 and so does not extend that lease.
     const previousLeaseGrantedAt =
       version >= this.#modules.clusterConfig().version ? undefined : known?.previousLeaseGrantedAt;
     this.#leaseHolders.set(from, { version, lastHeartbeatAt: now, previousLeaseGrantedAt });
@@ -202,7 +206,10 @@ export class Coordinators {
     this.#sweepTimer ??= this.#modules.clock.after(LEASE_EXPIRY_MS, () => this.#sweep());
   }
 
-  /** Called when this node has switched to a new configuration. Each last heartbeat confirmed an earlier one. */
+  /**
+   * Called when this node has switched to a new configuration. It confirms no more leases on an earlier one, so a node
+   * that lacks the new one had its lease last extended by its latest heartbeat.
+   */
   onConfig(): void {
     const { version } = this.#modules.clusterConfig();
     for (const one of this.#leaseHolders.values()) {
@@ -245,10 +252,11 @@ export class Coordinators {
    * Saves who may hold a lease, so that after the restart a change waits only for those nodes, which report at once.
    *
    * A list on disk must name every node that may hold a lease or run an operation under one. Otherwise a change would
-   * take effect while a partitioned node still acknowledges writes under the old configuration. So no lease is
-   * confirmed from here on, nor after the restart until the marker has replaced the list. No list is saved while leases
-   * from before the start are unknown, or while a rollback is possible, because release 0.7.0 confirms leases and
-   * leaves the list as it is.
+   * take effect while a partitioned node still acknowledges writes under the old configuration. Therefore:
+   *
+   * - No lease is confirmed from here on, nor after the restart until the marker has replaced the list.
+   * - No list is saved while operations may still run under unknown leases from before this node's start.
+   * - No list is saved while a rollback is possible, because release 0.7.0 confirms leases without updating the list.
    */
   async close(): Promise<void> {
     const { clusterConfig, put, telemetry } = this.#modules;

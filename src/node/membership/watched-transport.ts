@@ -41,7 +41,11 @@ export class WatchedTransport implements Omit<Transport, "close" | "open"> {
     this.probe(to, request);
   }
 
-  /** Sends without the in-flight limit. Heartbeats need this, because only a response clears a suspicion. */
+  /**
+   * Sends without the in-flight limit. Heartbeats need this, because only a response clears a suspicion.
+   *
+   * Long polls bypass the failure detector, because a healthy peer may hold them until their deadline.
+   */
   probe(to: NodeId, request: OutgoingRequest): void {
     const { clock, members } = this.#modules;
     const transport = this.#transport;

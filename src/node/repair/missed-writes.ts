@@ -6,7 +6,7 @@ import { Worker } from "../background/worker.ts";
 import { requestPeer, type PeerRequestModules } from "../request-peer.ts";
 import type { Membership } from "../membership/membership.ts";
 
-/** The keys buffered until a member accepts them. Tree exchanges find any further missed writes. */
+/** The most keys that are buffered until a member accepts them. Further missed writes are left to anti-entropy. */
 const KEYS_MAX = 10_000;
 const REPORT_EVERY_MS = 200;
 const RESPONSE_MS_MAX = 1_000;
@@ -58,7 +58,10 @@ export class MissedWritesReporter extends Worker {
     }
   }
 
-  /** @returns whether a member other than the replica has accepted the keys */
+  /**
+   * Sends the keys to a healthy member other than the replica; `prompt` is the highest liveness level.
+   * @returns whether it has accepted them
+   */
   async #sendToMember(replica: NodeId, keys: readonly string[]): Promise<boolean> {
     const { clock, clusterConfig, membership } = this.#modules;
     const member = clusterConfig()

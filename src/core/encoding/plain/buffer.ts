@@ -14,9 +14,9 @@ export class Buffer extends Uint8Array {
     return new Buffer(length);
   }
 
-  /** The bytes of a text. Base64 that cannot be decoded has none. */
+  /** Decodes a string. Invalid Base64 gives an empty buffer. */
   static override from(text: string, encoding: Encoding): Buffer;
-  /** A view of memory. */
+  /** A view that shares the memory, without copying it. */
   static override from(memory: ArrayBufferLike, start: number, length: number): Buffer;
   /** A copy. */
   static override from(bytes: ArrayLike<number> | Iterable<number>): Buffer;
@@ -63,7 +63,7 @@ export class Buffer extends Uint8Array {
     return btoa(text).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
   }
 
-  /** @returns how many bytes the text took */
+  /** @returns the number of bytes written */
   write(text: string, at: number, encoding: Encoding): number {
     const bytes = bytesOf(text, encoding);
     this.set(bytes, at);
@@ -85,7 +85,7 @@ function bytesOf(text: string, encoding: Encoding): Buffer {
   return bytes;
 }
 
-/** One character for each byte that the Base64 of either alphabet stands for. */
+/** Decodes Base64 or base64url to a string with one character per byte; empty if the input is invalid. */
 function decoded(base64: string): string {
   try {
     return atob(base64.replaceAll("-", "+").replaceAll("_", "/"));

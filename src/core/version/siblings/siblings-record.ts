@@ -60,7 +60,10 @@ export class SiblingsRecord {
   /** The ids of the key's latest writes, by which a retry is recognised. */
   readonly recent: RecentWrites;
   readonly entries: readonly ActorEntry[];
-  /** Each attempt of a retried write may create a version. This marks the one that counts, so the others can go. */
+  /**
+   * Each attempt of a retried write may create a version. This marks the acknowledged one, so that the duplicates can
+   * be discarded.
+   */
   readonly retried: RetriedWrites;
   /**
    * A GC watermark of this cluster: a timestamp up to which every replica has all writes. Entries that were superseded
@@ -197,7 +200,10 @@ export function decodeSiblings(bytes: Uint8Array, reader: ByteReader): SiblingsR
   return new SiblingsRecord(bytes, recent, entries, retried, prunedUpTo);
 }
 
-/** Identifies the siblings and what was discarded; the checksum stands for the rest. */
+/**
+ * The digest by which replicas' records are compared: a hash of the actors and their timestamps, followed by the
+ * record's checksum, which covers the other fields, such as the recent write ids.
+ */
 export function siblingsDigest({ bytes, entries }: SiblingsRecord): string {
   const identity = entries.map(({ actor, discarded, siblings }) => [
     actor,

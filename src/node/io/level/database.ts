@@ -29,7 +29,10 @@ import { exists } from "../files/exists.ts";
 const DATABASE = "db";
 /** A file beside the database: as long as it exists, the database must be salvaged before it is used. */
 const MARKER = "salvage";
-/** The marker's content if the files show the damage. A running node may find damage that leaves no trace in them. */
+/**
+ * The marker's content if the damage was found at startup, and so is visible in the database's files. A running node
+ * writes an empty marker, because the damage that it finds may leave no trace in them.
+ */
 const FOUND_AT_STARTUP = "startup";
 /** During a salvage: the damaged database, and the new one until it is complete. */
 const DAMAGED = "db.damaged";
@@ -259,7 +262,10 @@ async function isFoundAtStartup(data: string): Promise<boolean> {
   return !(await exists(marker)) || (await readFile(marker, "utf8")) === FOUND_AT_STARTUP;
 }
 
-/** Call this once the database's identity entry is known to name this node. It lets a salvage go ahead without that. */
+/**
+ * Writes the {@link OWNER} file, which lets a salvage go ahead even if the database's identity entry is destroyed. Call
+ * this once that entry is known to name this node.
+ */
 export async function recordOwner(data: string, owner: string): Promise<void> {
   const path = join(data, DATABASE);
   if ((await ownerOf(path)) === owner) return;
@@ -272,8 +278,8 @@ function ownerOf(database: string): Promise<string> {
 }
 
 /**
- * Makes the new database. If that fails while the damaged one is certainly whole, the new one is removed and the damaged
- * one gets its old name back. Otherwise both stay, and the next start resumes.
+ * Makes the new database. If that fails while the damaged one certainly still has all its tables, the new one is
+ * removed and the damaged one gets its old name back. Otherwise both stay, and the next start resumes.
  */
 async function salvage(
   options: DatabaseOptions,

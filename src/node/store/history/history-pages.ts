@@ -8,13 +8,14 @@ import type { WriteIdTable } from "../../../core/attempts/write-id-table.ts";
 import type { Storage, StoragePage, StorageWrite } from "../../../ports/storage.ts";
 
 /*
- * The disk format of `WriteHistory`, the write ids that records have evicted. Its entries are numbered consecutively,
- * and stored in pages. The last page is rewritten until it is full, so its header is the current one.
+ * The disk format of `WriteHistory`. A record lists only the ids of its last 16 writes, and the history keeps older
+ * ones, so that a retry is still recognised. Its entries are numbered consecutively and stored in pages: entries 0 to
+ * 31 in page 0, and so on. The last page is rewritten until it is full, so its header is the current one.
  *
- *     'w' | page number, 8      time, 8 | complete since, 8 | first entry, 8 | entries | CRC-32
+ *     key:    'w' | page number, 8
+ *     value:  time, 8 | completeSince, 8 | first, 8 | entries | CRC-32
  *
- * The key is on the left, and sizes are in bytes. "Complete since" is stored plus 1, so that 0 can stand for
- * `-Infinity`.
+ * Sizes are in bytes. `completeSince` is stored plus 1, so that 0 can stand for `-Infinity`.
  */
 const KIND_HISTORY = 0x77;
 const PAGE_ENTRIES = 32;
@@ -22,17 +23,17 @@ const PAGE_BYTES = 1_024;
 const SCAN_BOUNDS = { entriesMax: 1_000, bytesMax: 4 * 1024 * 1024 };
 
 export interface PageHeader {
-  /** The history's time when the page was written. */
+  /** When the page was written, in milliseconds of the history's own clock, which stops while the node is down. */
   readonly time: number;
-  /** Writes may be missing before this time; `-Infinity` if none are. */
+  /** The history may lack the ids of writes before this time, on the same clock; `-Infinity` if it lacks none. */
   readonly completeSince: number;
-  /** The number of the oldest entry that the history still had. */
+  /** The number of the oldest entry that the whole history still had. It may be in an earlier page. */
   readonly first: number;
 }
 
 export interface HistoryPage extends PageHeader {
   readonly number: number;
-  /** The number of its first entry. */
+  /** The number of the first entry in this page. */
   readonly from: number;
   readonly entries: ByteReader;
 }
@@ -61,7 +62,11 @@ export function pageRemoval(page: number): StorageWrite {
   return { key: pageKey(page), value: undefined };
 }
 
-/** @returns all stored keys, and the pages in order unless one is corrupt. @throws StorageError */
+/**
+ * @returns the pages in order, or undefined if any is corrupt; and their storage keys, so that the caller can delete a
+ *   history that it cannot use
+ * @throws StorageError
+ */
 export async function readPages(storage: Pick<Storage, "scan">): Promise<{
   readonly keys: readonly Uint8Array[];
   readonly pages: readonly HistoryPage[] | undefined;
