@@ -8,6 +8,10 @@ import type { Clock } from "../../ports/clock.ts";
 import type { ChangesPlan } from "../changes/plan.ts";
 import type { ReplicaRecords } from "./read-records.ts";
 
+// A mirror sends a bucket's changes to another cluster, the peer, in pages. For each page, `log-records.ts` takes key
+// names from the members' change logs, and then reads the records of those keys. It starts at the cursor, which is the
+// peer's progress: one position in each member's log. This file removes needless records from such a page.
+
 /** Beyond this many pages of key names, proving that a page of records was delivered costs more than sending it. */
 const LOOKAHEAD_PAGES_MAX = 32;
 const LOOKAHEAD_MS_MAX = 1_000;
@@ -25,18 +29,21 @@ interface LogPage {
 }
 
 /**
- * Finds the records of a page that the mirror's other site, the peer, already has. A replica logs what it copies in a
- * rebalance or a resync, so without this check the mirror would send all of that replica's partitions again.
+ * Finds the records of a page that the peer already has. A replica also logs the keys that it copies in a rebalance or
+ * a resync, so without this check the mirror would send all of that replica's partitions again. For example, n4 joins,
+ * copies key k and logs it. n1 and n2 store the same record, and have not logged k since the cursor. So k has not
+ * changed, and is left out.
  *
  * Invariant: a record is left out only if a majority of its replicas are witnesses. A witness stores exactly this
  * record, and has no entry for the key between the cursor and the end of its log. So it already stored the record at
- * the cursor's position, and the peer has received it, or will with the snapshot that is in progress. For example, n4
- * joins and logs k, which n1 and n2 store without a new entry: k is left out.
+ * the cursor's position. The peer has therefore received it, or will if a snapshot (a scan of the whole bucket) is in
+ * progress.
  *
  * - The end of the log is read after the record. Otherwise a write between the two reads would look delivered.
- * - A replica that may have copied the key without logging it is no witness. That is one whose log does not count for
- *   the partition, or that is still copying.
- * - One witness is too few, because an old disk can hold an undelivered write before the cursor's position.
+ * - A replica is no witness if it is still copying the partition, or its log may be incomplete for it (the partition is
+ *   not in `counts`). It may have copied the key without logging it.
+ * - One witness is too few. A member that returns with an old disk may have a write that was never sent, although its
+ *   log entry is before the cursor's position.
  */
 export async function deliveredRecords(
   { logs: firstLogs, records, stored, readLogs }: LogPage,

@@ -178,7 +178,7 @@ export class LocalSequencer implements Sequencer {
     const bucket = bucketOfRecordKey(request.key);
     this.#inflight.add(bucket, 1);
     const cohort = running.begin();
-    // The local disk may hang. If the write has not started after half the time, leave the rest for another replica.
+    // The local disk may hang. A write that has not started after half the time fails, so that another replica can try.
     // This sets `deadline.at` to that point; `deadline.endsAt` remains the end of the full timeout.
     deadline.halve();
     let value: SequencerResponse;

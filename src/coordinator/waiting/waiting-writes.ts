@@ -94,8 +94,9 @@ export class WaitingWrites {
     const until = begun + totalMs - Math.min(LAST_WRITE_MS, totalMs / 2);
     for (;;) {
       const turn = await this.#awaitTurn(request, until);
-      // The client assumes that its value's TTL began no earlier than `waitedMs` after its request, so this must not be
-      // too long. `awakeNow` omits suspends and forward steps of the wall clock.
+      // The client gets `waitedMs`, and counts its value's TTL from that long after its request. If it were too long,
+      // the client would rely on a lock that has expired. So this uses `awakeNow`, which omits suspends and forward
+      // steps of the wall clock.
       const waitedMs = Math.floor((awakeNow(clock) - awakeBegun) * CLOCK_RATE_MIN);
       try {
         this.#checkClientStillWaits(request);
@@ -104,8 +105,8 @@ export class WaitingWrites {
         const timeoutMs = Math.min(leftMs, admission.timeoutMs(undefined));
         // Write even if no turn was given, because only a majority can say that the condition failed.
         const written = await write({ ...request, timeoutMs });
-        // The write returns a placeholder for `waitedMs`, or none if an earlier attempt was applied. In that case this
-        // wait says nothing about when the TTL began.
+        // The write returns `waitedMs: 0`, to be replaced here. It returns none if an earlier attempt was applied,
+        // because this wait then says nothing about when the TTL began.
         return written.waitedMs === undefined ? written : { ...written, waitedMs };
       } catch (error) {
         if (!isStillHeld(error)) {

@@ -5,7 +5,11 @@ export type Secret = string | undefined;
 
 /**
  * The shared secret with which members authenticate each other, plus the previous one during a rotation. Both are
- * accepted. Tokens are signed with the previous secret as long as any member is known to have only that one.
+ * accepted.
+ *
+ * The secret also signs the tokens that clients get: causal contexts, list cursors and session tokens. A client may
+ * send a token to any member, which must be able to verify it. So tokens are signed with the previous secret as long as
+ * any member is known to have only that one.
  */
 export class ClusterSecret {
   /** The current secret, followed by the previous one if it is still accepted. */
@@ -22,7 +26,11 @@ export class ClusterSecret {
     return this.#membersOnPrevious.size === 0 ? 0 : 1;
   }
 
-  /** The accepted secrets as MAC keys. @param instead the text to use in place of a missing secret */
+  /**
+   * The accepted secrets as MAC keys, in the order of `accepted`.
+   *
+   * @param instead the key that stands for "no secret", such as the cluster id
+   */
   textsOr(instead: string): readonly [string, ...string[]] {
     const [current = instead, ...others] = this.accepted;
     return [current, ...others.map((other) => other ?? instead)];
@@ -31,7 +39,7 @@ export class ClusterSecret {
   /**
    * Records which secret a member has proved to have.
    *
-   * @param accepted the index of that secret; 0 if the member has both
+   * @param accepted the index of that secret in {@link ClusterSecret.accepted}; 0 if the member has both
    */
   found(member: NodeId, accepted: number): void {
     if (accepted === 0) this.#membersOnPrevious.delete(member);

@@ -5,7 +5,10 @@ import { parseNodeId, type NodeId } from "../ids.ts";
 // member, so that the node uses more than one core.
 
 export const WORKERS_MAX = 16;
-/** Behind workers, a GET costs the member about a fifth of what it costs a worker, so more would wait for the member. */
+/**
+ * The most workers that `auto` starts. A GET that a worker coordinates still costs the member about a fifth as much as
+ * the worker, so with more workers the member would be the bottleneck.
+ */
 const AUTO_MAX = 4;
 /** A single worker would only move the bottleneck. */
 const AUTO_MIN = 2;

@@ -83,8 +83,9 @@ export function finalised(config: ClusterConfig, change: FinaliseChange): Cluste
   if (isFinal(config, change.release)) return config;
   const identity = config.finalisation?.identity ?? change.identity;
   // Once there are voters, a member serves only while it has a configuration lease: recent confirmation by its peers
-  // that its configuration is the newest. A member that misses the first voters knows of no lease, and would never stop
-  // by itself. So `votedSince` names that version until every member has it. Later finalisations do not need this.
+  // that its configuration is the newest. So a change can normally take effect without an unreachable member, once its
+  // lease has expired. The change that introduces voters cannot, because a member that misses it needs no lease and
+  // serves on. `votedSince` marks that version, so that it takes effect only when every member has it.
   const firstVoters = config.voters === undefined ? parseVoters(change.voters) : undefined;
   return {
     ...config,

@@ -23,7 +23,7 @@ export interface WriteIdentity {
 
 interface Write {
   readonly writeId: WriteId;
-  /** undefined: a delete or an update. */
+  /** undefined: a delete, or an `update` (a TTL renewal or an increment), which carries no value. */
   readonly content: Content | undefined;
   readonly ttlSeconds: number | undefined;
   readonly update?: Update | undefined;
@@ -46,7 +46,10 @@ export function writeIdentity(write: Write): WriteIdentity {
   };
 }
 
-/** The hash of all that the client asked for, except the value. */
+/**
+ * The hash of all that the client asked for, except the value. The TTL is rounded up to whole seconds, which is how
+ * release 0.5.0 received it in a forwarded write. Otherwise a retry could get another hash than its first attempt.
+ */
 function seedOf({ content, ttlSeconds, update }: Write): number {
   const isPlainPut =
     content !== undefined && (content.contentEncoding ?? ttlSeconds ?? update) === undefined;
@@ -56,7 +59,6 @@ function seedOf({ content, ttlSeconds, update }: Write): number {
       update === undefined ? (content === undefined ? "delete" : "put") : operandsOf(update),
       content?.contentType,
       content?.contentEncoding,
-      // Rounded as for a sequencer of release 0.5.0, so that every sequencer recognises a retry.
       ttlSeconds === undefined ? undefined : Math.ceil(ttlMsOf(ttlSeconds) / 1_000),
     ])
   );
@@ -67,9 +69,10 @@ function hashOfFields(fields: readonly unknown[]): number {
 }
 
 /**
- * The content hash of a sibling whose entry has left the record's recent writes, computed from the version itself. A
- * version stores only its expiry, so this hash leaves out the TTL. It is inverted, so that it is not taken for the hash
- * of a write without a TTL.
+ * A substitute for `contentHash`, for a sibling that is still stored but no longer in its record's list of recent
+ * writes. A retry of that write is then recognised by this hash, which can be computed from the version alone. It
+ * leaves out the TTL, because a version stores only its expiry. Its bits are inverted, so that it is not taken for the
+ * `contentHash` of a write without a TTL.
  */
 export function unlistedHashOf(write: Pick<Version, "writeId" | "content">): number {
   const { writeId, content } = write;

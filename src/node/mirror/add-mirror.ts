@@ -46,7 +46,7 @@ type Add = Extract<MirrorAction, { action: "add" }>;
  * The command leaves the mirror in one of three phases:
  *
  *     waiting    writable, and no peer follows it yet
- *     joining    it asks the peer for a copy; in the next phase it purges its own records of the bucket
+ *     joining    asking the peer for a copy; the next phase, `clearing`, purges this site's records of the bucket
  *     diverged   read-only, with keys that the peer may lack
  *
  * `localSite.change(bucket, expected, next)` is a compare-and-set of the state. `localSite.barrier` waits until every
@@ -124,15 +124,18 @@ export async function addMirror(
 }
 
 /**
- * Refuses to replace this site's keys with those of an unrelated peer.
+ * Refuses to replace this site's keys with those of an unrelated peer. Suppose that the source loses all its disks, and
+ * is rebuilt and added again under the same URLs. Without this check, a reseed of the target would replace the only
+ * copy with an empty bucket.
  *
- * Invariant: a site deletes its keys only in favour of the mirror that its `peerId` names. While it has keys, `peerId`
- * moves only to another mirror of the same bucket in the same cluster. The exceptions are `add --replace`, and a peer
- * that is copied from this site. Suppose that the source loses all its disks, and is rebuilt and added again under the
- * same URLs. A reseed of the target would then replace the only copy with an empty bucket.
+ * Invariant: a site deletes its keys only in favour of the mirror that its `peerId` names. So a reseed makes this check
+ * in its first step (`freeze` in `reseed.ts`), which then sets `peerId`. Its later steps require that same peer.
  *
- * A reseed sets `peerId` in its step `freeze`. Its later steps, up to the last request before this site's keys
- * are deleted, require that same peer.
+ * A site that has keys accepts a new `peerId` in only three cases:
+ *
+ * - The peer is the same bucket of the same cluster, and only its mirror was removed and added again.
+ * - The operator chooses the peer, with `add --replace`.
+ * - The peer is copied from this site, which keeps its keys.
  */
 export async function checkOrigin(
   bucket: BucketName,

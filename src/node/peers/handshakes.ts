@@ -26,8 +26,8 @@ interface HandshakesModules {
 }
 
 /**
- * A member's side of the peer handshake, above the transport: what it says about itself (`NodeInfo`), and whether it accepts
- * a peer, given what that says. `core/membership/peer-rejection.ts` has the rules.
+ * A member's side of the peer handshake, above the transport: what it says about itself (`NodeInfo`), and whether it
+ * accepts a peer, given what that says. `core/membership/peer-rejection.ts` has the rules.
  */
 export class Handshakes {
   readonly #modules: HandshakesModules;
@@ -98,8 +98,9 @@ export class Handshakes {
   /** The ids of the data directories with which this node has seen the peer. */
   #remembered(peer: NodeId): readonly string[] | undefined {
     const { configManager, resync } = this.#modules;
-    // The receiver may reject this node over these ids. A node that has lost its configuration reports none, because it
-    // must be able to connect to any member and adopt that member's configuration.
+    // Two nodes that each remember only other directories for the other may conclude that they belong to different
+    // clusters, and reject each other. So a node that has lost its configuration reports none: it must be able to
+    // connect to any member and adopt that member's configuration.
     const known = configManager.hasClusterConfig ? resync.remembered(peer) : undefined;
     return known && idsOf(known);
   }

@@ -39,13 +39,13 @@ interface HandoffCleanupOptions extends TransferPaceOptions {
 
 interface HandoffCleanupModules extends TransferPaceModules {
   readonly commits: Pick<CommitQueue, "maintain" | "put">;
-  /** Whether the current cluster configuration is in effect on all nodes. */
+  /** Whether the current cluster configuration is in effect: no node can begin an operation with an older one. */
   readonly checkInEffect: () => boolean;
   /** Whether all operations that use an earlier layout have ended, on all nodes. */
   readonly checkDrained: () => boolean;
   /** Writes metadata with fsync. */
   readonly put: (write: StorageWrite) => Promise<void>;
-  /** Switches this node to a new actor. */
+  /** Switches this node to a new actor, its identity in version vectors. */
   readonly renewActor: () => Promise<void>;
   readonly storage: MetadataStorage;
   readonly telemetry: Telemetry;
@@ -122,8 +122,11 @@ export class HandoffCleanup extends Worker {
 
   /**
    * Whether the cleanup has to wait for the drain: the end of all operations of earlier layouts, which may still use
-   * the records. Between rebalances it always does. During one, it does only if it is overdue, that is, has not
-   * completed for the previous epoch. That happens if the next rebalance was planned before this node could clean up.
+   * the records. Between rebalances it always does. During one, it does only if it is overdue.
+   *
+   * Say that a rebalance completes in epoch 4, and the next is `planned` in epoch 5, which moves no partition yet. If
+   * this node has cleaned up for epoch 4, it has waited for the drain then, and need not wait again. If epoch 5 came
+   * before it could, the cleanup is overdue, and must wait now.
    */
   get needsDrain(): boolean {
     const { layout } = this.#modules.clusterConfig();
@@ -230,9 +233,9 @@ export class HandoffCleanup extends Worker {
 }
 
 /**
- * The epoch that needs a cleanup: the current one, or the one before it while partitions move. The stage `planned` has
- * an epoch of its own, so the cleanup runs once more before partitions move. That deletes the records that long-delayed
- * repairs have stored since the last one.
+ * The epoch that needs a cleanup. If a rebalance is `planned` in epoch 5, `moving` in 6 and complete in 7, those are 5,
+ * 5 and 7: `moving` needs none of its own, because the previous replicas keep their partitions. The cleanup for
+ * `planned` deletes the records that long-delayed repairs have stored since the last one, before partitions move.
  */
 function epochToClear({ epoch, transfer }: Layout): number {
   return epoch.number - (transfer?.stage === "moving" ? 1 : 0);

@@ -9,10 +9,12 @@
 //
 // A save first notes the end of the newest write-ahead log, and then copies the filter, flags first. A key enters the
 // filter before it is written, and bits are never cleared. So the copy lacks only keys that come after the noted
-// position. A load adds those from the logs. It uses the file only if none of them can be in a table, which is so while
-// the manifest still needs the noted log. Every open of LevelDB retires all logs, so the file is void once any other run
-// has written to the database, as after a rollback. The header also has checksums of the ends of that log and of the
-// manifest, which reject a file that was restored into another state of the database.
+// position.
+//
+// A load adds those keys from the logs. That works only until LevelDB flushes the noted log into a table, so the file
+// is void once the manifest no longer needs that log. Every open of LevelDB retires all logs, so this rule also voids
+// the file if another run has written to the database, as after a rollback. The header also has checksums of the ends
+// of that log and of the manifest, which reject a file that was restored into another state of the database.
 //
 // The file is not fsynced. A torn one fails its checksum, and an old one fails the rule above.
 import { open, readFile, stat, writeFile } from "node:fs/promises";
