@@ -94,8 +94,9 @@ export class Ownership {
   staleUpTo(key: RecordKey): HlcTimestamp | undefined {
     if (this.resync.isFullyInSync && this.inboundTransfers.isFullyInSync) return undefined;
     const { siblingsLimit, watermarkOfOthers } = this.tombstoneGc;
-    // `applied` disregards a watermark from releases that did not collect `siblings` records. `keyWatermark` lowers it
-    // for a bucket that is mirrored from another cluster, from which older records may still arrive.
+    // Two things can lower the watermark. `siblingsLimit` ignores one from before the upgrade that began to collect
+    // `siblings` records. `keyWatermark` caps it if the bucket is mirrored from another cluster, which may still send
+    // older records.
     return keyWatermark(this.#clusterConfig(), key, siblingsLimit.applied(watermarkOfOthers));
   }
 
@@ -151,8 +152,9 @@ export class Ownership {
       beforeInSync: async (partition) => {
         // The write history recognises retries by their write ids. It is not copied, so it has a gap in this partition.
         modules.store.history.noteGap(partition);
-        // The copy lacks the Paxos promises of collected keys. The write fence, the timestamp up to which replicas
-        // reject ballots, stands in for them, so this node must store the highest one that it knows.
+        // The peers have garbage-collected some `strong` keys together with their Paxos promises, so the copy lacks
+        // those. Replicas keep such promises by rejecting every ballot up to a timestamp, the write fence. So this node
+        // must store the highest fence that it knows.
         await tombstoneGc.adoptFence();
         return logKeeper.onCopied(partition);
       },
@@ -233,9 +235,12 @@ export class Ownership {
 }
 
 /**
- * This node's data directory id, once every peer has reported and none knows a later state of it, so that it cannot be
- * an old copy. undefined until then, and until the upgrade that added `sync-barriers` is finalised. With that feature,
- * the scrub makes all members flush. Tombstone GC then uses this id to trust scrub passes from before a restart.
+ * The id of this node's data directory, by which tombstone GC decides whether scrub passes from before a restart still
+ * count. It is undefined, so that they do not, until both of these hold:
+ *
+ * - Every peer has reported what it knows of the directory, which would have exposed a restored old copy.
+ * - The upgrade that added `sync-barriers` is finalised. Only then does a scrub make all members flush what it has
+ *   compared.
  */
 function confirmedDirectory(
   { clusterConfig, store }: OwnershipModules,

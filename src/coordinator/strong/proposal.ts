@@ -52,28 +52,35 @@ export interface Decided {
   readonly votes: VoteQuorum;
   /** When the record's lease ends at the latest, by `awakeNow`: a monotonic clock that leaves out suspends. */
   readonly leaseEndsAt: number | undefined;
-  /** This node has made every proposal for the key since then, so it knows the write ids that those evicted. */
+  /**
+   * Since this instant, this node has made every proposal for the key. Its own write history therefore has all write
+   * ids that were evicted from the register since then.
+   */
   readonly proposerSince: Instant;
 }
 
 /**
- * One CASPaxos operation on a `strong` key's register, for a batch of client operations. `Proposer` calls
- * {@link prepare} and {@link decide} in turn, and repeats them while other proposers preempt it. Its errors say why it
- * failed, but only {@link OperationBatch.failures} gives their outcomes.
+ * One CASPaxos operation on a register, the Paxos state of a `strong` key, for a batch of client operations. `Proposer`
+ * calls {@link prepare} and {@link decide} in turn, and repeats them while other proposers preempt it. A thrown error
+ * says only why the proposal failed. {@link OperationBatch.failures} works out whether each client operation may still
+ * have been applied.
  *
- * A proposal also ends leases, because expiry is a write. Invariant: once a read or a write has found a value expired,
- * no later one finds it live. Clocks differ, so if each node judged by its own, n1 could report a lock as free while n2
- * still lets its holder renew it. Instead, the proposal that finds the value expired replaces it with a tombstone, and
- * responds only when a majority has accepted that. Nor may it end an exclusive lease early, or two clients would hold
- * the lock. So the time left comes from the acceptors' monotonic timers, and is counted from when their promises
- * arrived (`leaseEndsAt`): a delay can only make the lease end later.
+ * A proposal also ends leases, because expiry is a write. A lease here is the TTL of a value, such as a lock.
+ *
+ * Invariant: once a read or a write has found a value expired, no later one finds it live. Clocks differ, so if each
+ * node judged by its own, n1 could report a lock as free while n2 still lets its holder renew it. Instead, the proposal
+ * that finds the value expired replaces it with a tombstone, and responds only when a majority has accepted that.
+ *
+ * An exclusive lease must not end early either, or two clients would hold the lock. So the time left comes from the
+ * acceptors' monotonic timers, and is counted from when their promises arrived (`leaseEndsAt`): a delay can only make
+ * the lease end later.
  *
  * Besides the value, a register holds the ids of its last 16 writes (`recent`), those of a counter's latest increments
  * (`window`), and a transaction's lock or commit record (`intent`). An id that is evicted from either list moves to
  * each replica's write history, where the prepare phase looks for it to recognise a retry.
  */
 export class Proposal {
-  /** The plan of one member of the batch, for the key, the replicas and the deadline. */
+  /** The parameters of one of the batch's operations, which supply the key, the replicas and the deadline. */
   readonly #plan: ForwardPlan;
   readonly #modules: ProposalModules;
   readonly #batch: OperationBatch;
@@ -159,8 +166,8 @@ export class Proposal {
       history: areIncrements
         ? reportedIncrements(lookedUp, quorum.histories, { window, clock })
         : reportedHistory(lookedUp, quorum.histories, { recent, clock }),
-      // The time from which this node knows all evicted write ids. It is unchanged if the last proposal was its own.
-      // Otherwise it is now, or minus infinity if no proposer has evicted any yet.
+      // If the last proposal was this node's, its unbroken series goes on. Otherwise a new one starts now, unless no id
+      // has been evicted yet: this node has then missed none, however far back.
       proposerSince: isOwnProposal
         ? last.proposerSince
         : hasEvicted
@@ -298,8 +305,8 @@ export class Proposal {
     const vote = { preferenceList, first: preferenceList.length, quorum, deadline, bytes, request };
     const { votes } = this.#modules;
     // A shared round sends the votes of several keys in one message. It yields undefined if it has sent nothing. After
-    // a preemption the proposal runs alone, because a contended key would delay the others. A replica uses this: if its
-    // promise is too large for a shared response, it reports a preemption.
+    // a preemption the proposal runs alone, because a contended key would delay the others. A replica whose promise is
+    // too large for a shared response also reports a preemption, to get the request again on its own.
     const sharing = this.#preemptedBy === NO_BALLOT ? votes.runShared(vote) : undefined;
     const { end, failed } = (sharing && (await sharing)) ?? (await votes.runAlone(vote));
     // `met`: a majority has voted in favour.
@@ -319,7 +326,7 @@ export class Proposal {
     );
   }
 
-  /** The outcome is provisional: `OperationBatch.failures` corrects it for the members that may have been applied. */
+  /** The outcome is provisional: `OperationBatch.failures` corrects it for operations that may have been applied. */
   #failure(acked: number, detail: string, isOutOfSpace = false): KvError {
     return writeFailure(this.#plan, {
       outcome: "not-applied",

@@ -54,8 +54,8 @@ export function movingReplicaSet(
   const extra = list.length - n;
   if (surviving.length < quorumMin(previous)) return { list, n, r: n, w: n, extra };
   /**
-   * The quorum size out of `n` that, with the extra replicas added, satisfies both sides. Each difference is minus the
-   * number of replicas that its side can do without, so the quorum omits no more than the stricter side allows.
+   * The quorum size out of `n` that, with the extra replicas added, satisfies both sides. A side with three replicas
+   * and W=2 can do without one of them. The quorum leaves out only as many as the stricter side can do without.
    */
   const sizeOf = (size: "r" | "w"): number =>
     n + Math.max(previous[size] - surviving.length, next[size] - next.n);

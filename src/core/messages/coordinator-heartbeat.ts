@@ -11,7 +11,7 @@ export interface CoordinatorHeartbeatMessage {
   readonly configVersion: number;
   /** The node has stopped coordinating requests. */
   readonly isLeaving: boolean;
-  /** The oldest layout epoch that its operations still use. A leaving node omits it. */
+  /** The oldest layout epoch that its operations still use, for which a rebalance waits. A leaving node omits it. */
   readonly oldestEpoch?: number | undefined;
 }
 
@@ -33,7 +33,7 @@ export function decodeCoordinatorHeartbeat(reader: ByteReader): CoordinatorHeart
   const configVersion = reader.u32();
   const leaving = reader.u8();
   if (leaving > 1) throw new DecodeError("invalid flag");
-  const drain = reader.ended ? {} : { oldestEpoch: reader.u32() };
+  const optional = reader.ended ? {} : { oldestEpoch: reader.u32() };
   reader.finish();
-  return { from, configVersion, isLeaving: leaving === 1, ...drain };
+  return { from, configVersion, isLeaving: leaving === 1, ...optional };
 }

@@ -3,7 +3,8 @@ import { DecodeError } from "../encoding/codec.ts";
 import { fieldsOf } from "../encoding/json-fields.ts";
 import { isErrorCode, KvError, type ErrorData } from "../errors.ts";
 
-// JSON within messages between nodes, above all the error with which a sequencer or a member fails a forwarded request.
+// JSON within messages between nodes. Mostly it is the error of a request that one node has forwarded to another, such
+// as a write to the replica that runs its key's writes (the sequencer).
 
 /** Encodes an error for the peer that relays it to a client. `reason` is not part of the peer wire format. */
 export function errorBytes({ code, message, data }: KvError): Uint8Array {

@@ -20,6 +20,10 @@ import { withChanges, mergeEntries } from "./siblings/siblings.ts";
 //
 // The GC watermark replaces the proof. An in-sync replica has had every version up to its watermark, so if it lacks one
 // of those, that version is superseded. Such a version is called stale here.
+//
+// A resync compares records with `correctionOf`, and applies the result with `corrected`. Until it has done so, each
+// incoming write corrects its own key (`correctedBy`). A mirror filters what it receives with `staleSiblings` and
+// `withOmitted`.
 
 /** The values of `copy` up to the watermark that `current` lacks. They are stale if `current` is in sync. */
 export function staleSiblings(
@@ -68,7 +72,8 @@ export function correctionOf(
       sibling.timestamp <= watermark && !isDiscarded && !includesDot(entry?.siblings ?? [], sibling)
     );
   };
-  // A tombstone resurrects nothing. It counts only if values are missing, because its delete may have discarded them.
+  // A tombstone resurrects nothing, so it normally stays. But if `local` lacks values, that delete may be what
+  // discarded them. The tombstone is then listed as stale, so that `corrected` undoes the delete.
   const stale = local.siblings
     .filter((sibling) => missing.length > 0 || sibling.version.content !== undefined)
     .filter(isUnknownToCurrent)
@@ -91,9 +96,10 @@ export function mergeCorrections(a: Correction, b: Correction): Correction {
 /**
  * Removes the stale values from the record of an out-of-sync replica, and restores those that it has wrongly discarded.
  *
- * Invariant: a value is never removed together with one that it superseded. An old disk may hold a write that no other
- * replica saw before the watermark passed it. Its value looks stale, and its discards would spread and remove the
- * values that all other replicas still have. So such a write is undone as a whole.
+ * Invariant: a value is never removed together with one that it superseded. Suppose that all replicas have A at
+ * timestamp 50. B supersedes it at 60, but reaches only n3, whose disk is then away until the watermark is 100. B now
+ * looks stale. If only B were removed, n3's discard of A would spread, and the key would have no value on any replica.
+ * So such a write is undone as a whole: B is removed, and A is restored.
  *
  * A discard by a write above the watermark must stay, because that write may have been acknowledged a moment ago. So
  * a discard is undone only with evidence that it comes from the old disk. Either of these is enough:

@@ -37,7 +37,8 @@ export class ConfigClient {
       if (response.value.kind !== "document")
         throw new DecodeError("the response contains no cluster configuration");
       const json = response.value.document;
-      // A configuration without a layout implies the initial one, which this node may have replaced while it waited.
+      // The JSON omits the layout while the cluster has its first one, and the parser then fills in the one passed
+      // here. This node may have moved to a later layout during the request, so that case uses the one from before.
       const { layout } =
         fieldsOf(json)?.has("layout") === true ? this.#modules.clusterConfig() : before;
       return { kind: "ok", value: readClusterConfig(json, layout) };

@@ -51,8 +51,8 @@ export class JoinCheck {
     const joining = layout.members.filter(
       ({ id }) => joiningIdsOf(change).includes(id) && !layout.isFullMember(id),
     );
-    // `voters`, the members whose majority decides a configuration change, are unset until the cluster has been
-    // finalised. Plans do not exist before that, so there is none from which to withdraw a node.
+    // `voters`, the members whose majority decides a configuration change, are unset until the upgrade that introduced
+    // them is finalised. Plans do not exist before that, so there is none from which to withdraw a node.
     if (voters === undefined || joining.length === 0) return;
     const { clock, membership } = this.#modules;
     const until = clock.now() + CONNECT_MS_MAX;

@@ -9,20 +9,21 @@ import type { MonitoredModules } from "./liveness-monitor.ts";
 //
 // Invariant: once a change of the configuration is reported as in effect, no node holds a lease on an earlier one.
 //
-// A majority of the voters (the members that vote on changes) can decide a change while other nodes are partitioned from
-// it, and quorums of different configurations need not overlap. Take five members, and a key on n3, n4 and n5 with R=2
-// and W=2. A partition separates n4 and n5 from the rest. The majority changes W to 3, and then R to 1. Without a lease,
-// n5 still uses W=2, and acknowledges a write that only n4 and n5 store. n1 reads from n3 alone, and misses that write.
+// A majority of the voters (the members that vote on changes) can decide a change while other nodes are partitioned
+// from it, and quorums of different configurations need not overlap. Take five members, and a key on n3, n4 and n5 with
+// R=2 and W=2. A partition separates n4 and n5 from the rest. The majority changes W to 3, and then R to 1. Without a
+// lease, n5 still uses W=2, and acknowledges a write that only n4 and n5 store. n1 reads from n3 alone, and misses that
+// write.
 //
 // So a node's lease ends 8 s (`LEASE_MS`) after it sent the heartbeats by which a majority of the voters last confirmed
-// that it knows no newer configuration. A voter that has the new configuration no longer confirms the old one, and any
+// that there is no newer configuration. A voter that has the new configuration no longer confirms the old one, and any
 // two majorities share a voter. So once a majority has had the new one for 10 s (`LEASE_EXPIRY_MS`), every lease on the
 // old one has expired. A change waits that long unless all nodes report it sooner (`ConfigurationPropagation`). In the
 // example, n5 has stopped coordinating before the change of W is in effect, and R cannot change earlier.
 //
 // This assumes that clocks differ in rate by at most 20%, but not that they are synchronised. A voter that has lost its
-// disk confirms nothing, because it may have forgotten a newer configuration. The lease never expires where no change can
-// be made without this node: before the cluster has voters, and on a voter of a cluster with one or two of them.
+// disk confirms nothing, because it may have forgotten a newer configuration. The lease never expires where no change
+// can be made without this node: before the cluster has voters, and on a voter of a cluster with one or two of them.
 // See docs/design/002-buckets.md.
 
 /**
@@ -55,8 +56,8 @@ export class ConfigLease {
   #configAdoptedAt: Instant;
   /**
    * The version of a proposal that this node has voted for, if its voters could make further changes without this node;
-   * otherwise 0. With the voters n1 and n2, n1 needs no confirmations. But once n1 has accepted a proposal that adds n3,
-   * n2 and n3 may decide the next change alone. So n1 needs confirmations even before it learns the outcome.
+   * otherwise 0. With the voters n1 and n2, n1 needs no confirmations. But once n1 has accepted a proposal that adds
+   * n3, n2 and n3 may decide the next change alone. So n1 needs confirmations even before it learns the outcome.
    */
   #acceptedVersion = 0;
   #hasHeld = false;

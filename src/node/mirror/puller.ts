@@ -22,7 +22,10 @@ const IDLE_POLL_MS = 500;
 const IDLE_AFTER_MS = 10_000;
 /** The shortest pause that still goes through a timer. With 0, the next step runs without yielding. */
 const SOON_MS = 1;
-/** The ceiling (see `Puller`) is raised this far beyond a page's timestamps, so that most pages need not raise it. */
+/**
+ * The checkpoint's ceiling, an upper bound on the received timestamps, is raised this far beyond those of a page. Each
+ * rise is a request to a majority, which most pages then do not need.
+ */
 const CEILING_STEP = timestampOfMs(2_000);
 
 interface PulledPage extends SiteResponse, PeerPage {
@@ -118,10 +121,10 @@ export class Puller {
       this.#prefetched.catch(() => {});
     }
     await this.#store(page);
-    // The writer clears `isComplete` if it has left out an old version of which this site has no trace. That is either
-    // a write that reached the peer late, or a value whose tombstone this site has collected since the page was read.
-    // If the peer still sends it in a page that is requested from now on, it is a late write. So request the same page
-    // again.
+    // The writer clears `isComplete` if it has left out an old version of which this site has no trace. There are two
+    // explanations: the write reached the peer late and must be stored, or it was deleted and this site has collected
+    // the tombstone since the page was read. Requesting the page again tells them apart. A tombstone is collected only
+    // after the peer has it, so the peer would no longer send a deleted version.
     if (!page.isComplete) {
       this.#prefetched = undefined;
       return SOON_MS;
@@ -170,9 +173,9 @@ export class Puller {
     const [bucket, mirror] = [this.#bucket, this.#mirror];
     const newest = records.reduce((max, { record }) => Math.max(max, record.timestamp), 0);
     if (newest > this.#storedCeiling) {
-      // In a two-way mirror both sites accept writes. When one site's copy is later replaced by the other's, a value
-      // below the ceiling that this site lacks can count as deleted here (`LocalSite.collectedDeletes`). So the ceiling
-      // must not run ahead of what has arrived.
+      // A two-way mirror, in which both sites accept writes, gets no margin. A reseed, which reconciles sites that have
+      // diverged, may take a value that is missing here for deleted if it is below the ceiling
+      // (`LocalSite.collectedDeletes`). With a margin, that could include values that never arrived.
       const step = mirror.role === "two-way" ? 0 : CEILING_STEP;
       const checkpoint = member.updateCheckpoint(bucket, mirror, ({ ceiling }) => ({
         ceiling: highest(ceiling, newest + step),

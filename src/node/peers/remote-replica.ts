@@ -84,7 +84,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     this.#query({ kind: "timestamp", key, idHash, attempt }, deadline, onResponse, span);
   }
 
-  /** Repairs always use fsync, because they carry data that was already acknowledged or read. */
+  /** A repair has no `durability`. It always uses fsync, because its data was already acknowledged or read. */
   write(
     { key, record, durability, purpose }: ReplicaWrite,
     deadline: Instant,

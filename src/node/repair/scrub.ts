@@ -66,15 +66,18 @@ interface Position {
 const START: Position = { bucket: "", group: 0 };
 
 /**
- * The progress that counts as evidence for the GC watermark, the timestamp up to which tombstones may be collected. It
- * stays valid after a restart, because `SyncBarrier` makes every member flush what a segment has compared.
+ * The progress of the passes that tombstone GC relies on. A pass begins at a write fence, say 200: all replicas reject
+ * new writes up to that timestamp. When the pass is complete, the replicas are therefore equal up to 200 for good. Once
+ * every member has completed such a pass, the GC watermark can rise to 200, and tombstones up to it are collected.
+ *
+ * The evidence stays valid after a restart, because `SyncBarrier` makes every member flush what a segment has compared.
  */
 interface Evidence {
   /** The layout and the members' data directories, from `SyncBarrier`. Evidence from another scope is discarded. */
   readonly scope: string;
-  /** The fence of the last complete pass: a timestamp up to which all replicas rejected new writes when it began. */
+  /** The write fence at which the last complete pass began. */
   readonly compared: HlcTimestamp;
-  /** Before `next`, the replicas of every key are equal up to `fence`. */
+  /** The pass in progress. The keys before `next` have been compared, and their replicas are equal up to `fence`. */
   readonly pass?: { readonly fence: HlcTimestamp; readonly next: Position };
 }
 
@@ -168,9 +171,12 @@ export class Scrub extends Worker {
   }
 
   /**
-   * Continues the pass that counts as evidence. It keeps the fence with which it began, and advances only by segments
-   * that had no gap and whose barrier has closed.
-   * @returns whether the segment reached the last key; undefined if no evidence can be gathered now
+   * Runs the next segment of the pass that counts as evidence. The pass keeps the fence with which it began. A segment
+   * advances it only if it had no gap and `barrier.close` has succeeded.
+   * @returns one of:
+   * - true: the segment reached the last key, which ends this run. If it failed, the next run repeats it.
+   * - false: call again, for the next segment or to repeat a failed one.
+   * - undefined: no evidence can be gathered now, so the caller runs a segment that only repairs.
    */
   async #evidenceSegment(): Promise<boolean | undefined> {
     const { barrier, tombstoneGc } = this.#modules;
@@ -298,8 +304,8 @@ export class Scrub extends Worker {
   }
 
   /**
-   * Runs {@link #compareOnce}, and retries once if that made the segment incomplete. A replica that was briefly busy must
-   * not invalidate the whole segment.
+   * Runs {@link #compareOnce}, and retries once if that made the segment incomplete. A replica that was briefly busy
+   * must not invalidate the whole segment.
    */
   async #compare(group: PartitionGroup, after: Key | undefined): Promise<Key | undefined> {
     const wasComplete = this.#isComplete;
@@ -382,9 +388,10 @@ export class Scrub extends Worker {
     const clusterWatermark = bucketWatermark(mirror, tombstoneGc.clusterWatermark);
     if (first === undefined) return "different";
     if (!others.every(({ bytes }) => equalBytes(bytes, first.bytes))) return "different";
-    // A peer may learn of a watermark before this node. Repairing a `strong` record (a register) that it has collected
-    // would restart the register's retention with a new ballot. So registers use the highest watermark that any replica
-    // may have.
+    // `watermark` decides whether a replica that lacks the key may have collected it. A peer can learn of a new cluster
+    // watermark before this node, and collect a `strong` record (a register) that still looks too young here. A repair
+    // would write it back with a new ballot, which restarts its retention. So registers use `highest`, above which no
+    // replica has collected anything.
     const highest = bucketWatermark(mirror, tombstoneGc.highestWatermark);
     const watermark = tombstoneGc.watermarkFor(
       first.mode,
@@ -433,7 +440,7 @@ export class Scrub extends Worker {
   }
 
   /**
-   * Reads the key from all replicas that responded. One whose record is corrupt, perhaps permanently (W = 1), must not
+   * Reads the key from all replicas that responded. A corrupt record may be beyond repair, as with W=1, and must not
    * block the repair of the others. So after a failure the intact ones are read alone, if there are two to compare.
    * @returns the size of the record in bytes
    */

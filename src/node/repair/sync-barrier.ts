@@ -39,8 +39,9 @@ export interface Opening {
  * Keeps the scrub's progress valid across restarts. The scrub compares all replicas, and tombstones are collected only
  * after a complete pass of it. It works in segments, and encloses each in `open` and `close`.
  *
- * A member's commit position counts its synced batches that other members depend on. Peers store it. A member that
- * turns out to be behind its stored position has lost data, and takes a new directory id.
+ * A member's commit position is a counter on its disk, which advances with each synced batch whose loss must be
+ * detectable. Peers store it. A member that turns out to be behind the position that they have stored has lost data,
+ * and takes a new directory id.
  *
  * Invariant: a segment counts only if everything that it read from any member is on that member's disk, and stays there
  * unless the member gets a new directory id. Three events would break it, and each could resurrect a deleted value:

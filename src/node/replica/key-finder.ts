@@ -113,9 +113,9 @@ export class KeyFinder {
 function entriesOf(keys: readonly Uint8Array[]): readonly PageEntry<RecordKey>[] | undefined {
   const entries: PageEntry<RecordKey>[] = [];
   for (const bytes of keys) {
-    const address = parseRecordKey(bytes);
-    if (address === undefined) return undefined;
-    entries.push({ key: keyOfRecordKey(address), value: address });
+    const recordKey = parseRecordKey(bytes);
+    if (recordKey === undefined) return undefined;
+    entries.push({ key: keyOfRecordKey(recordKey), value: recordKey });
   }
   return entries;
 }

@@ -90,6 +90,7 @@ export class ReadQueue {
 
 function responseOf(stored: StoredMetadata | undefined): ReplicaResponse<KnownRecord> {
   if (stored?.kind === "full" || stored?.kind === "metadata") return { kind: "ok", value: stored };
+  // A newer release wrote the record, and this one cannot read it.
   if (stored?.kind === "newer") return NEWER;
   if (stored?.kind === "quarantined") return { kind: "refused", reason: "damaged-record" };
   return { kind: "unknown", reason: "storage-error" };

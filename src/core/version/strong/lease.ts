@@ -15,12 +15,14 @@ import type { Lease, Version, VersionIdentity } from "../version.ts";
 // {@link expiresInMs}. A majority includes a replica that has stored the lease, so a new proposer neither shortens nor
 // extends it. The proposer then writes a tombstone, which ends the lease for all clients at once.
 //
-// Timers do not survive a restart, after which an exclusive lease may start again. That is right for a lock, but would
-// revive a one-time token. {@link LeaseKind} says which values get which treatment.
+// Timers do not survive a restart. The replica must then either count the whole TTL again, or trust the wall clock. The
+// first is right for a lock, which must not end early, but would revive an expired one-time token. So it depends on the
+// {@link LeaseKind}. Two of the kinds, `requested` and `inferred`, are exclusive: they ignore the wall clock while they
+// have a timer.
 
 /**
- * The longest exclusive lease. Monotonic clocks do not survive a restart, so when all replicas restart, an exclusive
- * lease may start again. This limits for how long.
+ * The longest exclusive lease. When all replicas restart, a requested lease may run for its whole TTL again, so this
+ * limits how long a dead holder can block its lock.
  */
 export const EXCLUSIVE_MS_MAX = 60_000;
 /** Covers the default limit on clock offsets, in both directions. */
@@ -36,12 +38,12 @@ export type LeaseKind =
   | "plain"
   /**
    * The client asked for an exclusive lease. A timer ends it, and its tombstone is then written. The wall clock counts
-   * only if every replica that responds has evicted its timer.
+   * only if every replica that responds has dropped the timer at its memory limit (`LeaseTimers`).
    */
   | "requested"
   /**
-   * Any other conditional write: a lock, or just as well a one-time token. Only timers that started with the write
-   * measure it, and a lost one does not start again. Without such a timer, the wall clock ends it.
+   * Any other conditional write. It may be a lock or a one-time token, so it must neither end early nor be prolonged.
+   * Only a timer that started with the write counts. Without one, as after a restart, the wall clock ends it.
    */
   | "inferred";
 
@@ -57,8 +59,8 @@ export function leaseOf(
   kind: LeaseKind,
   ballot?: Ballot,
 ): Lease {
-  // Two proposals over the same version may both take its successor as their timestamp, even for the same write. The
-  // timer of the abandoned one must not end the other's lease.
+  // The id includes the ballot, because two proposals for the same write can assign the same timestamp: the one just
+  // after the current version's. With the same id, the timer of the abandoned one would end the other's lease.
   const hash = hash64(`${timestamp}/${writeId}${ballot ?? ""}`);
   const prefix = kind === "requested" ? REQUESTED_ID_PREFIX : "";
   const id = prefix + hash.slice(prefix.length);
@@ -76,6 +78,7 @@ export function expiresInMs(
 ): number {
   if (lease === undefined) return expiresAt - wallMs;
   if (leftMs === undefined) {
+    // The wall clock must decide. A lock gets a margin, as this clock may be ahead of the one that set `expiresAt`.
     return expiresAt - wallMs + (kindOfLease(lease) === "requested" ? CLOCK_MARGIN_MS : 0);
   }
   return lease.isExclusive ? leftMs : Math.min(leftMs, expiresAt - wallMs);

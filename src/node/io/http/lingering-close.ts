@@ -9,8 +9,8 @@ const CHECK_MS = 100;
 
 /**
  * Closes a connection whose client may still be sending (RFC 9112, section 9.6): ends the output, then discards input
- * until the client closes or a limit is reached. Closing with unread input would reset the connection, and a client that
- * sends its whole request before it reads would get a broken pipe instead of the response.
+ * until the client closes or a limit is reached. Closing with unread input would reset the connection, and a client
+ * that sends its whole request before it reads would get a broken pipe instead of the response.
  */
 export function closeLingering(socket: Socket): void {
   if (!socket.writable) return;

@@ -94,9 +94,10 @@ interface Inbound {
 }
 
 /**
- * The peer port. It is an HTTP server only for the two requests of the handshake (handshake.ts): the first gets a challenge,
- * and the second proves the secret and upgrades the socket. From then on the socket carries that peer's requests as frames,
- * which go to `handler`. A "run" is a random id of one process, which reveals two processes with the same node id.
+ * The peer port. It is an HTTP server only for the two requests of the handshake (handshake.ts): the first gets a
+ * challenge, and the second proves the secret and upgrades the socket. From then on the socket carries that peer's
+ * requests as frames, which go to `handler`. A "run" is a random id of one process, which reveals two processes with
+ * the same node id.
  */
 export class PeerListener {
   readonly #options: PeerListenerOptions;
@@ -191,9 +192,9 @@ export class PeerListener {
   /** Why a process with this peer's id was recently rejected because of its node info. */
   refusalOf(peer: NodeId): string | undefined {
     const last = this.#recentRejections.get(peer);
-    const isPresent =
+    const isRecent =
       last !== undefined && this.#modules.clock.now() < last.at + REFUSAL_REPORTED_MS;
-    return isPresent ? last.refusal : undefined;
+    return isRecent ? last.refusal : undefined;
   }
 
   async close(): Promise<void> {

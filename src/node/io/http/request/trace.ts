@@ -13,7 +13,8 @@ export function traceparentOf({ headers }: RequestHead): string | undefined {
   const header = headers["traceparent"];
   if (typeof header !== "string") return undefined;
   if (!header.includes(",")) return validTraceparent(header);
-  // The client and an instrumentation of its HTTP library may each add the header. The last one is the innermost span.
+  // The client and an instrumentation of its HTTP library may each add the header, and the values arrive joined by
+  // commas. The last one is the innermost span. If they name different traces, none is used.
   const all = header.split(",").map((one) => validTraceparent(one.trim()));
   const traceIds = new Set(all.map((one) => one && parseTraceparent(one).traceId));
   return traceIds.size === 1 ? all.at(-1) : undefined;
@@ -28,28 +29,28 @@ function validTraceparent(header: string): string | undefined {
 /** Measures the phases of a request for the `Server-Timing` header. */
 export class Timing {
   readonly #startedAt = performance.now();
-  #phases = "";
-  #part: "body" | "quorum" | undefined;
-  #partAt = 0;
+  #finished = "";
+  #phase: "body" | "quorum" | undefined;
+  #phaseAt = 0;
 
   /** Starts timing a phase, which ends when the next one starts or the response is sent. */
-  begin(part: "body" | "quorum"): void {
+  begin(phase: "body" | "quorum"): void {
     const now = performance.now();
     this.#end(now);
-    this.#part = part;
-    this.#partAt = now;
+    this.#phase = phase;
+    this.#phaseAt = now;
   }
 
   text(): string {
     const now = performance.now();
     this.#end(now);
-    return `${this.#phases}total;dur=${tenths(now - this.#startedAt)}`;
+    return `${this.#finished}total;dur=${tenths(now - this.#startedAt)}`;
   }
 
   #end(now: number): void {
-    if (this.#part === undefined) return;
-    this.#phases += `${this.#part};dur=${tenths(now - this.#partAt)}, `;
-    this.#part = undefined;
+    if (this.#phase === undefined) return;
+    this.#finished += `${this.#phase};dur=${tenths(now - this.#phaseAt)}, `;
+    this.#phase = undefined;
   }
 }
 

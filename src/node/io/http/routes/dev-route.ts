@@ -14,7 +14,10 @@ const ACTIONS = [...DEV_ACTIONS, KILL_WORKER] as const;
 /** The worker may be the one that passes the response on to the client. */
 const KILL_DELAY_MS = 200;
 
-/** `POST /v1/dev/{node}`: kills, pauses, resumes or starts a node that `kv dev` runs, or kills a worker of this node. */
+/**
+ * `POST /v1/dev/{node}`: kills, pauses, resumes or starts a node that `kv dev` runs. It can also kill one of this
+ * node's workers, the child processes that serve client requests.
+ */
 export async function handleDev(
   exchange: Exchange,
   { dev, view, workers }: RouteModules,
