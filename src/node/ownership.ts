@@ -152,9 +152,8 @@ export class Ownership {
       beforeInSync: async (partition) => {
         // The write history recognises retries by their write ids. It is not copied, so it has a gap in this partition.
         modules.store.history.noteGap(partition);
-        // The peers have garbage-collected some `strong` keys together with their Paxos promises, so the copy lacks
-        // those. Replicas keep such promises by rejecting every ballot up to a timestamp, the write fence. So this node
-        // must store the highest fence that it knows.
+        // The copy lacks the Paxos promises of garbage-collected keys. Replicas keep those promises by rejecting every
+        // ballot up to a timestamp, the write fence. So this node must store the highest fence that it knows.
         await tombstoneGc.adoptFence();
         return logKeeper.onCopied(partition);
       },
