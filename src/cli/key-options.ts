@@ -39,7 +39,11 @@ export function addBucketOptions(command: KvCommand): KvCommand {
 export const CHANGE_MS_MAX = 20_000;
 
 export function addTimeout(command: KvCommand): KvCommand {
-  return command.option("--timeout <MS>", docOf("timeout"), wholeNumber);
+  return command.option(
+    "--timeout <MS>",
+    `${SETTINGS.timeout.doc}; most commands also read KV_TIMEOUT`,
+    wholeNumber,
+  );
 }
 
 export function addKeyArgument(command: KvCommand, argument = "<KEY>"): KvCommand {

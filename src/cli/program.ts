@@ -163,7 +163,7 @@ function describeProgram(program: KvCommand, shell: Shell, argv: readonly string
       "--profile <NAME>",
       "use the settings saved under this name, or KV_PROFILE; 'none' uses no profile",
     )
-    .option("-q, --quiet", "print no notes on stderr, only errors")
+    .option("-q, --quiet", "print only errors and warnings on stderr")
     .option("--no-color", "print no colours; NO_COLOR=1 does the same, FORCE_COLOR=1 the opposite")
     .configureHelp({ showGlobalOptions: true })
     .showHelpAfterError("(--help explains the command)")

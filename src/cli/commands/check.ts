@@ -62,7 +62,7 @@ async function checkOne(file: string, flags: CheckFlags, modules: CheckModules):
 
 const DESCRIPTION = `Checks a saved history of client operations for consistency violations, without a cluster.
 Each request is checked against the guarantees of its own n, r, w and durability. The contents of
-the history decide which checkers run: registers, siblings, sets, counters or transactions.
+the history decide which checkers run: registers, siblings, sets, counters, locks or transactions.
 Without dumps of the replicas, a lost write that was never read cannot be detected. The checkers assume
 readRepair=blocking: with background, reads can be non-monotonic, which they report as violations.
 

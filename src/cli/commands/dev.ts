@@ -29,7 +29,7 @@ export function addDev(program: KvCommand, shell: Shell): void {
     .command("dev")
     .summary("run a cluster on this machine")
     .description(
-      "Runs a cluster on this machine, with one process per node, until Ctrl-C. Its console, whose address it " +
+      "Runs a cluster of separate processes on this machine, until Ctrl-C. Its console, whose address it " +
         "prints, can kill, pause and start each node. A node that dies is reported but not restarted. The data stays " +
         "in --data, and the next run uses it again. " +
         `Client ports start at --port, peer ports ${PEER_PORT_OFFSET} above it; all listen on loopback only.`,

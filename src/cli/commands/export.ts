@@ -52,16 +52,15 @@ const DESCRIPTION = `Reads the values of the keys that --keys lists, and writes 
 kv import can read. FILE gets JSON Lines, whatever its name is, because a table
 cannot hold binary values and siblings.
 
-The --keys file has one JSON object per line, as printed by kv ls -o jsonl. If
--b is given, the keys are read from that bucket, whatever the lines name:
+The --keys file has one JSON object per line, as printed by kv ls -o jsonl.
+-b overrides the lines' bucket; if they name several, the export stops:
   {"bucket": "default", "key": "a"}
   {"bucket": "default", "key64": "AP8"}
-Any file that kv import reads works as well: --keys cities.jsonl exports what
-kv import cities.jsonl stored, byte for byte. Keys without a value are counted
+Any file that kv import reads works as well. Keys without a value are counted
 and left out. A key with siblings becomes one row that holds all of them. If a
-key cannot be read, it is reported and the exit code is not 0: FILE is
-unchanged, and the rows that were read are in FILE.part. If no endpoint can be
-reached any more, or key after key finds too few replicas, the export stops.
+key cannot be read, the exit code is not 0: FILE is unchanged, and the rows that
+were read are in FILE.part. If no endpoint can be reached any more, or key after
+key finds too few replicas, the export stops.
 
 To copy a bucket, first list its keys into a file, as below: in a pipe, a
 listing that failed halfway looks like a complete one. The copy of a bucket

@@ -69,8 +69,8 @@ their bucket, if that has one. A row that has expired changes nothing. All
 siblings of a key are in one row, because they are stored together; null
 stands for a delete:
   {"bucket": "carts", "key": "c", "siblings": [{"value": "a"}, {"value": null}]}
-A row replaces what its key holds, including siblings, so importing a file
-again changes nothing. In a bucket that keeps siblings, values that others
+A row replaces what its key holds, including siblings, so an import can be
+repeated. In a bucket that keeps siblings, values that others
 write meanwhile are kept beside it. A bucket that keeps a single version
 rejects a row with several siblings. There the write is unconditional: it also
 overwrites a value that a client wrote during the import.
@@ -85,10 +85,10 @@ they come from several buckets, the import stops. KV_BUCKET and a profile apply
 only to rows that name no bucket.
 
 A row that fails is retried under the same write id until --timeout (30 s) has
-passed. If no endpoint can be reached any more, or row after row finds too few
-replicas, the import stops. A row that is permanently rejected is reported with
-its line number; the other rows are imported, and the exit code is not 0. Rows
-of one key are stored in the order of the file.`;
+passed. The import stops if no endpoint responds, a bucket is full or read-only,
+or row after row finds too few replicas. Other rejected rows are skipped, the
+first 10 are reported, and the exit code is not 0. Rows of one key are stored
+in the order of the file.`;
 
 async function importFrom(
   file: string,

@@ -45,8 +45,8 @@ export function addLs(program: KvCommand, shell: Shell): void {
     .description(
       `Lists the keys of a bucket in byte order, one per line. A key that is not plain text is
 printed as base64url; -o jsonl shows which keys those are, and kv export can read its
-output. A key that exists all the time is listed exactly once. For keys that are written
-or deleted meanwhile, nothing is guaranteed. After an error, the list is incomplete.`,
+output. With R + W > N, a key that exists all the time is listed exactly once. Keys that
+are written or deleted meanwhile may or may not be. After an error, the list is incomplete.`,
     )
     .option("--prefix <TEXT>", "list only keys that begin with this text")
     .option("--start <KEY>", "list only keys from this one up, inclusive")

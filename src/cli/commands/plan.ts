@@ -48,7 +48,7 @@ function addMake(group: KvCommand, shell: Shell): void {
     .summary("start a rebalance that combines several changes")
     .description(
       "Shows what each member stores now and afterwards, then starts the rebalance. A rebalance that is already in " +
-        "progress becomes part of it. Each option can be repeated, or take a comma-separated list.",
+        "progress becomes part of it. The options that name members or buckets can be repeated, or take a comma-separated list.",
     )
     .option("--add <ID[@ZONE]=HOST:PORT>", "a running node to add", peers)
     .option("--rm <ID>", "a member to decommission", nodeIds)
@@ -129,7 +129,7 @@ function addCancel(group: KvCommand, shell: Shell): void {
     .summary("cancel the rebalance in progress")
     .description(
       "Cancels the whole rebalance, whoever started it. Every key stays on its old replicas until a rebalance ends, so " +
-        "nothing is lost.",
+        "nothing is lost. It is rejected once partitions have moved without a quorum of those replicas, after --dead.",
     )
     .examples("kv plan cancel");
   addTimeout(command);

@@ -36,7 +36,7 @@ function addSave(group: KvCommand, { env }: Shell): void {
     .command("save <NAME>")
     .summary("save the given flags under a name")
     .description(
-      "Saves the flags that are given here under a name, and replaces any profile of that name.",
+      "Saves the settings given as flags under a name, and replaces any profile of that name.",
     );
   addBucketOptions(command).examples(
     "kv profile save staging -e http://n1:7080,http://n2:7080 --timeout 3000",

@@ -44,7 +44,7 @@ export function addProxyConfig(program: KvCommand, shell: Shell): void {
         "It contacts a node only with --discover. With https:// endpoints, the proxy uses TLS to the nodes. " +
         "Each FILE is a path on the proxy's machine, and is not read.",
     )
-    .option("--discover", "use all nodes of the running cluster to which -e belongs")
+    .option("--discover", "use the nodes of the running cluster to which -e belongs")
     .option(
       "--listen <[HOST:]PORT>",
       "where the proxy listens",

@@ -40,7 +40,7 @@ export function addStatus(program: KvCommand, shell: Shell): void {
         "Also prints the estimated keys and size of the largest buckets and of each member, " +
         "which members are behind, when each was last verified, and the state and lag of each mirror. " +
         "A full disk and a rebalance that has stopped fail the check; a full bucket is only reported. " +
-        "A member that has been slow for under a minute is reported, but does not fail the check. " +
+        "A member that has been slow for under a minute does not fail the check while all buckets are available. " +
         "Exit code 0: healthy. 9: something is wrong, as printed. 8: no endpoint responded.",
     )
     .option("--timeout <MS>", "timeout for each endpoint", wholeNumber, 2_000)

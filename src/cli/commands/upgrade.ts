@@ -58,7 +58,7 @@ function addFinalise(group: KvCommand, shell: Shell): void {
     .summary("finalise the upgrade, which rules out a rollback")
     .description(
       "Makes an upgrade final now, instead of at the time that `kv upgrade status` shows. All members have " +
-        "to be up and run the new release. From then on they store formats that earlier releases cannot read.",
+        "to be up and run the new release. From then on they may store formats that earlier releases cannot read.",
     )
     .option("--yes", "confirm that no node will need to roll back")
     .examples("kv upgrade finalise --yes");

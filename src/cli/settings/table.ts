@@ -73,7 +73,7 @@ export const SETTINGS = {
     unset: "depends on the command",
     parse: wholeNumberOf,
     form: "a whole number of milliseconds from 1",
-    doc: "total timeout, including retries",
+    doc: "timeout of a request, including retries",
   },
   output: {
     flag: "--output",

@@ -66,20 +66,20 @@ export function addBackupCreate(group: KvCommand, shell: Shell): void {
   );
 }
 
-const DESCRIPTION = `Writes all buckets, with their properties and keys, to one compressed file, and
-prints its name. The file appears under that name only when it is complete. An
-existing file is never replaced.
+const DESCRIPTION = `Writes the buckets that you may read, with their properties and keys, to one
+compressed file, and prints its name. The file appears under that name only when
+it is complete. An existing file is never replaced.
 
 A backup reports two times. It contains every write acknowledged before the
-first, and no write begun after the second. For buckets with changes=on the
-first time is close to the end of the backup; for others it is the start. If a
+first, and no write begun after the second. If all buckets have changes=on, the
+first time is close to the end of the backup; otherwise it may be the start. If a
 bucket receives writes through a mirror, it is at most that mirror's "complete
 up to", and a warning names the mirror.
 
 An ordinary backup may have part of a transaction. With --consistent, the strong
-buckets have the state of one moment. For that, writes to them wait for up to a
-second near the end of the backup. It needs the role operator, and changes=on in
-every strong bucket. Buckets of other modes and mirror targets are copied as usual.
+buckets have the state of one moment. For that, writes to them pause for up to a
+second, at most 8 times. It needs the role operator, and changes=on in every
+strong bucket. Buckets of other modes and mirror targets are copied as usual.
 
 With --since the backup is incremental: it has only the changes, deletes
 included, of buckets with changes=on, and full copies of the others. It depends

@@ -75,7 +75,8 @@ remaining time to live. Keys that were deleted before the backup are not
 written.
 
 Buckets that are missing are created, and empty ones get the backup's
-properties. A bucket that has keys keeps its properties, and needs --existing:
+properties, except n and partitionSegments. A bucket that has keys keeps its
+properties, and needs --existing:
   replace  overwrites every key that is in the backup, even if a client has
            written it since
   keep     writes only keys that have no value; this is also what happens to

@@ -30,7 +30,7 @@ export function addBucketCommands(program: KvCommand, shell: Shell): void {
     .command("bucket")
     .summary("create, list, change and remove buckets")
     .description(
-      "For operators: buckets and their properties. A change needs a majority of the nodes to be up. If it fails " +
+      "For operators: buckets and their properties. A change needs a majority of the members. If it fails " +
         "halfway, repeat the command to complete it.",
     )
     .examples("kv bucket create carts --mode siblings", "kv bucket ls");
@@ -50,8 +50,8 @@ function addPut(group: KvCommand, verb: "create" | "set", shell: Shell): void {
     .description(
       isNew
         ? "Creates a bucket. Properties that are not given get their built-in defaults, not those of the " +
-            "bucket 'default'. mode cannot be changed later."
-        : "Changes the given properties. mode cannot be changed. A new n takes effect once every key has that many " +
+            "bucket 'default'. --mode and --partition-segments cannot be changed later."
+        : "Changes the given properties. A new n takes effect once every key has that many " +
             "copies; r and w are adjusted to it unless they are given.",
     );
   for (const name of NAMES) {
@@ -156,7 +156,7 @@ function addShow(group: KvCommand, shell: Shell): void {
     .command("show <NAME>")
     .summary("print all properties of a bucket")
     .description(
-      "Prints all properties of a bucket, and its estimated size. Exit code 3: there is no such bucket.",
+      "Prints all properties of a bucket; the table includes its estimated size. Exit code 3: there is no such bucket.",
     )
     .examples("kv bucket show default", "kv bucket show carts -o json");
   addTimeout(command);

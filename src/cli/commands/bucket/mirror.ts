@@ -111,13 +111,13 @@ function mirrorsWhere(what: string, isSelected: (status: MirrorStatus) => boolea
 
 function addSetUp(define: Define): void {
   define("add", add, {
-    doc: "every bucket here, or with --from every mirror of the peer",
+    doc: "every bucket here that is not a target, or with --from every mirror of the peer",
     select: bucketsToAdd,
   })
     .summary("add this site's half of a mirror")
     .description(
       "Run it with --to at the site that has the data, and then with --from at the other site, which creates the " +
-        "bucket with the source's properties, and copies it.",
+        "bucket and copies it. N, quorums, durability and the quota are not copied.",
     )
     .addOption(
       new Option("--to <URL,…>", "nodes or proxies of the site that gets the copy")
@@ -140,7 +140,7 @@ function addSetUp(define: Define): void {
     return applyToEach(context, { action: "set", peerUrls: peer, retainedBytesMax });
   })
     .summary("change the peer's URLs or the retention limit")
-    .description("Changes the given settings at this site. The peer must remain the same cluster.")
+    .description("Changes the given settings at this site.")
     .option("--peer <URL,…>", "nodes or proxies of the other site", urls)
     .option("--retained-bytes-max <SIZE>", RETAINED_DOC, size)
     .examples("kv mirror set orders --retained-bytes-max 10GiB");

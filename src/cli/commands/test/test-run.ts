@@ -29,7 +29,7 @@ exits, also after an error or Ctrl-C. Faults affect all users of the cluster: us
 docs/operate/testing.md is the guide.
 
 Exit code 0: every guarantee held. 9: a guarantee was violated, or the result is undecided.
-1: a fault could not be healed.`;
+1: the test could not run, or a fault could not be healed.`;
 
 export function addTestRun(group: KvCommand, shell: Shell): void {
   group
@@ -43,7 +43,11 @@ export function addTestRun(group: KvCommand, shell: Shell): void {
     )
     .option("--time <SECONDS>", "how long the clients run under faults", upTo(SECONDS_MAX), 30)
     .option("--clients <COUNT>", "concurrent clients", upTo(CLIENTS_MAX), 10)
-    .option("--n <COUNT>", "replicas of a key (default: the cluster's)", upTo(REPLICAS_MAX))
+    .option(
+      "--n <COUNT>",
+      "replicas of a key (default: 3, or all members if fewer)",
+      upTo(REPLICAS_MAX),
+    )
     .option("--r <COUNT>", "read quorum (default: a majority)", upTo(REPLICAS_MAX))
     .option("--w <COUNT>", "write quorum (default: a majority)", upTo(REPLICAS_MAX))
     .option("--nemesis <FILE|dev>", "JSON file of fault commands, or dev for the nodes of kv dev")

@@ -30,7 +30,7 @@ function addTestMatrix(group: KvCommand, shell: Shell): void {
       "Creates a scratch bucket with N=3 for each pair of R and W, partitions one node from the others, and reads " +
         "and writes on both sides. Prints which requests succeed and which anomalies appear, beside what the " +
         "guarantees predict. Without --nemesis it starts a temporary local cluster. With --nemesis it partitions " +
-        "the last member in --endpoints for about 10 s. It always heals and removes what it created. " +
+        "the last member in --endpoints for about 10 s. Afterwards it heals, and removes what it created. " +
         "Exit code 9: an observation contradicts a guarantee.",
     )
     .option("--nemesis <FILE>", "commands that partition and heal the cluster at --endpoints")
@@ -84,7 +84,7 @@ function addTestReport(group: KvCommand): void {
     .argument("<FOLDER>", "the directory that kv test run wrote")
     .summary("check a run again from its files, even one that was killed")
     .description(
-      "Checks the history of a run and writes its report, without a cluster. The exit codes are those of kv test run.",
+      "Checks the history of a run and writes its report, without a cluster. Exit codes 0 and 9 are as in kv test run.",
     )
     .option("--junit <FILE>", "also write the verdicts as JUnit XML")
     .examples("kv test report kv-test-runs/2026-05-04T10-15-00-quorate-register-3fa9c1")
