@@ -21,7 +21,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "bucket-property-invalid": {
     title: "The bucket property is invalid",
-    doc: "The property is unknown, its value has the wrong type or is out of range, or it conflicts with another property or with the cluster: `r` and `w` are at most `n`, and `n` is at most the number of members. The detail names the property.",
+    doc: "The property is unknown, its value has the wrong type or is out of range, or it conflicts with another property or with the cluster: `r` and `w` are at most `n`, and `n` is at most the number of members. The detail gives the cause.",
   },
   "key-invalid": {
     title: "The key is invalid",
@@ -33,7 +33,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "header-invalid": {
     title: "A KV header is unknown or malformed",
-    doc: "A `KV-…` request header that this release does not know is rejected, not ignored, so that a client cannot rely on a guarantee that the node does not provide. The detail names the header.",
+    doc: "The detail names the header that is malformed, missing or unsupported. An unknown `KV-…` header is rejected, not ignored, so that a client cannot rely on a guarantee that the node does not provide.",
   },
   "digest-unmet": {
     title: "The body does not match its digest",
@@ -49,7 +49,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "key-not-found": {
     title: "The key has no value",
-    doc: "R replicas responded, and the key was never written, was deleted or has expired. `deleted: true` means that a tombstone was found: the key was deleted by the write that `writeId` names.",
+    doc: "R replicas responded, and the key was never written, was deleted or has expired, or the sibling that `?version=` names does not exist. `deleted: true` means that a tombstone was found: the key was deleted by the write that `writeId` names.",
   },
   "method-not-allowed": {
     title: "The method is not allowed on this route",
@@ -65,7 +65,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "members-refused": {
     title: "The membership change was rejected",
-    doc: "The detail gives the cause, for example: a bucket needs more members than would remain, no majority would remain, a member declared dead is still connected, the id or address is already in use, another node responds at the address, or another change is in progress while release 0.2.0 may still be running. `kv plan show` shows the progress of a rebalance, and `kv plan cancel` cancels one that has not finished.",
+    doc: "The detail gives the cause, for example: a bucket needs more members than would remain, no majority would remain, a member declared dead is still connected, the id or address is already in use, or another node responds at the address. `kv plan show` shows the progress of a rebalance.",
   },
   "data-at-stake": {
     title: "Acknowledged writes may be lost",
@@ -73,7 +73,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "dev-failed": {
     title: "The kv dev action failed",
-    doc: "The detail gives the cause: the node is not running, was started manually, exited during startup, or is the last running node. If `kv dev` is suspended by Ctrl-Z, type `fg` in its terminal to resume it.",
+    doc: "The detail gives the cause, for example: the node is not running, was started manually, exited during startup, or is the last running node. If `kv dev` is suspended by Ctrl-Z, type `fg` in its terminal to resume it.",
   },
   "profile-in-progress": {
     title: "The node is already being profiled",
@@ -81,7 +81,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "upgrade-incomplete": {
     title: "The upgrade is not finalised",
-    doc: "Finalisation rules out a rollback, so it requires that all members are connected and run the new release, and that none is joining or leaving. The detail says what is missing. Until finalisation, the cluster rejects changes that the previous release does not support: plans, weights and changing N need 0.3.0, change feeds need 0.4.0, and transactions need 0.8.0. `kv upgrade status` shows the progress.",
+    doc: "Finalisation rules out a rollback, so it requires that all members are connected and run the new release, and that no rebalance is in progress. The detail says what is missing. Until finalisation, the cluster rejects changes that the previous release does not support. For example, plans need 0.3.0, change feeds need 0.4.0, and transactions need 0.8.0. `kv upgrade status` shows the progress.",
   },
   "bucket-exists": {
     title: "The bucket exists with different properties",
@@ -89,11 +89,11 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "bucket-removed": {
     title: "The bucket was removed",
-    doc: "The name of a removed bucket is reserved until every member has deleted its keys. That takes seconds, unless the bucket was large, a member is down, or the upgrade to release 0.8.0 is not finalised. The creation has already waited up to 5 s, and the message says what for. Retry later, or choose another name. To empty a bucket and keep its name, use `kv del --all`.",
+    doc: "The name of a removed bucket is reserved until every member has deleted its keys. That takes seconds, unless the bucket was large, a member is down, or the upgrade to release 0.8.0 is not finalised. The detail says what is missing. Retry later, or choose another name. To empty a bucket and keep its name, use `kv del --all`.",
   },
   "bucket-read-only": {
     title: "The bucket is a read-only mirror",
-    doc: "This site is the target of a mirror, is being demoted, or has diverged from its peer. Send writes to the site that the detail names. If that site is lost, `kv mirror promote BUCKET --force` makes a target writable. `outcome` is `unknown` if the write, or an earlier attempt, may have been applied before the bucket became read-only.",
+    doc: "This site is the target of a mirror, is being demoted, or has diverged from its peer. Send writes to the mirror's other site. If that site is lost, `kv mirror promote BUCKET --force` makes a target writable. `outcome` is `unknown` if the write, or an earlier attempt, may have been applied before the bucket became read-only.",
   },
   "bucket-not-ready": {
     title: "The mirror's initial copy is incomplete",
@@ -113,7 +113,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "too-many-buckets": {
     title: "The cluster has reached its bucket limit",
-    doc: "A cluster has at most 4,096 buckets. Remove an unused bucket, or put several tenants in one bucket with a key prefix for each.",
+    doc: "A cluster has at most 4,096 buckets. Remove an unused bucket, or put several tenants in one bucket with a key prefix for each. If a removal gets this error, too many removed buckets are still being deleted: retry later.",
   },
   "bucket-mode-unfit": {
     title: "The bucket's mode does not support this",
@@ -129,11 +129,11 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   contention: {
     title: "The update conflicted with concurrent writes",
-    doc: "The client's `update` reads a key and writes it only if it has not changed in between. Another write came first in every attempt until `timeoutMs` or `roundsMax` was reached, so nothing was written. Retry, raise those limits, or spread the writes over several keys.",
+    doc: "The client's `update` and `transact` write only if what they read has not changed in between. Other writes kept coming first until `timeoutMs` or `roundsMax` was reached, so nothing was written. Retry, raise those limits, or spread the writes over several keys.",
   },
   "lock-held": {
     title: "The lock was not acquired",
-    doc: "The client's `lock` or `elect` waited for `timeoutMs`, or `kv lock` for `--wait`, and the key still had another holder. The caller holds nothing. Try again, or read the key to see who holds it.",
+    doc: "The key had another holder, and the caller's wait (`timeoutMs`, `--wait`), if any, has ended. The caller holds nothing. Try again, or read the key to see who holds it.",
   },
   "lease-lost": {
     title: "The holder must stop",
@@ -141,7 +141,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "value-too-large": {
     title: "The value is too large",
-    doc: "The limit is the bucket's `valueBytesMax` (default 1 MiB), or 16 KiB for a lease or a write with `wait`. Split the value, or store it elsewhere and keep a reference to it here.",
+    doc: "The limit is the bucket's `valueBytesMax` (default 1 MiB), or 16 KiB for a write with `wait` and for the client's locks, elections and registrations. Split the value, or store it elsewhere and keep a reference to it here.",
   },
   "batch-too-large": {
     title: "The batch is too large",
@@ -153,7 +153,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   overloaded: {
     title: "The node is overloaded",
-    doc: "The node rejected the request to apply backpressure, or the request timed out while transactions held its key or a backup paused writes. Retry after `Retry-After`, or try another node.",
+    doc: "The node rejected the request to apply backpressure, or the request timed out in a queue, for example while transactions held its key or a backup paused writes. Retry after a pause (`Retry-After`, if present), or try another node.",
   },
   "rate-limited": {
     title: "The user has exceeded its rate limit",
@@ -165,7 +165,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "cursor-invalid": {
     title: "The cursor belongs to another request",
-    doc: "The `cursor` of a listing and the `since` of a change feed must be copied unchanged from an earlier response for the same bucket and prefix. Start again without it. A listing cursor is also rejected if another cluster with the same name issued it, or if the cluster secret has since been replaced.",
+    doc: "The `cursor` of a listing and the `since` of a change feed must be copied unchanged from an earlier response for the same bucket, prefix and direction. Start again without it. A listing cursor is also rejected if another cluster with the same name issued it, or if the cluster secret has since been replaced.",
   },
   "changes-off": {
     title: "The change feed is disabled for this bucket",
@@ -173,7 +173,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "cursor-too-old": {
     title: "The change feed cannot resume from this cursor",
-    doc: "There are three causes. The subscriber was disconnected for longer than tombstones are kept (`deletesKeptSeconds`, default seven days); the bucket's change feed was interrupted; or another cluster issued the cursor, for example before a rebuild from a backup or a forced failover. Discard your copy of the bucket and subscribe without a cursor, which starts with an initial snapshot of all keys.",
+    doc: "The subscriber was disconnected for longer than tombstones are kept (`deletesKeptSeconds`, default seven days); the bucket's change feed was interrupted; or another cluster issued the cursor, for example before a rebuild from a backup or a forced failover. Discard your copy of the bucket and subscribe without a cursor, which starts with an initial snapshot of all keys.",
   },
   "session-invalid": {
     title: "The session does not belong to this cluster",
@@ -185,7 +185,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "context-too-large": {
     title: "The key was written by too many actors",
-    doc: "The key's version vector would have more than 16,384 actors. Each crash of a node adds one, and tombstone garbage collection prunes them. The key accepts writes again once that advances, which needs all members, the bucket's mirror and a finalised upgrade: see `kv status`. A node of release 0.7.0 or earlier has a limit of about 150.",
+    doc: "The key's version vector would have more than 16,384 actors. Each crash of a node can add one, and tombstone garbage collection prunes them. The key accepts writes again once that advances, which needs all members, the bucket's mirror and a finalised upgrade: see `kv status`. A node of release 0.7.0 or earlier has a limit of about 150.",
   },
   "too-many-siblings": {
     title: "Too many siblings for one key",
@@ -221,15 +221,15 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "write-unavailable": {
     title: "Too few replicas for this write",
-    doc: "Every replica rejected the write or was never sent it, so this attempt will never become visible. Retry after a pause, and check the members with `kv status`. Unless the bucket is `strong`, a lower `w` may succeed.",
+    doc: "No replica applied this attempt, so it will never become visible. Retry after a pause, and check the members with `kv status`. Unless the bucket is `strong`, a lower `w` may succeed.",
   },
   "read-unavailable": {
     title: "Too few replicas for this read",
-    doc: "Fewer than R replicas could respond, so the node cannot determine whether the key has a value. A listing fails instead of returning an incomplete page. Retry after a pause, and check the members with `kv status`.",
+    doc: "Too few replicas could respond, so the node cannot determine whether the key has a value. A listing fails instead of returning an incomplete page. Retry after a pause, and check the members with `kv status`.",
   },
   "read-unconfirmed": {
     title: "The newest version could not be confirmed",
-    doc: "The replicas disagreed, and read repair could not write the newest version to enough of them. The node does not return that version, because a later read might then return an older one. The status is 504 if the request timed out first. Retry after a pause.",
+    doc: "The node could not store the newest version on enough replicas, or read the outcome of a transaction that is writing the key. It returns no version, because a later read might then return an older one. After a timeout, the status may be 504. Retry after a pause.",
   },
   "starting-or-draining": {
     title: "This node cannot serve requests now",
@@ -241,7 +241,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "change-unknown": {
     title: "The change is not confirmed yet",
-    doc: "The bucket or membership change was sent but not confirmed in time, so its outcome is unknown. The detail names the nodes that have not confirmed it. Retry the same change: this is idempotent, and completes the change.",
+    doc: "The bucket or membership change was sent but not confirmed in time, so its outcome is unknown. Retry the same change: this is idempotent, and completes the change.",
   },
   "clock-unsafe": {
     title: "The node's clock skew is too large",
@@ -257,7 +257,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "read-timeout": {
     title: "Too few replicas responded in time",
-    doc: "The request timed out before R replicas responded, so the node cannot determine whether the key has a value. Retry after a pause, or with a longer `timeout`.",
+    doc: "The request timed out before enough replicas responded, so the node cannot determine whether the key has a value. Retry after a pause, or with a longer `timeout`.",
   },
   "no-space": {
     title: "Too few replicas have space for this write",
@@ -269,7 +269,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "gateway-unavailable": {
     title: "No node could be reached",
-    doc: "The proxy in front of the nodes (nginx, HAProxy) returns this error. It tried several nodes, and either could not connect or lost the response. An attempt may have reached a replica, so retry a write with the same `KV-Write-Id`.",
+    doc: "The proxy in front of the nodes (nginx, HAProxy) returns this error. It could not connect to a node, or lost the response. An attempt may have reached a replica, so retry a write with the same `KV-Write-Id`.",
   },
   unauthenticated: {
     title: "Authentication is required",
@@ -293,7 +293,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "answer-invalid": {
     title: "The response is invalid",
-    doc: "Another service is listening at the endpoint, a proxy returned its own error, or the node is newer than this client. The detail shows the start of the response. If it names a wait, retry after that. Otherwise check `--endpoints` (or `KV_ENDPOINTS`).",
+    doc: "Another service is listening at the endpoint, a proxy returned its own error, or the node is newer than this client. If the detail names a wait, retry after that. Otherwise check `--endpoints` (or `KV_ENDPOINTS`).",
   },
   "option-invalid": {
     title: "An option is missing or invalid",
@@ -301,7 +301,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "secret-required": {
     title: "The peer port needs a secret",
-    doc: "Anyone who can reach an unprotected peer port can write any record. A secret is therefore required if the peer port listens beyond loopback, or if the node authenticates its clients. Generate one with `openssl rand -hex 32` and pass it to every node with `--secret-file` or `KV_SECRET`. Nodes with and without a secret reject each other: restart all nodes together, or first do a rolling restart with `--secret-former none`.",
+    doc: "Anyone who can reach an unprotected peer port can write any record. A secret is therefore required if the peer port listens beyond loopback, or if the node authenticates its clients. Generate one with `openssl rand -hex 32` and pass it to every node with `--secret-file` or `KV_SECRET`. Nodes with and without a secret reject each other, so restart all nodes together. `--secret-former none` allows a rolling restart, but only on loopback and without client authentication.",
   },
   "directory-in-use": {
     title: "Another process is using the data directory",
@@ -309,7 +309,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "directory-refused": {
     title: "The data directory does not match this node or its options",
-    doc: "The detail gives the cause: the directory belongs to another node or cluster, a later release has written it in a format that this one cannot read, its buckets need more members than `--peers` lists, its keys were placed on a different set of members or by a release that places them differently, or its node has left the cluster. The directory was not modified. Check `--data`, `--id`, `--peers` and `--cluster-id`.",
+    doc: "The detail gives the cause: the directory belongs to another node or cluster, a later release has written it in a format that this one cannot read, its buckets need more members than `--peers` lists, its keys were placed on a different set of members or by a release that places them differently, or its node has left the cluster. No data was changed. Check `--data`, `--id`, `--peers` and `--cluster-id`.",
   },
   "directory-damaged": {
     title: "The data directory cannot be opened",

@@ -158,13 +158,13 @@ export const METRICS = {
   timestampsAhead: {
     kind: "counter",
     name: "kv_stamps_ahead_total",
-    help: "New writes whose HLC timestamp was more than clockOffsetMaxMs ahead of this node's clock",
+    help: "Writes received from peers whose HLC timestamp was more than clockOffsetMaxMs ahead of this node's clock",
     labels: [],
   },
   staleReplies: {
     kind: "counter",
     name: "kv_stale_replies_total",
-    help: "Read responses in which the replica returned a stale version",
+    help: "Stale versions that the replica returned, as counted by read repairs",
     labels: ["peer"],
   },
   readRepairs: {
@@ -224,7 +224,7 @@ export const METRICS = {
   gcWatermark: {
     kind: "gauge",
     name: "kv_floor_timestamp_seconds",
-    help: "GC watermark: older tombstones and expired values can be garbage-collected; it does not advance while a member is down",
+    help: "This member's GC watermark: newer tombstones and expired values are not garbage-collected; it does not advance while a member is down",
     labels: [],
   },
   replicaBehind: {

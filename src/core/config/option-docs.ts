@@ -28,7 +28,7 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   tlsOptional:
     "who may connect without TLS while a cluster enables or disables it: clients, or all (clients and peers). Until it is none again, an active attacker can downgrade connections to plaintext",
   users:
-    "JSON file of users and their permissions, created by `kv user add` and reloaded when it changes; without it, all requests are allowed",
+    "JSON file of users and their permissions, created by `kv user add` and reloaded when it changes; without it, every client has all permissions",
   mirrorTokens:
     "JSON file of the tokens with which this node reads mirrored buckets at other sites; reloaded when it changes",
   mirrorCa:
@@ -45,12 +45,12 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
     "file that contains the node's process id while it runs, for scripts that send it signals",
   logLevel: "lowest severity that is logged: error, warn, info or debug",
   slowOperationMs:
-    "log operations and commits that take at least this long, with a breakdown of the time",
-  requestTimeoutMs: "default timeout of a request",
+    "log operations and commits that take at least this long, with a breakdown of the time; rate-limited",
+  requestTimeoutMs: "default timeout of a read or write",
   requestTimeoutMaxMs:
-    "upper limit on a request's timeout; use the same value on every node, because a node waits this long before it resyncs lost data",
+    "upper limit on the timeout of a read or write; use the same value on every node, because a node waits this long before it resyncs lost data",
   spareDelayMs:
-    "maximum wait for a replica before sending a hedged request, in reads of keys and timestamp queries; the 99th percentile of response times is used if it is lower",
+    "maximum wait for a replica before sending a hedged request; the 99th percentile of response times is used if it is lower",
   spareDelayMinMs: "minimum wait before sending a hedged request, unless --spare-delay-ms is lower",
   operationsMax: "maximum client operations in flight on this node; more are rejected with 429",
   backgroundRepairsMax:
@@ -76,7 +76,7 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   recordCacheBytes:
     "memory for the cache of recently used records; unless set, a quarter of --storage-memory-bytes",
   diskFreeBytesMin:
-    "free disk space below which client writes are rejected; repairs and locks continue down to a quarter of it at the lowest, and deletes to an eighth; default: 256 MiB to 4 GiB, growing with the database, and less on a small disk (docs/operate/sizing.md)",
+    "free disk space below which client writes are rejected; repairs and locks continue down to a quarter of it at the lowest, and deletes to an eighth; default: 256 MiB, more for a large database and less on a small disk (docs/operate/sizing.md)",
   diskPollMs: "interval between checks of the free disk space",
   peerQueueBytesMax: "maximum bytes queued for one peer; further messages fail immediately",
   peerInFlightMax: "maximum requests in flight to one peer; more fail immediately",
@@ -105,7 +105,7 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   forgetAfterMs:
     "minimum time before tombstones and expired values are garbage-collected, so that older versions cannot reappear; 0: keep them forever",
   finaliseAfterMs:
-    "how long all nodes must run a new release before the upgrade is finalised, which rules out a rollback; 0: only by `kv upgrade finalise`. The member with the lowest id decides",
+    "how long all members must run a new release before the upgrade is finalised, which rules out a rollback; 0: only by `kv upgrade finalise`. The member with the lowest id decides",
   acceptDataLoss:
     "for one start: resync from the replicas that survive, and give up the writes that only permanently lost or salvaged ones had; also use a data directory whose keys were placed on other members",
   salvage: "for one start: copy the readable records of the database into a new one, and use that",
