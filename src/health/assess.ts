@@ -91,7 +91,7 @@ export function assessHealth(
   if (newest === undefined) {
     return responses.length > 0
       ? { verdict: "unhealthy", summary: "no member of the cluster responded", ...found }
-      : { verdict: "unreachable", summary: "no node responded", ...found };
+      : { verdict: "unreachable", summary: summaryWithoutStatus(reports), ...found };
   }
   const summary = summaryOf(reports, statuses, newest);
   return { verdict: problems.length === 0 ? "healthy" : "unhealthy", summary, ...found };
@@ -113,6 +113,11 @@ function localProblems(
     intentProblems,
   ];
   return checks.flatMap((check) => statuses.flatMap((status) => about(status.node, check(status))));
+}
+
+function summaryWithoutStatus(reports: readonly EndpointReport[]): string {
+  const isRefused = reports.some(({ state }) => state === "refused");
+  return isRefused ? "authentication or authorisation failed" : "no node responded";
 }
 
 function summaryOf(

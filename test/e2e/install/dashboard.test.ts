@@ -36,6 +36,14 @@ const EMPTY_WHEN_HEALTHY: ReadonlyMap<string, string> = new Map([
     'sum by (instance, bound) (rate(kv_bound_exceeded_total{job="$job",instance=~"$instance"}[$__rate_interval]))',
     "nothing is refused",
   ],
+  [
+    'sum by (cause) (rate(kv_transaction_restarts_total{job="$job",instance=~"$instance"}[$__rate_interval]))',
+    "no transactions conflict",
+  ],
+  [
+    'sum by (outcome) (rate(kv_transactions_resolved_total{job="$job",instance=~"$instance"}[$__rate_interval]))',
+    "no coordinator fails",
+  ],
 ]);
 
 const DASHBOARD = JSON.parse(
@@ -65,6 +73,7 @@ async function load(urls: readonly string[], signal: AbortSignal): Promise<void>
   for (let i = 0; !signal.aborted; i++) {
     const url = urls[i % urls.length] ?? "";
     const key = `${url}/v1/kv/default/k${i % 50}`;
+    const operations = [{ op: "put", bucket: "orders", key: `k${i % 50}`, value: "v" }];
     const requests: readonly (readonly [string, RequestInit])[] = [
       [key, { method: "PUT", body: `value ${i}`, headers: { "KV-Write-Id": `w${i}` } }],
       [key, {}],
@@ -73,6 +82,7 @@ async function load(urls: readonly string[], signal: AbortSignal): Promise<void>
       [`${url}/v1/kv/default/absent-${i}`, {}],
       [key, { method: "DELETE" }],
       [key, { method: "PUT", body: "v", headers: { "KV-Write-Id": `r${i}`, "KV-Attempt": "2" } }],
+      [`${url}/v1/transaction`, { method: "POST", body: JSON.stringify({ operations }) }],
     ];
     for (const [target, init] of requests) await (await fetch(target, init)).arrayBuffer();
     await sleep(LOAD_PAUSE_MS);
@@ -86,12 +96,14 @@ test("every query that this file exempts from returning data still exists in the
 describe.skipIf(!needs("prometheus"))("Prometheus on three nodes under load", () => {
   test("every dashboard query and recording rule returns data, and no alert fires", async () => {
     await using cluster = await startCluster({ nodes: 3 });
-    const created = await fetch(`${cluster.urls[0]}/v1/buckets/side`, {
-      method: "PUT",
-      headers: { "content-type": "application/json" },
-      body: JSON.stringify({ mode: "siblings" }),
-    });
-    expect(created.ok).toBe(true);
+    for (const [name, mode] of Object.entries({ side: "siblings", orders: "strong" })) {
+      const created = await fetch(`${cluster.urls[0]}/v1/buckets/${name}`, {
+        method: "PUT",
+        headers: { "content-type": "application/json" },
+        body: JSON.stringify({ mode }),
+      });
+      expect(created.ok).toBe(true);
+    }
     // Mirror the bucket to a second cluster, so that the mirror metrics have data too.
     await using target = await startCluster({ nodes: 1 });
     await addMirror("side", cluster.urls, target.urls);

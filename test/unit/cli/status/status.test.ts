@@ -34,6 +34,14 @@ describe("the health assessment", () => {
     });
   });
 
+  test("does not say that no node responded if one has rejected the token", () => {
+    const { verdict, summary } = assessHealth([
+      { endpoint: "http://n1", state: "refused", status: null, reason: "unknown token" },
+      { endpoint: "http://n2", state: "unreachable", status: null, reason: "connection refused" },
+    ]);
+    expect([verdict, summary]).toEqual(["unreachable", "authentication or authorisation failed"]);
+  });
+
   test("counts coordinator-only nodes separately from members", () => {
     const coordinators = ["c1-0a1b2c"];
     const c1 = report("c1-0a1b2c", { role: "coordinator" });
