@@ -28,7 +28,7 @@ import { CompactionPriority } from "./io/level/compaction-priority.ts";
 import { directoryError, markForSalvage, openDatabase, recordOwner } from "./io/level/database.ts";
 import { showLevelStats } from "./io/level/level-stats.ts";
 import { AppliedFiles, type WatchedFilesModules } from "./io/files/watched-files.ts";
-import { connectionsWithin } from "./io/files/open-files.ts";
+import { closeInheritedDatabaseFiles, connectionsWithin } from "./io/files/open-files.ts";
 import { HttpMirrorLink } from "./io/mirror/http-mirror-link.ts";
 import { openSecret } from "./io/open-secret.ts";
 import { PeerTransport } from "./io/peer/peer-transport.ts";
@@ -210,6 +210,7 @@ function asMember(node: ServedNode | undefined): Node {
  * Resolves when the member has stopped it. See docs/design/018-workers.md.
  */
 export async function runWorker(terminated: AbortSignal): Promise<void> {
+  closeInheritedDatabaseFiles();
   const channel = await MemberChannel.open();
   const { config: memberConfig, id, processes, relay } = channel.start;
   const config = { ...memberConfig, id, ownMember: memberConfig.id, processes };

@@ -1,3 +1,4 @@
+import { spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
@@ -76,6 +77,18 @@ describe("two members, of which n1 has two workers", () => {
     expect(await sumOf("kv_client_connections")).toBeGreaterThanOrEqual(8);
     expect(await sumOf("kv_workers")).toBe(2);
   });
+
+  test.skipIf(!existsSync("/proc"))(
+    "a worker keeps none of the member's database files open",
+    () => {
+      const logsOf = (pid: number | undefined): string[] =>
+        spawnSync("ls", ["-l", `/proc/${pid}/fd`], { encoding: "utf8" }).stdout.match(
+          /\/(\d+\.log|MANIFEST-\d+)/g,
+        ) ?? [];
+      expect(logsOf(cluster.node("n1").pid)).not.toEqual([]);
+      expect(pids.flatMap(logsOf)).toEqual([]);
+    },
+  );
 
   test("the status and the routing table know only the members", async () => {
     for (const endpoint of cluster.urls) {

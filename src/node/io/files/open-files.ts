@@ -1,7 +1,9 @@
-import { readFileSync } from "node:fs";
+import { closeSync, existsSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
 
 /** File descriptors reserved for LevelDB, peer connections and everything else that the process opens. */
 const OTHERS = 1_500;
+const DESCRIPTORS = "/proc/self/fd";
+const LEVELDB_FILE = /\/(\d+\.(ldb|log)|MANIFEST-\d+|LOCK|LOG)( \(deleted\))?$/;
 
 /**
  * Caps the number of client connections to fit the process's open-file limit. Without the cap, clients could use up the
@@ -18,6 +20,27 @@ export function connectionsWithin(wanted: number, limits = limitsOfProcess()): n
 function limitsOfProcess(): string {
   try {
     return readFileSync("/proc/self/limits", "latin1");
+  } catch {
+    return "";
+  }
+}
+
+/**
+ * LevelDB opens its files without `O_CLOEXEC`, so a worker inherits its member's. A log or table that the member later
+ * deletes would then keep its disk space until the worker exits. Call this only in a process without a database. It does
+ * nothing except on Linux.
+ */
+export function closeInheritedDatabaseFiles(): void {
+  if (!existsSync(DESCRIPTORS)) return;
+  for (const descriptor of readdirSync(DESCRIPTORS).map(Number)) {
+    if (descriptor > 2 && LEVELDB_FILE.test(pathOf(descriptor))) closeSync(descriptor);
+  }
+}
+
+/** Empty if the descriptor has been closed since it was listed, as that of the listing itself has. */
+function pathOf(descriptor: number): string {
+  try {
+    return readlinkSync(`${DESCRIPTORS}/${descriptor}`);
   } catch {
     return "";
   }
