@@ -64,12 +64,16 @@ export function assessHealth(
     ...unrecognised.flatMap((status) =>
       about(status.node, [unrecognisedNodeProblem(status, newest)]),
     ),
-    ...accessProblems(statuses),
+    ...accessProblems(all),
     ...memberProblems(statuses),
     ...suspected.problems,
     ...clockProblems(statuses),
     ...localProblems(all, newest),
     ...disagreements(statuses),
+    ...disagreement(
+      all.filter((status) => USERS.of(status) !== ""),
+      USERS,
+    ),
     ...mirrors.problems,
   ];
   const transfer = progressText(all) ?? null;
@@ -205,10 +209,6 @@ function disagreements(statuses: readonly ClusterStatus[]): Problem[] {
     ...disagreement(statuses, CLUSTER_IDS),
     ...disagreement(conflicting, EPOCHS),
     ...disagreement(statuses, CONFIG_VERSIONS),
-    ...disagreement(
-      statuses.filter((status) => USERS.of(status) !== ""),
-      USERS,
-    ),
   ];
 }
 

@@ -37,6 +37,21 @@ test("kv status reports the one node that does not authenticate users", () => {
   ]);
 });
 
+test("the access settings of members that are not among the endpoints are checked too", () => {
+  const status = statusOf("n1", { access: WITH_AUTH });
+  const { problems } = assessHealth(
+    [{ endpoint: "http://n1", state: "ready", status, reason: null }],
+    [
+      statusOf("n2", { access: { ...WITH_AUTH, users: "ffff" } }),
+      statusOf("n3", { access: NO_AUTH }),
+    ],
+  );
+  expect(problems.map(({ what }) => what)).toEqual([
+    "n3 does not authenticate users and allows every operation, unlike n1, n2",
+    "the nodes have different users: 0a1b on n1; ffff on n2",
+  ]);
+});
+
 test("kv status reports the one node that accepts clients without a certificate", () => {
   const verified = { ...WITH_AUTH, clients: "verified" };
   expect(problemsOf(verified, WITH_AUTH, verified)).toEqual([
