@@ -131,7 +131,7 @@ export class Batch {
         if (leaseCheck !== undefined) await leaseCheck;
       });
     } catch (error) {
-      failure = asKvError(error, telemetry);
+      failure = asKvError(error, request, telemetry);
     }
     telemetry.metrics.batchItems.with("grouped").add(keys.count);
     telemetry.metrics.batchItems.with("dropped").add(dropped.size);
@@ -189,7 +189,7 @@ export class Batch {
         this.results[at] = { kind: "read", result };
       }
     } catch (error) {
-      this.results[at] = { kind: "failed", error: asKvError(error, telemetry) };
+      this.results[at] = { kind: "failed", error: asKvError(error, item, telemetry) };
     }
   }
 
@@ -245,10 +245,10 @@ export function sizeOf({ version, siblings }: ReadResult): number {
 /**
  * Converts an unexpected exception to `internal`, so that a bug in one item does not hide the results of the others.
  */
-function asKvError(error: unknown, { log, metrics }: Telemetry): KvError {
+function asKvError(error: unknown, { requestId }: BatchItem, { log, metrics }: Telemetry): KvError {
   if (error instanceof KvError) return error;
   // The batch's response is a success, so the HTTP layer neither logs nor counts this. The alert KvBug needs both.
-  log.error({ err: error }, "bug");
+  log.error({ err: error, requestId }, "bug");
   metrics.problems.with("internal").add();
   return new KvError(
     "internal",

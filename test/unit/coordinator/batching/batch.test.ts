@@ -45,10 +45,14 @@ describe("a batch (N=3 R=W=2)", () => {
   test("reports a bug in one item as `internal`, and counts it for the alert", async () => {
     const cluster = await VirtualCluster.open();
     const node = cluster.node(1);
-    const items = [{ ...put("k", "v"), writeId: Symbol("no text") as never }, get("other")];
+    const broken = { ...put("k", "v"), writeId: Symbol("no text") as never, requestId: "r-7" };
+    const items = [broken, get("other")];
     const results = await cluster.run(node.operations.batch({ items, timeoutMs: undefined }));
     expect(results.map(summaryOf)).toEqual([["internal", "unknown"], undefined]);
     expect(node.telemetry.count("problems", "internal")).toBe(1);
+    expect(node.telemetry.lines.find(({ message }) => message === "bug")?.fields).toMatchObject({
+      requestId: "r-7",
+    });
   });
 
   test("is idempotent when resent with the same write ids", async () => {
