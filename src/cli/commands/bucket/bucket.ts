@@ -5,6 +5,7 @@ import type { Bucket, BucketExpectation, BucketSettings } from "../../../client/
 import { CliError, EXIT } from "../../exit-code.ts";
 import { PLAN_CONTINUES, sentChange, withConsequence } from "../../interrupted-change.ts";
 import { openClient } from "../../open-client.ts";
+import { explicitTimeout } from "../../settings/apply.ts";
 import type { GlobalFlags } from "../../settings/global-flags.ts";
 import { addTimeout, CHANGE_MS_MAX, flagParser } from "../../key-options.ts";
 import type { Output } from "../../output/output.ts";
@@ -94,7 +95,7 @@ function addPut(group: KvCommand, verb: "create" | "set", shell: Shell): void {
       );
     }
     if (flags.dryRun === true) return dryResize({ name, properties }, { flags, output, shell });
-    const deadline = performance.now() + (flags.timeout ?? Infinity);
+    const deadline = performance.now() + (explicitTimeout(self) ?? Infinity);
     await using client = await openClient(flags);
     const options = { timeoutMs: flags.timeout ?? CHANGE_MS_MAX, signal: shell.signal };
     if (!isNew) await previewResize(client, output, { name, properties, ...options });
