@@ -70,7 +70,7 @@ export function renderKv(program, { exit, exitDoc, settings, nodeFlags }) {
     `${program.description()} \`kv help COMMAND\` prints the same texts; \`kv completion\` prints a script for Tab completion.`,
     ...examplesOf(program),
     "`kv` prints data to stdout and messages to stderr. `-o json` (indented) and `-o jsonl` (one line per item) print JSON with stable field names. Colours are used only on a terminal; `NO_COLOR=1` or `--no-color` disables them, and `FORCE_COLOR=1` enables them in a pipe.",
-    "`rm` and `del`, `create` and `add`, and `ls` and `list` are interchangeable in every command. `create` and `add` also work for `kv plan make` and `kv profile save`.",
+    "`rm` and `del`, `create` and `add`, and `ls` and `list` are interchangeable in every command. `create` and `add` also work for `kv plan make`.",
     "## Options of every command",
     table(
       ["option", "meaning"],

@@ -37,7 +37,7 @@ export const AREAS: readonly Area[] = [
       "unit/node/store/tree",
       "unit/node/store/commit-queue",
       "unit/node/store/background-scans",
-      "unit/node/resync/throttle",
+      "unit/node/background/",
       "unit/node/resync/copying",
       "unit/node/resync/copier-pages",
       "unit/node/convergence/",

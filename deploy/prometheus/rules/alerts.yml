@@ -372,7 +372,7 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "A mirror in {{ $labels.job }} uses over 80% of its tombstone retention limit; at 100% it detaches"
+          summary: "A mirror in {{ $labels.job }} uses over 80% of its tombstone retention limit"
           runbook_url: docs/runbooks/KvMirrorRetentionNearlyFull.md
 
       - alert: KvMirrorClockOffset
