@@ -13,7 +13,7 @@ import type { OperationLabel } from "../../core/key-operations.ts";
 const LINES_PER_SECOND = 10;
 const LINES_BURST = 50;
 const TOO_MANY_REQUESTS = 429;
-const SERVER_ERRORS = 500;
+const SERVER_ERROR_STATUS_MIN = 500;
 /** A replica is named as slow if one round waited for it for this share of the operation's duration. */
 const SLOW_REPLICA_SHARE = 0.25;
 
@@ -27,10 +27,11 @@ interface EndedOperation {
   readonly mode: Mode | undefined;
   /** undefined: the operation concerned many keys. */
   readonly key: RecordKey | undefined;
-  /** The number of keys, if they are a group of a batch. */
+  /** The number of keys, if the operation handled several of a batch together. */
   readonly keys?: number | undefined;
   readonly request: Traced & { readonly bucket: BucketName };
   readonly durationMs: number;
+  /** Also has the operation's trace span, and its phases: the timing of each round of requests to replicas. */
   readonly deadline: Deadline;
   /** undefined: it succeeded. */
   readonly error: unknown;
@@ -81,7 +82,7 @@ export class OperationLog {
 /** Includes 429: a client that is refused by a limit has sent nothing invalid. */
 function isServerError(error: unknown): boolean {
   if (!(error instanceof KvError)) return true;
-  return error.status === TOO_MANY_REQUESTS || error.status >= SERVER_ERRORS;
+  return error.status === TOO_MANY_REQUESTS || error.status >= SERVER_ERROR_STATUS_MIN;
 }
 
 function fieldsOf(operation: EndedOperation): LogFields {

@@ -48,7 +48,7 @@ export interface QuotasModules {
 
 type Modules = QuotasModules & Pick<Operations, "read">;
 
-type SizedWrite = Omit<WriteRequest, "timeoutMs">;
+type CheckedWrite = Omit<WriteRequest, "timeoutMs">;
 
 /**
  * - `admitted`: the write runs as it is.
@@ -77,8 +77,8 @@ interface QuotaReservation extends Pick<Check, "reserved"> {
  * Enforces the buckets' size quotas for single writes, batches and transactions.
  *
  * A write reserves its bytes in the bucket's `BucketQuota`, and may have to wait there for a new measurement of the
- * bucket's size. If the bucket is full, the write can still pass because it does not enlarge its key, or as a lease: a
- * small conditional write with a TTL, such as a lock. Leases have a small quota of their own.
+ * bucket's size. A full bucket still accepts writes that do not enlarge their key, and leases: small conditional writes
+ * with a TTL, such as locks, which a consumer may need before it can delete. Leases have a small extra quota.
  *
  * This check comes before the node's shared queues, so that its waits hold up no other bucket.
  */
@@ -91,7 +91,7 @@ export class Quotas {
     leases: new Map(),
   };
 
-  /** @param processes how many processes of this node coordinate writes, each with its own `Quotas` */
+  /** @param processes how many processes of this node coordinate writes, and so share its part of a quota */
   constructor(processes: number, modules: Modules) {
     this.#processes = processes;
     this.#modules = modules;
@@ -125,8 +125,8 @@ export class Quotas {
 
   /** The error for the client. If a sequencer rejected the write for growing its key, this adds the bucket's sizes. */
   errorOf({ request }: QuotaReservation, error: unknown): unknown {
-    const hasGrown = request.mustNotGrow === true && hasCode(error, "quota-exceeded");
-    return hasGrown ? this.#rejection("full", request) : error;
+    const wouldGrow = request.mustNotGrow === true && hasCode(error, "quota-exceeded");
+    return wouldGrow ? this.#rejection("full", request) : error;
   }
 
   /** Calls `run` with the items that no quota rejects. */
@@ -156,8 +156,8 @@ export class Quotas {
         if (item.kind === "write" && (verdict === "full" || verdict instanceof KvError))
           return { kind: "failed", error: this.#rejection(verdict, item) };
         const result = results[next++];
-        const hasGrown = result?.kind === "failed" && result.error.code === "quota-exceeded";
-        if (item.kind === "read" || !hasGrown) return result ?? [];
+        const wouldGrow = result?.kind === "failed" && result.error.code === "quota-exceeded";
+        if (item.kind === "read" || !wouldGrow) return result ?? [];
         return { kind: "failed", error: this.#rejection("full", item) };
       });
     } finally {
@@ -185,8 +185,8 @@ export class Quotas {
       const limited = admitted.find(({ mustNotGrow }) => mustNotGrow);
       return await run(admitted, this.#leftOf(timeoutMs, check.until)).catch((error: unknown) => {
         // An error whose outcome is unknown is kept: its replacement would claim that nothing was applied.
-        const hasGrown = hasCode(error, "quota-exceeded") && error.outcome === "not-applied";
-        throw hasGrown && limited !== undefined ? this.#rejection("full", limited) : error;
+        const wouldGrow = hasCode(error, "quota-exceeded") && error.outcome === "not-applied";
+        throw wouldGrow && limited !== undefined ? this.#rejection("full", limited) : error;
       });
     } finally {
       this.release(check);
@@ -194,11 +194,11 @@ export class Quotas {
   }
 
   async #admitAll(
-    byBucket: ReadonlyMap<BucketName, readonly SizedWrite[]>,
+    byBucket: ReadonlyMap<BucketName, readonly CheckedWrite[]>,
     check: Check,
-  ): Promise<ReadonlyMap<BatchItem | SizedWrite, Verdict | undefined>> {
-    const verdicts = new Map<SizedWrite, Verdict | undefined>();
-    // In a fixed order, so that two requests cannot each hold the allowance that the other waits for.
+  ): Promise<ReadonlyMap<BatchItem | CheckedWrite, Verdict | undefined>> {
+    const verdicts = new Map<CheckedWrite, Verdict | undefined>();
+    // In a fixed order, so that two requests cannot each hold reserved bytes that the other waits for.
     for (const [bucket, writes] of [...byBucket].toSorted(([a], [b]) => (a < b ? -1 : 1))) {
       const found = await this.#admit(bucket, writes, check);
       for (const [at, write] of writes.entries()) verdicts.set(write, found[at]);
@@ -206,43 +206,57 @@ export class Quotas {
     return verdicts;
   }
 
-  /** @returns a verdict for each write */
+  /**
+   * Reserves the writes' bytes, or applies `#admitToFull` if the bucket is full. If it was full a moment ago, the order
+   * is reversed, to save a measurement. Only a rejection needs a new one, because the client may just have deleted
+   * keys. Whatever either step reserves is held until the request ends.
+   *
+   * @returns a verdict for each write
+   */
   async #admit(
     bucket: BucketName,
-    writes: readonly SizedWrite[],
+    writes: readonly CheckedWrite[],
     check: Check,
   ): Promise<readonly Verdict[]> {
-    // If the bucket was full a moment ago, the writes that a full bucket accepts can pass without a new measurement.
-    // A rejection needs one, because the client may just have deleted keys.
     const isFull = this.#quotas.all.get(bucket)?.isFull(this.#quotaOf(bucket) ?? Infinity);
-    const whileFull = isFull === true ? await this.#admitToFull(bucket, writes, check) : undefined;
+    const verdictsIfFull =
+      isFull === true ? await this.#admitToFull(bucket, writes, check) : undefined;
     // In a `strong` bucket, `unless-growing` comes after a read that showed no growth, so it will probably succeed. In
     // a `siblings` bucket nothing was read, so the write may well be rejected, and that needs the new measurement.
     const isStrong = this.#modules.clusterConfig().buckets.get(bucket)?.mode === "strong";
     const passes = (verdict: Verdict): boolean =>
       verdict === "admitted" || (isStrong && verdict === "unless-growing");
-    if (whileFull?.every(passes) === true) return whileFull;
+    if (verdictsIfFull?.every(passes) === true) return verdictsIfFull;
     const verdict = await this.#reserve({ bucket, part: "all", writes }, check);
     if (verdict !== "full") return writes.map(() => verdict);
-    return whileFull ?? (await this.#admitToFull(bucket, writes, check));
+    return verdictsIfFull ?? (await this.#admitToFull(bucket, writes, check));
   }
 
-  /** A full bucket accepts leases up to their own allowance, and writes that add no bytes. */
+  /**
+   * The rules of a full bucket, by mode:
+   *
+   * - `lww`: the key is read, and a write that adds no bytes is `admitted`.
+   * - `strong`: a lease is `admitted` if the leases' quota has room. Otherwise as `lww`, but `unless-growing`.
+   * - `siblings`: every write is `unless-growing`, without a read.
+   *
+   * Until the upgrade that adds `mustNotGrow` is finalised, `strong` is treated like `lww`, and `siblings` accepts only
+   * retries that are stored already.
+   */
   async #admitToFull(
     bucket: BucketName,
-    writes: readonly SizedWrite[],
+    writes: readonly CheckedWrite[],
     check: Check,
   ): Promise<readonly Verdict[]> {
     const { clock, clusterConfig } = this.#modules;
     const config = clusterConfig();
     const mode = config.buckets.get(bucket)?.mode;
     const isSiblings = mode === "siblings";
-    // Whether the key's sequencer can enforce `mustNotGrow`. `lww` keys have none, and older releases lack the check.
+    // Whether the key has a sequencer that enforces `mustNotGrow`.
     const hasGrowthChecks = mode !== "lww" && isFinal(config, FEATURES["growth-checks"].since);
     // A read cannot show whether a `siblings` key will grow. Ten concurrent writes would each seem to replace the
     // same sibling, and all ten would be kept.
     if (isSiblings && hasGrowthChecks) return writes.map(() => "unless-growing");
-    // Without the sequencer's check, nothing would keep the leases within their allowance.
+    // Without the sequencer's check, nothing would keep the leases within their quota.
     const leases = new Set(hasGrowthChecks ? writes.filter(isLeaseWrite) : []);
     const leaseKeys = new Set([...leases].map(({ key }) => latin1Text(key)));
     const leaseVerdict =
@@ -251,13 +265,11 @@ export class Quotas {
         : await this.#reserve({ bucket, part: "leases", writes: [...leases] }, check);
     // Reads may start during the first half of the remaining time. The other half is left for the writes.
     const readUntil = (clock.now() + check.until) / 2;
-    const verdictOf = async (write: SizedWrite): Promise<Verdict> => {
+    const verdictOf = async (write: CheckedWrite): Promise<Verdict> => {
       if (leases.has(write) && leaseVerdict === "admitted") return "admitted";
-      // Another write of this request takes a lease on the key. A read would not show that, so this write could turn
-      // the lease into an ordinary value beyond the quota.
+      // Say that a batch takes a lease on k, and also overwrites k without a TTL. The read would not show the lease
+      // yet, and the second write would turn it into an ordinary value beyond the quota.
       if (!leases.has(write) && leaseKeys.has(latin1Text(write.key))) return "full";
-      // Without growth checks, any new sibling may add bytes. Only a retry can pass, by finding that it is stored
-      // already.
       if (isSiblings && write.attempt === 1) return "full";
       if (clock.now() > readUntil) return this.#timedOut(bucket);
       const verdict = await this.#compareWithStored(write, isSiblings, check.until);
@@ -274,7 +286,7 @@ export class Quotas {
 
   /** Reads the key. @returns `admitted` if the write would add no bytes to it, `full`, or the read's error */
   async #compareWithStored(
-    write: SizedWrite,
+    write: CheckedWrite,
     isSiblings: boolean,
     until: Instant,
   ): Promise<Verdict> {
@@ -294,8 +306,8 @@ export class Quotas {
   }
 
   /** The writes that could add bytes to a bucket with a quota, by bucket. */
-  #limitedWrites(items: readonly BatchItem[]): ReadonlyMap<BucketName, readonly SizedWrite[]> {
-    const byBucket = new Map<BucketName, SizedWrite[]>();
+  #limitedWrites(items: readonly BatchItem[]): ReadonlyMap<BucketName, readonly CheckedWrite[]> {
+    const byBucket = new Map<BucketName, CheckedWrite[]>();
     for (const item of items) {
       if (item.kind === "read" || this.#bytesOf(item) === 0) continue;
       const writes = byBucket.get(item.bucket) ?? [];
@@ -306,11 +318,11 @@ export class Quotas {
   }
 
   /** The most that a write can add to its bucket; 0 if no quota applies to it. */
-  #bytesOf({ bucket, content, key, ttlSeconds, update }: SizedWrite): number {
+  #bytesOf({ bucket, content, key, ttlSeconds, update }: CheckedWrite): number {
     if (this.#quotaOf(bucket) === undefined) return 0;
     if (content !== undefined) return key.length + content.value.length;
-    // A touch only renews a TTL. But one with a long TTL turns a lease, which a full bucket accepts, into an ordinary
-    // value. It counts as one byte, so that it is checked too: see `addsNothing`.
+    // A touch only changes a TTL. With at most 60 s it renews a lease, and always passes. A longer one can turn a lease
+    // into an ordinary value, which counts as growth. So it is given one byte, which makes the quota apply.
     const touch = fitsExclusiveLease(ttlSeconds) ? 0 : 1;
     // A write with neither content nor an update is a delete.
     return { delete: 0, touch, increment: key.length + COUNTER_BYTES }[update?.kind ?? "delete"];
@@ -332,7 +344,7 @@ export class Quotas {
       bucket,
       part,
       writes,
-    }: { bucket: BucketName; part: QuotaPart; writes: readonly SizedWrite[] },
+    }: { bucket: BucketName; part: QuotaPart; writes: readonly CheckedWrite[] },
     { reserved, until, user }: Check,
   ): Promise<Verdict> {
     const bucketBytes = this.#quotaOf(bucket);
@@ -404,21 +416,23 @@ export class Quotas {
   }
 }
 
-/** Whether the write acquires or renews a lock, an election or a registration. */
-function isLeaseWrite(write: SizedWrite): boolean {
+/**
+ * Whether the write acquires or renews a lease. ("Reserve writes" are those that pass when a quota or disk is full.)
+ */
+function isLeaseWrite(write: CheckedWrite): boolean {
   return reserveWriteOf(requestedBy(write)) === "lease";
 }
 
 /**
- * Whether a write to an `lww` or `strong` key adds no bytes to what was just read. Conditions are left to the
- * sequencer, because a retry may find its own version.
+ * Whether a write to an `lww` or `strong` key adds no bytes to what was just read. The write's condition is not checked
+ * here: a retry may find its own version, and would seem to fail it.
  */
-function fitsStored(write: SizedWrite, { version, expired }: ReadResult): boolean {
+function fitsStored(write: CheckedWrite, { version, expired }: ReadResult): boolean {
   return addsNothing(requestedBy(write), expired ? undefined : version);
 }
 
-/** A write that waits for its key is acquiring a lease, even if it does not say so. */
-function requestedBy(write: SizedWrite): RequestedWrite {
+/** Sets `condition.lease`, the client's request for a lease. A write that waits for its key implies it. */
+function requestedBy(write: CheckedWrite): RequestedWrite {
   const lease = write.lease === true || write.wait !== undefined;
   return { ...write, condition: write.condition && { ...write.condition, lease } };
 }
@@ -427,7 +441,7 @@ function requestedBy(write: SizedWrite): RequestedWrite {
  * Whether a retry finds its own sibling, which may be what filled the bucket. The replicas then recognise its write id.
  * The checks of age and size keep a client from storing more under an id that they have forgotten.
  */
-function isStoredRetry(write: SizedWrite, { siblings }: ReadResult, wallMs: number): boolean {
+function isStoredRetry(write: CheckedWrite, { siblings }: ReadResult, wallMs: number): boolean {
   return siblings.some(
     ({ writeId, timestamp, content }) =>
       writeId === write.writeId &&

@@ -36,9 +36,10 @@ interface WaitQueueModules {
 }
 
 /**
- * The writes that wait for one `strong` key to have no value, in order of arrival: typically clients that want a lock.
- * When the key is free, the first waiter gets a turn, which only tells its coordinator to try an ordinary conditional
- * write. The others are held back meanwhile. So the queue affects order and latency, but never who may hold the lock.
+ * The writes that wait at a replica for one `strong` key to have no value, in order of arrival: typically clients that
+ * want a lock. When the key is free, the first waiter gets a turn, which only tells its coordinator to try an ordinary
+ * conditional write. The others are held back meanwhile. So the queue affects order and latency, but never who may hold
+ * the lock. Its owner discards the queue as soon as it is empty.
  */
 export class WaitQueue {
   readonly #modules: WaitQueueModules;
@@ -46,7 +47,7 @@ export class WaitQueue {
   /** The waiter that was woken for the version with this timestamp. */
   #turn: { readonly writeId: WriteId; readonly timestamp: number } | undefined;
   /** Fires at the end of the turn, or when the value expires. */
-  #timer: Timer | undefined;
+  #refreshTimer: Timer | undefined;
 
   constructor(modules: WaitQueueModules) {
     this.#modules = modules;
@@ -65,7 +66,7 @@ export class WaitQueue {
     const { clock, onResize, refresh } = this.#modules;
     const earlier = this.#waiters.get(writeId);
     earlier?.timer.cancel();
-    const timer = clock.after(deadline - clock.now(), () => this.#respond(writeId, EXPIRED));
+    const timer = clock.after(deadline - clock.now(), () => this.#endRequest(writeId, EXPIRED));
     this.#waiters.set(writeId, { respond, timer });
     if (earlier === undefined) onResize(1);
     // The new request replaces the earlier one, which still needs a response. `set` has kept the waiter's place.
@@ -83,18 +84,18 @@ export class WaitQueue {
     // A turn for this very state is still running.
     if (holder === undefined && this.#turn?.timestamp === timestamp) return;
     const { clock, refresh } = this.#modules;
-    this.#timer?.cancel();
+    this.#refreshTimer?.cancel();
     this.#turn = undefined;
     if (holder !== undefined) {
-      this.#timer = clock.after(holder.leftMs, refresh);
+      this.#refreshTimer = clock.after(holder.leftMs, refresh);
       // A holder that still waits has lost the response to its write, and must not wait for its own value to expire.
       return this.#remove(holder.writeId)?.respond?.(TURN);
     }
     for (const [writeId, { respond }] of this.#waiters) {
       if (respond === undefined) continue;
       this.#turn = { writeId, timestamp };
-      this.#timer = clock.after(TURN_MS, () => this.#endTurn());
-      return this.#respond(writeId, TURN);
+      this.#refreshTimer = clock.after(TURN_MS, () => this.#endTurn());
+      return this.#endRequest(writeId, TURN);
     }
   }
 
@@ -109,7 +110,7 @@ export class WaitQueue {
   }
 
   /** Ends the waiter's request, but keeps its place for a while, in case it asks again. */
-  #respond(writeId: WriteId, response: Parameters<OnResponse<"applied">>[0]): void {
+  #endRequest(writeId: WriteId, response: Parameters<OnResponse<"applied">>[0]): void {
     const waiter = this.#waiters.get(writeId);
     waiter?.timer.cancel();
     const timer = this.#modules.clock.after(PLACE_KEPT_MS, () => this.#remove(writeId));
@@ -122,7 +123,7 @@ export class WaitQueue {
     if (waiter === undefined) return undefined;
     waiter.timer.cancel();
     this.#waiters.delete(writeId);
-    if (this.#waiters.size === 0) this.#timer?.cancel();
+    if (this.#waiters.size === 0) this.#refreshTimer?.cancel();
     this.#modules.onResize(-1);
     return waiter;
   }

@@ -89,7 +89,7 @@ export class ByteWriter {
     this.text(value);
   }
 
-  /** ISO 8859-1 characters, for short texts. */
+  /** ISO 8859-1 characters, without a length. */
   text(value: string): void {
     this.#reserve(value.length);
     const buffer = this.#buffer;
@@ -120,7 +120,8 @@ export class ByteWriter {
   }
 
   /**
-   * Removes and returns the bytes from `start` on. The caller takes over the grown buffer; the writer gets a new one.
+   * Removes and returns the bytes from `start` on, such as a large frame that is sent later. They are not copied: the
+   * caller keeps the buffer, and the writer continues in a new one.
    */
   cut(start: number): Uint8Array {
     const cut = this.#buffer.subarray(start, this.#length);
@@ -164,7 +165,7 @@ export class DecodeError extends Error {
   override readonly name = "DecodeError";
 }
 
-/** The checksum is valid, but the data is in the format of a newer release. */
+/** The data is intact, but in the format of a newer release. */
 export class NewerFormatError extends DecodeError {}
 
 /** Reads four bytes as {@link ByteWriter} writes them, for callers that need nothing else. */

@@ -11,10 +11,10 @@ export type Reachability = "reached" | "ended" | "lost";
  * Whether this node is on the minority side of a network partition and should leave clients to other nodes: it has lost
  * more members than it reaches (including itself), and with them the quorum of some bucket.
  *
- * Members that have stopped do not count, so the last running node keeps serving. Neither half of an even split is a
- * minority, nor is either node of a two-node cluster. If three or more nodes all lose each other, each is in a
- * minority: none can distinguish that from the far more common case that it alone is isolated, and none can serve most
- * requests.
+ * An `ended` member is on neither side, so the last running node keeps serving. It is still missing from quorums.
+ * Neither half of an even split is a minority, nor is either node of a two-node cluster. If three or more nodes all
+ * lose each other, each is in a minority: none can distinguish that from the far more common case that it alone is
+ * isolated, and none can serve most requests.
  *
  * @param isMember false for a coordinator-only node, which does not count itself
  */
@@ -23,13 +23,13 @@ export function isInMinority(
   buckets: Iterable<Pick<BucketProperties, "n" | "r" | "w">>,
   { isMember = true }: { readonly isMember?: boolean } = {},
 ): boolean {
-  const seen = reachabilities.filter((reachability) => reachability === "reached").length;
-  const reached = isMember ? seen + 1 : seen;
+  const reachedPeers = reachabilities.filter((reachability) => reachability === "reached").length;
+  const reached = isMember ? reachedPeers + 1 : reachedPeers;
   const lost = reachabilities.filter((reachability) => reachability === "lost").length;
   if (lost <= reached) return false;
-  // Assume the worst partition of each bucket: all unreached members are among its N replicas. A write also needs
+  // Assume the worst key of each bucket: all lost and ended members are among its N replicas. A write also needs
   // `queryQuorumMin` replicas, for the query of the key's newest timestamp.
-  const unreached = reachabilities.length - seen;
+  const unreached = reachabilities.length - reachedPeers;
   for (const { n, r, w } of buckets) {
     if (n - unreached < Math.max(r, w, queryQuorumMin({ n, r, w }))) return true;
   }

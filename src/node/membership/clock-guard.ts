@@ -24,8 +24,8 @@ export class ClockGuard {
   readonly #options: ClockGuardOptions;
   readonly #modules: MonitoredModules;
   #problem: string | undefined;
-  /** This node's wall clock minus its monotonic clock, at the last check. */
-  #checkedOffsetMs = Number.NaN;
+  /** This node's wall clock minus its monotonic clock, at the last `evaluate`. It changes only in a jump. */
+  #lastWallMinusMonotonicMs = Number.NaN;
 
   constructor(options: ClockGuardOptions, modules: MonitoredModules) {
     this.#options = options;
@@ -37,7 +37,7 @@ export class ClockGuard {
     return this.#problem;
   }
 
-  /** Whether the clock is safe. Checks again if the clock has jumped since the last check. */
+  /** Whether the clock is safe. Evaluates it again if it has jumped. */
   isSafe(): boolean {
     // A jump since the last heartbeat may have introduced skew, or corrected it.
     if (this.#hasJumped()) this.evaluate();
@@ -51,11 +51,11 @@ export class ClockGuard {
     throw new KvError("clock-unsafe", this.#problem, { retryAfterMs: RETRY_AFTER_MS });
   }
 
-  /** Compares this node's clock with those of its peers, and logs when the verdict changes. */
+  /** Compares this node's clock with those of its peers, and logs when the verdict changes. Heartbeats trigger it. */
   evaluate(): void {
     const { members, monitor, telemetry } = this.#modules;
     const hasJumped = this.#hasJumped();
-    this.#checkedOffsetMs = this.#wallOffsetMs();
+    this.#lastWallMinusMonotonicMs = this.#wallMinusMonotonicMs();
     const offsets = this.#offsets();
     const { clockOffsetMaxMs, role } = this.#options;
     const disagreeing = disagreeingClocks(offsets, {
@@ -67,11 +67,13 @@ export class ClockGuard {
     const before = this.#problem;
     // If none of the disagreeing peers responds, their offsets may be stale, and cannot make a safe clock skewed. They
     // do keep a skewed clock skewed, until it jumps: the jump may have been its correction.
-    const hasEvidence =
+    const trustsOffsets =
       disagreeing.some((peer) => monitor.isResponding(peer)) ||
       (before !== undefined && !hasJumped);
     this.#problem =
-      hasEvidence && disagreeing.length > 0 ? this.#describeSkew(disagreeing, offsets) : undefined;
+      trustsOffsets && disagreeing.length > 0
+        ? this.#describeSkew(disagreeing, offsets)
+        : undefined;
     const isSkewed = this.#problem !== undefined;
     if (isSkewed === (before !== undefined)) return;
     telemetry.metrics.clockUnsafe.with().set(isSkewed ? 1 : 0);
@@ -83,13 +85,13 @@ export class ClockGuard {
     else telemetry.log.info({}, "this node's clock is no longer skewed");
   }
 
-  /** Whether this node's wall clock has jumped since the last check. */
+  /** Whether this node's wall clock has jumped since the last `evaluate`. */
   #hasJumped(): boolean {
     // Negated, so that the initial NaN counts as a jump and forces the first check.
-    return !(Math.abs(this.#wallOffsetMs() - this.#checkedOffsetMs) < JUMP_MS_MIN);
+    return !(Math.abs(this.#wallMinusMonotonicMs() - this.#lastWallMinusMonotonicMs) < JUMP_MS_MIN);
   }
 
-  #wallOffsetMs(): number {
+  #wallMinusMonotonicMs(): number {
     const { clock } = this.#modules;
     return clock.wallMs() - clock.now();
   }

@@ -20,7 +20,8 @@ import type { MirrorModules } from "./modules.ts";
 import type { MirrorUpdate } from "./local-site.ts";
 
 // A mirror replicates a bucket from one cluster (site), the source, to another, the target. The other site is the peer.
-// The target's checkpoint, which a majority of its members store, records how far it has received.
+// The target polls the source's change feed. Its checkpoint records how far it has received, and `localSite.quorum`
+// reads that from a majority of its members. `local` is this site's state of a mirror, with its role and phase.
 //
 // Promotion makes a mirror's read-only target the writable source. This file has the operator's actions. Each is one
 // change of the cluster configuration, so it applies to all of its buckets or to none. In a planned promotion, the
@@ -28,7 +29,7 @@ import type { MirrorUpdate } from "./local-site.ts";
 //
 // 1. The target enters `promoting`, and reads the change logs of all of the source's replicas to their end.
 // 2. The source enters `demoting`, which is read-only, and waits until no member can commit an earlier write.
-// 3. The target reads all logs to their end again, and becomes the source in a new epoch.
+// 3. The target reads all logs to their end again, and becomes the source. That raises the mirror's epoch.
 // 4. The old source sees that, and becomes the target.
 //
 // Invariant: in a planned promotion, the two sites never accept writes at the same time, and the new source has every
@@ -50,26 +51,26 @@ export async function startPromotion(
   modules: MirrorModules,
 ): Promise<void> {
   const { clusterConfig, localSite, rng } = modules;
-  const targets = await checkAll(buckets, async (name) => {
+  const toPromote = await checkAll(buckets, async (name) => {
     const local = localSite.mirror(name);
     if (!needsPromotion(local)) return undefined;
     if (local.phase !== "promoting") await checkCaughtUp(name, local, modules);
     return { name, local };
   });
-  const started = targets.filter(({ local }) => local.phase === "promoting");
+  const started = toPromote.filter(({ local }) => local.phase === "promoting");
   // Nothing is left to start, as when the command is repeated.
-  if (started.length === targets.length) return;
+  if (started.length === toPromote.length) return;
   if (started.length > 0)
     throw mirrorRefused(
       `a promotion of ${started.map(({ name }) => `'${name}'`).join(", ")} is in progress without the other buckets; wait for it, or cancel it`,
     );
-  const isGroup = targets.length > 1;
+  const isGroup = toPromote.length > 1;
   if (isGroup && !isFinal(clusterConfig(), FEATURES["site-promotions"].since))
     throw notFinal("several buckets can be promoted together", "site-promotions");
-  // A shared id and their number mark the buckets as one group, which is promoted or cancelled as a whole.
-  const promotion = isGroup ? { id: hex(rng.bytes(8)), size: targets.length } : undefined;
+  // A shared id and the bucket count mark the buckets as one group, which is promoted or cancelled as a whole.
+  const promotion = isGroup ? { id: hex(rng.bytes(8)), size: toPromote.length } : undefined;
   await localSite.changeAll(
-    targets.map(({ name, local }) => ({
+    toPromote.map(({ name, local }) => ({
       name,
       expected: local,
       next: enterPhase(local, "promoting", { promotion }),
@@ -92,7 +93,7 @@ export async function forcePromotion(
       checkpoint,
       extrapolatedFloor(name, local, checkpoint, modules),
     );
-    // The old source's cluster identity, by which this site recognises the change feed cursors that it issued.
+    // Lets this site recognise the old source's change feed cursors. In a planned promotion, `Puller` records it.
     const peerIdentity = peerIdentityOf(local, checkpoint.cursor);
     return { name, expected: local, next: { ...next, peerIdentity } };
   });
@@ -127,8 +128,9 @@ function needsPromotion(local: Mirror): boolean {
   if (local.role === "two-way")
     throw mirrorRefused("both sites of a two-way mirror already accept writes");
   if (isWritable(local)) return false;
-  // A source that is read-only, because it is demoting or may have writes that the peer lacks, has its own data. A
-  // target needs a finished first copy. A site that is `joining` has asked the peer for a new copy to replace its own.
+  // A source can be read-only too: while `demoting`, or `diverged` after the peer was promoted by force. It has its own
+  // data. A target has a copy once its first one has finished, which sets `completeUpToMs`. A site that is `joining`
+  // has asked the peer for a new copy to replace its own.
   const hasCopy = local.role === "source" || local.completeUpToMs !== undefined;
   if (hasCopy && local.phase !== "joining") return true;
   throw mirrorRefused(
@@ -153,12 +155,14 @@ async function checkCaughtUp(
       `a planned promotion needs a running mirror, but ${obstacleOf(bucket, local, source) ?? why}`,
     );
   }
-  // Expiry tolerates `clockOffsetMaxMs` between the members of one site, so the same offset is safe between sites.
+  // After the promotion, TTLs expire by this site's clocks. That tolerates `clockOffsetMaxMs`, as between members. The
+  // offset is a measurement, so it is refused only if it is too large even allowing for its error.
   if (certainlyExceeds(clockOffset, clockOffsetMaxMs))
     throw mirrorRefused(
       `${promotionRiskText(clockOffset.offsetMs)}; correct the clocks to within ${clockOffsetMaxMs} ms, and run 'kv mirror verify' before you retry`,
     );
-  // This site has every write that the source acknowledged before `complete`. Without one, the lag counts as 0.
+  // `complete.localMs` is when the last poll that reached the end of the source's feed began, by this site's clock. If
+  // there has been none, the lag is unknown and passes. This check only limits the downtime; no write depends on it.
   const lagMs = clock.wallMs() - (checkpoint.complete?.localMs ?? clock.wallMs());
   if (lagMs > PROMOTION_LAG_MS_MAX)
     throw mirrorRefused(
@@ -194,9 +198,10 @@ async function checkAll<T>(
 }
 
 /**
- * The timestamp above which a target must write when it becomes writable without its source. In a `strong` bucket,
- * timestamps are fencing tokens, so they must exceed even those that the source issued but never sent. This estimates
- * the source's current timestamp from the offset at the last poll, which holds unless its clocks have jumped since.
+ * The timestamp above which a target must write when it becomes writable without its source: in a forced promotion, or
+ * when the mirror is removed. Only in a `strong` bucket are timestamps fencing tokens, which must exceed even those
+ * that the source issued but never sent. This estimates the source's current timestamp from how far its timestamps were
+ * ahead at the last poll (`timestampOffsetMs`), which holds unless its clocks have jumped since.
  */
 export function extrapolatedFloor(
   bucket: BucketName,
@@ -210,6 +215,6 @@ export function extrapolatedFloor(
   // The members of each site may differ by the maximum offset.
   const sourceMs =
     clock.wallMs() + Math.max(0, checkpoint.timestampOffsetMs ?? 0) + 2 * clockOffsetMaxMs;
-  // No record that this site has received is above the checkpoint's ceiling.
+  // `ceiling` is at least the timestamp of every record received, and `timestampFloor` is the floor so far.
   return highest(local.timestampFloor, checkpoint.ceiling, timestampOfMs(sourceMs));
 }

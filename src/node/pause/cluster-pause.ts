@@ -36,10 +36,9 @@ type Responses = ReadonlyMap<NodeId, DrainState | string>;
  * (`removing`). `PauseMember` is each member's side.
  *
  * Invariant: once a majority of every partition's replicas has drained, each transaction that had locked a key before
- * the request is complete, or can no longer commit. A transaction is decided at its first key, the primary, whose
- * intent (its lock, and later its commit record) is on a majority of that key's replicas. So one of the drained
- * replicas had that intent. It has drained only when the intent is gone, and that takes an abort, or the removal of the
- * commit record after all other keys have been written.
+ * the request is complete, or can no longer commit. A transaction keeps an intent on its first key: a lock, which later
+ * becomes its commit record. The intent is removed only by an abort, or after all other keys have been written. It is
+ * on a majority of that key's replicas, so one of the drained replicas had it, and has waited for its removal.
  */
 export class ClusterPause implements Pauses {
   readonly #modules: ClusterPauseModules;
@@ -75,12 +74,13 @@ export class ClusterPause implements Pauses {
 
   async resume(): Promise<void> {
     await this.#currentConfig();
-    await this.#query({ action: "resume" }, (responses) => this.#havePromptResponded(responses));
+    await this.#query({ action: "resume" }, (responses) => this.#allLiveResponded(responses));
   }
 
   /**
-   * Runs the removal of a bucket once it holds no commit record, without which the transaction's other keys would count
-   * as aborted. Members that do not respond are no obstacle: a bucket that has lost its quorum must be removable.
+   * Drains the bucket, and then calls `remove`. If a commit record were deleted with the bucket, the transaction's keys
+   * in other buckets would count as aborted. A quorum is awaited but not required, because a bucket that has lost its
+   * quorum must be removable. Only a member that responds without having drained prevents the removal.
    *
    * @throws KvError `members-missing` if a transaction cannot be ended, and as `remove`
    */
@@ -90,7 +90,7 @@ export class ClusterPause implements Pauses {
     if (properties?.mode !== "strong" || !isFinal(config, FEATURES.transactions.since))
       return remove();
     const isEnough = (responses: Responses): boolean =>
-      this.#havePromptResponded(responses) && isQuorum(config, [properties], responses);
+      this.#allLiveResponded(responses) && isQuorum(config, [properties], responses);
     try {
       // `close` stops a member from proposing locks and commits in the bucket, and then drains it. In the first round,
       // a member that is still open may let a transaction commit after another has drained. The second round finds that
@@ -125,7 +125,7 @@ export class ClusterPause implements Pauses {
   }
 
   /** Whether every member has responded, except those that the failure detector suspects. */
-  #havePromptResponded(responses: Responses): boolean {
+  #allLiveResponded(responses: Responses): boolean {
     const { clusterConfig, isPrompt } = this.#modules;
     return clusterConfig().layout.members.every(({ id }) => responses.has(id) || !isPrompt(id));
   }

@@ -51,13 +51,13 @@ export class TreeBuilder extends Worker {
   constructor(modules: TreeBuilderModules) {
     super(modules.clock, {
       run: () => this.#run(),
-      // The same delay as after a run that has left work: see `#run`.
+      // As after an incomplete run, which pauses for `RETRY_MS` and then returns `START_AFTER_MS`.
       retryMs: RETRY_MS + START_AFTER_MS,
       onError: (err) =>
         modules.telemetry.log.warn({ err }, "could not build a Merkle tree; will retry"),
     });
     this.#modules = modules;
-    // Both jobs run at full speed on an idle node. While clients are busy, a rebuild takes a third of the time, and
+    // `isUrgent` means full speed on an idle node. While clients are busy, a rebuild works a third of the time, and
     // growing (`canWait`) a tenth.
     const pace = { clientLoad: modules.clientLoad, isUrgent: () => true };
     // Growing can wait for clients: an overfull tree still finds every difference, and only compares more keys for it.
@@ -85,7 +85,7 @@ export class TreeBuilder extends Worker {
   }
 
   /**
-   * Needs no cursor: finished trees are stored every minute, so a restart finds only the remaining partitions stale.
+   * Needs no cursor: after the first minute each finished partition is stored, so a restart rebuilds only the rest.
    * @returns false if work is left
    */
   async #buildAll(): Promise<boolean> {

@@ -15,7 +15,7 @@ import { MetadataReader, type MetadataResult } from "./metadata-reader.ts";
 import type { BucketLog } from "../store/change-log.ts";
 import type { ReplicaModules } from "./replica-modules.ts";
 
-/** The size of one log read, and the reads allowed for one response. Most keys may not match the prefix. */
+/** The size of one log read, and the reads allowed for one response: few keys may match the requested key prefix. */
 const READ = { entriesMax: 512, bytesMax: 256 * 1024 };
 const READS_MAX = 16;
 /** The limit on record metadata in one response. A response always has room for one entry. */
@@ -31,8 +31,10 @@ type ChangedKeys = Pick<LogResponse, "ended"> & {
  * and a key, so a page lists the keys that changed after the subscriber's position, each with its current record
  * metadata. The coordinator merges the pages of several replicas. See docs/design/009-changes.md.
  *
- * A request also has a `fence`: the timestamp up to which the subscriber already has every change. A resync or a
- * rebalance copies records here without logging them all. `changeLog.copiedTo` is an upper bound on their timestamps.
+ * A request also has a `fence`, unrelated to the write fence: the timestamp up to which the subscriber already has
+ * every change. It is the cluster GC watermark from when the subscriber was last up to date, because all replicas are
+ * identical below that. It matters for a partition that a resync or a rebalance copied here. If its records up to
+ * timestamp 200 got no log entry (`changeLog.copiedTo`), this log is complete for it only from a fence of 200.
  */
 export class LogReader {
   readonly #modules: ReplicaModules;
@@ -79,18 +81,18 @@ export class LogReader {
   async #page(request: LogRequest, logged: BucketLog): Promise<LogResponse> {
     const { changeLog, clockReading, directory, clusterWatermark } = this.#modules;
     const { directoryId } = directory.state;
-    // Computed before reading, so that a partition copied meanwhile counts only from the next page.
+    // Computed before reading: a copy that ends during the read may log entries that this page lacks.
     const covered = this.#coveredPartitions(request);
     const begin = this.#startNumber(request, logged);
-    // A new subscriber takes its `fence` from the reported GC watermark. So that is raised to cover the records that
-    // were copied here without a log entry, or `#coveredPartitions` would exclude their partitions.
-    const copied = Array.from({ length: PARTITION_COUNT }, (_, at) =>
+    // The reported watermark becomes the subscriber's fence. It is raised to `copiedTo`, which was the other members'
+    // watermark, or `#coveredPartitions` would exclude the copied partitions from the subscriber's next request.
+    const copiedTo = Array.from({ length: PARTITION_COUNT }, (_, at) =>
       changeLog.copiedTo(at, request.bucket),
     );
     const common = {
       clusterWatermark: Math.max(
         changeLog.watermarkOf(request.bucket, clusterWatermark()),
-        ...copied,
+        ...copiedTo,
       ) as HlcTimestamp,
       directory: directoryId,
       // The partitions for which this response counts towards the coordinator's quorum.
@@ -108,8 +110,7 @@ export class LogReader {
   }
 
   /**
-   * The partitions for which this log has every change that the subscriber lacks. Records that were copied here may
-   * have no log entry, so a copied partition counts only if the subscriber already has everything up to them (`fence`).
+   * The partitions for which this log has every change that the subscriber lacks.
    */
   #coveredPartitions({ bucket, fence, position }: LogRequest): ReadonlySet<number> {
     const { changeLog, isInSync } = this.#modules;
@@ -137,7 +138,9 @@ export class LogReader {
     return isKnown ? position.number : changeLog.resumeAfter(logged, fence);
   }
 
-  /** The first log entry of each key after `begin`. */
+  /**
+   * The first log entry of each key after `begin`. The first, so that the page can be cut short without losing a key.
+   */
   async #changedKeys(
     { bucket, prefix, entriesMax, withoutMirrored }: LogRequest,
     begin: number,
@@ -151,17 +154,18 @@ export class LogReader {
       const range = { after: changeKey(bucket, through), before };
       const page = await storage.scan(range, READ);
       if (page.damaged) throw new Error(DAMAGED);
-      for (const { key: name, value } of page.entries) {
+      for (const { key: storageKey, value } of page.entries) {
         if (entries.size >= entriesMax)
           return { through, ended: false, entries: [...entries.values()] };
-        const number = parseChangeKey(name)?.number;
-        // In a mirrored bucket, a change is either local or came from the other cluster. Only the entry's checksum
-        // tells which: it is computed over the storage key for a local change, and over `mirroredName` otherwise.
-        const local = parseChangeValue(name, value);
-        const key = local ?? parseChangeValue(mirroredName(name), value);
+        const number = parseChangeKey(storageKey)?.number;
+        // An entry that a mirror must not send to the other cluster is flagged at no cost in space: its checksum is
+        // computed over `mirroredName` of the storage key. So both variants are tried.
+        const unflaggedKey = parseChangeValue(storageKey, value);
+        const key = unflaggedKey ?? parseChangeValue(mirroredName(storageKey), value);
         if (number === undefined || key === undefined) throw new Error(DAMAGED);
         through = number;
-        if (!beginsWith(key, prefix) || (local === undefined && withoutMirrored === true)) continue;
+        if (!beginsWith(key, prefix) || (unflaggedKey === undefined && withoutMirrored === true))
+          continue;
         const id = latin1Text(key);
         if (!entries.has(id)) entries.set(id, { number, key });
       }
@@ -197,7 +201,7 @@ export class LogReader {
   }
 }
 
-/** undefined if the key has no record; `unknown` if its record cannot be read. */
+/** undefined if the key has no record; `unknown` if it is unreadable, in which case the result has no `recordBytes`. */
 function metadataIn(decoded: MetadataResult): LogEntry["metadata"] {
   if (decoded === "nothing") return undefined;
   return "recordBytes" in decoded ? decoded.record : "unknown";

@@ -21,9 +21,9 @@ interface PeerDirectoriesModules {
   readonly put: (write: StorageWrite) => Promise<void>;
 }
 
-interface PeerHistory {
+interface KnownPeer {
   readonly state: RememberedDirectory;
-  /** The state that is on disk, and when it was last written. */
+  /** The state that is on disk, and when a write of it last began. */
   readonly persisted: RememberedDirectory;
   readonly persistedAt: Instant;
 }
@@ -45,13 +45,13 @@ interface PeerHistory {
  */
 export class PeerDirectories {
   readonly #modules: PeerDirectoriesModules;
-  readonly #known: Map<NodeId, PeerHistory>;
+  readonly #known: Map<NodeId, KnownPeer>;
   /** Peers whose state is being written to disk. */
   readonly #persisting = new Set<NodeId>();
   /** Peers for which the last write failed. */
   readonly #failing = new Set<NodeId>();
 
-  private constructor(modules: PeerDirectoriesModules, known: Map<NodeId, PeerHistory>) {
+  private constructor(modules: PeerDirectoriesModules, known: Map<NodeId, KnownPeer>) {
     this.#modules = modules;
     this.#known = known;
   }
@@ -61,7 +61,7 @@ export class PeerDirectories {
     modules: PeerDirectoriesModules & { readonly storage: Storage },
   ): Promise<PeerDirectories> {
     const entries = await modules.storage.getMany(peers.map(peerKey));
-    const known = new Map<NodeId, PeerHistory>();
+    const known = new Map<NodeId, KnownPeer>();
     for (const [i, peer] of peers.entries()) {
       const bytes = entries[i];
       if (bytes === undefined) continue;
@@ -123,7 +123,7 @@ export class PeerDirectories {
       this.#known.set(peer, { state: latest, persisted: state, persistedAt: at });
       this.#failing.delete(peer);
     } catch (error) {
-      // The next heartbeat tries again. Only the first failure is logged.
+      // A later heartbeat tries again. Only the first failure is logged.
       if (!this.#failing.has(peer)) {
         this.#modules.telemetry.log.warn(
           { err: error, peer },

@@ -36,7 +36,7 @@ export interface BucketLog {
   readonly from: number;
   /** No change before entry `from` has a higher timestamp, so the log has every change above this one. */
   readonly stamp: HlcTimestamp;
-  /** The expiry index, which lists keys by when their TTL ends, also covers the values from before logging began. */
+  /** False until the values from before logging began have been added to the expiry index. */
   readonly knowsExpiries: boolean;
 }
 
@@ -49,7 +49,7 @@ interface State {
   readonly skipped: HlcTimestamp;
   /** By partition: the value of `skipped` when its copy finished. */
   readonly copied: Readonly<Record<string, HlcTimestamp>>;
-  /** Samples that map timestamps to entry numbers, for subscribers that resume by timestamp. */
+  /** A sparse index from timestamps to entry numbers, for subscribers that resume by timestamp. */
   readonly marks: readonly LogMark[];
 }
 
@@ -76,11 +76,12 @@ interface ChangeLogModules {
 /**
  * Logs which keys change on this replica, in the buckets that have a change feed. The commit queue calls `stage` for
  * every batch, so an entry is stored atomically with its record. An entry has only a number and the key. `LogReader`
- * serves the entries to subscribers, and `LogKeeper` truncates the logs. See docs/design/009-changes.md.
+ * serves the entries to subscribers, and `LogKeeper` truncates the logs. `stage` also fills the expiry index, which
+ * lists keys by when their TTL ends, so that expiries can be logged too. See docs/design/009-changes.md.
  *
  * What must hold: an entry number is never used twice, even after a power loss has undone entries without fsync. A
  * subscriber that has read up to 500 resumes at 501, and would miss a new change that got the number 499. So numbers
- * are reserved in blocks with fsync, which the code calls the lease, and a restart continues above the reserved ones.
+ * are reserved in blocks with fsync, and a restart continues above the reserved ones (`State.lease`).
  *
  * The log has one deliberate gap. Old `lww` records that a resync or a rebalance copies here get no entry, or
  * subscribers would receive the whole partition again. Say that partition 7 is copied, and records up to timestamp 200
@@ -90,20 +91,22 @@ interface ChangeLogModules {
 export class ChangeLog {
   readonly #modules: ChangeLogModules;
   readonly #logged: Map<BucketName, BucketLog>;
-  readonly #copied: Map<number, HlcTimestamp>;
+  readonly #skippedByPartition: Map<number, HlcTimestamp>;
   readonly #marks: LogMarks;
-  /** Logged buckets whose log misses no further write: the batches that began before their logging did are stored. */
+  /**
+   * A bucket becomes ready once the batches that were staged before its logging began are stored, because those have no
+   * entries for it. After a restart no such batch is left, so all are ready.
+   */
   readonly #ready: Set<BucketName>;
-  /** As `State.skipped`. */
-  #skipped: HlcTimestamp;
-  #lease: number;
-  /** The lease on disk. It is behind `#lease` until a batch with the new state has succeeded. */
-  #storedLease: number;
-  /** The lease in the current batch; undefined if that batch does not write the state. */
-  #stagedLease: number | undefined;
+  #skippedUpTo: HlcTimestamp;
+  #reservedTo: number;
+  /** The value on disk. It is behind `#reservedTo` until a batch with the new state has succeeded. */
+  #storedReservedTo: number;
+  /** The value in the current batch; undefined if that batch does not write the state. */
+  #stagedReservedTo: number | undefined;
   /** The last number assigned. Its entry may not be stored yet. */
-  #last: number;
-  /** The value of `#last` when the latest batch was stored. */
+  #lastAssigned: number;
+  /** The value of `#lastAssigned` when the latest batch was stored. */
   #end: number;
   /** The lowest local GC watermark of the other members. Up to it, they have every version that any replica has. */
   #watermarkOfOthers: () => HlcTimestamp = () => NO_TIMESTAMP;
@@ -111,13 +114,15 @@ export class ChangeLog {
   private constructor(modules: ChangeLogModules, state: State) {
     this.#modules = modules;
     this.#logged = new Map(Object.entries(state.buckets) as [BucketName, BucketLog][]);
-    this.#copied = new Map(Object.entries(state.copied).map(([at, to]) => [Number(at), to]));
+    this.#skippedByPartition = new Map(
+      Object.entries(state.copied).map(([at, to]) => [Number(at), to]),
+    );
     this.#marks = new LogMarks(state.marks, this.#timestampUpperBound());
     this.#ready = new Set(this.#logged.keys());
-    this.#skipped = state.skipped;
-    this.#storedLease = state.lease;
-    this.#lease = state.lease;
-    this.#last = state.lease;
+    this.#skippedUpTo = state.skipped;
+    this.#storedReservedTo = state.lease;
+    this.#reservedTo = state.lease;
+    this.#lastAssigned = state.lease;
     this.#end = state.lease;
   }
 
@@ -137,7 +142,9 @@ export class ChangeLog {
     return this.#end;
   }
 
-  /** The position of a subscriber that skips everything logged so far. */
+  /**
+   * The position after everything logged so far. `from - 1` is higher if logging began while a batch was in progress.
+   */
   endOf({ from }: BucketLog): number {
     return Math.max(from - 1, this.#end);
   }
@@ -173,9 +180,10 @@ export class ChangeLog {
    * for a subscriber that already has everything up to it.
    */
   copiedTo(partition: number, bucket: BucketName): HlcTimestamp {
-    const copied = this.#copied.get(partition) ?? NO_TIMESTAMP;
+    const copied = this.#skippedByPartition.get(partition) ?? NO_TIMESTAMP;
     // A mirror replicates a bucket between clusters, called sites. While this site receives the bucket, `stage` skips
-    // none of its records. So the gap ends no later than `inbound.start`, when the site began to receive.
+    // none of its records, so the gap ends no later than `inbound.start`, when it began to receive. The result is
+    // capped like the bucket's GC watermark, which is where subscribers get the timestamp that it is compared with.
     const start = this.#mirrorOf(bucket)?.inbound?.start ?? copied;
     return this.watermarkOf(bucket, start < copied ? start : copied);
   }
@@ -196,8 +204,8 @@ export class ChangeLog {
    * The entry after which to resume for a subscriber that has received everything up to the timestamp `fence`.
    * @returns undefined if the log does not go back that far.
    */
-  resumeAfter({ from, stamp: timestamp }: BucketLog, fence: HlcTimestamp): number | undefined {
-    if (timestamp > fence) return undefined;
+  resumeAfter({ from, stamp }: BucketLog, fence: HlcTimestamp): number | undefined {
+    if (stamp > fence) return undefined;
     return Math.max(from - 1, this.#marks.before(fence) ?? 0);
   }
 
@@ -214,7 +222,7 @@ export class ChangeLog {
     }
     for (const [name, { changesSince: since }] of buckets) {
       if (since === undefined || this.#logged.get(name)?.since === since) continue;
-      const before = { from: this.#last + 1, stamp: this.#timestampUpperBound() };
+      const before = { from: this.#lastAssigned + 1, stamp: this.#timestampUpperBound() };
       this.#logged.set(name, { since, ...before, knowsExpiries: false });
       this.#ready.delete(name);
       hasChanged = true;
@@ -250,7 +258,7 @@ export class ChangeLog {
    */
   onCopied(partition: number): StorageWrite | undefined {
     if (this.#logged.size === 0) return undefined;
-    this.#copied.set(partition, this.#skipped);
+    this.#skippedByPartition.set(partition, this.#skippedUpTo);
     return this.#stateWrite();
   }
 
@@ -264,12 +272,12 @@ export class ChangeLog {
     expired: readonly RecordKey[],
     metadata: readonly Pick<StagedEntries, "writes">[],
   ): StagedEntries {
-    this.#stagedLease = undefined;
+    this.#stagedReservedTo = undefined;
     if (this.#logged.size === 0) return NOTHING;
     const writes: StorageWrite[] = [];
     const now = timestampOfMs(this.#modules.clock.wallMs());
     const othersWatermark = this.#watermarkOfOthers();
-    let skipped = this.#skipped;
+    let skipped = this.#skippedUpTo;
     for (const commit of commits) {
       const { key, isCopy, isVisibleChange, merged } = commit;
       if (!isVisibleChange || merged === undefined) continue;
@@ -282,7 +290,7 @@ export class ChangeLog {
       // Only in an `lww` bucket does every change increase the record's timestamp. Other changes are dated `now`.
       const isLww = merged.mode === "lww";
       const mirror = this.#mirrorOf(bucket);
-      // In a two-way mirror both sites take writes. The mark keeps a change from being sent back to where it came from.
+      // In a two-way mirror both sites take writes. The flag keeps a change from being sent back to where it came from.
       const isMirrored = mirror?.role === "two-way" && commit.isMirrored === true;
       // Skip a copied version that is so old that the other replicas have logged it. In a bucket that receives mirrored
       // records (`inbound`), age proves nothing: they can arrive with any timestamp.
@@ -292,26 +300,25 @@ export class ChangeLog {
     }
     for (const key of expired) {
       const bucket = bucketOfRecordKey(key);
-      // Each site expires values by its own clock.
+      // Flagged, so that it is not sent to the other site, which expires the value by its own clock.
       const isMirrored = this.#mirrorOf(bucket)?.role === "two-way";
       if (this.#logged.has(bucket)) writes.push(this.#entry(bucket, key, now, isMirrored));
     }
-    // The state joins the batch, with fsync, if the entries need more numbers than are reserved on disk, or if
-    // `skipped` has risen.
-    const isLeaseExceeded = this.#last > this.#storedLease;
-    // A state that waited in the queue may have an older lease, so the current state must overwrite it.
+    // The state joins the batch, with fsync, if the entries need more numbers than are reserved on disk, if `skipped`
+    // has risen, or if the batch has a state already: that one waited in the queue, and may reserve fewer numbers.
+    const needsNumbers = this.#lastAssigned > this.#storedReservedTo;
     const hasState = metadata.some((put) => put.writes.some(({ key }) => key === STATE_KEY));
-    if (!isLeaseExceeded && !hasState && skipped <= this.#skipped) return { writes, sync: false };
-    this.#skipped = Math.max(this.#skipped, skipped) as HlcTimestamp;
+    if (!needsNumbers && !hasState && skipped <= this.#skippedUpTo) return { writes, sync: false };
+    this.#skippedUpTo = Math.max(this.#skippedUpTo, skipped) as HlcTimestamp;
     writes.push(this.#stateWrite());
-    this.#stagedLease = this.#lease;
+    this.#stagedReservedTo = this.#reservedTo;
     return { writes, sync: true };
   }
 
   /** Call this when the batch with the entries from {@link stage} has been stored. */
   stored(): void {
-    this.#end = this.#last;
-    this.#storedLease = this.#stagedLease ?? this.#storedLease;
+    this.#end = this.#lastAssigned;
+    this.#storedReservedTo = this.#stagedReservedTo ?? this.#storedReservedTo;
   }
 
   #entry(
@@ -320,9 +327,9 @@ export class ChangeLog {
     timestamp: HlcTimestamp,
     isMirrored: boolean,
   ): StorageWrite {
-    this.#last += 1;
-    this.#marks.add(this.#last, timestamp);
-    const name = changeKey(bucket, this.#last);
+    this.#lastAssigned += 1;
+    this.#marks.add(this.#lastAssigned, timestamp);
+    const name = changeKey(bucket, this.#lastAssigned);
     const value = changeValue(isMirrored ? mirroredName(name) : name, keyOfRecordKey(key));
     // The key is new, so it replaces nothing in the storage.
     return { key: name, value, replacedBytes: 0 };
@@ -334,12 +341,13 @@ export class ChangeLog {
   }
 
   #stateWrite(): StorageWrite {
-    if (this.#last >= this.#lease) this.#lease = this.#last + RESERVED_NUMBERS;
+    if (this.#lastAssigned >= this.#reservedTo)
+      this.#reservedTo = this.#lastAssigned + RESERVED_NUMBERS;
     const state: State = {
-      lease: this.#lease,
+      lease: this.#reservedTo,
       buckets: Object.fromEntries(this.#logged),
-      skipped: this.#skipped,
-      copied: Object.fromEntries(this.#copied),
+      skipped: this.#skippedUpTo,
+      copied: Object.fromEntries(this.#skippedByPartition),
       marks: this.#marks.all,
     };
     return { key: STATE_KEY, value: encodeMeta(STATE_KEY, state) };
@@ -360,8 +368,8 @@ function expiriesOf(key: RecordKey, record: KvRecord): readonly StorageWrite[] {
 }
 
 /**
- * Whether every record of the bucket in this data directory has one of these keys. Given the logged keys, it shows that
- * the bucket was empty when logging began.
+ * Whether every record of the bucket in this data directory has one of these keys. `LogKeeper` passes the logged keys,
+ * to find a bucket that was empty when logging began. Its log is complete, so its `stamp` can be reset.
  */
 export async function hasOnlyKeys(
   storage: Pick<Storage, "scanKeys">,

@@ -72,7 +72,7 @@ interface WaitingCopy extends CopiedRange {
 interface CommitPhases {
   /** The writes left the queue. */
   readonly takenAt: Instant;
-  /** The old records were read and merged. */
+  /** The old records were read and merged, and the write to the storage began. */
   readonly readAt: Instant;
   readonly sync: boolean;
 }
@@ -82,7 +82,7 @@ const TRACED_MERGE_MS_MIN = 1;
 const NO_BACKLOG: Backlog = { count: 0, bytes: 0 };
 /** Appended to a key, it gives the next possible key. */
 const ZERO = Uint8Array.of(0);
-/** The refusal of a write whose bucket accepts no records here (see `CommitQueue.admits`). */
+/** The refusal of a write whose bucket accepts no records here (`admits`), for example because it was removed. */
 const NO_BUCKET: Failure = { kind: "refused", reason: "epoch-mismatch" };
 const OUTCOME_UNKNOWN: Failure = { kind: "unknown", reason: "storage-error" };
 
@@ -132,11 +132,12 @@ type ProposedWrite = Pick<QueuedWrite, "record"> & Partial<Pick<QueuedWrite, "ke
  * There are four entry points: `write` for requests from coordinators, `maintain` for background work on a record,
  * `put` for metadata, and `copy` for bulk loads. `#commit` shows the steps of a batch.
  *
- * A write's purpose decides how long a filling disk accepts it. `client` writes are refused first. The remaining space,
- * the reserve, is for `repair` writes, deletes and leases, and last for `upkeep` (metadata and the removal of records).
+ * A filling disk refuses writes in this order: `client` writes; `repair` writes and leases; deletes; and last `upkeep`
+ * (metadata and the removal of records). The space that ordinary client writes may not use is the reserve.
  *
- * A batch is `buffered` (no fsync), `synced` or `tracked`. A tracked batch has an fsync and also advances the commit
- * position, a counter that peers remember, so that they notice if this node comes back with less data than it had.
+ * A batch is `buffered` (no fsync), `synced` (fsync, for local metadata) or `tracked`. A tracked batch has an fsync and
+ * also advances the commit position, a counter that peers remember, so that they notice if this node comes back with
+ * less data than it had. A `KeyCommit` is one key's part of a batch, and its `writers` are the queued requests.
  *
  * What must hold:
  *
@@ -170,7 +171,10 @@ export class CommitQueue {
   #running: Promise<void> | undefined;
   #scheduled = false;
   #state: "open" | "closing" | "failed" = "open";
-  /** `none`: every batch so far had an fsync. Otherwise, whether a tracked batch has followed the last buffered one. */
+  /**
+   * Whether any batch since opening had no fsync. If so, a record that looks stored may not be durable, so `planBatch`
+   * writes even unchanged records again before they are acknowledged with fsync.
+   */
   #buffered: BufferedWrites = "none";
   readonly #listeners: ((key: RecordKey) => void)[] = [];
 
@@ -201,7 +205,7 @@ export class CommitQueue {
   ): Refusal | undefined {
     const { space, telemetry } = this.#modules;
     if (this.#state !== "open") return "stopping";
-    const hasSpace = space.admits(purpose) || this.#fitsReserve(write, purpose);
+    const hasSpace = space.admits(purpose) || this.#mayUseReserve(write, purpose);
     const limit = hasSpace ? this.#limitExceededBy(write, ahead) : "diskFreeBytesMin";
     if (limit === undefined) return undefined;
     telemetry.metrics.refused.with(limit).add();
@@ -315,11 +319,14 @@ export class CommitQueue {
   }
 
   /**
-   * Whether a nearly full disk accepts the write all the same, from the space that is reserved for deletes and leases.
-   * The record shows whether it is one of those. A Paxos promise has no record, so a proposer that is about to propose
-   * a delete or a lease sends its promise with the purpose `repair`.
+   * A second chance for a write whose purpose the disk refuses: it may be a delete or a lease, which are accepted for
+   * longer. The record shows that. A Paxos promise has no record, so the proposer of a delete or a lease marks its
+   * promise with the purpose `repair`, and such a promise is accepted as long as deletes are.
    */
-  #fitsReserve({ key, record }: ProposedWrite, purpose: WritePurpose | MaintenanceWrite): boolean {
+  #mayUseReserve(
+    { key, record }: ProposedWrite,
+    purpose: WritePurpose | MaintenanceWrite,
+  ): boolean {
     const { intents, space } = this.#modules;
     // Releasing a transaction's lock (its intent) may use more of the reserve than taking it did. Otherwise the key
     // could stay locked, and could then not even be deleted to free space.
@@ -357,7 +364,8 @@ export class CommitQueue {
     this.#scheduled = true;
     this.#modules.clock.soon(() => {
       this.#scheduled = false;
-      // `close` may have done the work. A run without any would end before it is assigned, and so seem to run for ever.
+      // `close` may have done the work. `#run` would then clear `#running` before this line sets it, and it would stay
+      // set.
       if (this.#hasWork()) this.#running ??= this.#run();
     });
   }
@@ -427,6 +435,13 @@ export class CommitQueue {
     return allowedByMirrors(writers, this.#modules.clusterConfig?.() ?? {});
   }
 
+  /**
+   * Stores one batch. The order matters in three places. The change log is staged before `planBatch`, because it may
+   * need an fsync. The trees and the history append to `writes` after it, and so never cause one. And each key's cache
+   * entry is updated before its writers get their response.
+   *
+   * A failed batch skips `cache.endWrite`, because the storage may still differ from the cache.
+   */
   async #commit(writers: readonly QueuedWrite[], puts: readonly WaitingPut[]): Promise<void> {
     const { cache, changeLog, clock, commitPosition, space, storage, telemetry } = this.#modules;
     const takenAt = clock.now();
@@ -435,6 +450,7 @@ export class CommitQueue {
     // batch has either `copied` records or `commits`, never both (see `#commitCopy`).
     const budget = new BatchBudget(space.largeBytesMax, telemetry);
     const commits = await this.#merge(KeyCommit.group(writers, this.#modules), budget);
+    // An `expiry` put lists keys whose TTL has ended. Their records do not change, but change feeds must report them.
     const expired = flatten(puts.map((put) => (put.kind === "expiry" ? put.expired : undefined)));
     const copied = flatten(puts.map((put) => put.copied));
     const logEntries = changeLog.stage(copied.length > 0 ? copied : commits, expired, puts);
@@ -490,9 +506,9 @@ export class CommitQueue {
   }
 
   /**
-   * Appends the Merkle tree updates to `writes`, in the form of an entry in the trees' journal. A batch that only
-   * rewrites unchanged records gets an entry too: if a power loss undoes the earlier batch that changed those records,
-   * the gap in the journal shows it.
+   * Appends the batch's entry in the trees' journal, whose entries are numbered, to `writes`. Even a batch that only
+   * rewrites unchanged records gets one. Say that buffered batch 7 changes k, batch 8 rewrites k with fsync, and a
+   * power loss undoes only 7. The trees then lack the change of k, and only entry 8 without entry 7 reveals that.
    */
   #updateTrees(
     commits: readonly KeyCommit[],
@@ -502,7 +518,7 @@ export class CommitQueue {
     const { trees } = this.#modules;
     if (copied.length > 0) trees.stage(copied, writes);
     else if ((commits.length > 0 && writes.length > 0) || trees.hasUnsaved) {
-      // `isConfirmed`: the key is not quarantined after this commit.
+      // A key that stays quarantined is not `isConfirmed`.
       const changed = commits.filter((commit) => commit.isChanged && commit.isConfirmed);
       trees.stage(changed, writes);
     }
@@ -531,7 +547,7 @@ export class CommitQueue {
     );
   }
 
-  /** Merges each key with its stored record. Keys that cannot be read or exceed the budget fail here, and are omitted. */
+  /** Merges each key with its stored record. Omits unreadable or over-budget keys, and fails their writers. */
   async #merge(commits: readonly KeyCommit[], budget: BatchBudget): Promise<readonly KeyCommit[]> {
     const { cache, watermark, stored } = this.#modules;
     const merged: KeyCommit[] = [];
@@ -593,7 +609,8 @@ export class CommitQueue {
       this.sizes.changed(key, merged, commit.replacedCharge);
     if (commit.endsQuarantine) quarantine.release(key);
     if (commit.isVisibleChange) for (const listener of this.#listeners) listener(key);
-    // Only trusted records are cached, and the tombstones of a bulk delete would push out live ones.
+    // Quarantined records are not cached, and the tombstones of a bulk delete would push out live ones. `commit.id` is
+    // the key as text, and only saves converting it again.
     if (!commit.isConfirmed || merged === undefined || quarantine.has(key)) cache.drop(key);
     else if (commit.isBulkDelete) cache.drop(key, commit.id);
     else if (commit.isChanged) cache.addCommitted(key, merged, commit.id);

@@ -29,7 +29,7 @@ export interface StoreOptions extends CommitQueueOptions, SpaceWatchOptions {
   readonly id: NodeId;
   readonly clusterId: ClusterId;
   readonly recordCacheBytes: number;
-  /** Opens the data directory even if some of its keys may no longer be found. */
+  /** Opens a data directory whose records were placed under another layout, although some will then not be found. */
   readonly acceptDataLoss: boolean;
 }
 
@@ -53,15 +53,16 @@ export interface StoreModules {
 
 interface StoreParts {
   readonly storage: ValueSeparatingStorage;
-  /** The data directory's identity and format, and its actor: the writer identity in the versions that it creates. */
+  /** The data directory's identity, format and actor. */
   readonly directory: Directory;
   readonly cache: RecordCache;
-  /** The keys whose stored record is corrupt or unconfirmed, and is not served until peers have repaired it. */
+  /** The keys whose stored record was found corrupt. They are not served until peers have repaired them. */
   readonly quarantine: Quarantine;
+  /** Reads and decodes records from `storage`. */
   readonly stored: StoredRecords;
   /** Decides whether the disk has space for writes. */
   readonly space: SpaceWatch;
-  /** For tombstone GC: this replica's GC watermark, and its write fence, up to which it rejects writes. */
+  /** Two timestamps: tombstones may be collected up to the GC watermark, and writes are rejected up to the fence. */
   readonly watermark: GcWatermark;
   readonly changeLog: ChangeLog;
   readonly commits: CommitQueue;
@@ -72,7 +73,7 @@ interface StoreParts {
   /** The timers of `strong` values with a TTL. */
   readonly leases: LeaseTimers;
   readonly trees: TreeStore;
-  /** The cluster configuration was found on disk, so no change that this node acknowledged is missing. */
+  /** The cluster configuration was found on disk. If not, it may have been lost, and the node must ask its peers. */
   readonly hadConfig: boolean;
 }
 
@@ -86,6 +87,11 @@ export type StoreRecords = Pick<
  * Opens the node's data directory, and connects the parts that read and write it. All writes of records go through
  * `commits`, and reads through `cache` and `stored`. The other parts keep what is derived from the records, such as the
  * Merkle trees and the change log, or describe the directory itself.
+ *
+ * The actor is this node's identity in version vectors. A node may use an actor only while its disk has every version
+ * that the actor wrote, or its next version would seem to supersede the missing ones. Otherwise it takes a new actor.
+ *
+ * An upgrade is finalised (`isFinal`) once it can no longer be rolled back. Only then are new disk formats written.
  */
 export class Store implements StoreParts {
   readonly storage: ValueSeparatingStorage;
@@ -149,8 +155,7 @@ export class Store implements StoreParts {
         intents.isComplete = false;
         leases.needsRestore = true;
         await trees.load(storage);
-        // The failed batch may have held versions that this node created, and that other replicas have. An actor must
-        // have all its own versions on disk, so continue as a new one.
+        // The failed batch may have held versions that this node created, and that only other replicas have now.
         await directory.renewActor();
       },
     });
@@ -217,7 +222,7 @@ export class Store implements StoreParts {
     return this.directory.finalise([write], (writes) => this.putTracked(...writes));
   }
 
-  /** Switches this node to a new actor, for when its disk will no longer have every version of the old one. */
+  /** Switches to a new actor. Call it before deleting versions that this node created, as a handoff cleanup does. */
   renewActor(): Promise<void> {
     return this.directory.renewActor((writes) => this.put(...writes));
   }
@@ -226,15 +231,14 @@ export class Store implements StoreParts {
    * Commits the queued writes and records a clean shutdown. If a write has failed, the content of the data directory is
    * uncertain, so no clean shutdown is recorded and the next start uses a new actor.
    *
-   * @param lastAssigned called after the last commit, because until then more timestamps may be assigned or writes may
-   * fail; returns undefined if a version that this node created may not be on its disk
+   * @param lastAssigned returns the last timestamp that this node assigned, above which the next start continues; or
+   * undefined, to force a new actor. It is called after the last commit, because until then the answer may change.
    */
   async close(lastAssigned: () => HlcTimestamp | undefined): Promise<void> {
     await this.space.close();
     const isCleanClose = await this.commits.close();
     const last = lastAssigned();
     if (isCleanClose && last !== undefined) {
-      // `hasCapacity` says whether the disk has space for a last flush.
       await this.directory.close(last, { hasCapacity: !this.space.readOnly });
     }
     await this.storage.idle();
@@ -252,9 +256,9 @@ async function openDirectory(
     storage,
   }: Pick<StoreModules, "clock" | "current" | "firstEntries" | "rng" | "storage">,
 ): Promise<Pick<StoreParts, "directory" | "hadConfig">> {
-  const first = current.get();
-  const known = await findClusterConfig(id, first, storage);
-  const { layout, finalisation } = known.clusterConfig;
+  const initial = current.get();
+  const beforeOpen = await findClusterConfig(id, initial, storage);
+  const { layout, finalisation } = beforeOpen.clusterConfig;
   // `Directory.open` refuses a directory with records that were placed under another layout, because its keys would not
   // be found. After a rebalance that difference is expected: the directory may still record the previous one.
   const hasRebalanced = layout.epoch.number > FIRST_EPOCH_NUMBER;
@@ -267,14 +271,14 @@ async function openDirectory(
       layout,
       acceptLayout: acceptDataLoss || hasRebalanced,
       isFinal: finalisation !== undefined,
-      firstEntries: firstEntries(known.clusterConfig),
+      firstEntries: firstEntries(beforeOpen.clusterConfig),
     },
   );
   // `Directory.open` reinitialises a directory that has another layout but no records. That deletes the stored
-  // configuration, so `known` may be outdated.
-  const found = directory.isNew ? await findClusterConfig(id, first, storage) : known;
-  current.set(found.clusterConfig);
-  return { directory, hadConfig: found.isStored };
+  // configuration, so `beforeOpen` may be outdated.
+  const afterOpen = directory.isNew ? await findClusterConfig(id, initial, storage) : beforeOpen;
+  current.set(afterOpen.clusterConfig);
+  return { directory, hadConfig: afterOpen.isStored };
 }
 
 function openHistory({
@@ -285,7 +289,8 @@ function openHistory({
   watermark,
 }: Pick<StoreModules, "clock" | "current"> &
   Pick<StoreParts, "directory" | "storage" | "watermark">): Promise<WriteHistory> {
-  // The write history goes to disk only once the upgrade is finalised: after a downgrade, nothing would maintain it.
+  // Write ids go to disk only once the upgrade that added that (`attempts`) is finalised: after a rollback, nothing
+  // would maintain them.
   const isStored = (): boolean => isFinal(current.get(), FEATURES.attempts.since);
   return WriteHistory.open(storage, {
     clock,
@@ -293,7 +298,7 @@ function openHistory({
     // The generation tells a bucket from a removed one of the same name, whose write ids must not be found.
     generationOf: (key) => current.get().removals?.generations.get(bucketOfRecordKey(key)) ?? 0,
     isStored,
-    // An earlier run may have accepted writes without storing their ids.
+    // If ids are not stored now, no earlier run stored them either.
     wasUnstored: !directory.isNew && !isStored(),
   });
 }

@@ -60,7 +60,7 @@ export class InboundTransfers implements MissingPartitions {
     return left.length > 0 && this.#modules.checkDrained() ? left : [];
   }
 
-  /** The copier passes this back to {@link copied}, so that a copy for an earlier layout does not count. */
+  /** The epoch. The copier passes it back to {@link copied}, so that a copy for an earlier epoch does not count. */
   get generation(): number {
     return this.#progress.epoch;
   }

@@ -17,7 +17,7 @@ import type { Increment } from "../update.ts";
 // leaves it `unmarked`. Even a first attempt can be a duplicate: if it is delayed, its retry may overtake it and be
 // applied before it. A client may also send `after`, the timestamp of a version that it saw before its first attempt.
 
-/** A longer value is not parsed: the longest counter has 17 characters. */
+/** A longer value is not parsed. It fits the longest counter, 17 characters, and some white space. */
 const VALUE_BYTES_MAX = 32;
 /** Surrounding white space is allowed, because `echo 5` ends with a newline. */
 const DECIMAL = /^[ \t\r\n]*-?\d+[ \t\r\n]*$/;
@@ -54,7 +54,7 @@ export type WindowVerdict =
   /**
    * The increment must not be applied now.
    * - `reused`: its write id belongs to a different increment.
-   * - `evicted`: it may have been applied, but nothing remembers that for certain.
+   * - `evicted`: the outcome is unknown. The window may have evicted it, and the histories do not settle it.
    * - `retries-full`: it was not applied, but the window has no room to keep this retry. A delayed first attempt would
    *   then count again.
    * - `unverified`: the proposer cannot tell yet whether a retry has overtaken this attempt. The client may try again.
@@ -70,8 +70,12 @@ export type WindowVerdict =
  * nothing that could be this increment, or if the replicas' write histories, which receive the evicted entries, do not
  * have it either.
  *
- * Until the upgrade that introduces the histories is finalised, the window works alone. It then pins each entry that a
- * retry applied: it keeps it beyond the last 1,024, in case the delayed first attempt still arrives.
+ * The window has three tests for that. `isCompleteAfter(t)`: it lists every increment above t. `isComplete`: it lists
+ * every one that may still be retried. `isRememberedAfter(t)`: those above t are listed or in the histories.
+ *
+ * Release 0.7.0 keeps no histories, so the window works alone until the upgrade from it is finalised (can no longer be
+ * rolled back). It then pins each entry that a retry applied: it keeps it beyond the last 1,024, in case the delayed
+ * first attempt still arrives. Those rules are the last part of the function.
  *
  * @param history what the replicas' write histories say; undefined until the cluster keeps increments in them
  */
@@ -91,21 +95,22 @@ export function lookUp(
     return lookUpEvicted(window, { identity, increment }, earlier);
   }
   const { attempt, after } = increment;
-  // Whether the window would list any other attempt: it has evicted nothing that may still be retried, or nothing
-  // newer than `after`, which precedes every attempt.
-  const isCovered = window.isComplete || (after !== undefined && window.isCompleteAfter(after));
+  // `after` precedes every attempt, so evictions up to it cannot be this increment.
+  const isMissProof = window.isComplete || (after !== undefined && window.isCompleteAfter(after));
   if (history !== undefined)
-    return isCovered ? { kind: "new" } : lookUpEvicted(window, { identity, increment }, history());
-  // The rest applies while this node does not know of the finalisation. Another proposer may know already, and may have
-  // evicted the retry that overtook this attempt into the histories, which this node does not consult. It must then add
-  // no increment at all: it would write the window back without its history flag, and so hide those evictions.
+    return isMissProof
+      ? { kind: "new" }
+      : lookUpEvicted(window, { identity, increment }, history());
+  // From here on, this node does not use the histories. But a proposer that learned of the finalisation earlier may
+  // have evicted a retry into them. This node cannot see that retry, and if it added any increment, it would store the
+  // window as one that never used histories. So it adds none.
   if (window.reliesOnHistory) return { kind: "unverified" };
   // Only a retry can have overtaken a first attempt, and without histories the window keeps what retries applied.
   if (attempt === "first") return { kind: "new" };
-  if (!isCovered) return { kind: "evicted" };
-  // A retry's entry is pinned, so the number of those is limited. Retries that send `after` have a higher limit. The
-  // client omits `after` when its caller declares a call to be a retry, so a caller that declares this for every call
-  // cannot use up the room that the client's own retries need.
+  if (!isMissProof) return { kind: "evicted" };
+  // Pinned entries are limited. Retries with `after` have the higher limit, `hasRetryReserve`. The client library's own
+  // retries send it, and calls that the application marks as retries do not. So an application that marks every call
+  // cannot crowd out the library's retries.
   const hasRoom = after === undefined ? window.acceptsRetries : window.hasRetryReserve;
   return { kind: attempt === "retry" && !hasRoom ? "retries-full" : "new" };
 }
@@ -127,6 +132,7 @@ function lookUpEvicted(
   if (earlier.kind === "applied") {
     const { timestamp, contentHash, counter } = earlier.write;
     assert(counter !== undefined, "the history has an increment's result");
+    // For an increment, a history keeps only the 16 bits of the hash that `operandsOf` extracts.
     const isSame = contentHash === operandsOf(identity.contentHash);
     return isSame ? { kind: "known", timestamp, value: counter } : { kind: "reused" };
   }

@@ -37,10 +37,11 @@ interface RangeCompactorModules {
   readonly clock: Clock;
   /** The size of the range in tables. */
   readonly sizeOf: (range: KeyRange) => Promise<number>;
+  /** Whether the database can take a compaction now. */
   readonly canCompact: () => Promise<boolean>;
   /** How much must be freed for the node to accept client writes; 0 if the disk has enough. */
   readonly shortfallBytes: () => number;
-  /** Garbage of this size must be compacted, because deletes are about to be refused. Infinity until then. */
+  /** A lower threshold for garbage, which applies when deletes are about to be refused. Infinity until then. */
   readonly urgentGarbageBytes: () => number;
   readonly compact: (range: KeyRange) => Promise<void>;
   readonly save: (counts: GarbageCounts) => Promise<void>;
@@ -60,10 +61,11 @@ interface Step {
 }
 
 /**
- * Compacts partitions in two cases that LevelDB handles badly:
+ * Compacts partitions in three cases that LevelDB handles badly:
  *
  * - **After deletions.** LevelDB compacts when a level grows. Deletions add almost nothing, so it would keep the deleted
- *   data indefinitely. On a nearly full disk, much less garbage is enough to start.
+ *   data indefinitely.
+ * - **On a nearly full disk.** Much less garbage is then worth a compaction, and every overwrite counts as garbage.
  * - **When idle after a bulk load.** Reads that pass through several levels make LevelDB merge those levels ("seek
  *   compactions"). It would do that work just when clients begin to read.
  */
@@ -122,14 +124,14 @@ export class RangeCompactor extends Worker {
   }
 
   /**
-   * Compacts all records and separated values, after the compaction in progress. `mayContinue` replaces `canCompact`.
+   * Compacts everything, after the compaction in progress. Before each part it asks `mayContinue`, not `canCompact`.
    */
   compactAll(mayContinue: () => Promise<boolean>): Promise<void> {
     const ranges = Array.from({ length: RANGE_COUNT }, (_, range) => range);
     return this.#enqueue(() => this.#compact(ranges, () => true, mayContinue));
   }
 
-  /** Runs `work` unless a compaction is in progress, and starts none until it has ended. */
+  /** Runs `work`, such as reopening the database, unless a compaction is queued. None starts until it has ended. */
   async runIfIdle(work: () => Promise<void>): Promise<void> {
     if (this.#queued === 0) await this.#enqueue(work);
   }
@@ -168,7 +170,7 @@ export class RangeCompactor extends Worker {
 
   /** One check. It compacts the ranges with much garbage, then what a full disk needs, then bulk loads if idle. */
   async #run(): Promise<void> {
-    const wasIdle = this.#isIdle();
+    const wasIdle = this.#hasFewWrites();
     const isDeleting = this.#garbageSinceCheck >= DELETING_BYTES_MIN;
     this.#bytesSinceCheck = 0;
     this.#garbageSinceCheck = 0;
@@ -186,14 +188,14 @@ export class RangeCompactor extends Worker {
     // A bulk load may be in progress, so check again until the writes have stopped.
     if (!wasIdle) return this.wake(CHECK_EVERY_MS);
     await this.#compact(await this.#due("written", LOAD_SHARE, LOAD_BYTES_MIN), () =>
-      this.#isIdle(),
+      this.#hasFewWrites(),
     );
   }
 
   /**
-   * A manual compaction first flushes the write buffer to a table that spans all keys. Reads that pass through it make
-   * LevelDB merge it down, which can rewrite the whole database. So one compaction after a series of deletions, such as
-   * a handoff cleanup, is much cheaper than many during it, unless the garbage is worth that rewrite.
+   * Whether to wait for a series of deletions, such as a handoff cleanup, to end. Each manual compaction first flushes
+   * the write buffer to a table that spans all keys, and merging that down can rewrite the whole database. So one
+   * compaction at the end is much cheaper than many, unless a quarter of the database is garbage already.
    */
   async #canPostpone(due: readonly number[]): Promise<boolean> {
     const now = this.clock.now();
@@ -206,24 +208,24 @@ export class RangeCompactor extends Worker {
   /** Compacts until the disk has enough free space, beginning with the ranges that have the most garbage. */
   async #relieveDisk(): Promise<void> {
     const { shortfallBytes, urgentGarbageBytes } = this.#modules;
-    const lackingBytes = shortfallBytes();
-    if (lackingBytes === 0) return;
+    const bytesToFree = shortfallBytes();
+    if (bytesToFree === 0) return;
     const ranges: number[] = [];
     let bytes = 0;
     const byGarbage = [...this.#changes].toSorted(([, a], [, b]) => b.garbage - a.garbage);
     for (const [range, { garbage }] of byGarbage) {
-      if (garbage === 0 || bytes >= Math.max(lackingBytes, GARBAGE_BYTES_MIN)) break;
+      if (garbage === 0 || bytes >= Math.max(bytesToFree, GARBAGE_BYTES_MIN)) break;
       ranges.push(range);
       bytes += garbage;
     }
     // Wait for more garbage if there is too little, unless deletes are about to be refused and so could add no more.
-    const worthwhileBytes = Math.max(lackingBytes * SHORTFALL_SHARE, GARBAGE_BYTES_MIN);
+    const worthwhileBytes = Math.max(bytesToFree * SHORTFALL_SHARE, GARBAGE_BYTES_MIN);
     if (bytes < Math.min(worthwhileBytes, urgentGarbageBytes())) return;
     ranges.sort((a, b) => a - b);
     await this.#compact(ranges, () => shortfallBytes() > 0);
   }
 
-  #isIdle(): boolean {
+  #hasFewWrites(): boolean {
     return this.#bytesSinceCheck < IDLE_BYTES_MAX;
   }
 
