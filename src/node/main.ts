@@ -207,6 +207,7 @@ function asMember(node: ServedNode | undefined): Node {
 
 /**
  * Runs this process as a worker of the member that started it: a coordinator-only node without a port of its own.
+ * It first closes the LevelDB files that it has inherited, which would keep their disk space after deletion.
  * Resolves when the member has stopped it. See docs/design/018-workers.md.
  */
 export async function runWorker(terminated: AbortSignal): Promise<void> {
@@ -255,6 +256,7 @@ export async function runWorker(terminated: AbortSignal): Promise<void> {
   await channel.send({ kind: "response", totals: telemetry.totals() });
 }
 
+/** Updates the gauges before a metrics scrape. */
 function showState(node: ServedNode, telemetry: SystemTelemetry): void {
   node.showState();
   const { buckets } = node.clusterConfig;

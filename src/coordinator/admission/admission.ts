@@ -75,7 +75,8 @@ interface OperationFacts extends Pick<AdmissionRequest, "op"> {
   /** The operation's timeout counts from this instant. */
   readonly begun: Instant;
   /**
-   * The outcome to report if this attempt does nothing: `unknown` for a retry, since an earlier one may have applied.
+   * The outcome to report if this attempt is refused. It is `not-applied` for a first attempt, and `unknown` for a
+   * retry, since an earlier attempt may have applied. So it also tells `fail` whether this is a retry.
    */
   readonly refused: Outcome;
 }
@@ -93,8 +94,16 @@ interface AdmittedOperation {
 const WRITING: ReadonlySet<AdmissionRequest["op"]> = new Set(["write", "delete", "transaction"]);
 
 /**
- * Admission control, which every client operation passes. It provides the waits for the cluster configuration and its
- * lease, limits the operations in flight to `operationsMax`, gives each its deadline, and records how it ended.
+ * Admission control, which every client operation passes. It limits the operations in flight to `operationsMax`, gives
+ * each its deadline, and records how it ended.
+ *
+ * It also has the guards against a stale cluster configuration. The caller uses them in this order:
+ *
+ * 1. `caughtUp` waits for a newer configuration that this node has heard of.
+ * 2. `awaitLease` rules out one that it has not heard of. Only operations whose quorums must overlap need this.
+ * 3. `begin` registers the operation, so that a rebalance waits for it.
+ * 4. {@link checkLease}, after the work, detects that the lease of step 2 was lost meanwhile.
+ * 5. `succeed` detects a rebalance that has not waited. `run` does only steps 3 and 5.
  */
 export class Admission {
   /** Slows one user's large batches while other users are active. */
@@ -102,7 +111,7 @@ export class Admission {
   readonly #options: AdmissionOptions;
   readonly #modules: AdmissionModules;
   readonly #log: OperationLog;
-  /** The operations in flight per authenticated user. The keys of a batch's group all count until the group ends. */
+  /** The operations in flight per authenticated user. Unlike `#inflight`, it is not lowered by {@link release}. */
   readonly #shares = new TenantShares();
   #inflight = 0;
   #onIdle: (() => void)[] = [];
@@ -230,8 +239,8 @@ export class Admission {
       "quorate.mode": mode,
       ...(keys !== undefined && { "db.operation.batch.size": keys.count }),
     });
-    // The operation times out after the first duration. A quorum that is met within the second still counts, because a
-    // stalled process reads responses late that arrived in time.
+    // The operation times out after `timeoutMs`. A quorum that is met later, up to `requestTimeoutMaxMs`, still counts,
+    // because a stalled process is late in reading responses that arrived in time.
     const deadline = new Deadline(clock, timeoutMs - spentMs, requestTimeoutMaxMs - spentMs, span);
     this.#inflight += weight;
     if (user !== undefined) {
@@ -250,8 +259,8 @@ export class Admission {
   }
 
   /**
-   * Ends the operation, unless one rebalance has ended and another begun while it ran. That can happen only on a
-   * coordinator-only node, for whose operations the second rebalance may not have waited.
+   * Ends the operation, unless one rebalance has ended and another begun while it ran on a coordinator-only node. A
+   * rebalance waits for such a node through the members that know it, and the first may have removed all of those.
    *
    * @throws KvError `starting-or-draining` in that case; the caller must then call {@link fail}
    */
@@ -262,7 +271,7 @@ export class Admission {
     this.#end(admitted, undefined);
   }
 
-  /** @returns the error for the client. The outcome of a retry is unknown, because an earlier attempt may have applied. */
+  /** Ends the operation. @returns the error for the caller to throw, with the outcome `unknown` for a retry */
   fail(admitted: AdmittedOperation, error: unknown): unknown {
     const failure = admitted.facts.refused === "unknown" ? inDoubt(error) : error;
     this.#end(admitted, failure);
@@ -279,7 +288,7 @@ export class Admission {
     deadline.cancel();
     const error = failure ?? keys?.errors[0];
     deadline.span?.end(error === undefined ? undefined : resultOf(error));
-    // Not `weight`: `release` has already subtracted the keys that left the group.
+    // Not `weight`: `release` has already subtracted the keys that continue on their own.
     this.#inflight -= keys?.count ?? 1;
     if (user !== undefined) this.#shares.add(user, -weight);
     const durationMs = clock.now() - begun;

@@ -15,11 +15,11 @@ import { propertiesOf } from "../target.ts";
 import type { ReadAndRepair } from "./resolve-changes.ts";
 import type { Mirror } from "../../core/mirror/mirror.ts";
 
-// The types for building one change feed page. A page comes from the logs (`read-logs.ts`) or from a snapshot
+// The inputs and results of building a change feed page. It comes from the logs (`read-logs.ts`) or from a snapshot
 // (`snapshot.ts`), and mirrors, which replicate a bucket to another cluster, have their own variants of both
 // (`coordinator/mirror/record-feed.ts`).
 
-/** The parameters for building one change feed page. */
+/** `CursorScope` adds the feed's bucket and key prefix, and the `members` that store a part of the bucket. */
 export interface ChangesPlan extends CursorScope {
   readonly feed: CursorScope["feed"] & PlacedBucket;
   /** The version of the cluster configuration that enabled the bucket's change feed. */
@@ -32,7 +32,7 @@ export interface ChangesPlan extends CursorScope {
   readonly mirror: Mirror | undefined;
   /** Set by mirrors, which need full records, to replace `readLogs` and `snapshotPage`. */
   readonly readPage?: (cursor: ChangeCursor) => Promise<PageAttempt>;
-  /** Minimum time for which tombstones are kept. */
+  /** Minimum time for which tombstones are kept. A cursor that is older may have missed deletes. */
   readonly deletesKeptMs: number;
   readonly deadline: Deadline;
   /** Adds values if they were requested. Returns the first changes, as many as fit into the page: at least one. */
@@ -53,7 +53,7 @@ export interface ChangesPage {
   readonly cursor: ChangeCursor;
   /** If the request had no cursor: the one that was created for it, from which this page was read. */
   readonly start?: ChangeCursor | undefined;
-  /** The page includes every change made before it was started. */
+  /** The page includes every change made before the coordinator began to build it. */
   readonly isCurrent: boolean;
   /** Set in a mirror's page that would be current if the logs of these members were available. */
   readonly missingMembers?: readonly NodeId[] | undefined;

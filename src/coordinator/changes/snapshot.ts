@@ -24,9 +24,12 @@ import { assert } from "../../core/assert.ts";
 // listed, so whatever changes during the snapshot is delivered from the logs afterwards.
 //
 // Invariant: a member stays in the cursor only if it has responded for every page, because its position claims that the
-// subscriber has everything that the member stored before it. Suppose that a write of k has reached only n3 when the
-// positions are taken, and that k's page is built from n1 and n2. The write then reaches n2 and is acknowledged. If n3
-// stayed in the cursor, the logs of n1 and n3 would form a quorum in which k never appears.
+// subscriber has everything that the member stored before it. The feed later reads any quorum of the logs. For example:
+//
+// 1. A write of k reaches only n3. The positions are taken, so n3's is already past k.
+// 2. k's page is built from n1 and n2, and lacks the write.
+// 3. The write reaches n2, and is acknowledged.
+// 4. If n3 kept its position, the logs of n1 and n3 would form a quorum in which k never appears.
 
 /**
  * Minimum entries requested per replica group, which is a set of partitions that have the same replicas. Keys are
@@ -35,16 +38,20 @@ import { assert } from "../../core/assert.ts";
 const ENTRIES_MIN = 16;
 /** How often one page may query a replica group again, for a longer run of keys. */
 const REQUERIES_MAX = 4;
-/** Wait longer for stragglers here: a skipped member rejoins later, but then causes duplicate deliveries. */
+/**
+ * A long wait for stragglers, because a member that misses a page loses its position. After the snapshot its log is
+ * read from the cursor's `fence` instead, which delivers some changes twice.
+ */
 const STRAGGLER_MS = 1_000;
 
 /**
  * Creates the cursor for the start of a snapshot or, with `isNow`, for future changes only. `hasCopy`: the subscriber
  * already has keys of the bucket, so the snapshot must include tombstones.
  *
- * A cursor's `fence` is the timestamp up to which every change has been delivered. All replicas agree up to the GC
- * watermark, so a complete snapshot has delivered everything up to the watermark at its start. That watermark is kept
- * in `snapshot.fence`, and becomes the cursor's fence after the last page.
+ * A cursor's `fence` is the timestamp up to which the subscriber needs no more changes. It is not the write fence of
+ * tombstone GC. A member without a position starts from it, and the cursor expires once tombstones above it may have
+ * been collected. All replicas agree up to the GC watermark, so a complete snapshot has delivered everything up to the
+ * watermark at its start. That is kept in `snapshot.fence`, and becomes the cursor's fence after the last page.
  *
  * A cursor's `since` is the version of the cluster configuration that enabled the feed.
  *
@@ -56,7 +63,8 @@ export async function snapshotStart(
 ): Promise<ChangeCursor> {
   const { feed, since, members: nodes, replicasOf, deadline } = plan;
   // A bucket that receives older records from another cluster (`mirror`) has a lower watermark than the cluster.
-  const localWatermark = bucketWatermark(plan.mirror, modules.clusterWatermark());
+  // The members lower the `clusterWatermark` of their responses in the same way.
+  const ownWatermark = bucketWatermark(plan.mirror, modules.clusterWatermark());
   // Request no entries, only the position at which each member's log ends.
   const request = { ...feed, since, fence: NO_TIMESTAMP, entriesMax: 0, withMetadata: false };
   const responses = await queryLogs<LogResponse>(
@@ -73,8 +81,8 @@ export async function snapshotStart(
   const uncovered = uncoveredPartitions(replicasOf, coverageOf(responses));
   if (uncovered.length > 0) throw tooFew(uncovered.length);
   const watermarks = [...responses.values()].map(({ clusterWatermark }) => clusterWatermark);
-  const fence = Math.max(localWatermark, ...watermarks) as HlcTimestamp;
-  // A position is an entry number (`through`), and is valid only in the log of that data directory.
+  const fence = Math.max(ownWatermark, ...watermarks) as HlcTimestamp;
+  // A position is valid only in the log of that data directory. Here `through` is an entry number, not a key.
   const members = new Map(
     [...responses].flatMap(([node, { directory, through }]) =>
       through === undefined ? [] : [[node, { directory, number: through }] as const],
@@ -87,12 +95,12 @@ export async function snapshotStart(
 /** Whether the members in the cursor are still enough for every partition. */
 export function canSnapshot({ members }: ChangeCursor, { replicasOf }: ChangesPlan): boolean {
   const everywhere = new Set(Array.from({ length: PARTITION_COUNT }, (_, at) => at));
-  const queried = new Map([...members.keys()].map((node) => [node, everywhere] as const));
-  return uncoveredPartitions(replicasOf, queried).length === 0;
+  const coverage = new Map([...members.keys()].map((node) => [node, everywhere] as const));
+  return uncoveredPartitions(replicasOf, coverage).length === 0;
 }
 
 /**
- * The next page of an initial snapshot. Each key is requested from all of its replicas in the cursor; a member that
+ * The next page of a snapshot. Each key is requested from all of its replicas in the cursor; a member that
  * fails is dropped from the cursor.
  *
  * @returns no `page` if too few of the cursor's members have responded for some partition
@@ -106,9 +114,9 @@ export async function snapshotPage(
   const { snapshot, since } = cursor;
   const { bucket, partitionSegments } = plan.feed;
   const { replicasOf, limit, mirror } = plan;
-  const queried = (partition: number): readonly NodeId[] =>
+  const replicasInCursor = (partition: number): readonly NodeId[] =>
     replicasOf(partition).list.filter((node) => cursor.members.has(node));
-  const groups = replicaGroups(queried, (partition) => replicasOf(partition).n);
+  const groups = replicaGroups(replicasInCursor, (partition) => replicasOf(partition).n);
   const pages = await queryGroups(groups, { snapshot, plan }, modules);
   const failed = new Set(pages.flatMap((page) => page.failed));
   const attempt = { queried: [...cursor.members.keys()], unresponsive: [...failed] };
@@ -126,8 +134,8 @@ export async function snapshotPage(
       records,
     })),
   );
-  // A subscriber without a copy does not need deleted or expired keys. `isLive` alone would let an expired lease pass
-  // in a read-only mirror, which cannot write the lease's tombstone.
+  // A subscriber without a copy does not need deleted or expired keys. A lease (a `strong` value with a TTL) is live
+  // until its tombstone is written. A read-only mirror cannot write that, so there an expired lease is hidden too.
   const isWanted = (versions: ReplicaVersions): boolean => {
     const merged = mergedOf(versions);
     if (snapshot.hasCopy) return true;

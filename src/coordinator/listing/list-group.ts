@@ -79,7 +79,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
     if (clock > this.clock) this.clock = clock;
   }
 
-  /** Drops the keys up to this one. */
+  /** Drops the buffered keys up to this one, which the client's page has taken. */
   consume(through: Key): void {
     const rest = { ...this.#plan.range, after: through };
     this.entries = this.entries.filter(({ key }) => isWithin(rest, key));
@@ -168,7 +168,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
       withWork: true,
       warmsCache,
     };
-    // Rounds run concurrently here, and a deadline can notify only one round, so each gets its own.
+    // The groups run their rounds concurrently, and a deadline can notify only one round, so each gets its own.
     const leftMs = this.#plan.deadline.at - modules.clock.now();
     const deadline = new Deadline(modules.clock, leftMs, leftMs, this.#plan.deadline.span);
     try {

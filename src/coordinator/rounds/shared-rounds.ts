@@ -28,7 +28,7 @@ import { labelOf } from "./round-monitor.ts";
  */
 const DEADLINE_SPREAD_MAX = 1 / 16;
 
-/** One key's part of a shared round. */
+/** One key's part of a shared round. In this file, `key` is this object, not the key's bytes. */
 export interface KeyRound<T> {
   readonly preferenceList: readonly NodeId[];
   /** How many replicas are contacted initially. */
@@ -56,19 +56,19 @@ interface Recipient {
   readonly deadline: Instant;
 }
 
-/** A key in a group, with its progress. It is not a cluster member. */
-interface Member<K> {
+/** A key in a group, with its progress. */
+interface Entry<K> {
   readonly key: K;
   readonly resolve: (result: KeyResult | undefined) => void;
   readonly reject: (error: unknown) => void;
   failed: ReplicaFailure[] | undefined;
-  /** `alone`: a replica refused this key, which must repeat the phase in a round of its own to reach another one. */
+  /** `alone`: a replica refused this key's query, which must be repeated in a round of its own to reach another. */
   end: RoundEnd | "alone" | undefined;
   isResolved: boolean;
 }
 
 interface Group<K> {
-  readonly members: Member<K>[];
+  readonly entries: Entry<K>[];
   /** The deadline of the first key. */
   readonly firstUntil: Instant;
   readonly spreadMs: number;
@@ -83,6 +83,8 @@ const NO_FAILURES: readonly ReplicaFailure[] = [];
  * Groups the rounds of unrelated keys. When a sequencer (the replica that orders a key's writes) starts the same phase
  * for several keys in one tick, as it does for a batch, they run as one `GroupRound` with one message per node. Each
  * key keeps its own quorum and outcome. `K` is what is sent for a key, and `T` a replica's response for it.
+ *
+ * A `Group` collects the keys of one tick. It is then split into a `Subgroup` for each set of replicas.
  */
 export class SharedRounds<K extends KeyRound<T>, T> {
   readonly #phase: SharedPhase<K, T>;
@@ -99,8 +101,8 @@ export class SharedRounds<K extends KeyRound<T>, T> {
   /** The keys for which nothing has been sent yet. */
   get backlog(): Backlog {
     const sum = { count: 0, bytes: 0 };
-    for (const { members, bytes } of this.#open) {
-      sum.count += members.length;
+    for (const { entries, bytes } of this.#open) {
+      sum.count += entries.length;
       sum.bytes += bytes;
     }
     return sum;
@@ -109,8 +111,9 @@ export class SharedRounds<K extends KeyRound<T>, T> {
   /**
    * Adds the key to a group.
    *
-   * @returns undefined, at once or through the promise, if the caller must run a round for this key alone. Nothing was
-   * sent for it then, except perhaps a query that some replica refused; its quorum has counted that.
+   * @returns undefined, at once or through the promise, if the caller must run a round for this key alone. For a write
+   * or a Paxos phase, nothing has been sent then. A timestamp query, which contacts only some replicas at first, may
+   * have been sent and refused by one. Its quorum has counted responses, so the caller starts again with a new one.
    */
   run(key: K): Promise<KeyResult | undefined> | undefined {
     const { bytes, deadline } = key;
@@ -122,13 +125,13 @@ export class SharedRounds<K extends KeyRound<T>, T> {
     group.bytes += bytes;
     return new Promise((resolve, reject) => {
       const isResolved = false;
-      group.members.push({ key, resolve, reject, failed: undefined, end: undefined, isResolved });
+      group.entries.push({ key, resolve, reject, failed: undefined, end: undefined, isResolved });
     });
   }
 
   #openGroup(until: Instant): Group<K> {
     const spreadMs = (until - this.#modules.clock.now()) * DEADLINE_SPREAD_MAX;
-    const group: Group<K> = { members: [], firstUntil: until, spreadMs, until, bytes: 0 };
+    const group: Group<K> = { entries: [], firstUntil: until, spreadMs, until, bytes: 0 };
     this.#open.push(group);
     void this.#start(group);
     return group;
@@ -138,33 +141,33 @@ export class SharedRounds<K extends KeyRound<T>, T> {
     await Promise.resolve();
     // Microtasks run in order, so this group is the oldest.
     this.#open.shift();
-    const { members } = group;
+    const { entries } = group;
     // No other key has joined, so there is nothing to share.
-    if (members.length === 1) return members[0]?.resolve(undefined);
+    if (entries.length === 1) return entries[0]?.resolve(undefined);
     const { clock } = this.#modules;
     const deadline = new Deadline(clock, group.until - clock.now());
     try {
-      await this.#runGroup(members, deadline);
+      await this.#runGroup(entries, deadline);
     } catch (error) {
-      for (const { reject } of members) reject(error);
+      for (const { reject } of entries) reject(error);
     } finally {
       deadline.cancel();
     }
   }
 
-  #runGroup(members: readonly Member<K>[], deadline: Deadline): Promise<void> {
+  #runGroup(entries: readonly Entry<K>[], deadline: Deadline): Promise<void> {
     const { buggify, clock } = this.#modules;
     const phase = this.#phase;
     const { name } = phase;
-    // By replica set, and then by the number of replicas that are contacted first.
+    // By replica set, and then in a sparse array by `first`. `flat` skips the holes.
     const subgroups = new Map<string, Subgroup<K, T>[]>();
     const round = { name, deadline, begunAt: clock.now(), clock };
-    for (const member of members) {
-      const { first, preferenceList } = member.key;
+    for (const entry of entries) {
+      const { first, preferenceList } = entry.key;
       const id = this.#idOf(preferenceList);
       let byFirst = subgroups.get(id);
       if (byFirst === undefined) subgroups.set(id, (byFirst = []));
-      (byFirst[first] ??= new Subgroup(this.#orderOf(member.key), first, round)).include(member);
+      (byFirst[first] ??= new Subgroup(this.#orderOf(entry.key), first, round)).include(entry);
     }
     // `timestamp` and `promise` (the Paxos prepare) store no value; a write phase follows them.
     const isWrite = !HAS_NEXT_ROUND.has(name);
@@ -211,7 +214,7 @@ function fits<K>(
 ): boolean {
   return (
     Math.abs(group.firstUntil - deadline.at) <= group.spreadMs &&
-    group.members.length < BATCH_ITEMS_MAX &&
+    group.entries.length < BATCH_ITEMS_MAX &&
     group.bytes + bytes <= GROUP_BYTES_MAX
   );
 }
@@ -222,14 +225,20 @@ interface RoundFacts extends Pick<RoundModules, "clock"> {
   readonly begunAt: Instant;
 }
 
-/** The keys of a shared round that have the same replicas. Each ends with its own verdict. */
+/**
+ * The keys of a shared round that have the same replicas. `GroupRound` treats it as one quorum, and it passes each call
+ * on to the keys' own quorums, so that each key ends with its own verdict.
+ *
+ * `include` adds the keys before the round. `GroupRound` then calls `sendTo` before each message, `add` with each
+ * response, and `verdict` to see whether all keys have ended. `close` comes last.
+ */
 class Subgroup<K extends KeyRound<T>, T> implements SubgroupQuorum<K, T> {
   readonly replicas: readonly NodeId[];
   readonly first: number;
   readonly #round: RoundFacts;
-  readonly #members: Member<K>[] = [];
+  readonly #entries: Entry<K>[] = [];
   /** The keys in each node's message, in the order of its responses. */
-  readonly #sent = new Map<NodeId, readonly Member<K>[]>();
+  readonly #sent = new Map<NodeId, readonly Entry<K>[]>();
   /** Keys that go on to another phase wait for each other, so that they share that too. */
   #delaysResults: boolean;
   #pending = 0;
@@ -243,47 +252,47 @@ class Subgroup<K extends KeyRound<T>, T> implements SubgroupQuorum<K, T> {
   }
 
   get items(): readonly K[] {
-    return this.#members.map(({ key }) => key);
+    return this.#entries.map(({ key }) => key);
   }
 
-  include(member: Member<K>): void {
-    this.#members.push(member);
+  include(entry: Entry<K>): void {
+    this.#entries.push(entry);
     this.#pending += 1;
   }
 
   /**
    * The keys to send to this node. It omits those whose quorum has become unreachable: a write that is reported as not
-   * applied must reach no further replica.
+   * applied must reach no further replica. `quorum.send` only tells a key's quorum that a request is leaving.
    */
   sendTo(node: NodeId): readonly K[] {
-    const members = this.#members.filter(({ key }) => key.quorum.wantsMore?.() !== false);
-    this.#sent.set(node, members);
-    for (const { key } of members) key.quorum.send?.();
-    return members.map(({ key }) => key);
+    const entries = this.#entries.filter(({ key }) => key.quorum.wantsMore?.() !== false);
+    this.#sent.set(node, entries);
+    for (const { key } of entries) key.quorum.send?.();
+    return entries.map(({ key }) => key);
   }
 
   add(node: NodeId, response: GroupResponse<T>, now: Instant): void {
     // The round falls back to another replica only if a whole message fails. A key that is refused within a successful
     // message, and still lacks a verdict, must therefore continue `alone` to reach the other replicas.
     const lacksFallback = response.kind === "ok" && this.first < this.replicas.length;
-    this.#sent.get(node)?.forEach((member, at) => {
-      if (member.end !== undefined) return;
+    this.#sent.get(node)?.forEach((entry, at) => {
+      if (entry.end !== undefined) return;
       const keyResponse = responseAt(response, at);
-      member.key.quorum.add(node, keyResponse, now);
+      entry.key.quorum.add(node, keyResponse, now);
       if (keyResponse.kind !== "ok")
-        (member.failed ??= []).push({ node, failure: keyResponse.reason });
-      this.#decide(member, now, lacksFallback && keyResponse.kind !== "ok" ? "alone" : undefined);
+        (entry.failed ??= []).push({ node, failure: keyResponse.reason });
+      this.#decide(entry, now, lacksFallback && keyResponse.kind !== "ok" ? "alone" : undefined);
     });
     if (!this.#delaysResults) this.#resolveEnded(now);
   }
 
-  /** Called once responses are long overdue. A quorum may then settle for fewer, and ended keys wait no longer. */
+  /** Called once responses are long overdue. Quorums stop waiting for optional ones, and ended keys resolve. */
   noteLongDelay(): void {
     const now = this.#round.clock.now();
-    for (const member of this.#members) {
-      if (member.end !== undefined) continue;
-      member.key.quorum.noteLongDelay?.();
-      this.#decide(member, now, undefined);
+    for (const entry of this.#entries) {
+      if (entry.end !== undefined) continue;
+      entry.key.quorum.noteLongDelay?.();
+      this.#decide(entry, now, undefined);
     }
     this.#delaysResults = false;
     this.#resolveEnded(now);
@@ -297,35 +306,35 @@ class Subgroup<K extends KeyRound<T>, T> implements SubgroupQuorum<K, T> {
 
   /** Called when the round has ended for this subgroup. */
   close(): void {
-    for (const member of this.#members) member.end ??= "deadline";
+    for (const entry of this.#entries) entry.end ??= "deadline";
     this.#resolveEnded(this.#round.clock.now());
   }
 
   /** Ends the key if its quorum has a verdict or its time is up. If not, the key's end is `otherwise`. */
-  #decide(member: Member<K>, now: Instant, otherwise: "alone" | undefined): void {
+  #decide(entry: Entry<K>, now: Instant, otherwise: "alone" | undefined): void {
     const { deadline, name } = this.#round;
-    member.end = endOf(name, member.key.quorum.verdict(), deadline, now) ?? otherwise;
-    if (member.end === undefined) return;
+    entry.end = endOf(name, entry.key.quorum.verdict(), deadline, now) ?? otherwise;
+    if (entry.end === undefined) return;
     this.#pending -= 1;
-    this.#hasFailed ||= member.end !== "met" && member.end !== "alone";
+    this.#hasFailed ||= entry.end !== "met" && entry.end !== "alone";
   }
 
   #resolveEnded(now: Instant): void {
     const { begunAt, deadline, name } = this.#round;
     const ms = Math.round(now - begunAt);
-    for (const member of this.#members) {
-      const { end, failed = NO_FAILURES } = member;
-      if (end === undefined || member.isResolved) continue;
-      member.isResolved = true;
-      // For the key's log line: the replicas' times from the shared round, which is the only phase of the group's
-      // deadline, with the key's own duration and end.
-      member.key.deadline.recordPhase(() => ({
+    for (const entry of this.#entries) {
+      const { end, failed = NO_FAILURES } = entry;
+      if (end === undefined || entry.isResolved) continue;
+      entry.isResolved = true;
+      // A `Deadline` also collects its operation's phases for the log. Copy the replicas' times from the group's
+      // deadline to the key's, with the key's own duration and end.
+      entry.key.deadline.recordPhase(() => ({
         ...deadline.phases()[0],
         phase: labelOf(name),
         ms,
         end,
       }));
-      member.resolve(end === "alone" ? undefined : { end, failed });
+      entry.resolve(end === "alone" ? undefined : { end, failed });
     }
   }
 }

@@ -70,7 +70,7 @@ export function parseChangeValue(name: Uint8Array, value: Uint8Array): Key | und
 /**
  * Marks a log entry as one that a mirror (replication to another cluster) must not send, such as that of a record which
  * came from that cluster. The mark takes no space: the entry is stored under `name`, but its checksum is computed over
- * this variant, and a reader tries both.
+ * this variant. A reader calls {@link parseChangeValue} with both names, and sees which one matches.
  */
 export function mirroredName(name: Uint8Array): Uint8Array {
   return concatBytes([name, MIRRORED]);

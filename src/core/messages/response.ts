@@ -49,7 +49,7 @@ import { encodeSized } from "./key-group.ts";
 //       attempts        knownMs, varint | rival, varint | hasAllAttempts, 1
 //     group             OK | for each key: length, 4 | that key's response
 //     scan, list, log   OK | the page, which the request's own file encodes
-//     report            OK | opaque bytes
+//     report            OK | opaque bytes (a `Report`, unrelated to the `AttemptReport` above)
 //
 // A `record` and `seen` have no length: they extend to the end of the payload.
 
@@ -72,12 +72,12 @@ export interface TimestampQueryResponse {
   readonly known: KnownWrite | undefined;
   /** In a `siblings` bucket: the versions that the replica stores or has seen superseded. */
   readonly seen?: CausalContext | undefined;
-  /** `lww` buckets only, and only from the coordinator's own replica: other replicas do not send it. */
+  /** `lww` buckets only. It is never encoded, so only the coordinator's own replica returns it. */
   readonly recent?: RecentWrites | undefined;
   /**
-   * What the replica knows of other attempts of the same write, if the query announced its own. `newest` is then at
-   * least `rival`, the highest timestamp that another attempt has announced. `knownMs` says how far back the replica's
-   * memory of write ids reaches, and `hasAllAttempts` is false if it may have forgotten an attempt.
+   * What the replica knows of other attempts (retries) of the same write. Set if the query named its own attempt.
+   * `newest` is then at least `rival`, the highest timestamp that another attempt has announced. `knownMs` says how far
+   * back the replica's memory of write ids reaches, and `hasAllAttempts` is false if it may have forgotten an attempt.
    */
   readonly report?: AttemptReport | undefined;
 }

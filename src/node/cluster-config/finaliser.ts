@@ -15,11 +15,11 @@ import type { ConfigChanges } from "./config-changes.ts";
 import type { ConfigManager } from "./config-manager.ts";
 import { Worker } from "../background/worker.ts";
 
-/** The interval between checks of the members. A new cluster gets its identity after one or two checks. */
+/** The interval between checks of the members. A new cluster has no identity until a check succeeds. */
 const POLL_MS = 500;
 
 export interface FinaliserOptions {
-  /** 0: an upgrade is finalised only on an operator's command. */
+  /** 0: an upgrade is finalised only on an operator's command. A new cluster is still finalised automatically. */
   readonly finaliseAfterMs: number;
 }
 
@@ -57,7 +57,7 @@ export class Finaliser extends Worker {
   }
 
   async #check(): Promise<void> {
-    // Only a new release needs another finalisation, and that restarts the process.
+    // Only a new release needs another finalisation, and installing one restarts the process.
     if (isFinal(this.#modules.configManager.current)) return this.stop();
     const release = this.#dueRelease();
     if (release !== undefined) await this.#finalise(release);

@@ -34,7 +34,7 @@ interface LocalSiteModules extends PeerRequestModules {
 
 export type MirrorUpdate = Omit<MirrorChange, "kind" | "stamp">;
 
-/** The combined state of the members that responded. */
+/** The responding members' states combined: the newest checkpoint, and the highest of each number. */
 export interface SiteSummary extends MemberState {
   readonly checkpoint: Checkpoint;
 }
@@ -50,6 +50,7 @@ export interface SiteSummary extends MemberState {
  */
 export class LocalSite {
   readonly #modules: LocalSiteModules;
+  /** Commits concurrent changes of several mirrors as one configuration change. */
   readonly #queue: ChangeQueue;
 
   constructor(modules: LocalSiteModules) {
@@ -65,9 +66,9 @@ export class LocalSite {
   }
 
   /**
-   * Compare-and-set of one mirror.
+   * Compare-and-set of one mirror. An undefined `expected` adds it, and an undefined `next` removes it.
    *
-   * @param properties for a change that also creates the bucket or changes its properties
+   * @param properties for a change that also creates the bucket (`create`) or replaces its properties (`adopt`)
    * @throws KvError `mirror-refused` if the mirror is no longer `expected`, and whatever a configuration change throws
    */
   change(
@@ -121,10 +122,13 @@ export class LocalSite {
 
   /**
    * Waits until every member has the current configuration, and has finished the writes that it admitted under earlier
-   * ones.
+   * ones. For example, after a change that makes the bucket read-only, it proves that no replica accepts writes.
    *
-   * @param records with any value, a member refuses while a resync or a rebalance is copying records to it. `settled`
-   * reads no records. `check` and `purge` scan the bucket: see {@link isEmpty}.
+   * @param records an additional step. With any value, a member refuses during a resync or a rebalance, which could
+   * still copy records to it.
+   * - `settled`: reads no records. While this site hands over to the peer, it also ends the bucket's transactions.
+   * - `check`: scans for a record of the bucket, and sets `isEmpty`.
+   * - `purge`: as `check`, but first deletes the bucket's records for a few seconds, to make way for a new copy.
    * @throws KvError `members-missing`
    */
   async barrier(
@@ -141,22 +145,24 @@ export class LocalSite {
   }
 
   /**
-   * Whether no member has a record of the bucket; with `purge`, after each has deleted some. The timeout is long,
-   * because the workers of all mirrors may scan at once, and a retry would only compete with the scan that timed out.
+   * Whether no member has a record of the bucket. With `purge` it also deletes records: repeat it until it is true.
+   * The timeout is long, because all mirrors may scan at once, and a retry would compete with the scan that timed out.
    */
   async isEmpty(bucket: BucketName, mirror: Mirror, records: "check" | "purge"): Promise<boolean> {
     return (await this.barrier(bucket, mirror, records, SCAN_TIMEOUT_MS)).isEmpty === true;
   }
 
   /**
-   * Which values this site may have deleted without keeping a tombstone. The reseed of a two-way mirror (one that
-   * accepts writes at both sites) needs this for each key that only the peer has: was it deleted here, or did it never
-   * arrive?
+   * Which values this site may have deleted without keeping a tombstone. A two-way mirror accepts writes at both sites,
+   * and a reseed merges their data again after replication has stopped. For each key that only the peer has, it must
+   * decide: was the key deleted here, or did it never arrive?
    *
-   * Normally this site keeps its tombstones for the peer, so the result is empty. A detached site has stopped keeping
-   * them, so there a missing value counts as deleted if this site may once have had it. With `upTo` = 200, the peer's
-   * value at timestamp 150 counts as deleted. One at 250 does not, unless one of this site's data `directories` wrote
-   * it.
+   * Normally a tombstone answers that, so the result is empty. A detached site no longer keeps tombstones for the peer,
+   * so it must infer the answer. A missing value counts as deleted in two cases:
+   *
+   * - It was written here, so this site certainly had it. Its actor id then starts with one of `directories`.
+   * - Its timestamp is at most `upTo`, so this site may have received it, and may have collected its tombstone. This is
+   *   a guess: with `upTo` = 200, a value at 150 counts as deleted even if it never arrived.
    */
   collectedDeletes(
     bucket: BucketName,
@@ -216,15 +222,15 @@ export class LocalSite {
       const timer = clock.after(timeoutMs, () => {
         for (const node of pending) onResponse(node, { kind: "unknown", reason: "deadline" });
       });
-      // Scanning a bucket takes long, so the failure detector must ignore the wait.
+      // A `records` step may take long, so the failure detector must ignore the wait.
       const isLongPoll = query.records !== undefined;
       const deadline = clock.now() + timeoutMs;
-      for (const peer of pending) {
+      for (const node of pending) {
         const response =
-          peer === self && member !== undefined
+          node === self && member !== undefined
             ? member.respond(request.json)
-            : requestPeer({ peer, request, deadline, isLongPoll }, this.#modules);
-        response.then((each) => onResponse(peer, each)).catch(reject);
+            : requestPeer({ peer: node, request, deadline, isLongPoll }, this.#modules);
+        response.then((each) => onResponse(node, each)).catch(reject);
       }
     });
   }

@@ -19,7 +19,7 @@ import { MetadataReader } from "./metadata-reader.ts";
 import { NEWER } from "../store/stored-records.ts";
 import type { ReplicaModules } from "./replica-modules.ts";
 
-/** The concurrency limit for listings across all callers, and how many more may be queued. */
+/** The concurrency limit for scans (all listings but range reads), and how many more may be queued. */
 const LISTS_MAX = 4;
 const LISTS_WAITING_MAX = 256;
 /**
@@ -53,7 +53,7 @@ interface ListQueue {
   readonly waitingMax: number;
 }
 
-interface PageLimits {
+interface PageOptions {
   /** Whether to keep each record's list of recent write ids, which only the scrub compares. */
   readonly withRecent: boolean;
   readonly withSizes: boolean | undefined;
@@ -158,8 +158,8 @@ export class Lister {
       if ("kind" in page) return page;
       // The last key that the page covers; undefined if it covers the rest of the range.
       const end = page.ended ? undefined : (page.through ?? page.entries.at(-1)?.key);
-      // The quarantine is checked both before and after the scan: a key that was repaired meanwhile may have been
-      // scanned while it was still missing.
+      // A quarantined key may be missing from the page. The list from before the scan covers keys that were repaired
+      // meanwhile, and the current list those that were found corrupt meanwhile.
       const mayLackKey = [...quarantinedBefore, ...this.#quarantined(request)].some(
         (key) => end === undefined || orderOf(request.range)(key, end) <= 0,
       );
@@ -266,7 +266,7 @@ export class Lister {
   /** Reads the records of the keys until the page is full or its time is up. */
   async #pageOf(
     { keys, ended }: FoundKeys,
-    { withRecent, withSizes, until, refusal }: PageLimits,
+    { withRecent, withSizes, until, refusal }: PageOptions,
   ): Promise<ReadPage | Failure> {
     const entries: PageEntry<KvRecord>[] = [];
     let recordBytes = 0;

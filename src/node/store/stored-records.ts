@@ -18,7 +18,7 @@ interface QuarantinedRecord {
   readonly isUnread?: true;
 }
 
-/** The state of a key in a replica's storage. */
+/** The state of a key in a replica's storage. An absent key is a `FullRecord` whose `record` is undefined. */
 export type Stored =
   | FullRecord
   | QuarantinedRecord
@@ -26,7 +26,7 @@ export type Stored =
   | { readonly kind: "newer" }
   | { readonly kind: "failed"; readonly error: unknown };
 
-/** Like `Stored`, but a large record, whose value is stored under another key, may be just its metadata. */
+/** Like `Stored`, but a large record, whose value is stored under another key, may have the kind `metadata`. */
 export type StoredMetadata = Stored | KnownRecord;
 
 /**
@@ -38,7 +38,7 @@ const READS_MAX = 3;
 /** The response to any request for a key whose record a newer release wrote. */
 export const NEWER: Failure = { kind: "refused", reason: "newer-record" };
 
-/** The most keys to pass to one `getMany`. Values may be large, and all values of a call are in memory together. */
+/** Callers pass at most this many keys to one `getMany`, because all values of a call are in memory together. */
 export const KEYS_AT_A_TIME = 128;
 
 type Found =

@@ -40,7 +40,7 @@ export interface TombstoneGcOptions {
 interface TombstoneGcModules {
   readonly clock: Clock;
   readonly commits: Pick<CommitQueue, "flush">;
-  /** This node's stored write fence and local GC watermark. */
+  /** The store of this node's write fence and local GC watermark. `raise` returns the write to pass to `put`. */
   readonly watermark: GcWatermark;
   readonly peers: () => readonly NodeId[];
   /** No rebalance is in progress, and all other members know that. */
@@ -57,8 +57,8 @@ interface TombstoneGcModules {
   /** The upgrade to the release with this feature is finalised. */
   readonly isFinal: (feature: "register-gc" | "siblings-gc") => boolean;
   /**
-   * The id of this data directory. undefined until every peer has had the chance to report that it was rolled back, and
-   * until the upgrade is finalised that lets a scrub make other members flush their disks (`SyncBarrier`).
+   * The id of this data directory, for `#enableResumedPasses`. undefined until the upgrade to `SyncBarrier` is
+   * finalised, and until every peer has had the chance to report that this disk was restored to an older state.
    */
   readonly confirmedDirectory: () => string | undefined;
   /** Writes metadata with fsync. */
@@ -100,14 +100,16 @@ const NO_PROGRESS = { fence: NO_TIMESTAMP, compared: NO_TIMESTAMP, local: NO_TIM
  * delete it at its own pace. Records from a mirror bypass the fence, so a mirrored bucket has a lower limit
  * (`bucketWatermark`).
  *
- * Nothing rejects a repair that a member sends and that the network delays beyond the wait of step 3. It bypasses the
- * fence, because the scrub must spread old versions, and its deadline counts from its arrival. Instead, its sender
- * holds the watermark back. A connection delivers in order, so the heartbeats behind the repair get no response either.
- * The sender then suspects the receiver (`blocker`) and does not raise its `local`, so the repair still meets the
- * tombstone. A reconnect cannot get heartbeats past the repair: the receiver destroys the old connection before it
- * serves the new one (`PeerListener`), which also drops the bytes that it has buffered but not yet handled. This part
- * of the invariant depends on timing: the wait in step 3 includes the failure detector's timeout. Coordinator-only
- * nodes have no `local` to hold back, so replicas do reject their repairs of values up to `highestWatermarkFor`.
+ * One hazard remains: n3 sends the old value to n1 as a repair, and the network delays it beyond the wait of step 3.
+ * n1 would accept it, because repairs bypass the fence (the scrub must spread old versions) and their deadline counts
+ * from arrival. So n3 holds the watermark back, and the repair still meets the tombstone:
+ *
+ * - A connection delivers in order, so n3's later heartbeats get no response either. n3 suspects n1 (`blocker`), and
+ *   does not raise its `local`. This depends on timing: the wait of step 3 includes the failure detector's timeout.
+ * - A reconnect cannot get heartbeats past the repair, because n1 first destroys the old connection with its unread
+ *   bytes (`PeerListener`).
+ * - A coordinator-only node has no `local` to hold back. So a replica rejects a repair from one if it would add a value
+ *   with a timestamp up to `highestWatermarkFor`.
  *
  * Nothing advances while a member is down or out of sync, or during a rebalance, because the pass would miss a replica.
  * Data that predates the watermark can still come back on a disk, and that is handled elsewhere: a resync drops it
@@ -116,11 +118,16 @@ const NO_PROGRESS = { fence: NO_TIMESTAMP, compared: NO_TIMESTAMP, local: NO_TIM
  * docs/design/005-tombstone-gc.md.
  *
  * In the code, each tick runs `#advance`. Step 1 is `#raiseFence`, step 2 is the scrub's calls of `beginPass` and
- * `onPassComplete`, and step 3 is `#raiseWatermark`. `#enableModes` and `#enableResumedPasses` exist for upgrades from
- * earlier releases. The getters combine the members' `local` values in several ways. If this node is n1, and n1, n2 and
- * n3 report 100, 200 and 300:
+ * `onPassComplete`, and step 3 is `#raiseWatermark`. Two additions can be skipped at first reading:
  *
- *     lowestWatermark    100  what `Sweeper` uses; it drops while a member is out of sync
+ * - Restarts. A crash may undo an unsynced tombstone that a pass has seen here, so the pass no longer counts
+ *   (`#stillHasCompared`), unless it made this node flush (`#enableResumedPasses`).
+ * - Upgrades. Earlier releases did not follow the steps for `strong` and `siblings` records (`#enableModes`).
+ *   `watermarkFor`, `highestWatermarkFor` and `pruningWatermark` ignore a watermark from those releases.
+ *
+ * The getters combine the members' `local` values. If this node is n1, and n1, n2 and n3 report 100, 200 and 300:
+ *
+ *     lowestWatermark    100  the cluster GC watermark now, for `Sweeper`; it drops while a member is out of sync
  *     clusterWatermark   100  the highest that `lowestWatermark` has been since this node started
  *     watermarkOfOthers  200  the lowest without this node
  *     highestWatermark   300  no node can have collected a tombstone above it
@@ -132,10 +139,11 @@ export class TombstoneGc extends Worker {
   /** The three timestamps that this member reports. */
   #announced: Omit<WatermarkState, "highestFence" | "siblingsAbove"> = NO_PROGRESS;
   #clusterWatermark = NO_TIMESTAMP;
+  /** The highest fence of any member as of the last `#recompute`. The getter adds this node's current values. */
   #highestFence: HlcTimestamp;
-  /** Readings of the slowest member clock during this run, oldest first. */
+  /** Readings of the slowest member's clock since this process started, oldest first. */
   #readings: readonly { readonly at: Instant; readonly timestamp: HlcTimestamp }[] = [];
-  /** The first write fence of this run. Data that was compared before it, and not flushed, may have been lost since. */
+  /** The first fence that this process has raised in this generation. A pass up to it began after the last restart. */
   #firstFence: HlcTimestamp | undefined;
   #generation: string;
   /** The generation in which the current pass began. */
@@ -161,8 +169,8 @@ export class TombstoneGc extends Worker {
     this.#highestFence = modules.watermark.fence;
     this.siblingsLimit.note(modules.watermark.siblingsAbove);
     const { fence, flushed, local } = modules.watermark;
-    // The stored fence is from an earlier run of this process. A pass up to it can count only if passes make this node
-    // flush, which `flushed` records (`#enableResumedPasses`). Without that, reporting the fence would be of no use.
+    // Reporting the stored fence lets passes up to it begin. They count for this node only if `flushed` is set; see
+    // `#stillHasCompared`.
     this.#announce({ ...NO_PROGRESS, local, ...(flushed && { fence }) });
   }
 
@@ -277,7 +285,7 @@ export class TombstoneGc extends Worker {
     return locals.length === 0 ? NO_TIMESTAMP : (Math.min(...locals) as HlcTimestamp);
   }
 
-  /** The cluster GC watermark. All local watermarks have reached it, so no older version below it can reappear. */
+  /** The highest cluster GC watermark so far. Every `local` has reached it, so no older version can reappear. */
   get clusterWatermark(): HlcTimestamp {
     return this.#clusterWatermark;
   }
@@ -292,7 +300,7 @@ export class TombstoneGc extends Worker {
     return this.#modules.watermark.siblingsAbove !== undefined;
   }
 
-  /** The watermark up to which version vectors are pruned; undefined while no prunable record may be written. */
+  /** The watermark up to which version vectors are pruned; undefined until the upgrade that allows it is finalised. */
   get pruningWatermark(): HlcTimestamp | undefined {
     if (!this.#modules.isFinal("siblings-gc")) return undefined;
     return this.watermarkFor("siblings", this.lowestWatermark);
@@ -313,7 +321,7 @@ export class TombstoneGc extends Worker {
   }
 
   /**
-   * Call this before each segment of a scrub pass.
+   * Call this before each segment of a scrub pass. The scrub keeps the first segment's result for the whole pass.
    * @returns the timestamp up to which all replicas reject new writes; {@link NO_TIMESTAMP} while that is not known for
    * all of them.
    */
@@ -331,8 +339,8 @@ export class TombstoneGc extends Worker {
   }
 
   /**
-   * Stores the highest known fence. Call this before a copied partition counts as in sync: the copy lacks the registers
-   * that its sources have collected, and only the fence stands for their promises.
+   * Stores the highest known fence. Call this before a copied partition counts as in sync. A collected Paxos register
+   * takes its promise with it, and the sources reject older ballots by their fence instead. This node must do so too.
    *
    * @throws StorageError
    */
@@ -394,13 +402,15 @@ export class TombstoneGc extends Worker {
    * did not fence or compare them, so a watermark that those releases prepared proves nothing about them. Only a
    * watermark above the current highest fence applies. This runs only while there is no `blocker`, so all members know
    * of the finalisation, and follow the new rules for every higher fence.
+   *
+   * The order (registers, `siblings`, then `#enableResumedPasses`) is that of the stored array, which allows no gaps.
    */
   async #enableModes(): Promise<void> {
     const { watermark, isFinal, put } = this.#modules;
     if (!this.collectsRegisters && isFinal("register-gc"))
       await put(watermark.raise({ registersAbove: this.highestFence }));
     if (!this.collectsRegisters || !isFinal("siblings-gc")) return;
-    // `note` keeps the lowest limit that any member has chosen, so after the first tick this changes nothing.
+    // Any member's limit is safe for all, and `note` keeps the lowest. So after the first tick this changes nothing.
     this.siblingsLimit.note(this.highestFence);
     const siblingsAbove = this.siblingsLimit.above;
     if (siblingsAbove !== watermark.siblingsAbove) await put(watermark.raise({ siblingsAbove }));
@@ -466,8 +476,8 @@ export class TombstoneGc extends Worker {
   async #raiseFence(): Promise<void> {
     const { watermark, put } = this.#modules;
     const reading = this.#agedClockReading();
-    const aheadMs = msOfTimestamp(reading) - msOfTimestamp(this.#highestFence);
-    const isDue = aheadMs >= this.#options.forgetAfterMs / FENCE_STEPS;
+    const riseMs = msOfTimestamp(reading) - msOfTimestamp(this.#highestFence);
+    const isDue = riseMs >= this.#options.forgetAfterMs / FENCE_STEPS;
     // Another member's higher fence is adopted immediately, because that member has already waited `forgetAfterMs`.
     const fence = isDue ? reading : this.#highestFence;
     if (fence <= watermark.fence) return;
@@ -484,8 +494,11 @@ export class TombstoneGc extends Worker {
     const { clock, peers } = this.#modules;
     // This time leaves out suspends, so that a reading never seems older than it is.
     const now = awakeNow(clock);
-    const aheadMs = Math.min(0, ...peers().map((peer) => this.#peerStates.get(peer)?.aheadMs ?? 0));
-    const timestamp = timestampOfMs(Math.max(0, clock.wallMs() + aheadMs));
+    const slowestMs = Math.min(
+      0,
+      ...peers().map((peer) => this.#peerStates.get(peer)?.aheadMs ?? 0),
+    );
+    const timestamp = timestampOfMs(Math.max(0, clock.wallMs() + slowestMs));
     const last = this.#readings.at(-1);
     // A reading that shows a clock going backwards is always kept.
     const isRedundant =

@@ -35,9 +35,17 @@ export const VALUE_SECURITY_HEADERS: readonly string[] = Object.entries({
  * One HTTP request and its response, as the routes see them. It hides which of the two parsers read the request: the
  * fast path, whose `BufferedRequest` has its whole body, or node:http, whose body is a stream.
  *
- * It also does what every response needs: it adds the common headers, counts large bodies against the byte budget
- * (`ClientBytes`, the limit on memory that clients can tie up), checks again that the user may see the result of a
- * read, and turns errors into problem documents (RFC 9457).
+ * It also does what every response needs: it adds the common headers, checks again that the user may see the result of
+ * a read, and turns errors into problem documents (RFC 9457).
+ *
+ * It counts large bodies against the byte budget (`ClientBytes`), the limit on memory that clients can tie up:
+ *
+ * - Request: `readBody` first reserves the announced size (`acquireBudget`), which may wait. It then counts each chunk
+ *   that it has to collect from the stream (`holdBody`), which may fail. `releaseBody` undoes both.
+ * - Response: `checkCapacity` rejects a read while the budget is exhausted. `#holdResponse` counts what is unsent.
+ *
+ * An exchange ends with `respond` or `openStream` (the handler's result), `fail` (the handler threw), or `refuse` (the
+ * server gives up on a malformed or slow request while the handler still waits for it).
  */
 export class Exchange {
   readonly request: RequestHead;
@@ -84,11 +92,12 @@ export class Exchange {
   /** {@link refuse} has responded, so the handler's own response must be dropped. */
   #isRefused = false;
   #closesConnection: boolean;
+  /** False after {@link respondOverBudget}. */
   #needsBudget = true;
   /** The request has no body, or the body has been read completely. */
   #bodyTaken: boolean;
   #stream: ResponseStream | undefined;
-  #isStreamEnded = false;
+  #mustEndStream = false;
   #errorCode: string | undefined;
 
   constructor(opts: {
@@ -100,7 +109,6 @@ export class Exchange {
     clientBytes: ClientBytes;
     sendTimes: SendTimes;
     dates: HttpDates;
-    /** The CORS headers for the response. */
     corsHeaders: readonly string[];
     /**
      * Set if a worker process has accepted the request and relayed it to this, the main process: when it arrived there.
@@ -195,7 +203,10 @@ export class Exchange {
     return socket.readableEnded || socket.destroyed;
   }
 
-  /** The request may be stale: it may have waited while this process was paused, or its client has given up. */
+  /**
+   * The request may be stale: it may have waited while this process was paused, or its client has given up. Such a
+   * write may be meant for a removed bucket of the same name (`reused-names.ts`).
+   */
   get showsDelay(): boolean {
     return this.#isAfterPause || this.hasClientClosed;
   }
@@ -213,15 +224,15 @@ export class Exchange {
   }
 
   /**
-   * Marks a request without a body as complete. The empty read stops node:http from draining the request after the
-   * response, which would cost a full set of stream events.
+   * Marks a request that ends with its headers as complete. The empty read stops node:http from draining the request
+   * after the response, which would cost a full set of stream events.
    */
   endWithHead(): void {
     this.#bodyTaken = true;
     this.#incoming?.read(0);
   }
 
-  /** @returns undefined unless all `length` bytes of the body have arrived. */
+  /** @param length 0 if unknown. @returns undefined unless exactly the whole body is buffered; read the stream then */
   takeBody(length: number): Uint8Array | undefined {
     const { request } = this;
     if (request instanceof BufferedRequest) return request.takeBody();
@@ -232,7 +243,7 @@ export class Exchange {
   }
 
   /**
-   * Waits for byte budget to read a large body.
+   * Waits until the announced size of a large body is reserved.
    * @throws KvError `overloaded` if none becomes available in time
    */
   async acquireBudget(body: Parameters<ClientBytes["enter"]>[1]): Promise<void> {
@@ -248,7 +259,8 @@ export class Exchange {
 
   /**
    * Counts a chunk of the body against the byte budget until {@link releaseBody}.
-   * @returns an error if the budget is exhausted
+   * @param outcome the outcome to report in the error
+   * @returns an error if other requests have exhausted the budget; this body's own bytes never do
    */
   holdBody(bytes: number, outcome: Outcome): KvError | undefined {
     const refusal = this.#clientBytes.refusal(outcome, this.user, this.#bodyBytes);
@@ -266,7 +278,7 @@ export class Exchange {
   }
 
   /**
-   * Call it before starting work.
+   * {@link respond} calls this for a GET. A route whose response may be large calls it before it does the work.
    * @throws KvError `overloaded` if there is no byte budget for a large response
    */
   checkCapacity(): void {
@@ -364,7 +376,7 @@ export class Exchange {
       clientBytes: this.#clientBytes,
       user: this.user,
     });
-    if (this.#isStreamEnded) this.#stream.end();
+    if (this.#mustEndStream) this.#stream.end();
     return this.#stream;
   }
 
@@ -378,7 +390,7 @@ export class Exchange {
    * A stream that is opened later ends at once.
    */
   endStream(): void {
-    this.#isStreamEnded = true;
+    this.#mustEndStream = true;
     this.endOpenStream();
   }
 
@@ -395,6 +407,7 @@ export class Exchange {
     return !this.#isRead && Number(this.request.headers["kv-attempt"]) >= 2;
   }
 
+  /** Also notes the time: the client's next request on this connection gets its {@link sentAfter} from it. */
   #writeHead(status: number, headers: string[], body?: Uint8Array | string): void {
     this.#sendTimes.responding(this.request.socket);
     headers.push("KV-Request-Id", this.requestId, "Server-Timing", this.timing.text());
@@ -420,8 +433,8 @@ export class Exchange {
   }
 
   /**
-   * Writes a short body as latin1 text, which node:http concatenates with the headers. Corking and writing before `end`
-   * sends both in one plain write; `end(text)` would add an empty chunk and need a writev.
+   * Writes a short binary body as latin1 text, which node:http concatenates with the headers. Corking and writing
+   * before `end` sends both in one plain write; `end(text)` would add an empty chunk and need a writev.
    */
   #end(body: Uint8Array | string): void {
     if (typeof body === "string" || body.length > SINGLE_WRITE_BYTES_MAX) {

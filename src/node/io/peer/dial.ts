@@ -31,6 +31,7 @@ import { addressesIn } from "./member-addresses.ts";
 const NOT_TLS = ["ERR_SSL_WRONG_VERSION_NUMBER", "ERR_SSL_PACKET_LENGTH_TOO_LONG"];
 
 export interface DialOptions {
+  /** This node's id, its cluster's id and secrets, and the version of its partition layout (`epoch`). */
   readonly identity: PeerIdentity;
   /** A random id of this process. */
   readonly run: string;
@@ -141,8 +142,8 @@ async function handshake(
     });
   const peerRun = String(upgrade.headers[RUN_HEADER]);
   // The peer's proof covers the nonce in this node's headers, so it cannot be replayed.
-  const proven = { accepted, challenge, headers, run: peerRun };
-  const secret = secretBehind(upgrade.headers[PROOF_HEADER], "listener", proven);
+  const transcript = { accepted, challenge, headers, run: peerRun };
+  const secret = secretBehind(upgrade.headers[PROOF_HEADER], "listener", transcript);
   const peerInfo = nodeInfoIn(upgrade.headers);
   const rejection =
     secret === undefined ? "the peer does not know the secret" : refusalOfPeer?.(peer, peerInfo);

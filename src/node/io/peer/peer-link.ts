@@ -69,8 +69,7 @@ export class PeerLink {
   #state: PeerState = { kind: "unreachable", reason: "not connected yet" };
   /** Since when the peer has sent nothing although requests other than long polls are in flight. */
   #silentSince: Instant | undefined;
-  /** When the sweep timer was last armed. */
-  #sweptAt: Instant = 0;
+  #sweepArmedAt: Instant = 0;
   #sweepTimer: Timer | undefined;
   #redialTimer: Timer | undefined;
   #redialDelayMs: number;
@@ -291,6 +290,7 @@ export class PeerLink {
     if (this.#dialling === undefined) this.#redialLater();
   }
 
+  /** `hasEnded`: nothing listens where the peer was last reached, so its process has ended and is not merely slow. */
   #markUnreachable(reason: string, { hasEnded = false } = {}): void {
     this.#state = { kind: "unreachable", reason, hasEnded };
     if (this.#closed || this.#loggedReasons.has(reason)) return;
@@ -315,7 +315,7 @@ export class PeerLink {
 
   #armSweep(): void {
     const everyMs = this.#options.peerSilenceMs / SWEEPS_PER_SILENCE;
-    this.#sweptAt = this.#modules.clock.now();
+    this.#sweepArmedAt = this.#modules.clock.now();
     this.#sweepTimer = this.#modules.clock.after(everyMs, () => {
       this.#sweepTimer = undefined;
       this.#sweep(everyMs);
@@ -330,7 +330,7 @@ export class PeerLink {
     const now = this.#modules.clock.now();
     // A sweep that is a whole interval late means that this node was paused. Responses may be unread in the socket, so
     // nothing is timed out.
-    if (now - this.#sweptAt > 2 * everyMs) return;
+    if (now - this.#sweepArmedAt > 2 * everyMs) return;
     if (this.#silentSince !== undefined && now - this.#silentSince > peerSilenceMs) {
       this.#connection?.destroy(`no response for ${peerSilenceMs} ms with requests in flight`);
       return;
