@@ -28,14 +28,14 @@ interface Forward {
  * provably did not apply continues as a single operation, which can try the key's other replicas.
  */
 export async function forwardGroup(
-  { first, keys, quorumSize: w }: Group<WriteItem>,
+  { first: firstKey, keys, quorumSize: w }: Group<WriteItem>,
   run: GroupRun,
   modules: ProtocolModules,
 ): Promise<void> {
   const { deadline } = run;
   const { sequencers } = modules;
   // All keys of a group have the same mode, so the first stands for all.
-  const { forwarding } = PROTOCOLS[first.target.properties.mode];
+  const { forwarding } = PROTOCOLS[firstKey.target.properties.mode];
   assert(forwarding !== undefined, "the bucket's mode forwards groups");
   const bySequencer = new Map<NodeId, SequencerWrites>();
   for (const key of keys) {
@@ -83,7 +83,7 @@ function planOf(
 
 /**
  * The sequencer may respond to these with the key's value, which can be too large for a group's response: a conditional
- * increment, and a write whose `If-Match` can never hold, which it runs as a repair of the key (`isRepair`).
+ * increment, and a repair, which clients request with an `If-Match` that can never hold (`isRepair`).
  */
 function mayReturnValue({ condition, update }: WriteItem): boolean {
   return condition !== undefined && (isRepair(condition) || update?.kind === "increment");
@@ -91,23 +91,23 @@ function mayReturnValue({ condition, update }: WriteItem): boolean {
 
 /** Gives each write of one sequencer its result or error, or hands it on to run as a single operation. */
 function settle(
-  { quorum: { items, replicas }, end, selector }: EndedSubgroup<SequencerWrites>,
+  { quorum: writes, end, selector }: EndedSubgroup<SequencerWrites>,
   run: GroupRun,
   forwarding: Forwarding,
   modules: ProtocolModules,
 ): void {
-  for (const { key, operation, plan, quorum } of items) {
+  for (const { key, operation, plan, quorum } of writes.items) {
     try {
-      const attempt = attemptOf(plan, quorum, end, selector);
+      const outcome = attemptOf(plan, quorum, end, selector);
       // `refusedBy` makes the single write try this sequencer last. `locked`: a transaction or a backup holds the key,
       // and only a single write can wait for that.
-      if (attempt.kind === "refused")
-        run.runAsSingle({ at: key.at, item: { ...key.item, refusedBy: replicas[0] } });
-      else if (attempt.kind === "locked") run.runAsSingle(key);
+      if (outcome.kind === "refused")
+        run.runAsSingle({ at: key.at, item: { ...key.item, refusedBy: writes.replicas[0] } });
+      else if (outcome.kind === "locked") run.runAsSingle(key);
       else
         run.settle(key, {
           kind: "write",
-          result: forwarding.resultOf(operation, plan, attempt, modules),
+          result: forwarding.resultOf(operation, plan, outcome, modules),
         });
     } catch (error) {
       if (!(error instanceof KvError)) throw error;

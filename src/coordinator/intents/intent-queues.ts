@@ -12,10 +12,12 @@ import type { Deadline } from "../rounds/deadline.ts";
 import { leaveToRecovery, resolveIntent } from "./resolve.ts";
 import type { StepModules } from "./steps.ts";
 
-// As in Percolator, a transaction locks each of its keys with an intent, which is stored in the key's record. It
-// commits by replacing the intent on one of them, its primary key, with a commit record. A step is one request of a
-// transaction for one key, such as `lock`. A key's proposer, or sequencer, is the replica that runs Paxos for its
-// writes.
+// As in Percolator, a transaction locks each of its keys with a pending intent, which is stored in the key's record. It
+// commits by replacing the intent on one of them, its primary key, with a commit record, which is also an `Intent`. A
+// key has room for one, so a commit record still blocks other transactions, but no longer plain writes.
+//
+// The coordinator is the node that has the client's request. It sends each step of a transaction, such as `lock`, to
+// the key's proposer (in type names, its sequencer): the replica that runs Paxos for the key.
 
 /**
  * After this long, the proposer responds with `locked`, and the coordinator asks again. It is below the time after
@@ -24,12 +26,12 @@ import type { StepModules } from "./steps.ts";
 const WAIT_MS_MAX = 200;
 /** The time limit for ending a transaction whose intent is overdue: it has made others wait for as long as it may. */
 const RESOLVE_MS_MAX = 2_000;
-/** The `sinceMs` of a plain write, one outside transactions. It sorts first, because it holds up no one. */
+/** The `beganAtMs` of a write outside transactions, and of a `reject` step. They place no intent, so they go first. */
 const PLAIN_WRITE = -Infinity;
 
 interface Waiter {
   /** When its transaction began, or {@link PLAIN_WRITE}. */
-  readonly sinceMs: number;
+  readonly beganAtMs: number;
   /** Set while it sleeps. */
   wake: (() => void) | undefined;
 }
@@ -42,11 +44,12 @@ interface Queue {
 }
 
 /**
- * Queues the operations that find their key locked by a transaction's intent, at the key's proposer. They wait without
- * the key's in-memory lock, because the step that releases the intent needs that. When an intent is released, all plain
- * writes go first, and then the oldest transaction. A waiter that finds an overdue intent ends its transaction.
+ * Queues the operations that find an intent on their key, at the key's proposer. They wait without holding the
+ * proposer's mutex for the key, because the step that releases the intent needs that. When an intent is released, all
+ * plain writes go first, and then the oldest transaction. A waiter that finds an overdue intent ends the transaction
+ * that placed it.
  *
- * The queues affect only order and latency, so they can live in memory. The sequencer's `operationsMax` limits their
+ * The queues affect only order and latency, so they can live in memory. The proposer's `operationsMax` limits their
  * length.
  */
 export class IntentQueues {
@@ -60,8 +63,9 @@ export class IntentQueues {
   }
 
   /**
-   * Runs a step of a transaction. A `lock` step either waits in the key's queue or fails at once if the key is taken;
-   * the coordinator chooses which, with `waitsSinceMs`.
+   * Runs a step of a transaction. Two kinds wait in the key's queue (`waitsForIntents`): `reject`, and a `lock` to
+   * which the coordinator has given the transaction's start time, `waitsSinceMs`. Any other `lock` fails if the key is
+   * taken.
    */
   async runStep(
     request: SequencerRequest,
@@ -71,7 +75,7 @@ export class IntentQueues {
     const { key, step } = request;
     const queue = step?.kind === "lock" ? this.#queues.get(keyTextOf(key)) : undefined;
     // A repeated lock must not queue behind those that wait for its own intent. The ids are compared by prefix, because
-    // on the primary key the proposer appends a hash of its ballot to the step's id.
+    // the id on the primary key has a suffix, which keeps a delayed step from reviving an aborted transaction.
     const isHolder = step?.kind === "lock" && queue?.holder?.startsWith(step.id) === true;
     const waits = waitsForIntents(step);
     // A lock that does not wait fails if others are queued, so that it cannot overtake them.
@@ -94,27 +98,27 @@ export class IntentQueues {
     blocked?: SequencerResponse,
   ): Promise<SequencerResponse> {
     const { clock } = this.#modules;
-    // The proposer gives itself only half of the request's time (`Deadline.halve`), so that the coordinator can still
-    // try another replica. Waiting for at most a quarter stays well within that half.
+    // `endsAt` is the request's full deadline. The proposer uses only half of that time, so that the coordinator can
+    // still try another replica. Waiting for at most a quarter stays well within that half.
     const until = clock.now() + Math.min(WAIT_MS_MAX, (deadline.endsAt - clock.now()) / 4);
-    const sinceMs = (step?.kind === "lock" ? step.waitsSinceMs : undefined) ?? PLAIN_WRITE;
-    const waiter: Waiter = { sinceMs, wake: undefined };
+    const beganAtMs = (step?.kind === "lock" ? step.waitsSinceMs : undefined) ?? PLAIN_WRITE;
+    const waiter: Waiter = { beganAtMs, wake: undefined };
     const id = keyTextOf(key);
     const queue = this.#queues.get(id) ?? { waiters: [], holder: undefined };
     const { waiters } = queue;
-    const at = waiters.findLastIndex((other) => other.sinceMs <= sinceMs) + 1;
+    const at = waiters.findLastIndex((other) => other.beganAtMs <= beganAtMs) + 1;
     waiters.splice(at, 0, waiter);
     this.#queues.set(id, queue);
     try {
-      // The first in the queue tries without being woken, so it also notices a release that another proposer has made.
-      // Plain writes never wait for their turn.
-      const isTurn = at === 0 || sinceMs === PLAIN_WRITE;
-      let response = blocked ?? (isTurn ? await run() : LOCKED);
+      // A release by another proposer wakes no one here. It is noticed because waiters time out, their coordinators ask
+      // again, and one that arrives at the head of the queue tries at once. Plain writes always do.
+      const triesAtOnce = at === 0 || beganAtMs === PLAIN_WRITE;
+      let response = blocked ?? (triesAtOnce ? await run() : LOCKED);
       while (response.kind === "locked") {
         queue.holder = response.intent?.id ?? queue.holder;
         if (response.intent !== undefined) this.#resolveIfOverdue(key, response.intent);
         if (!(await this.#sleep(waiter, until))) return LOCKED;
-        // As for a new request: if this try gets stuck, half of the remaining time is left for another replica.
+        // Allow this try half of the time until `endsAt`, as for a new request.
         deadline.halve();
         response = await run();
       }
@@ -143,7 +147,7 @@ export class IntentQueues {
    * Wakes the waiters that can proceed, given the key's intent after a step:
    *
    * - A pending intent: none.
-   * - A commit record, which delays only other transactions: the plain writes.
+   * - A commit record: the plain writes.
    * - No intent: the plain writes, which sort first, and the oldest transaction.
    */
   #wake(key: RecordKey, intent: Intent | undefined): void {
@@ -151,10 +155,10 @@ export class IntentQueues {
     if (queue === undefined) return;
     queue.holder = intent?.id;
     if (locksKey(intent)) return;
-    for (const { sinceMs, wake } of queue.waiters) {
-      if (sinceMs === PLAIN_WRITE || intent === undefined) wake?.();
+    for (const { beganAtMs, wake } of queue.waiters) {
+      if (beganAtMs === PLAIN_WRITE || intent === undefined) wake?.();
       // Stops at the oldest transaction: only one can get the lock.
-      if (sinceMs > PLAIN_WRITE) return;
+      if (beganAtMs > PLAIN_WRITE) return;
     }
   }
 

@@ -67,17 +67,19 @@ export async function readRecords(
     // A replica returns only a digest for a large record. Fetch a few of those singly, and leave the rest of the group
     // for the next turn of the loop, which checks the size of the page again.
     const large = group.filter(({ responses }) => [...responses.values()].some(isDigest));
-    // This turn takes the keys before the first large one that exceeds the limit.
-    const excess = large[LARGE_KEYS_MAX];
-    const reads = group.splice(0, excess === undefined ? group.length : group.indexOf(excess));
+    const firstDeferred = large[LARGE_KEYS_MAX];
+    const reads = group.splice(
+      0,
+      firstDeferred === undefined ? group.length : group.indexOf(firstDeferred),
+    );
     const singles = large.slice(0, LARGE_KEYS_MAX).flatMap(({ key, responses }) =>
       [...responses]
         .filter(([, found]) => isDigest(found))
         .map(async ([node]) => {
           responses.set(
             node,
-            await withTimeout<ReadResponse>(clock, (at, respond) =>
-              replicas.of(node).read(key, at, respond),
+            await withTimeout<ReadResponse>(clock, (deadline, respond) =>
+              replicas.of(node).read(key, deadline, respond),
             ),
           );
         }),
@@ -118,8 +120,8 @@ async function readGroup(
     );
     if (nodeReads.length === 0) return;
     const nodeKeys = nodeReads.map(({ key }) => key);
-    const response = await withTimeout<readonly Found[]>(clock, (at, respond) =>
-      replicas.of(node).readMany(nodeKeys, at, respond),
+    const response = await withTimeout<readonly Found[]>(clock, (deadline, respond) =>
+      replicas.of(node).readMany(nodeKeys, deadline, respond),
     );
     nodeReads.forEach(({ responses }, at) => responses.set(node, responseAt(response, at)));
   };
@@ -130,6 +132,7 @@ async function readGroup(
 /**
  * The record to send for each key: the merge of what the replicas returned if enough of them store that, and otherwise
  * the result of a read with repair. A version that only one replica stores could be lost here and survive at the peer.
+ * Keys without a record are left out, and the order of the keys is not kept.
  */
 export async function resolveRecords(
   all: readonly ReplicaVersions[],
@@ -156,8 +159,8 @@ export async function resolveRecords(
   }
   // The change feed's `resolveChanges` decides from the metadata which keys need a read, but returns no values. So
   // capture the records that it reads. With `NO_TIMESTAMP` as the time, it treats no value as expired.
-  const readAndRepair = async (key: RecordKey, replicas: number): Promise<KvRecord | undefined> =>
-    merged.set(key, await modules.readAndRepair(key, replicas)).get(key);
+  const readAndRepair = async (key: RecordKey, r: number): Promise<KvRecord | undefined> =>
+    merged.set(key, await modules.readAndRepair(key, r)).get(key);
   const { unresolved } = await resolveChanges(
     differing,
     { replicasOf, now: NO_TIMESTAMP },
@@ -170,7 +173,7 @@ export async function resolveRecords(
 }
 
 /**
- * Removes a transaction's pending write. The transaction is decided at this site, and the peer gets only its result.
+ * Removes a transaction's lock or commit record. The transaction is decided here, and the peer gets only its result.
  */
 function withoutIntent({ key, record }: KeyedRecord): KeyedRecord {
   if (record.mode !== "strong" || record.intent === undefined) return { key, record };

@@ -53,19 +53,20 @@ export interface Decided {
   /** When the record's lease ends at the latest, by `awakeNow`: a monotonic clock that leaves out suspends. */
   readonly leaseEndsAt: number | undefined;
   /**
-   * Since this instant, this node has made every proposal for the key. Its own write history therefore has all write
-   * ids that were evicted from the register since then.
+   * Since this instant, this node has made every proposal for the key, so its own write history has all write ids that
+   * were evicted since then. That lets the next proposal recognise retries although it skips the prepare phase.
    */
   readonly proposerSince: Instant;
 }
 
 /**
- * One CASPaxos operation on a register, the Paxos state of a `strong` key, for a batch of client operations. `Proposer`
+ * One CASPaxos change of a register, the Paxos state of a `strong` key, for a batch of client operations. `Proposer`
  * calls {@link prepare} and {@link decide} in turn, and repeats them while other proposers preempt it. A thrown error
  * says only why the proposal failed. {@link OperationBatch.failures} works out whether each client operation may still
  * have been applied.
  *
- * A proposal also ends leases, because expiry is a write. A lease here is the TTL of a value, such as a lock.
+ * A proposal also expires values, because expiry is a write. A lease is a TTL that the replicas measure with timers. An
+ * exclusive one serves a client as a lock, which is unrelated to a transaction's lock on the key.
  *
  * Invariant: once a read or a write has found a value expired, no later one finds it live. Clocks differ, so if each
  * node judged by its own, n1 could report a lock as free while n2 still lets its holder renew it. Instead, the proposal
@@ -75,16 +76,22 @@ export interface Decided {
  * acceptors' monotonic timers, and is counted from when their promises arrived (`leaseEndsAt`): a delay can only make
  * the lease end later.
  *
- * Besides the value, a register holds the ids of its last 16 writes (`recent`), those of a counter's latest increments
- * (`window`), and a transaction's lock or commit record (`intent`). An id that is evicted from either list moves to
- * each replica's write history, where the prepare phase looks for it to recognise a retry.
+ * Besides the value (`registerValue`), a register holds a transaction's lock or commit record (`intent`), and the write
+ * ids (idempotency keys) by which a retry is recognised. An id is in one of three places:
+ *
+ * - `recent`, in the value: the key's last 16 writes.
+ * - `window`: a counter's latest increments. A batch of increments lists them in `increments` instead of `writes`.
+ * - Each replica's write history, once either list has evicted the id. `evictedWrites` is this node's.
+ *
+ * Each promise reports what that replica's history has (`quorum.histories`). From those reports, the function
+ * `prepared.history` says whether a write was applied before, or `forgotten` if they do not reach back far enough.
  */
 export class Proposal {
   /** The parameters of one of the batch's operations, which supply the key, the replicas and the deadline. */
   readonly #plan: ForwardPlan;
   readonly #modules: ProposalModules;
   readonly #batch: OperationBatch;
-  /** The highest ballot that has preempted this operation so far. */
+  /** The highest ballot that has preempted this proposal so far. */
   #preemptedBy: Ballot;
   /**
    * The timestamp of the current ballot, reused for the version. A proposer that waited for its disk to assign another
@@ -105,7 +112,8 @@ export class Proposal {
   }
 
   /**
-   * Phase 1 (prepare): requests promises for a new ballot.
+   * Phase 1 (prepare): requests promises for a new ballot. A request's `purpose`, `client` or `repair`, decides whether
+   * a nearly full disk accepts it. Deletes prepare as `repair` (`preparePurpose`), so that they still get through.
    *
    * @param last this node's last decided proposal for the key, if it still knows it
    * @returns undefined if preempted
@@ -117,15 +125,15 @@ export class Proposal {
     const { timestamp: own } = this.#assigned;
     // The new ballot must exceed the one that was promised with the last proposal, and any that preempted this one.
     const prePromised = last?.record.promised ?? NO_BALLOT;
-    const newest = timestampOfBallot(
+    const toExceed = timestampOfBallot(
       prePromised > this.#preemptedBy ? prePromised : this.#preemptedBy,
     );
-    const timestamp = timestampAfter({ own, newest });
+    const timestamp = timestampAfter({ own, newest: toExceed });
     const ballot = ballotOf({ timestamp, actor: timestamps.actor });
     const { key, mirror } = this.#plan;
     const { preparePurpose: purpose = this.#batch.purpose, writes = [], increments } = this.#batch;
-    // The acceptors look up these write ids in their write histories. A write without a send time is left out, because
-    // nothing says how far back a history would have to reach. `every` saves a copy of the array in the usual case.
+    // The acceptors look up these write ids in their write histories. A write without a send time, such as an internal
+    // one, is left out: nothing says how far back a history must reach. `every` usually saves a copy of the array.
     const lookedUp =
       increments ?? (writes.every(hasSendTime) ? writes : writes.filter(hasSendTime));
     const areIncrements = increments !== undefined;
@@ -147,7 +155,7 @@ export class Proposal {
     const hasEvicted = isFull(recent) || evictedUpToOf(window) > NO_TIMESTAMP;
     const now = clock.now();
     // No other proposer has changed the register since this node's last decided proposal.
-    const isOwnProposal = last !== undefined && found?.accepted === last.record.accepted;
+    const isStillLast = last !== undefined && found?.accepted === last.record.accepted;
     const prepared = {
       ballot,
       // A value that had expired by the GC watermark becomes its tombstone, unless a transaction has locked it.
@@ -162,22 +170,17 @@ export class Proposal {
       intent: found?.intent,
       leaseEndsAt: leaseLeftMs === undefined ? undefined : awakeNow(clock) + leaseLeftMs,
       // The value found is known to be on a majority: this node decided it, or every promise has reported it.
-      isDecided: isOwnProposal || quorum.isUnanimous,
+      isDecided: isStillLast || quorum.isUnanimous,
       history: areIncrements
         ? reportedIncrements(lookedUp, quorum.histories, { window, clock })
         : reportedHistory(lookedUp, quorum.histories, { recent, clock }),
       // If the last proposal was this node's, its unbroken series goes on. Otherwise a new one starts now, unless no id
       // has been evicted yet: this node has then missed none, however far back.
-      proposerSince: isOwnProposal
-        ? last.proposerSince
-        : hasEvicted
-          ? now
-          : Number.NEGATIVE_INFINITY,
+      proposerSince: isStillLast ? last.proposerSince : hasEvicted ? now : Number.NEGATIVE_INFINITY,
     };
     if (!hasEvicted) return prepared;
-    // The history of a replica that has just resynced is too short to rule out an earlier attempt (`forgotten`). That
-    // of a replica which has yet to respond may be long enough. Late promises still grow `quorum.histories`, which
-    // `prepared.history` reads on each call.
+    // A replica that has just resynced has too short a history, but one that has yet to respond may have enough. Late
+    // promises still grow `quorum.histories`, which `prepared.history` reads on each call.
     const needsMoreHistories = (): boolean =>
       quorum.histories.length < this.#plan.preferenceList.length &&
       lookedUp.some((write) => prepared.history(write).kind === "forgotten");
@@ -198,10 +201,11 @@ export class Proposal {
     const { key, deadline } = this.#plan;
     const recent = prepared.registerValue?.recent ?? EMPTY_BYTES;
     const { writes = [], increments, listsWrite } = this.#batch;
-    // `listsWrite`: the batch may add an id that is not among `writes`, as a transaction's commit does.
+    // `listsWrite`: the batch is one step that commits a transaction's write, and so adds one id, although `writes` is
+    // empty.
     const addedWrites = listsWrite === true ? 1 : writes.length;
     // A write id may leave the register only once a majority has stored it, or no majority of write histories would
-    // know it (`RegisterHistory`). So if the value found may be undecided, it is first proposed unchanged.
+    // know it. So if the value found may be undecided, it is first proposed unchanged.
     const mayEvict =
       increments === undefined
         ? addedWrites > 0 && !hasRoomFor(recent, addedWrites)
@@ -213,8 +217,9 @@ export class Proposal {
       return this.decide({ ...prepared, ballot: confirmation.record.promised, isDecided: true });
     }
     const { expired, live } = this.#currentIn(prepared);
-    // Reuse the ballot's timestamp, unless a value is about to expire permanently. Assigning a new one then checks the
-    // clock, which may have jumped. There is also none to reuse if the prepare phase was skipped.
+    // Reuse the ballot's timestamp, unless a value is about to expire permanently: the clock may have jumped, and
+    // `assignTimestamp` then throws `clock-unsafe`. There is also none to reuse if the prepare phase was skipped.
+    // `latest` is the highest timestamp that a correct clock could show; a new TTL starts no later than that.
     const reused = expired === undefined ? this.#assigned : undefined;
     const assigning = reused ?? assignTimestamp(this.#plan, this.#modules.timestamps);
     const { timestamp, latest } = assigning instanceof Promise ? await assigning : assigning;
@@ -226,7 +231,8 @@ export class Proposal {
       latest,
     });
     const next = (applied ?? found).registerValue;
-    // The window outlives the counter: a retry must be recognised after a PUT, a DELETE or the expiry, too.
+    // The window outlives the counter: a retry must be recognised after a PUT, a DELETE or the expiry, too. Aged
+    // entries need no history, because no attempt of them is expected any more.
     const window = applied?.window ?? withoutAged(prepared.window, this.#modules.windowLimits);
     // The batch removes the intent with `none`, and keeps it by returning no `intent` field.
     const intent = applied?.intent === "none" ? undefined : (applied?.intent ?? prepared.intent);
@@ -266,7 +272,7 @@ export class Proposal {
     );
   }
 
-  /** Whether the operation is a no-op if the register still contains the value that the prepare phase found. */
+  /** Whether the batch is a no-op if the register still contains the value that the prepare phase found. */
   changesNothing(prepared: Prepared): boolean {
     const { expired, live } = this.#currentIn(prepared);
     return expired === undefined && this.#batch.changesNothing(prepared, live);
@@ -280,8 +286,8 @@ export class Proposal {
     readonly expired: LwwRecord | undefined;
     readonly live: Version | undefined;
   } {
-    // A read-only mirror expires nothing, because its source may be renewing the value. Nor does a value expire while a
-    // transaction has locked the key: the transaction has checked that value, and may still commit.
+    // A read-only mirror of another cluster's bucket expires nothing, because that cluster may be renewing the value.
+    // Nor does a value expire while a transaction has locked the key: it has checked that value, and may still commit.
     if (registerValue?.expires === true && isWritable(this.#plan.mirror) && !locksKey(intent)) {
       const { clock } = this.#modules;
       const leftMs = leaseEndsAt === undefined ? undefined : leaseEndsAt - awakeNow(clock);
@@ -298,10 +304,11 @@ export class Proposal {
   /** @returns the quorum; undefined if preempted */
   async #vote(request: VoteRequest): Promise<VoteQuorum | undefined> {
     const { deadline, extra, preferenceList } = this.#plan;
-    // `extra` counts the replicas beyond N while a rebalance moves the partition.
+    // W is a majority of N. `extra` counts the replicas beyond N while a rebalance moves the partition.
     const w = this.#plan.w + extra;
     const quorum = new VoteQuorum({ replicas: preferenceList, needed: w });
     const bytes = request.kind === "accept" ? request.record.bytes.length : 0;
+    // `first` is how many replicas are contacted at the start: all of them.
     const vote = { preferenceList, first: preferenceList.length, quorum, deadline, bytes, request };
     const { votes } = this.#modules;
     // A shared round sends the votes of several keys in one message. It yields undefined if it has sent nothing. After

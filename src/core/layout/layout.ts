@@ -40,12 +40,13 @@ export interface Transfer {
   readonly to: readonly Member[];
   /** Leaving members that an operator declared dead. No node waits for them or accepts their messages. */
   readonly dead?: readonly NodeId[] | undefined;
-  /** Partitions that stay in place, because they would move to a member that is down; see {@link keptOrders}. */
+  /** Partitions that keep their member order, because they would otherwise move to a member that is down. */
   readonly kept?: KeptOrders | undefined;
 }
 
 interface LayoutParts {
   readonly number: number;
+  /** The full members: those from before the rebalance, including any that leave. */
   readonly members: readonly Member[];
   readonly kept?: KeptOrders | undefined;
   readonly transfer?: Transfer | undefined;
@@ -58,7 +59,7 @@ interface LayoutParts {
  * During a rebalance (`transfer`), a layout has two placements: the current one, of the "full" members, and the next
  * one, of `transfer.to`. Each stage of the rebalance is a new layout with the next epoch number.
  *
- * Invariant: with R + W > N, the read quorums of one epoch intersect the write quorums of the adjacent epochs, unless the
+ * Invariant: with R + W > N, the read quorums of one epoch intersect the write quorums of adjacent epochs, unless the
  * operator has declared too many replicas dead (`plan.ts`). That is needed because nodes do not all switch at the same
  * moment. Say that a partition moves from [n1, n2, n3] to [n2, n3, n4], with R=W=2. After a direct switch,
  * n1 and n2 could acknowledge a write in the old epoch, and a read of n3 and n4 in the new one would miss it. So the
@@ -70,7 +71,7 @@ export class Layout {
   /** In the order of their ids. During a transfer, members that join or leave are included. */
   readonly members: readonly Member[];
   readonly transfer: Transfer | undefined;
-  /** Partitions that the last rebalance left in place; see {@link keptOrders}. */
+  /** The `transfer.kept` of the last rebalance: member orders that override the computed placement. */
   readonly kept: KeptOrders;
   readonly partitionCount = PARTITION_COUNT;
   readonly #current: PreferenceLists;
@@ -116,9 +117,10 @@ export class Layout {
   }
 
   /**
-   * The member that orders changes to the cluster configuration: the lowest id among those that are members both before
-   * and after any rebalance, so that no member decides on its own joining or leaving. Once the members decide changes
-   * by majority, another member takes over while this one is down (`ConfigChanges.isSequencer`).
+   * The member that orders changes to the cluster configuration; unrelated to a key's sequencer. It is the lowest id
+   * among those that are members both before and after any rebalance, so that no member decides on its own joining or
+   * leaving. Once the members decide changes by majority, another member takes over while this one is down
+   * (`ConfigChanges.isSequencer`).
    */
   get sequencer(): NodeId {
     const to = this.transfer?.to ?? this.fullMembers;
@@ -152,15 +154,15 @@ export class Layout {
   /**
    * The N replicas of a partition, in order (Dynamo, section 4.3). While the partition is moving, the list is longer:
    * the previous replicas, then the new ones. Each quorum must grow by the number of new replicas, so that it contains
-   * a quorum of both the previous and the next replicas.
+   * a quorum of both the previous and the next replicas. It ignores a change of N, so requests use {@link replicaSet}.
    */
   preferenceList(partition: number, n: number): readonly NodeId[] {
     if (this.transfer?.stage !== "moving") return this.#current.list(partition, n);
     let lists = this.#unions.get(n);
     if (lists === undefined) {
       lists = Array.from({ length: PARTITION_COUNT }, (_, index) => {
-        const joining = this.gaining(index, { n });
-        return [...this.#current.list(index, n), ...joining];
+        const added = this.gaining(index, { n });
+        return [...this.#current.list(index, n), ...added];
       });
       this.#unions.set(n, lists);
     }

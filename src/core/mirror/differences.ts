@@ -11,9 +11,9 @@ import type { KeyedRecord } from "./site-messages.ts";
 import type { CollectedDeletes } from "./mirror.ts";
 
 // Compares the records of a mirror's two sites key by key. The sites are two clusters that replicate a bucket, and the
-// other one is the peer. `kv mirror verify` reports the differences. A reseed, which replaces one site's copy with the
-// other's, saves them first. In a two-way mirror, both sites accept writes, so before a reseed the site that keeps its
-// copy merges the other's changes into it (`reconcile`).
+// other one is the peer. `kv mirror verify` reports the differences. A reseed replaces one site's copy with the
+// other's, and `kv` first saves the keys that differ to a file. In a two-way mirror both sites accept writes, so the
+// site that keeps its copy also merges the other's changes into it (`reconcile`).
 
 export interface RecordPair {
   readonly key: RecordKey;
@@ -50,7 +50,7 @@ export function liveVersions(record: KvRecord | undefined, now: HlcTimestamp): r
   );
 }
 
-/** Compares only values, because each site collects tombstones and expired values at its own pace. */
+/** Compares only live versions, because each site collects tombstones and expired values at its own pace. */
 export function haveSameValues({ local, peer }: RecordPair, now: HlcTimestamp): boolean {
   const [ours, theirs] = [liveVersions(local, now), liveVersions(peer, now)];
   return (
@@ -74,7 +74,7 @@ interface ReconcileLimits {
   /** For each site, what {@link wasDeleted} needs to tell a key that it has deleted from one that never arrived. */
   readonly local: CollectedDeletes;
   readonly peer: CollectedDeletes;
-  /** This site's write fence: its replicas reject writes up to this timestamp. */
+  /** This site's write fence: its replicas reject writes up to this timestamp, so that tombstones can be collected. */
   readonly fence: HlcTimestamp;
 }
 
@@ -82,7 +82,8 @@ interface ReconcileLimits {
  * What this site writes to merge the peer's change of a key, before a reseed deletes the peer's copy:
  *
  * - the peer's value or tombstone if it is newer, or if this site lacks the key and has not deleted it;
- * - a tombstone if the peer lacks the key because it has deleted it.
+ * - a tombstone if the peer lacks the key because it has deleted it. Only `lww` needs this: a `siblings` mirror never
+ *   detaches (see {@link wasDeleted}).
  *
  * An `lww` write needs a timestamp above both the write fence and the local record. It gets the lowest such one, so
  * that a concurrent client write still wins. For example, with the fence at 100 and a local record at 80, the peer's
@@ -98,13 +99,13 @@ export function reconcile(
   if (peer?.mode === "siblings") return merge(key, local, peer) === local ? undefined : peer;
   const lowest = Math.max(limits.fence, local?.timestamp ?? 0) + 1;
   if (peer?.mode === "lww") {
-    const isNewer =
+    const peerWins =
       local?.mode === "lww"
         ? !isSameWrite(mergeLww(key, local, peer).version, local.version)
         : !wasDeleted(peer.version, limits.local);
     const timestamp = Math.max(lowest, peer.timestamp) as HlcTimestamp;
     // `recent` lists the key's recent write ids, by which a client's retry is recognised.
-    return isNewer ? encodeRecord(key, { ...peer.version, timestamp }, peer.recent) : undefined;
+    return peerWins ? encodeRecord(key, { ...peer.version, timestamp }, peer.recent) : undefined;
   }
   // The peer lacks the key. Either it has deleted the local value, or it has never received it.
   if (local?.mode !== "lww" || !wasDeleted(local.version, limits.peer)) return undefined;
@@ -113,8 +114,12 @@ export function reconcile(
 }
 
 /**
- * Whether a site that has no record of the key counts as having deleted this version, and collected the tombstone. It
- * does if it may have received the version (`upTo`), or wrote the version itself (`directories`).
+ * Whether a site that has no record of the key counts as having deleted this version. A site keeps its tombstones for
+ * the peer unless it has detached: given up on the peer, and collected them. Until then, this is false.
+ *
+ * Afterwards no evidence is left, so this is a presumption: a site that once had the version and now lacks it has
+ * deleted it. It had the version if one of its present or former members wrote it (`directories`), and is presumed to
+ * have had it if it is old enough to have arrived and been collected (`upTo`).
  */
 function wasDeleted(
   { timestamp, actor }: Version,

@@ -11,11 +11,11 @@ import type { InboundFence } from "./mirror.ts";
 
 // Decides what a site stores of an `lww` or `siblings` record that arrives from the other site of its mirror, the peer.
 //
-// This site has already received everything that the peer had up to a timestamp, the inbound fence. So a version above
+// This site has received what a quorum of the peer's replicas had up to a timestamp, the inbound fence. A version above
 // the fence is simply merged. A version up to the fence of which this site has no trace is one of two things:
 //
-// - Superseded. A page with k=v at timestamp 100 is delayed. Meanwhile another worker stores v and then its delete, the
-//   fence rises to 200, and the tombstone is collected. Storing v now would resurrect it.
+// - Superseded. A response with k=v at timestamp 100 is delayed. Meanwhile another member stores v and then its delete,
+//   the fence rises to 200, and the tombstone is collected. Storing v now would resurrect it.
 // - A late write. k=v at 100 reached only one of the peer's replicas, which went down and returns after the fence has
 //   reached 200. Dropping v would make the sites differ for ever. With siblings, a later record would also discard the
 //   values that v superseded, without bringing v.
@@ -26,11 +26,11 @@ import type { InboundFence } from "./mirror.ts";
 // file finds such versions, and `coordinator/mirror/record-writer.ts` has them requested again.
 
 /**
- * `fence` is the inbound fence. `start` is its value when this site began to receive; nothing up to it counts as a late
- * write.
+ * `fence` is the inbound fence, and `start` its value when this site began to receive. Versions up to `start` are
+ * always dropped: this site may have collected their tombstones without waiting for the peer.
  */
 interface InboundLimits extends Pick<InboundFence, "start" | "fence"> {
-  /** This site removes (prunes) the version vector entries that were superseded up to this timestamp, if any. */
+  /** This site's GC watermark for version vector entries (see {@link prunableEntries}); undefined if it prunes none. */
   readonly pruneUpTo: HlcTimestamp | undefined;
 }
 
@@ -44,8 +44,8 @@ interface FilteredRecord {
 const NOTHING: FilteredRecord = { record: undefined, unknown: [] };
 
 /**
- * Whether {@link filterInbound} depends on the local record. It does not for a record that is entirely above the
- * fence and has nothing to prune, nor for one whose last write is at or below `start`.
+ * Whether the caller must read the local record for {@link filterInbound}. It need not for a record that is entirely
+ * above the fence and has nothing to prune, nor for one whose last write is at or below `start`, which is dropped.
  */
 export function needsLocalRecord(
   record: LwwRecord | SiblingsRecord,
@@ -57,7 +57,7 @@ export function needsLocalRecord(
     (record.lastWriteAt <= fence ||
       // Without a local record, this gives all of the record's values up to the fence.
       staleSiblings(record, undefined, fence).length > 0 ||
-      prunedEntries(record, pruneUpTo).length > 0)
+      prunableEntries(record, pruneUpTo).length > 0)
   );
 }
 
@@ -89,43 +89,48 @@ function filterSiblings(
   local: SiblingsRecord | undefined,
   { start, fence, pruneUpTo }: InboundLimits,
 ): FilteredRecord {
-  // The peer's values up to the fence that are not here. Such a value is unknown unless this site can explain its
-  // absence: it is no newer than `start`, it had expired by the fence, or the local version vector supersedes it.
+  // `staleSiblings` gives the peer's values up to the fence that `local` lacks. Each may be a late write (`unknown`),
+  // unless it is no newer than `start`, it had expired by the fence, or the local version vector supersedes it.
   const missing = staleSiblings(record, local, fence);
   const unknown = missing.filter(
     (value) =>
       value.timestamp > start &&
       !value.isDeadAt(fence) &&
-      !isDiscarded(value, local?.entries ?? []),
+      !isSuperseded(value, local?.entries ?? []),
   );
-  const discardsLocal = (entries: readonly ActorEntry[]): boolean =>
-    local?.siblings.some((value) => isDiscarded(value, entries)) === true;
+  const supersedesLocal = (entries: readonly ActorEntry[]): boolean =>
+    local?.siblings.some((value) => isSuperseded(value, entries)) === true;
   // An old record is dropped unless it brings a value that may be a late write, or supersedes a local one.
-  if (record.lastWriteAt <= fence && unknown.length === 0 && !discardsLocal(record.entries))
+  if (record.lastWriteAt <= fence && unknown.length === 0 && !supersedesLocal(record.entries))
     return NOTHING;
-  // The other missing values are known to be superseded or dead, and are left out so that they do not come back.
+  // The other missing values are known to be obsolete, and are left out so that they do not come back.
   const omitted = missing.filter((value) => !unknown.includes(value));
   const remaining = withOmitted(key, record, omitted);
-  // A record without `prunedUpTo` has a format that cannot be pruned. Pruning is also skipped if it would remove a late
-  // write's entry that discards a local value, because that value would then survive the merge.
-  if (remaining.prunedUpTo === undefined || discardsLocal(prunedEntries(remaining, pruneUpTo)))
+  // A record without `prunedUpTo` does not say when its entries were superseded, so it cannot be pruned. Nor may
+  // pruning remove an entry that is still needed: if a late write B superseded A, and this site still has A, then only
+  // the entry of A's actor makes the merge drop A.
+  if (remaining.prunedUpTo === undefined || supersedesLocal(prunableEntries(remaining, pruneUpTo)))
     return { record: remaining, unknown };
-  // Version vectors are normally pruned by client writes. A read-only site has none, so it prunes here.
+  // `prunedUpTo` makes merges leave out the entries superseded by then, so it must be this site's watermark. Client
+  // writes normally set it, but a read-only site has none.
   return {
     record: withChanges(key, remaining, { prunedUpTo: pruneUpTo ?? remaining.prunedUpTo }),
     unknown,
   };
 }
 
-/** The version vector entries that pruning would remove: those whose values were all superseded up to `pruneUpTo`. */
-function prunedEntries(
+/**
+ * The version vector entries that pruning would remove. An entry without values is a tombstone for its actor's
+ * versions, and `supersededAt` is the timestamp of that tombstone.
+ */
+function prunableEntries(
   { entries }: SiblingsRecord,
   pruneUpTo: HlcTimestamp = NO_TIMESTAMP,
 ): readonly ActorEntry[] {
   return entries.filter(({ supersededAt }) => (supersededAt ?? Infinity) <= pruneUpTo);
 }
 
-/** Whether this version vector says that the version is superseded. */
-function isDiscarded({ actor, timestamp }: Dot, entries: readonly ActorEntry[]): boolean {
+/** An entry supersedes its actor's versions up to the timestamp `discarded`. */
+function isSuperseded({ actor, timestamp }: Dot, entries: readonly ActorEntry[]): boolean {
   return entries.some((entry) => entry.actor === actor && timestamp <= entry.discarded);
 }

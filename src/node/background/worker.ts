@@ -7,24 +7,25 @@ export interface Job {
   readonly everyMs?: number;
   /** The delay between `start` and the first run. Default: `everyMs`. */
   readonly firstMs?: number;
-  /** The delay after a failed run, which `wake` does not shorten. */
+  /** The delay after a failed run, which `wake` does not shorten. It applies only with `onError`. */
   readonly retryMs?: number;
   /** Without it, a failed run is a bug, and its error is left unhandled. */
   readonly onError?: (error: unknown) => void;
+  /** The worker is stopped from the start. */
   readonly isDisabled?: boolean;
 }
 
 /** Runs a background job, periodically or on demand, and one run at a time. A class with one job extends it. */
 export class Worker {
   readonly clock: Clock;
-  /** When the current run began, or its last pause ended. A job that paces itself measures its steps from here. */
+  /** When the current run began, or its last `pause` ended. A job that paces itself measures its steps from here. */
   resumedAt: Instant = 0;
   readonly #job: Job;
   readonly #pauses = new Map<Timer, () => void>();
   #timer: Timer | undefined;
   /** When the next run is due; Infinity if none is. */
   #nextAt: Instant = Infinity;
-  #running: Promise<void> = Promise.resolve();
+  #lastRun: Promise<void> = Promise.resolve();
   #isRunning = false;
   #isStopped: boolean;
 
@@ -80,10 +81,10 @@ export class Worker {
     this.#pauses.clear();
   }
 
-  /** Stops, and waits for the current run. A job that uses the storage must be closed before it. */
+  /** Stops, and waits for the current run. Call it before closing the storage that the job uses. */
   async close(): Promise<void> {
     this.stop();
-    await this.#running;
+    await this.#lastRun;
   }
 
   /** Replaces the scheduled run. A delay of 0 or less runs the job synchronously, and Infinity schedules nothing. */
@@ -91,7 +92,7 @@ export class Worker {
     this.#timer?.cancel();
     if (this.#isStopped || delayMs === Infinity) return;
     if (delayMs > 0) this.#timer = this.clock.after(delayMs, () => this.#schedule(0));
-    else this.#running = this.#run();
+    else this.#lastRun = this.#run();
   }
 
   async #run(): Promise<void> {

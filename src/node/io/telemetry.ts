@@ -22,7 +22,7 @@ export interface SystemTelemetry extends Telemetry {
   /** Replaces all series of a gauge, for gauges whose series can disappear. From then on, `set` on it is ignored. */
   replaceSeries(gauge: MetricName, series: readonly GaugeSeries[]): void;
   /**
-   * Awaits `collect` before every scrape, ahead of the `onScrape` callbacks. Unlike those, `totals` does not call it.
+   * Awaits `collect`, which fetches the workers' metrics, before every scrape and ahead of the `onScrape` callbacks.
    */
   beforeScrape(collect: () => Promise<void>): void;
   scrape(): Promise<Scrape>;
@@ -30,9 +30,10 @@ export interface SystemTelemetry extends Telemetry {
   usage(): ProcessUsage;
   /** The current values of all metrics, which a worker reports to its member. */
   totals(): { readonly series: readonly SeriesValues[]; readonly usage: ProcessUsage };
-  /** These three add a worker's log lines, and the change in its figures since its last report, to this process's. */
+  /** Adds the change in one of a worker's series since its last report. `addUsage` does so for its CPU and memory. */
   addSeries(increase: SeriesValues): void;
   addUsage(increase: ProcessUsage): void;
+  /** Writes a worker's log line to this process's log. */
   writeLine(line: string): void;
 }
 
@@ -75,12 +76,13 @@ interface Scrape {
 /** pino to standard output, prom-client behind `/metrics`. */
 export function systemTelemetry(opts: {
   level: string;
+  /** The fields that every log line has. */
   base: Readonly<Record<string, string>>;
   /** Where the log goes instead of standard output. */
   file?: string;
   /** Receives each log line as it is written, after redaction. */
   onLine?: (line: string) => void;
-  /** Takes the log lines instead of a file. */
+  /** Takes the log lines instead. `file` and `onLine` are then ignored. */
   destination?: { write(line: string): void } | undefined;
 }): SystemTelemetry {
   const registry = new Registry();
@@ -216,15 +218,15 @@ function instruments(
         const publishers: (() => void)[] = [];
         const collect = (): void => publishers.forEach((publish) => publish());
         const counter = new Counter({ ...config, collect });
-        const make = (values: readonly string[]) => {
-          const child = counter.labels(...values);
+        const make = (labelValues: readonly string[]) => {
+          const child = counter.labels(...labelValues);
           let count = 0;
           let published = 0;
           publishers.push(() => {
             child.inc(count - published);
             published = count;
           });
-          requests.add(name, values, () => [count]);
+          requests.add(name, labelValues, () => [count]);
           return {
             add: (amount = 1) => (count += amount),
             values: () => [count],
@@ -244,8 +246,8 @@ function instruments(
           for (const one of series) gauge.labels(...one.labels).set(one.value);
         };
         const gauge: Gauge = new Gauge({ ...config, collect });
-        const make = (values: readonly string[]) => {
-          const child = gauge.labels(...values);
+        const make = (labelValues: readonly string[]) => {
+          const child = gauge.labels(...labelValues);
           let current = 0;
           // The sum of the workers' values. They report changes, so `merge` adds.
           let ofWorkers = 0;
@@ -260,9 +262,9 @@ function instruments(
       }
       case "histogram": {
         const histogram = new PlainHistogram({ ...config, buckets: [...spec.buckets] });
-        const make = (values: readonly string[]) => {
-          const series = histogram.series(values);
-          requests.add(name, values, () => series.counts);
+        const make = (labelValues: readonly string[]) => {
+          const series = histogram.series(labelValues);
+          requests.add(name, labelValues, () => series.counts);
           return series;
         };
         return [name, family(labels, make)];
@@ -284,12 +286,15 @@ function branch<I>(): Branch<I> {
 }
 
 /** Remembers the instrument of each combination of labels, so that the hot path costs one Map look-up per label. */
-function family<I>(labels: readonly string[], create: (values: readonly string[]) => I): Family<I> {
+function family<I>(
+  labels: readonly string[],
+  create: (labelValues: readonly string[]) => I,
+): Family<I> {
   const root = branch<I>();
   const all: Family<I>["all"][number][] = [];
-  const make = (values: readonly string[]): I => {
-    const instrument = create(values);
-    all.push({ labels: values, instrument });
+  const make = (labelValues: readonly string[]): I => {
+    const instrument = create(labelValues);
+    all.push({ labels: labelValues, instrument });
     return instrument;
   };
   if (labels.length === 0) root.instrument = make([]);

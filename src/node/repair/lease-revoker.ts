@@ -11,7 +11,7 @@ import { isWritable, mirrorOfKey } from "../../core/mirror/mirror.ts";
 
 /** A sweep visits every timer, so leases that end at about the same time share one. */
 const SWEEP_INTERVAL_MS = { min: 100, max: 1_000 };
-/** The proposer's timer may end a little later than this replica's, so a revocation is repeated for this long. */
+/** The replica that runs the Paxos proposal may see the lease end a little later, so revoking is repeated this long. */
 const REPEAT_MS = 2_000;
 /** The R of the read that repairs a key. It is only a placeholder: a `strong` bucket uses its W instead. */
 const REPLICAS_TO_READ = 1;
@@ -25,9 +25,9 @@ interface LeaseRevokerModules extends RepairModules {
  * measures with a monotonic timer (`LeaseTimers`).
  *
  * An ordinary value with a TTL needs no tombstone, because everyone can compare its expiry with the wall clock. That
- * does not work for a lease that a client has requested as exclusive, which only its timers end, nor for any lease
- * after the clock was set back. And timers are in memory. With a tombstone, listings and the change feed report the
- * end, and no restart can undo it.
+ * fails in two cases: the wall clock does not end a lease that a client has requested as exclusive, and it ends any
+ * lease too late after it was set back. Then only the timers know the end, and they are in memory. With a tombstone,
+ * listings and the change feed report the end, and no restart can undo it.
  */
 export class LeaseRevoker extends Worker {
   readonly #clockOffsetMaxMs: number;
@@ -74,7 +74,8 @@ export class LeaseRevoker extends Worker {
   }
 
   /**
-   * Starts the timers of the stored exclusive leases, whose kind is called `requested`.
+   * Starts the timers of the stored leases that clients have requested as exclusive (the kind `requested`). Any other
+   * lease falls back on the wall clock if it has no timer.
    * @returns whether every lease in the index has one now
    */
   async #restoreTimers(): Promise<boolean> {
@@ -83,19 +84,20 @@ export class LeaseRevoker extends Worker {
       for await (const keys of LEASE_INDEX.pages(storage)) {
         if (this.isStopped) return false;
         const records = await stored.getMany(keys);
-        const stale: RecordKey[] = [];
+        const wronglyIndexed: RecordKey[] = [];
         for (const [at, key] of keys.entries()) {
           const found = records[at];
           if (found?.kind === "failed") return false;
           // Skip a record that cannot be decoded. The repair of a corrupt one starts its timer.
           if (found?.kind !== "full") continue;
           const version = versionWithTtl(found.record);
-          if (version === undefined || kindOfLease(version.lease) !== "requested") stale.push(key);
+          if (version === undefined || kindOfLease(version.lease) !== "requested")
+            wronglyIndexed.push(key);
           else if (!leases.restore(key, version)) return false; // The memory limit is reached.
         }
         // The index lists only leases that were requested as exclusive. A rewrite removes the entry of any other
         // record.
-        await Promise.all(stale.map((key) => commits.maintain({ kind: "rewrite", key })));
+        await Promise.all(wronglyIndexed.map((key) => commits.maintain({ kind: "rewrite", key })));
       }
       return true;
     } catch (error) {

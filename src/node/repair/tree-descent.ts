@@ -20,8 +20,8 @@ const ALL_SLOTS: Segment = { first: 0, end: SLOT_COUNT };
 
 /**
  * The trees whose roots differ although the peer has nothing that this node needs, each with the XOR of the two roots.
- * This happens when only one of the nodes has collected a tombstone. A write that reaches both nodes changes both roots
- * alike, and leaves the XOR as it is. So the tree is skipped until the XOR changes, and is not listed in every round.
+ * This happens when only one of the nodes has collected a tombstone. A root is the XOR of its records' hashes, so a
+ * write that reaches both nodes leaves the XOR of the roots as it is. The tree is skipped until that changes.
  */
 export type KnownDifferences = Map<string, number>;
 
@@ -42,9 +42,9 @@ interface TreeDescentModules {
 }
 
 /**
- * One tree exchange with one peer. It compares hashes from coarse to fine, and descends wherever they differ:
- * partitions, then the roots of each bucket's Merkle tree, then its leaves (segments), and then the keys in a segment.
- * The keys that differ are repaired in batches.
+ * One tree exchange with one peer, which only pulls. It compares hashes from coarse to fine, and descends wherever they
+ * differ: partitions, then the roots of each bucket's Merkle tree, then its leaves (segments), and then the keys in a
+ * segment. The keys that differ are repaired in batches.
  */
 export class TreeDescent {
   /** Filled by `run`. The caller passes it to the constructor of the next exchange with this peer. */
@@ -54,11 +54,16 @@ export class TreeDescent {
   readonly #modules: TreeDescentModules;
   /** Collected across trees, so that scattered differences share a request and an fsync. */
   readonly #pending: Difference[] = [];
+  /** No request or repair has failed, and every partition could be compared. */
   #isComplete = true;
 
-  constructor(peer: NodeId, known: KnownDifferences | undefined, modules: TreeDescentModules) {
+  constructor(
+    peer: NodeId,
+    knownBefore: KnownDifferences | undefined,
+    modules: TreeDescentModules,
+  ) {
     this.#peer = peer;
-    this.#knownBefore = known;
+    this.#knownBefore = knownBefore;
     this.#modules = modules;
   }
 

@@ -39,7 +39,7 @@ export const RESTART_MS_MAX = 5 * 60_000;
 /** If more buckets than this move, the whole partition is copied in one scan, because each bucket costs a request. */
 const SEPARATE_SCANS_MAX = 16;
 
-/** The reasons with which a source rejects a scan because it may lack records. */
+/** A source "with gaps" rejects a scan for one of these reasons: it is out of sync, or has a corrupt record. */
 const HAS_GAPS: ReadonlySet<string> = new Set(["resynchronising", "damaged-record"]);
 
 export interface CopierOptions extends PageCopierOptions {
@@ -50,7 +50,7 @@ export interface CopierOptions extends PageCopierOptions {
 export interface MissingPartitions {
   /** The partitions to copy now. Empty until it is known what is missing, and that the sources have all of it. */
   checkToCopy(): readonly number[];
-  /** Changes when there is more to copy. Copies that started before the change are no longer valid. */
+  /** Changes when there is more to copy, perhaps from other sources. Copies that started earlier no longer count. */
   readonly generation: number;
   readonly isFullyInSync: boolean;
   /** True if a rebalance moves them to this node; false if its data directory has lost them. */
@@ -66,7 +66,7 @@ export type CopierModules = PageCopierModules &
     readonly isResponding: (peer: NodeId) => boolean;
     /** The peer reports that it is out of sync. */
     readonly isResyncing: (peer: NodeId) => boolean;
-    /** The peer's local GC watermark; undefined if the peer is itself out of sync. */
+    /** The peer's own GC watermark, up to which it may have collected tombstones; undefined if it is out of sync. */
     readonly watermarkOf: (peer: NodeId) => HlcTimestamp | undefined;
     /**
      * Called after a partition is copied. It counts as in sync only after this resolves.
@@ -80,7 +80,7 @@ export type CopierModules = PageCopierModules &
 
 /** The state that the copy of one partition accumulates across its sources, the replicas from which it is copied. */
 interface CopyState {
-  /** undefined if this data directory has nothing that others may have garbage-collected. */
+  /** Finds the keys that only this node has. undefined if the sources cannot have garbage-collected any of its keys. */
   readonly localOnly: LocalOnlyKeys | undefined;
   /** The sources that could not be copied, with the reason. */
   readonly failures: Map<NodeId, string>;
@@ -102,10 +102,11 @@ interface Range {
  * reported as absent.
  * `#copyPartition` therefore takes these steps in order:
  *
- * 1. It reads enough in-sync sources from their first key to their last (`areEnough`).
+ * 1. It reads enough in-sync sources from their first key to their last. Enough (`areEnough`) is N − W + 1 for each
+ *    bucket, or all if there are fewer. An inbound transfer needs every previous replica, but see `RESTART_MS_MAX`.
  * 2. It purges the local keys that the sources have deleted and garbage-collected (`LocalOnlyKeys`).
- * 3. It calls `beforeInSync`, which stores the sources' write fence (the timestamp up to which they reject client
- *    writes), and then marks the partition as copied.
+ * 3. It calls `beforeInSync`, and then marks the partition as copied. That call stores the write fence, the timestamp
+ *    up to which replicas reject writes and ballots. It stands in for the Paxos promises of collected keys.
  *
  * A resync starts only `requestTimeoutMaxMs` after the loss was detected. Take N = 3 and W = 2: n1 acknowledges a write
  * and loses its disk, while the write is still on its way to n2. If n1 copied from n2 at once, it would miss the write.
@@ -118,7 +119,7 @@ export class Copier extends Worker {
   readonly #options: CopierOptions;
   readonly #modules: CopierModules;
   readonly #pages: PageCopier;
-  /** Why the last attempt to copy from each peer failed. */
+  /** Why each peer failed in the latest pass. Only for the log and `blockers`. */
   readonly #blockerReasons = new Map<NodeId, string>();
   /** For each partition that was copied from too few sources: the peers that block it, and since when. */
   readonly #blockedSince = new Map<number, ReadonlyMap<NodeId, Instant>>();
@@ -195,7 +196,7 @@ export class Copier extends Worker {
     await this.#modules.onCopied({ isLossAccepted });
   }
 
-  /** @param left an iterator that is shared with the other concurrent workers */
+  /** @param left an iterator that the concurrent calls share */
   async #copyEach(left: Iterable<number>): Promise<void> {
     const { missingPartitions, telemetry } = this.#modules;
     const { generation } = missingPartitions;
@@ -238,7 +239,7 @@ export class Copier extends Worker {
   }
 
   /**
-   * Copies from as few sources as suffice, and from further ones if some fail.
+   * One attempt at a partition. Copies from as few sources as `areEnough` allows, and from further ones if some fail.
    *
    * @returns the sources that were copied; undefined unless they together have every acknowledged write
    */
@@ -251,44 +252,42 @@ export class Copier extends Worker {
     const copied = new Set<NodeId>();
     const sources = sourcesOf(copy);
     // The sources on which earlier attempts at this partition failed, each with the time of its first failure.
-    const earlierFailures = this.#blockedSince.get(partition);
+    const blockedBefore = this.#blockedSince.get(partition);
     // An inbound transfer normally reads every previous replica. It may go on without these (see `RESTART_MS_MAX`).
-    const skippable = this.#unreachableTooLong(copy.clusterConfig, earlierFailures);
-    // The same for this attempt.
-    const failedSince = new Map<NodeId, Instant>();
+    const skippable = this.#unreachableTooLong(copy.clusterConfig, blockedBefore);
+    // The sources that fail in this attempt, also with the time of their first failure.
+    const blockedNow = new Map<NodeId, Instant>();
     // If an earlier attempt failed on some sources, those go first. While they keep failing, the attempt ends early,
     // instead of reading the healthy sources again in every pass.
-    const rank = (peer: NodeId): number => (earlierFailures?.has(peer) === true ? 0 : 1);
+    const rank = (peer: NodeId): number => (blockedBefore?.has(peer) === true ? 0 : 1);
     const untried = sources.toSorted((a, b) => rank(a) - rank(b));
     while (untried.length > 0 && !areEnough(copied, copy, skippable)) {
       // Give up a repeated attempt as soon as the sources that have not failed can no longer be enough.
-      if (
-        earlierFailures !== undefined &&
-        !areEnough(without(failedSince, sources), copy, skippable)
-      )
+      if (blockedBefore !== undefined && !areEnough(without(blockedNow, sources), copy, skippable))
         break;
-      // The fewest sources that would be enough are read together; one that failed earlier is tried alone.
-      const lastOfGroup = untried.findIndex(
+      // The next group ends at a source that failed before, which is thus tried alone, or else where it would be
+      // enough. If n2 and n3 suffice out of [n2, n3, n4], they are read together, and n4 only if one of them fails.
+      const groupEnd = untried.findIndex(
         (peer, i) =>
           rank(peer) === 0 ||
           areEnough(new Set([...copied, ...untried.slice(0, i + 1)]), copy, skippable),
       );
-      const peers = untried.splice(0, lastOfGroup < 0 ? untried.length : lastOfGroup + 1);
+      const peers = untried.splice(0, groupEnd < 0 ? untried.length : groupEnd + 1);
       const reasons = await this.#copyFrom(peers, partition, localOnly);
       for (const peer of peers) if (!reasons.has(peer)) copied.add(peer);
       for (const [peer, reason] of reasons) {
         this.#blockerReasons.set(peer, reason);
-        failedSince.set(peer, earlierFailures?.get(peer) ?? clock.now());
+        blockedNow.set(peer, blockedBefore?.get(peer) ?? clock.now());
       }
       if (this.isStopped) return undefined;
     }
     if (!areEnough(copied, copy, skippable)) {
       this.#blockedSince.set(
         partition,
-        new Map([...(earlierFailures ?? []), ...failedSince].filter(([peer]) => !copied.has(peer))),
+        new Map([...(blockedBefore ?? []), ...blockedNow].filter(([peer]) => !copied.has(peer))),
       );
       // All live sources were copied, so only dead members may have had the rest. An operator must accept the loss.
-      const dead = failedSince.size === 0 ? copy.clusterConfig.layout.transfer?.dead : undefined;
+      const dead = blockedNow.size === 0 ? copy.clusterConfig.layout.transfer?.dead : undefined;
       for (const peer of dead ?? []) this.#blockerReasons.set(peer, "declared dead");
       return undefined;
     }
@@ -298,11 +297,10 @@ export class Copier extends Worker {
   /**
    * Copies a partition after an operator has accepted data loss.
    *
-   * The partition may count as in sync only when it has every record that survives on any replica. This node is about
-   * to join read quorums and to be a resync source, so a record that it lacks would be reported as absent, and in a
-   * `strong` bucket that absence would be decided for good. So it reads every source, also one that is out of sync or
-   * corrupt: two salvaged replicas may each have the last copy of a different write. It goes without a source only if
-   * that has been down ever since the loss was accepted.
+   * If the in-sync sources are enough, this is an ordinary copy. Otherwise it must find every record that survives on
+   * any replica, because a `strong` bucket would decide a missing record's absence for good. So it also reads the
+   * sources with gaps: two of them may each have the last copy of a different write. It then goes without a source only
+   * if that is down now, and has not stayed up since the loss was accepted (`isWrittenOff`).
    *
    * @returns the in-sync sources that were copied; undefined if a surviving source could not be read
    */
@@ -311,9 +309,9 @@ export class Copier extends Worker {
     localOnly: LocalOnlyKeys | undefined,
   ): Promise<ReadonlySet<NodeId> | undefined> {
     const { isResponding, missingPartitions, watermarkOf } = this.#modules;
-    const isLost = (peer: NodeId): boolean =>
+    const isWrittenOff = (peer: NodeId): boolean =>
       !isResponding(peer) && missingPartitions.acceptedLoss?.survivors.includes(peer) === false;
-    const sources = sourcesOf(copy).filter((peer) => !isLost(peer));
+    const sources = sourcesOf(copy).filter((peer) => !isWrittenOff(peer));
     const down = sources.filter((peer) => !isResponding(peer));
     // A surviving source is down, and the others are not enough without it. Wait for it to return.
     if (down.length > 0 && !areEnough(new Set(sources.filter(isResponding)), copy)) {
@@ -321,6 +319,7 @@ export class Copier extends Worker {
       return undefined;
     }
     // Read before the copy: a later watermark may cover records that the source received only after its scan.
+    // `NO_TIMESTAMP` covers none.
     const watermarks = new Map(sources.map((peer) => [peer, watermarkOf(peer) ?? NO_TIMESTAMP]));
     const failures = await this.#copyFrom(sources, copy.partition, localOnly);
     if (this.isStopped) return undefined;
@@ -341,8 +340,8 @@ export class Copier extends Worker {
 
   /**
    * Merges what a source with gaps can still read.
-   * @param watermarks the local GC watermarks of the in-sync sources that were copied
-   * @returns the reason if it must be tried again
+   * @param watermarks the GC watermarks of the in-sync sources that were copied
+   * @returns the reason if it must be tried again; undefined if it was copied or can be skipped
    */
   async #copyPartial(
     peer: NodeId,
@@ -376,9 +375,9 @@ export class Copier extends Worker {
         // Releases up to 0.7.0 have no partial scans, so such a source with gaps is skipped. But an intact node also
         // responds with `resynchronising` in its first seconds, so that counts only if its heartbeats say the same.
         const { reason } = response;
-        const isUnreadable =
+        const canSkip =
           reason === "resynchronising" ? this.#modules.isResyncing(peer) : HAS_GAPS.has(reason);
-        return isUnreadable ? undefined : reason;
+        return canSkip ? undefined : reason;
       }
       const { entries, ended } = response.value;
       after = ended ? undefined : entries.at(-1)?.key;
@@ -447,8 +446,8 @@ export class Copier extends Worker {
     // Terminates because keys only increase, and a page either has a key or ends the range.
     for (let next = cursors.next; next !== undefined; next = cursors.next) {
       const { source: peer, after } = next;
-      // If another source has already supplied these keys, send the digest of the previous page. A source whose page is
-      // the same then responds without the records.
+      // Sources take turns at the same keys, so the previous page is usually another source's copy of this one. Send
+      // its digest: a source whose page is the same then responds without the records.
       const expected = next.isBehind ? previous : undefined;
       const response = await this.#pages.copy({
         ...range,
@@ -467,8 +466,8 @@ export class Copier extends Worker {
       const through = ended ? undefined : entries.at(-1)?.key;
       this.#progress?.advance(range.partition, { source: peer, bytes }, clock.now());
       const page = { ...range, after, through, entries };
-      // Untrusted: the source lacks a local key and is itself out of sync, so it may have lost the key instead of
-      // collected it.
+      // A source that lacks a local key and is itself out of sync may have lost the key instead of collected it. It is
+      // not trusted, and fails as if it had rejected the scan.
       const isTrusted = await (localOnly?.comparePage(page, {
         peer,
         watermark: watermarks.get(peer),

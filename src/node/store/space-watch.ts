@@ -27,7 +27,7 @@ interface SpaceWatchModules {
  * Decides whether this node's disk can accept writes. It measures the free space every `diskPollMs`. There are two
  * levels of shortage:
  *
- * - `readOnly`: the free space is below a threshold, and client writes are refused. What is left is the reserve.
+ * - `readOnly`: the free space is below a threshold. Client writes are refused, but see `admits` for the rest.
  * - `isFull`: a batch has failed for lack of space, and all writes are refused. LevelDB must be reopened before it is
  *   written to again. It compacts as soon as it opens, so this waits until a compaction fits. It implies `readOnly`.
  */
@@ -61,7 +61,7 @@ export class SpaceWatch extends Worker {
     return this.#isFull || this.#space.readOnly;
   }
 
-  /** The resource that the disk is short of; undefined if it accepts writes. */
+  /** Whether the disk is short of bytes (`space`) or of inodes; undefined if it accepts writes. */
   get lacks(): DiskLack | undefined {
     return this.readOnly ? this.#space.scarcest : undefined;
   }
@@ -71,7 +71,7 @@ export class SpaceWatch extends Worker {
     return this.#isFull;
   }
 
-  /** As the disk fills, client writes are refused first. Repairs, deletes and metadata may use some of the reserve. */
+  /** As the disk fills, client writes are refused first. Repairs, deletes and metadata may use some of what is left. */
   admits(write: WriteClass): boolean {
     return !this.#isFull && this.#space.admits(write);
   }

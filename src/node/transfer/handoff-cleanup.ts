@@ -52,7 +52,7 @@ interface HandoffCleanupModules extends TransferPaceModules {
 }
 
 interface Cursor extends KeyCursor {
-  /** The layout epoch that the pass cleans up after. */
+  /** The layout epoch that the run cleans up after. */
   readonly epoch: number;
   partition: number;
   dropped: number;
@@ -60,21 +60,23 @@ interface Cursor extends KeyCursor {
 }
 
 /**
- * Deletes the records of partitions that a rebalance has moved to other members. It leaves no tombstones.
+ * Deletes the records of partitions that a rebalance has moved to other members. It leaves no tombstones, and is
+ * unrelated to hinted handoff.
  *
- * The layout, which assigns partitions to members, has a version: its epoch. A rebalance (`layout.transfer`) raises it
- * three times: for the stage `planned`, for `moving`, in which the new replicas copy, and when it completes.
+ * The layout is the part of the cluster configuration that assigns partitions to members. Its version is its epoch. A
+ * rebalance (`layout.transfer`) raises that three times: for the stage `planned`, for `moving`, in which the new
+ * replicas copy, and when it completes.
  *
  * Invariant: a record is deleted only if this node is not a replica of its key, both in the configuration with which
  * the run began and in the current one at the time of the commit. While a partition moves, its previous replicas remain
  * replicas, so nothing is deleted until the new ones have copied it. The run also waits until the configuration is in
- * effect, and until operations of earlier layouts have ended (`EpochDrain`). Such an operation could otherwise take
- * this node's empty response to mean that the key is absent, or store a record here after the cleanup.
+ * effect, and until the operations that used this node as a replica have ended (`needsDrain`). Such an operation could
+ * otherwise take this node's empty response to mean that the key is absent, or store a record here afterwards.
  *
  * The cleanup must also finish before a partition can move back. Suppose that a partition moves from n1 to n4, and n1
  * keeps its records. A client deletes a key, and the replicas later collect the tombstone. If the partition then
- * returned to n1, its old value would be the only version of the key, and a repair would spread it. So a member that
- * gains partitions blocks the next rebalance until `isDone`.
+ * returned to n1, its old value would be the only version of the key, and a repair would spread it. So until its
+ * cleanup `isDone`, n1 reports `transferring` in its heartbeats, which holds up a rebalance that gives it partitions.
  */
 export class HandoffCleanup extends Worker {
   readonly #options: HandoffCleanupOptions;
@@ -89,7 +91,7 @@ export class HandoffCleanup extends Worker {
   private constructor(
     options: HandoffCleanupOptions,
     modules: HandoffCleanupModules,
-    cleared: number,
+    clearedEpoch: number,
   ) {
     super(modules.clock, {
       run: () => this.#run(),
@@ -98,10 +100,10 @@ export class HandoffCleanup extends Worker {
     });
     this.#options = options;
     this.#modules = modules;
-    // `canWait`: the cleanup restores no redundancy, so it yields more to clients than a transfer does.
+    // `canWait`: the cleanup restores no redundancy, so it yields more to clients than the copying of partitions does.
     this.#pacer = transferPacer(this, { ...options, canWait: true }, modules);
     this.#scan = new ResumableScan("handoff", this, modules);
-    this.#clearedEpoch = cleared;
+    this.#clearedEpoch = clearedEpoch;
   }
 
   static async open(
@@ -122,15 +124,16 @@ export class HandoffCleanup extends Worker {
 
   /**
    * Whether the cleanup has to wait for the drain: the end of all operations of earlier layouts, which may still use
-   * the records. Between rebalances it always does. During one, it does only if it is overdue.
+   * the records. Between rebalances it always does. During one, it does only if it is overdue: it has not cleaned up
+   * for the previous epoch.
    *
-   * Say that a rebalance completes in epoch 4, and the next is `planned` in epoch 5, which moves no partition yet. If
-   * this node has cleaned up for epoch 4, it has waited for the drain then, and need not wait again. If epoch 5 came
-   * before it could, the cleanup is overdue, and must wait now.
+   * Say that a rebalance completes in epoch 4, and the next is `planned` in 5 and `moving` in 6. Neither stage takes a
+   * partition away. So in epoch 5, a node that has cleaned up for 4 has already waited for the drain that matters. A
+   * node that has not is overdue, as is one in epoch 6 that has not cleaned up for 5.
    */
   get needsDrain(): boolean {
     const { layout } = this.#modules.clusterConfig();
-    // A joining node has no records of earlier layouts, unless it has had to clean up before.
+    // A joining node is not a full member. It counts as empty until it has completed a cleanup.
     const mayHaveRecords =
       layout.isFullMember(this.#options.id) || this.#clearedEpoch > FIRST_EPOCH_NUMBER;
     const isOverdue = mayHaveRecords && this.#clearedEpoch < layout.epoch.number - 1;
@@ -146,14 +149,14 @@ export class HandoffCleanup extends Worker {
     if (!checkInEffect() || (this.needsDrain && !checkDrained())) return;
     const epoch = epochToClear(configAtStart.layout);
     // The arguments are the initial cursor, the step, and whether a saved cursor may be resumed.
-    const cleared = await this.#scan.run(
+    const finalCursor = await this.#scan.run(
       { epoch, partition: 0, dropped: 0 },
       (cursor) => this.#clearPage(cursor, configAtStart),
       (cursor) => cursor.epoch === epoch,
     );
     // The worker was stopped.
-    if (cleared === undefined) return;
-    const { dropped, failure } = cleared;
+    if (finalCursor === undefined) return;
+    const { dropped, failure } = finalCursor;
     if (failure !== undefined) throw new Error(`could not delete a record: ${failure}`);
     await put({ key: CLEARED_KEY, value: encodeMeta(CLEARED_KEY, epoch) });
     this.#clearedEpoch = epoch;
@@ -178,6 +181,7 @@ export class HandoffCleanup extends Worker {
     // A larger page would overflow the commit queue, and each overflow delays the cleanup by a retry.
     const page = { ...PAGE, entriesMax: Math.min(entriesMax, this.#options.commitQueueMax) };
     const range = { after: recordKeyPrefix(partition), before: recordKeyPrefix(partition + 1) };
+    // A `cursor.after` from a skipped partition lies before the range, and is ignored.
     const { entries, after } = await nextMetadataPage(this.#modules.storage, range, page, cursor);
     // The invariant's two checks: in the configuration with which the run began, and in the current one.
     const keys = entries
@@ -198,10 +202,13 @@ export class HandoffCleanup extends Worker {
   }
 
   /**
-   * Gives this node a new actor id for the versions that it creates in `siblings` buckets. The cleanup deletes versions
-   * that this node created. If the partition came back and the node kept its actor, its later versions would appear to
-   * supersede the deleted ones, which other replicas still have. The actor is renewed before the first deletion,
-   * because a node that is stopped halfway may find nothing left to delete after its restart.
+   * Gives this node a new actor id for the versions that it creates in `siblings` buckets. A version vector has one
+   * timestamp per actor, which covers all of the actor's earlier versions, so an actor must keep all of its own. Say
+   * that n1 deletes its version at 10, gets the partition back, and writes one at 20. A client that overwrites that one
+   * would also supersede the one at 10 on other replicas, without having seen it.
+   *
+   * The actor is renewed before the first deletion, because a node that is stopped halfway may find nothing left to
+   * delete after its restart.
    */
   async #renewActor(epoch: number): Promise<void> {
     if (this.#actorRenewedInEpoch === epoch) return;

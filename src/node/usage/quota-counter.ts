@@ -39,22 +39,22 @@ interface QuotaCounterModules {
  */
 export class QuotaCounter extends Worker {
   readonly #modules: QuotaCounterModules;
-  /** Urgent, so it does not pause between pages as routine work does: a quota needs the count. */
+  /** Urgent, because a quota needs the count: only `RECORDS_PER_SECOND` slows it down. */
   readonly #pacer = new Pacer(this, { isUrgent: () => true, perSecond: () => RECORDS_PER_SECOND });
-  readonly #scan: ResumableScan<SavedSizes>;
+  readonly #checkpoint: ResumableScan<SavedSizes>;
 
   constructor(modules: QuotaCounterModules) {
     super(modules.clock, { run: () => this.#count() });
     this.#modules = modules;
-    this.#scan = new ResumableScan("quotas", this, modules.store);
+    this.#checkpoint = new ResumableScan("quotas", this, modules.store);
   }
 
   /** Restores the stored count. Call this before the node takes writes, which would outdate it. */
   async open(): Promise<void> {
     const { commits } = this.#modules.store;
-    const saved = await this.#scan.load();
+    const saved = await this.#checkpoint.load();
     if (saved === undefined) return;
-    this.#track();
+    this.#trackBucketsWithQuota();
     await commits.betweenCommits(async () => commits.sizes.restore(saved, this.#fingerprintOf));
   }
 
@@ -66,7 +66,7 @@ export class QuotaCounter extends Worker {
 
   /** To be called at the start, and whenever the cluster configuration changes. */
   onConfig(): void {
-    this.#track();
+    this.#trackBucketsWithQuota();
     if (this.#modules.store.commits.sizes.names.length > 0) this.wake();
   }
 
@@ -81,11 +81,11 @@ export class QuotaCounter extends Worker {
     const [bucket, count] = [buckets.get(name), store.commits.sizes.of(name)];
     if (bucket === undefined || count === undefined) return [];
     // Make sure that the scan of the missing partitions is running.
-    if (count.covers.some((covers) => covers !== "all")) this.wake();
-    return count.covers.map((covers, partition) => {
+    if (count.covers.some((covered) => covered !== "all")) this.wake();
+    return count.covers.map((covered, partition) => {
       const isReplica =
         layout.currentReplicas(partition, bucket).includes(self) && isInSync(partition);
-      return isReplica && covers === "all" ? count[part].of(partition) : null;
+      return isReplica && covered === "all" ? count[part].of(partition) : null;
     });
   }
 
@@ -98,7 +98,7 @@ export class QuotaCounter extends Worker {
     return { kind: "ok", value: utf8(JSON.stringify(sizes)) };
   }
 
-  #track(): void {
+  #trackBucketsWithQuota(): void {
     const { clusterConfig, store } = this.#modules;
     const withQuota = [...clusterConfig().buckets].filter(
       ([, { quotaBytes }]) => quotaBytes !== undefined,
@@ -122,7 +122,7 @@ export class QuotaCounter extends Worker {
       commits.sizes.names.length === 0
         ? undefined
         : await commits.betweenCommits(async () => commits.sizes.save(this.#fingerprintOf));
-    await this.#scan.save(saved);
+    await this.#checkpoint.save(saved);
   }
 
   /** The buckets take turns page by page, so that a large one does not delay the others. */
@@ -159,10 +159,10 @@ export class QuotaCounter extends Worker {
   async #countPage(name: BucketName, partition: number): Promise<number> {
     const { commits, storage } = this.#modules.store;
     const count = commits.sizes.of(name);
-    const covers = count?.covers[partition] ?? "all";
-    if (count === undefined || covers === "all") return 0;
+    const covered = count?.covers[partition] ?? "all";
+    if (count === undefined || covered === "all") return 0;
     const range = recordKeysOf(partition, name);
-    const after = covers === "none" ? range.after : covers;
+    const after = covered === "none" ? range.after : covered;
     const { entries, ended } = await storage.scanMetadata({ ...range, after }, PAGE);
     for (const entry of entries) {
       const key = parseRecordKey(entry.key);

@@ -1,7 +1,8 @@
-// Finds and repairs misordered keys when a database is opened. LevelDB's lookup tries the levels from the top, and
-// returns the first version that it finds. A fault in LevelDB 1.20 can move a key's newer version below an older one,
-// so that a lookup returns an overwritten or deleted value. The fault needs a snapshot that is older than a table's
-// entries. `SnapshotGate` prevents that, but releases up to 0.7.0 had no gate. See docs/design/016-leveldb.md.
+// Finds and repairs misordered keys when a database is opened. LevelDB's lookup tries level 0 first and then each
+// deeper level, and returns the first version that it finds. A fault in LevelDB 1.20 can move a key's newer version
+// below an older one, so that a lookup returns an overwritten or deleted value. The fault needs a snapshot that is
+// older than a table's entries. `SnapshotGate` prevents that, but releases up to 0.7.0 had no gate. See
+// docs/design/016-leveldb.md.
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Level } from "level";
@@ -32,9 +33,9 @@ export async function markOrdered(database: string): Promise<void> {
 
 /**
  * The keys whose lookup returns an old version, or will after some compaction: those whose newest version is not the
- * first in lookup order, and those whose first level has versions in two tables. It reads all tables, unless the
- * database is marked. Call it before LevelDB opens the database, because a compaction can drop the deletion marker that
- * is the only evidence against a revived value.
+ * first in lookup order, and those that span two tables of the first level that has them. It reads all tables, unless
+ * the database is marked. Call it before LevelDB opens the database, because a compaction can drop the deletion marker
+ * that is the only evidence against a revived value.
  *
  * @returns undefined if a file is damaged. That leads to a salvage, which takes the newest version of each key anyway.
  */
@@ -44,14 +45,14 @@ export async function findMisorderedKeys(
 ): Promise<readonly Uint8Array[] | undefined> {
   if ((await textOf(database, ORDERED)) === (await textOf(database, "CURRENT"))) return [];
   const keys = await orDamage(search(database, telemetry));
-  // The search handles keys as Latin-1 text, one character per byte, so that `<` and `Set` work on them.
+  // The search handles keys as Latin-1 text, so that `<` and `Set` work on them. `latin1` turns them back into bytes.
   return keys instanceof DecodeError ? undefined : keys.map(latin1);
 }
 
 /**
  * The writes that repair misordered keys. They must be applied before anything else writes to the database.
  *
- * They lose nothing: an iterator merges all levels by sequence number, so unlike a lookup it returns the newest version,
+ * They lose nothing: an iterator merges all levels by sequence number, so unlike a lookup it finds the newest version,
  * and each write stores that version again. They suffice: the new version is first in lookup order, and a compaction
  * that moves it down takes in every table of the next level that has its key, and drops the older versions there.
  */
@@ -79,9 +80,9 @@ function textOf(database: string, name: string): Promise<string> {
 }
 
 async function search(database: string, telemetry: Telemetry | undefined): Promise<string[]> {
-  const { places, tables } = await readManifest(database);
+  const { places, tables: sizes } = await readManifest(database);
   const names = await filesIn(database, "table");
-  const bytes = [...tables.values()].reduce((sum, size) => sum + size, 0);
+  const bytes = [...sizes.values()].reduce((sum, size) => sum + size, 0);
   const report = (readBytes: number): void =>
     telemetry?.log.info({ readBytes, bytes }, "checking the tables of an earlier release, once");
   report(0);
@@ -97,7 +98,7 @@ async function search(database: string, telemetry: Telemetry | undefined): Promi
         await file.close();
       }
       const before = Math.floor(readBytes / PROGRESS_BYTES);
-      readBytes += tables.get(table) ?? 0;
+      readBytes += sizes.get(table) ?? 0;
       if (Math.floor(readBytes / PROGRESS_BYTES) > before) report(readBytes);
     }
   }

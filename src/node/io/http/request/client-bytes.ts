@@ -32,13 +32,13 @@ interface LargeBody {
  * not read yet. It has two limits, both shared fairly between users:
  *
  * - `#held` counts the bytes that are in memory. At `clientBytesMax`, further large bodies and responses are rejected.
- * - `#bodies` is a smaller budget in which a large body reserves its announced size before it is read. Bodies wait for
- *   it, so that a burst of uploads is slowed down instead of rejected.
+ * - `#reservations` is a smaller budget in which a large body reserves its announced size before it is read. Bodies
+ *   wait for it, so that a burst of uploads is slowed down instead of rejected.
  */
 export class ClientBytes {
   #max: number;
   readonly #timeoutMsMax: number;
-  readonly #bodies: ByteBudget;
+  readonly #reservations: ByteBudget;
   readonly #telemetry: Telemetry;
   readonly #held = new TenantShares();
   /** Unsent response bytes per connection and user. A proxy sends the requests of many users on one connection. */
@@ -53,13 +53,13 @@ export class ClientBytes {
   ) {
     this.#max = clientBytesMax;
     this.#timeoutMsMax = requestTimeoutMaxMs;
-    this.#bodies = new ByteBudget(clientBytesMax * BODIES_SHARE);
+    this.#reservations = new ByteBudget(clientBytesMax * BODIES_SHARE);
     this.#telemetry = telemetry;
   }
 
   resize(bytesMax: number): void {
     this.#max = bytesMax;
-    this.#bodies.resize(bytesMax * BODIES_SHARE);
+    this.#reservations.resize(bytesMax * BODIES_SHARE);
   }
 
   /**
@@ -93,11 +93,11 @@ export class ClientBytes {
   async enter(request: IncomingMessage, body: LargeBody, user: Tenant): Promise<() => void> {
     const refusal = this.refusal(body.refused, user);
     if (refusal !== undefined) throw refusal;
-    if (!this.#bodies.enter(body.bytes, user)) await this.#waitForBudget(request, body, user);
+    if (!this.#reservations.enter(body.bytes, user)) await this.#waitForBudget(request, body, user);
     let isReserved = true;
     const leave = (): void => {
       clearTimeout(slowTimer);
-      if (isReserved) this.#bodies.leave(body.bytes, user);
+      if (isReserved) this.#reservations.leave(body.bytes, user);
       isReserved = false;
     };
     // The bytes that a slow body does send still count in `#held`. A complete body keeps its reservation until its
@@ -117,8 +117,8 @@ export class ClientBytes {
       const end = (): void => {
         clearTimeout(timer);
         request.off("close", onClose);
-        // Leaves the queue of `#bodies`; does nothing once the body is admitted.
-        giveUp();
+        // Does nothing once the body is admitted.
+        leaveQueue();
       };
       const onClose = (): void => {
         end();
@@ -134,7 +134,7 @@ export class ClientBytes {
         end();
         resolve();
       };
-      const giveUp = this.#bodies.wait(bytes, onAdmit, user);
+      const leaveQueue = this.#reservations.wait(bytes, onAdmit, user);
     });
   }
 
@@ -148,16 +148,16 @@ export class ClientBytes {
 
   holdResponse(connection: Duplex, bytes: number, user: Tenant): void {
     this.#held.add(user, bytes);
-    const waiting = this.#responses.get(connection) ?? new Map<Tenant, number>();
-    this.#responses.set(connection, waiting.set(user, (waiting.get(user) ?? 0) + bytes));
+    const unsent = this.#responses.get(connection) ?? new Map<Tenant, number>();
+    this.#responses.set(connection, unsent.set(user, (unsent.get(user) ?? 0) + bytes));
   }
 
   releaseResponse(connection: Duplex, bytes: number, user: Tenant): void {
-    const waiting = this.#responses.get(connection);
+    const unsent = this.#responses.get(connection);
     // `connectionClosed` has released these bytes already.
-    if (waiting === undefined) return;
+    if (unsent === undefined) return;
     this.#held.add(user, -bytes);
-    waiting.set(user, (waiting.get(user) ?? 0) - bytes);
+    unsent.set(user, (unsent.get(user) ?? 0) - bytes);
   }
 
   /**
