@@ -37,7 +37,7 @@ export interface BaseNodeParts {
  * mostly delegates to the node's parts. `served-node.ts` documents each method.
  */
 export abstract class BaseNode {
-  /** Briefly holds back writes to `strong` buckets on all members, and ends the transactions in flight. */
+  /** Briefly holds back `strong` writes and ends the transactions in flight, for a backup or a bucket's removal. */
   readonly writePause: ClusterPause;
   readonly #parts: BaseNodeParts;
   readonly #joinCheck: JoinCheck;
@@ -73,6 +73,7 @@ export abstract class BaseNode {
     return this.#parts.mirrors;
   }
 
+  /** The status reports of all nodes. */
   get reports(): Reports {
     return this.#parts.cluster.reports;
   }
@@ -81,6 +82,7 @@ export abstract class BaseNode {
     return this.#parts.cluster.configManager.current;
   }
 
+  /** False until the members have told this node which configuration is the newest. */
   get hasClusterConfig(): boolean {
     return this.#parts.cluster.configManager.hasClusterConfig;
   }
@@ -89,14 +91,17 @@ export abstract class BaseNode {
     return this.#parts.cluster.membership.clockGuard.problem;
   }
 
+  /** Why this node considers itself partitioned from the others, if it does. */
   get cutOff(): string | undefined {
     return this.#parts.cluster.membership.isolationGuard.problem;
   }
 
   /**
-   * Changes the cluster configuration. The creation of a bucket first waits until a removed bucket of that name is
-   * purged. A removal first ends the transactions that have their commit record in the bucket. After a change that adds
-   * members, `JoinCheck` checks that they are the nodes that the operator described.
+   * Changes the cluster configuration. Three kinds of change need an extra step:
+   *
+   * - Creating a bucket (`put`) waits briefly if a removed bucket, not yet purged, still reserves the name.
+   * - Removing one first ends the transactions whose outcome is stored in it, because they may write other buckets too.
+   * - Joining nodes have their zone and address checked afterwards, because only then does this node connect to them.
    */
   async change(change: ConfigChange, timeoutMs?: number): Promise<ClusterConfig> {
     const { changes, cluster, environment, purger } = this.#parts;
@@ -106,7 +111,6 @@ export abstract class BaseNode {
       const sent = isOfBucket ? stamped(change, this.clusterConfig, this.clock.wallMs()) : change;
       return changes.change(sent, leftMs);
     };
-    // This put may create the bucket.
     if (change.kind === "put" && change.expect !== "present") {
       const modules = { ...environment, purger, transport: cluster.membership.transport };
       return createWhenReleased(send, { name: change.name, timeoutMs }, modules);
@@ -129,16 +133,16 @@ export abstract class BaseNode {
 
   /**
    * A mirror replicates a bucket from a source cluster to a target cluster, which can be promoted to take over. Before
-   * a starting node accepts writes as the source, it polls the target for a promotion. This waits for that poll.
+   * a node accepts writes as the source, it polls the target for a promotion. Startup waits here for that poll.
    */
   async sourcesChecked(): Promise<void> {
     if (this.clusterConfig.mirrors === undefined) return;
     const { guards, sourceCheck } = this.#parts.cluster;
-    // The node polls again when it gets its first configuration lease (a majority's confirmation that its configuration
-    // is current), and clients would wait for that poll. So first wait for the lease, and for any newer configuration.
+    // Any time without a configuration lease (a majority's confirmation that the configuration is current) requires a
+    // new poll. So first wait for the lease, and for any newer configuration, or clients would wait for a second poll.
     const until = this.clock.now() + CONFIRMATION_MS_MAX;
-    // A guard returns undefined if there is nothing to wait for. A timeout is ignored, because each request is checked
-    // again; "not-applied" is only the outcome that the ignored error reports.
+    // A guard returns undefined if there is nothing to wait for. Its timeout error, which would say "not-applied", is
+    // ignored, because each request is checked again.
     await guards.awaitLease("not-applied", until)?.catch(() => {});
     await guards.caughtUp("not-applied", until)?.catch(() => {});
     await sourceCheck.polled();

@@ -31,7 +31,7 @@ export interface CommonModules {
   /** Triggers rare code paths in simulations. Defaults to {@link NEVER}. */
   readonly buggify?: Buggify;
   readonly clock: Clock;
-  /** Without it, every request to another site fails. */
+  /** Without it, every request to another cluster, for a mirrored bucket, fails. */
   readonly mirrorLink?: MirrorLink;
   readonly rng: Rng;
   /** Signs causal contexts and other tokens. Defaults to no secret. */
@@ -84,6 +84,7 @@ export interface ClusterParts {
   readonly membership: Membership;
   readonly client: ConfigClient;
   readonly configManager: ConfigManager;
+  /** Collects the status reports of all nodes. */
   readonly reports: Reports;
   /** Counts the operations in flight, so that a rebalance or the reuse of a bucket's name can wait for older ones. */
   readonly running: RunningOperations;
@@ -95,7 +96,7 @@ export interface ClusterParts {
   /**
    * The checks that a request must pass before this node coordinates it: the node has the newest configuration, its
    * clock agrees with its peers', it holds the configuration lease (its proof that the configuration is still current),
-   * and the request was not meant for a removed bucket of the same name.
+   * `sourceCheck` has passed, and the request was not meant for a removed bucket of the same name.
    */
   readonly guards: Pick<
     CoordinatorModules,

@@ -90,8 +90,8 @@ export class Batch {
    * Admits the group as one operation. Nothing is awaited between planning and admission, so the group's replicas are
    * those of the current configuration. Never rejects.
    *
-   * If the group `needsLease`, its successes count only while this node has the configuration lease: a majority's
-   * confirmation that its configuration is current.
+   * A group `needsLease` if its quorums must overlap those of other operations. Its successes then count only while
+   * this node has the configuration lease: a majority's confirmation that its configuration is current.
    */
   async #runGroup<I extends BatchItem>(group: Group<I>, rounds: Rounds<I>): Promise<void> {
     const { admission, clock, clusterConfig, telemetry } = this.#modules;
@@ -153,9 +153,9 @@ export class Batch {
   }
 
   /**
-   * Whether this node is waiting for a newer cluster configuration or for its lease. Only single operations can wait
-   * for these, so the group is then split up. `caughtUp` and `awaitLease` return a promise only if there is something
-   * to wait for, and are called just to find that out.
+   * Whether this node is waiting for a newer cluster configuration or for its lease. A group cannot wait before it
+   * starts, so it is then split into single operations. `caughtUp` and `awaitLease` return a promise only if there is
+   * something to wait for, and are called just to find that out.
    */
   #mustWait({ first, needsLease, op }: Group): boolean {
     const { awaitLease, caughtUp } = this.#modules;
@@ -173,7 +173,7 @@ export class Batch {
     for (const item of items) this.#startSingle(item);
   }
 
-  /** @param size `small` lets a read bypass {@link LARGE_READS_MAX} */
+  /** @param size `small`, which only `readGroup` passes, lets a read bypass {@link LARGE_READS_MAX} */
   #startSingle(indexed: Indexed, size: "small" | "unknown" = "unknown"): void {
     this.#singles.push(this.#runSingle(indexed, size));
   }

@@ -9,7 +9,7 @@ import type { Deadline } from "../rounds/deadline.ts";
 // Scatter and gather for the change feed. A key's quorum round can stop at R responses, but the feed wants one from
 // every member, to advance each member's log position. So it waits for all, and skips slow members only after a delay.
 
-/** How long to wait for all members, by default. */
+/** The default for `stragglerMs`. */
 const STRAGGLER_MS = 200;
 const RETRY_MS = 25;
 
@@ -62,7 +62,8 @@ export async function queryLogs<T>(
 /**
  * Queries all the given members concurrently.
  *
- * @returns the responses received by the deadline, or by the time that stragglers can be skipped
+ * @returns the responses received by the deadline, or by the time that stragglers can be skipped. They may not be
+ * enough, so the caller must check.
  */
 export function queryMembers<T>(
   {

@@ -17,19 +17,19 @@ import { unlistedHashOf, type WriteIdentity } from "../../core/version/write-ide
 import { fenceAttempts } from "./fence-attempts.ts";
 
 /**
- * Completes an `lww` or `siblings` attempt whose timestamp query found its write id. The `witnesses` are the replicas
- * that reported the id: another attempt has reached them, although its version may have been superseded since.
+ * Completes an `lww` or `siblings` attempt (one try of a write) whose timestamp query, the phase before it writes,
+ * found its write id. The `witnesses` are the replicas that reported the id: another attempt has reached them.
  *
  * Invariant: this attempt creates no version, and is acknowledged only when W replicas have the earlier one or a later
- * write that superseded it. So it fetches the whole record from a witness, and replicates that unchanged.
+ * write that superseded it. So it fetches the whole record from a witness, and replicates that.
  *
  * - A new version would undo later writes. Suppose that PUT A succeeds but its response is lost, and another client
  *   reads A and writes B. A retry with a new timestamp would replace B with A.
  * - One witness does not make the write durable. With N=3, R=W=2, the first attempt may have reached only n1. If the
  *   retry were acknowledged on n1's word, a read from n2 and n3 would miss an acknowledged write.
  *
- * `attempt` is what the query announced to the replicas, so that the attempts of one write can find each other. It is
- * undefined if nothing was announced, for example because R + W ≤ N, and the steps that rely on it are then skipped.
+ * Replicas note which attempts have queried them, so that one still in flight can be stopped. `announced` is this
+ * attempt's note. It is undefined if, for example, R + W ≤ N: a query may then miss the others, and proves nothing.
  *
  * @throws KvError `write-id-reused` if the id was used for different content; `write-unknown`
  */
@@ -38,18 +38,18 @@ export async function confirmKnown(
   order: readonly NodeId[],
   {
     witnesses,
-    attempt,
+    attempt: announced,
   }: { readonly witnesses: readonly Witness[]; readonly attempt: QueryingAttempt | undefined },
   modules: RoundModules,
 ): Promise<Written> {
   const { writeId, contentHash } = plan.identity;
-  // A replica may find the id only on a sibling, and no longer in the record's list of recent writes. It then computes
-  // the hash from that sibling, without the TTL (`unlistedHashOf`).
+  // If the id has left the record's recent writes but is still on a sibling, the replica hashes that sibling instead.
+  // That hash omits the TTL, because a version stores only its expiry.
   const hasSameContent = ({ write }: Witness): boolean =>
     write.contentHash === contentHash ||
     write.contentHash === unlistedHashOf({ writeId, content: plan.content });
   const same = witnesses.filter(hasSameContent);
-  // Concurrent attempts may have been stored under different timestamps. The newest is the one to confirm.
+  // Concurrent attempts may have been stored under different timestamps. Confirm the newest.
   const newest = same.toSorted((a, b) => b.write.timestamp - a.write.timestamp)[0];
   if (newest === undefined) {
     const detail = `the write id '${writeId}' was already used for a write with different content`;
@@ -60,15 +60,19 @@ export async function confirmKnown(
   modules.telemetry.metrics.knownWrites.with().add();
   const found = await fetchRecord(plan, { timestamp, holders }, modules);
   const record =
-    attempt === undefined ? found : withWriteListed(plan.key, found, plan.identity, timestamp);
-  // A replica has the write, so there was an earlier attempt, even if the client calls this one the first. A rejection
-  // of this attempt therefore does not prove that the write was not applied.
+    announced === undefined ? found : withWriteListed(plan.key, found, plan.identity, timestamp);
+  // A replica has the write, so no failure may report "not applied". An attempt number above 1 ensures that.
   const asRetry = { ...plan, attempt: 2 };
   const acked = await replicate(asRetry, order, { record, timestamp, purpose: "repair" }, modules);
-  // A third attempt may still be in flight, and must not supersede the writes that follow this acknowledgement. If
-  // the replicas have noted one, `fenceAttempts` stores a guard against it.
-  if (attempt !== undefined)
-    await fenceAttempts(plan, order, { tag: attempt.tag, stored: { record, timestamp } }, modules);
+  // A stalled third attempt with timestamp 150 would replace the client's next write at 101. `fenceAttempts` makes it
+  // lose: for `lww`, it records 150 on the replicas, so that the next write gets at least 151.
+  if (announced !== undefined)
+    await fenceAttempts(
+      plan,
+      order,
+      { tag: announced.tag, stored: { record, timestamp } },
+      modules,
+    );
   return { version: { timestamp, writeId }, acked };
 }
 
@@ -90,7 +94,7 @@ function withWriteListed(
     : withChanges(key, record, { recent });
 }
 
-/** Fetches the record from any replica that has the write. */
+/** Asks one of the `holders` at first, and the others if needed. */
 async function fetchRecord(
   plan: WritePlan,
   { timestamp, holders }: { readonly timestamp: HlcTimestamp; readonly holders: readonly NodeId[] },

@@ -30,7 +30,7 @@ export interface IncrementPlan extends SequencerPlan {
   readonly update: Increment;
 }
 
-/** The key's Paxos state: its value, the ids of its earlier writes, and a transaction's lock on it (`intent`). */
+/** What the prepare phase found: the value, a transaction's lock (`intent`), and the window and history (see below). */
 type Register = Pick<Prepared, "registerValue" | "history" | "intent" | "window">;
 
 /**
@@ -45,7 +45,7 @@ type Outcome =
   | Rejection;
 
 /** One increment in the batch. */
-interface Member extends BatchMember {
+interface BatchedIncrement extends BatchMember {
   readonly plan: IncrementPlan;
   readonly identity: WriteIdentity;
   readonly increment: Increment;
@@ -56,12 +56,12 @@ interface Member extends BatchMember {
 }
 
 /** The counter as one member of a batch finds it. */
-interface Counter {
+interface CounterState {
   /** The write ids and results of the latest increments, which the register stores beside the value. */
   readonly window: IncrementWindow;
   /**
-   * Looks up the ids that have left the window in the replicas' write histories. Undefined until the cluster has
-   * finalised the upgrade with which replicas keep increments there.
+   * Looks up the ids that have left the window in the replicas' write histories. Undefined while a rollback to
+   * release 0.7.0, which keeps no histories, is possible: until the upgrade is finalised.
    */
   readonly history: Register["history"] | undefined;
   /** The ids of the key's latest writes other than increments. */
@@ -84,14 +84,14 @@ interface Counter {
  * - The window: the latest increments and their results, stored in the register. A retry gets its first result again.
  * - The write history: the increments that have left the window. Each replica keeps one, and the prepare phase asks it.
  *
- * An increment with a condition must be the only member. If the condition fails, the response has the key's decided
- * record, which other members would have changed.
+ * The caller must put an increment with a condition in a batch of its own. If the condition fails, the response has the
+ * key's decided record, which other members would have changed.
  */
 export class IncrementBatch implements OperationBatch {
   readonly purpose = "client";
-  /** The members whose ids the prepare phase looks up; undefined while write histories keep no increments. */
+  /** The members for the prepare phase to look up in the write histories; undefined if there are no histories yet. */
   readonly increments: readonly IncrementPlan[] | undefined;
-  readonly #members: readonly Member[];
+  readonly #members: readonly BatchedIncrement[];
   readonly #modules: BatchModules;
 
   constructor(plans: readonly IncrementPlan[], modules: BatchModules) {
@@ -109,13 +109,13 @@ export class IncrementBatch implements OperationBatch {
 
   /**
    * Whether every member is rejected or already known, as when a counter that serves as a rate limit is at its maximum.
-   * Also sets the members' outcomes, so that `responses` can follow without `apply`.
+   * The proposer can then skip the proposal, so this also sets the outcomes for `responses`.
    */
   changesNothing(register: Register, live: Version | undefined): boolean {
     const value = counterOf(live?.content);
-    // Usually some member adds to the counter, and that shows without decoding the window. If that member turns out
-    // to be known, the only cost is a needless proposal.
-    const adds = ({ increment, plan }: Member): boolean =>
+    // A shortcut that avoids decoding the window: an unconditional increment within its bounds nearly always counts. If
+    // it turns out to be known, the only cost is a needless proposal.
+    const adds = ({ increment, plan }: BatchedIncrement): boolean =>
       plan.condition === undefined && sumOf(value, increment).kind === "counted";
     if (lockedOutcome(register) === undefined && this.#members.some(adds)) return false;
     const counter = this.#counterIn(register, live);
@@ -146,13 +146,13 @@ export class IncrementBatch implements OperationBatch {
       const { plan, identity, increment } = member;
       const { value } = outcome;
       const content = contentOfCounter(value, version?.content);
-      // Only the increment that creates the counter sets its TTL.
+      // Only the increment that creates the counter sets its TTL, which starts no later than `latest` (clock + skew).
       version =
         version === undefined
           ? versionOf({ ...plan, content }, { timestamp, latest: assigned.latest, actor })
           : { ...version, timestamp, actor, writeId: identity.writeId, content };
       counter.value = value;
-      // Without a write history, the window keeps a retry's id for longer, because the first attempt may still arrive.
+      // A retry's delayed first attempt may still arrive. If no history would take over its id, the window pins it.
       counter.window.add(identity, { timestamp, value, isRetry: increment.attempt === "retry" });
       setOutcome(member, { kind: "counted", timestamp, value }, version);
       timestamp = (timestamp + 1) as HlcTimestamp;
@@ -173,6 +173,7 @@ export class IncrementBatch implements OperationBatch {
     }
   }
 
+  /** Called after `apply` or a true `changesNothing`, which set every outcome. */
   responses(decided: StrongRecord, acked: number): readonly SequencerResponse[] {
     return this.#members.map(({ plan, outcome = UNMET, expiresAt }) => {
       if (outcome.kind === "unmet") return { kind: "unmet", record: decided, acked };
@@ -198,7 +199,7 @@ export class IncrementBatch implements OperationBatch {
   #counterIn(
     { registerValue, window, history, intent }: Register,
     live: Version | undefined,
-  ): Counter {
+  ): CounterState {
     // Use `hasHistory` as it was when the batch was created, not as `windowLimits` has it now. If it has become true
     // since, the prepare phase has still queried no history.
     const hasHistory = this.increments !== undefined;
@@ -218,10 +219,13 @@ export class IncrementBatch implements OperationBatch {
 
 const UNMET: Outcome = { kind: "unmet" };
 
-/** What happens to the member if it is next. `new`: it is to be applied, and gives this value. */
+/**
+ * What happens to the member if it is next. `new`: it passes every check, and `apply` will count it. The write id is
+ * checked first, so that the retry of an applied increment succeeds even if the key is now locked or at its maximum.
+ */
 function evaluate(
-  member: Member,
-  { window, history, recent, live, locked, value }: Counter,
+  member: BatchedIncrement,
+  { window, history, recent, live, locked, value }: CounterState,
 ): Outcome | { readonly kind: "new"; readonly value: number } {
   // The id belongs to a write that was not an increment.
   if (findRecent(recent, member.identity.idHash) !== undefined) return { kind: "reused" };
@@ -230,7 +234,7 @@ function evaluate(
   if (verdict.kind !== "new") return verdict;
   if (locked !== undefined) return locked;
   if (!isMet(member.plan.condition, live)) return UNMET;
-  // `mustNotGrow`: the bucket has reached its quota, so an increment may not create a counter, for example.
+  // `mustNotGrow`: the bucket has reached its quota, so the key may not take more bytes than before the batch.
   if (member.plan.mustNotGrow === true && !addsNothing(member.plan, live))
     return { kind: "bucket-full" };
   const sum = sumOf(value, member.increment);
@@ -238,12 +242,16 @@ function evaluate(
 }
 
 /** @param current the key's version after the member's turn */
-function setOutcome(member: Member, outcome: Outcome, current: Version | undefined): void {
+function setOutcome(
+  member: BatchedIncrement,
+  outcome: Outcome,
+  current: Version | undefined,
+): void {
   member.outcome = outcome;
   // If the key was written after a known increment, its expiry may not be the one that the increment left, so the
   // response gives none.
   const isOutdated = outcome.kind === "known" && outcome.timestamp !== current?.timestamp;
   member.expiresAt = isOutdated ? undefined : current?.expiresAt;
-  // If the proposal fails after all, this member must not be reported as not applied.
+  // Its earlier attempt may have taken effect, so if this proposal fails, it must report "unknown", not "not-applied".
   if (outcome.kind === "known") markUnknown(member, outcome.timestamp);
 }

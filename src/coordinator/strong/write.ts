@@ -18,10 +18,10 @@ import { KeySession } from "../sessions/key-session.ts";
 import { assert } from "../../core/assert.ts";
 
 /**
- * Coordinates a write of a `strong` key: forwards it to the key's proposer, which checks the condition and writes in
- * one Paxos proposal, and turns the response into the client's result or error.
+ * Coordinates a write of a `strong` key: forwards it to the key's proposer (its sequencer), which checks the condition
+ * and writes in one Paxos proposal, and turns the response into the client's result or error.
  *
- * @throws KvError `write-id-reused`, and as {@link forward} and {@link writeResultOf}
+ * @throws KvError `write-id-reused` from the proposer, and as {@link forward} and {@link writeResultOf}
  */
 export async function write(
   operation: WriteOperation,
@@ -30,33 +30,33 @@ export async function write(
   // Undefined without a client session. Created first, so that an invalid token fails before anything is written.
   const session = KeySession.of(operation.request, operation.target, modules);
   const requested = forwardPlanOf(operation, modules);
-  // A replica that has already refused to propose this write (`refusedBy`) is tried last.
+  // If the write comes from a batch in which a proposer refused it (`refusedBy`), that one is tried last.
   const order = afterRefusal(FORWARDING.orderOf(requested, modules), operation.request.refusedBy);
   const decided = await forward(requested, order, modules);
   return writeResultOf(operation, requested, decided, session);
 }
 
-/** The steps of {@link write}, for a batch, which sends many writes to a proposer in one message. */
+/** The steps of {@link write}, for a batch, which sends many writes without a session in one message. */
 export const FORWARDING: Forwarding = {
   planOf: forwardPlanOf,
   orderOf: ({ preferenceList }, { replicas }) => proposingOrder(replicas, preferenceList),
-  resultOf: (operation, plan, ended) => writeResultOf(operation, plan, ended),
+  resultOf: (operation, plan, decided) => writeResultOf(operation, plan, decided),
 };
 
 function forwardPlanOf(operation: WriteOperation, modules: ProtocolModules): ForwardPlan {
   const { request } = operation;
-  // A write with `wait` queues until the key has no value, which is how a client acquires a lock. Its TTL is therefore
-  // an exclusive lease, which must never end early.
+  // `lease` asks for a TTL that never ends early, as a lock needs, and is valid only with a condition. `wait` implies
+  // it: such a write queues until the key has no value, which is how a client acquires a lock.
   const lease = request.wait !== undefined || request.lease === true;
   const condition = request.condition && { ...request.condition, lease };
-  // An `If-Match` that no version can satisfy writes nothing. It runs as a repair, which a nearly full disk accepts.
+  // `kv key repair` sends `If-Match: "none"`, which no version matches. The proposer then proposes the current value
+  // again, so that stale replicas catch up. (This `intent` is unrelated to a transaction's lock.)
   const intent = isRepair(condition) ? "repair" : "write";
   // No object spread here: on Node 20, it took a tenth of the coordinator's time.
   return Object.assign(writePlanOf(operation, modules), {
     intent,
     context: undefined,
     condition,
-    // Set by the bucket's quota check.
     mustNotGrow: request.mustNotGrow,
   } as const);
 }
@@ -69,7 +69,7 @@ function writeResultOf(
   session?: KeySession,
 ): WriteResult {
   if (decided.kind === "unmet") throw unmetError(plan, decided.record);
-  // The remaining kind, `step`, is the response to a step of a transaction, which is forwarded in the same way.
+  // `forward` also serves the steps of transactions, whose results have the kind `step`.
   assert(decided.kind === "written", "only a step has the result of a step");
   const { version, acked, effects } = decided;
   const isWaiting = request.wait !== undefined;
@@ -85,6 +85,7 @@ function writeResultOf(
       writeId,
     });
   }
+  // The session token stays as it was, because `strong` reads see all writes anyway.
   return {
     version,
     expiresAt: effects?.expiresAt,
@@ -101,13 +102,13 @@ function writeResultOf(
 
 function unmetError(plan: ForwardPlan, record: StrongRecord | undefined): KvError {
   const { condition } = plan;
-  // The proposer has already decided whether the value has expired, so no clock is applied here.
+  // The proposer has already decided whether the value has expired, so view it at time 0.
   const { version } = viewOf(record, NO_TIMESTAMP);
   const live = version?.content === undefined ? undefined : version;
   const detail =
     live === undefined ? "the key has no value" : `the key's current ETag is ${etagOf(live)}`;
-  // A retry's condition may have failed because an earlier attempt changed the key, so its outcome is unknown. That is
-  // ruled out only if the key's list of recent writes, which lacks this one, reaches back to the `If-Match` version.
+  // A retry's condition may have failed because an earlier attempt changed the key, so its outcome is unknown. The
+  // exception: it has `If-Match: "v1"`, and the key still lists every write since v1, none of which is this one.
   const isNotApplied = plan.attempt === 1 || isRuledOut(condition, record?.recent ?? EMPTY_BYTES);
   // A touch changes the TTL of an existing value. If its own condition holds, it failed only for lack of a value.
   const isMissing = plan.update?.kind === "touch" && live === undefined && isMet(condition, live);

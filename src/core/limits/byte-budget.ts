@@ -8,8 +8,8 @@ interface Waiting {
 
 /**
  * A semaphore weighted by bytes, with fair queueing between tenants, which are usually users. Each tenant's callers are
- * admitted in order of arrival, and freed capacity goes to the tenant that holds the least. With one tenant, this is a
- * FIFO queue.
+ * admitted in order of arrival, and freed capacity goes to a tenant within its share, or else to the one that holds
+ * the least. With one tenant, this is a FIFO queue.
  *
  * A tenant's share is `bytesMax` divided by the number of tenants that hold bytes or wait. The limit is soft in two
  * ways. A tenant within its share does not wait for the others, and may use some headroom above `bytesMax` (see
@@ -52,7 +52,7 @@ export class ByteBudget {
     return isAdmitted;
   }
 
-  /** Queues for a reservation, and calls `onAdmit` later, once it is made. @returns a function that cancels the wait */
+  /** Queues after `enter` has failed, and calls `onAdmit` once reserved. @returns a function that cancels the wait */
   wait(bytes: number, onAdmit: () => void, tenant?: Tenant): () => void {
     const waiting = { bytes, tenant, onAdmit };
     const queue = this.#queues.get(tenant) ?? new Set();
@@ -83,8 +83,8 @@ export class ByteBudget {
    * much it asks for. Otherwise the small reservations of others could starve a large one.
    */
   #fits({ bytes, tenant }: Omit<Waiting, "onAdmit">, tenants: number): boolean {
-    const isUnused = this.#taken.heldBy(tenant) === 0;
-    const needed = isUnused ? Math.min(bytes, this.#bytesMax / tenants) : bytes;
+    const holdsNothing = this.#taken.heldBy(tenant) === 0;
+    const needed = holdsNothing ? Math.min(bytes, this.#bytesMax / tenants) : bytes;
     return this.#taken.total + needed <= this.#bytesMax;
   }
 

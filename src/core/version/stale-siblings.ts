@@ -11,19 +11,19 @@ import { withChanges, mergeEntries } from "./siblings/siblings.ts";
 //
 // The record is a dotted version vector set, with one entry for each actor (the identity under which a node writes).
 // An entry has the actor's current versions (`siblings`), and the timestamp up to which its versions are superseded
-// (`discarded`). A version is identified by its dot: its actor and timestamp. A value is a version that is not a
-// tombstone.
+// (`discarded`). If the write at 60 supersedes the version at 50, `discarded` is 50, and `supersededAt` is 60. A
+// version is identified by its dot: its actor and timestamp. A value is a version that is not a tombstone.
 //
 // So an entry normally proves that a version is superseded, but garbage collection prunes entries without versions.
 // Suppose that B superseded A, the entry of A has been pruned, and n3's disk is then restored from a snapshot that has
 // only A. A plain merge would keep A as a sibling of B, on all replicas.
 //
 // The GC watermark replaces the proof. An in-sync replica has had every version up to its watermark, so if it lacks one
-// of those, that version is superseded. Such a version is called stale here.
+// of those, that version must not come back. Such a version is called stale here.
 //
-// A resync compares records with `correctionOf`, and applies the result with `corrected`. Until it has done so, each
-// incoming write corrects its own key (`correctedBy`). A mirror filters what it receives with `staleSiblings` and
-// `withOmitted`.
+// - A resync finds the difference with `correctionOf`, and later applies it with `corrected`.
+// - Until then, each incoming write does both steps for its own key: `correctedBy`.
+// - A mirror finds stale values in what it receives with `staleSiblings`, and drops them with `withOmitted`.
 
 /** The values of `copy` up to the watermark that `current` lacks. They are stale if `current` is in sync. */
 export function staleSiblings(
@@ -45,15 +45,15 @@ export interface Correction {
   /** The versions that only the out-of-sync replica has. */
   readonly stale: readonly Dot[];
   /**
-   * The entries of the in-sync replicas. An entry includes its versions only if the out-of-sync replica lacks one of
-   * their values.
+   * The entries of the in-sync replicas. Unless the out-of-sync replica lacks one of an entry's values, its versions
+   * are left out, and a merge takes only its discards.
    */
   readonly entries: readonly ActorEntry[];
 }
 
 /**
  * Compares `local`, the record of an out-of-sync replica, with `current`, that of an in-sync one.
- * @returns undefined if both records have the same values up to the watermark
+ * @returns undefined if, up to the watermark, `local` has nothing stale and lacks no value
  */
 export function correctionOf(
   local: SiblingsRecord,
@@ -63,8 +63,8 @@ export function correctionOf(
   const theirs = current?.mode === "siblings" ? current : undefined;
   // With the roles swapped, this finds the values that only the in-sync replica has.
   const missing = theirs === undefined ? [] : staleSiblings(theirs, local, watermark);
-  // A version that `current` still lists as discarded is not stale. It may have been superseded only just now, and an
-  // ordinary merge removes it.
+  // Unlike `staleSiblings`, this skips a version that `current` still lists as discarded. It may have been superseded
+  // only just now, and an ordinary merge removes it.
   const isUnknownToCurrent = (sibling: Sibling): boolean => {
     const entry = theirs?.entries.find(({ actor }) => actor === sibling.actor);
     const isDiscarded = sibling.timestamp <= (entry?.discarded ?? NO_TIMESTAMP);
@@ -96,18 +96,18 @@ export function mergeCorrections(a: Correction, b: Correction): Correction {
 /**
  * Removes the stale values from the record of an out-of-sync replica, and restores those that it has wrongly discarded.
  *
- * Invariant: a value is never removed together with one that it superseded. Suppose that all replicas have A at
+ * Invariant: a stale write is undone as a whole, both its value and its discards. Suppose that all replicas have A at
  * timestamp 50. B supersedes it at 60, but reaches only n3, whose disk is then away until the watermark is 100. B now
  * looks stale. If only B were removed, n3's discard of A would spread, and the key would have no value on any replica.
- * So such a write is undone as a whole: B is removed, and A is restored.
+ * So B is removed, and A is restored.
  *
- * A discard by a write above the watermark must stay, because that write may have been acknowledged a moment ago. So
- * a discard is undone only with evidence that it comes from the old disk. Either of these is enough:
+ * But if a new write C discarded A at 120, the discard must stay: C may have been acknowledged a moment ago. A
+ * `discarded` above 100 can only come from such a write. A lower one is undone if either of these shows that it is old:
  *
- * - Its time is not above the watermark. Only an entry without versions records that time (`supersededAt`). For the
- *   others, the record's last write is an upper bound.
- * - The record has a stale version that is newer than the discarded value. Then no new write has been merged into it,
- *   because the replica first corrects the record with that write (`correctedBy`), which removes stale versions.
+ * - The discarding write is at most 100. Its timestamp is `supersededAt`, which only an entry without versions has. For
+ *   other entries, the record's `lastWriteAt` is an upper bound.
+ * - The record still has a stale version like B, which is newer than A and so can have discarded it. Had C arrived,
+ *   `correctedBy` would have removed B first.
  */
 export function corrected(
   key: RecordKey,
@@ -118,8 +118,11 @@ export function corrected(
   const stale = local.siblings.filter(
     (sibling) => sibling.timestamp <= watermark && includesDot(correction.stale, sibling),
   );
-  // Whether our entry (in `local`) discarded their value (in `correction`) by a write of the old disk; see above.
-  const isUndone = (value: Sibling, { discarded, supersededAt }: ActorEntry): boolean =>
+  // `ours` is an entry of `local`, and `theirs` the same actor's entry on the in-sync replicas.
+  const isDiscardedByOldWrite = (
+    value: Sibling,
+    { discarded, supersededAt }: ActorEntry,
+  ): boolean =>
     value.timestamp <= discarded &&
     discarded <= watermark &&
     ((supersededAt ?? local.lastWriteAt) <= watermark ||
@@ -131,7 +134,7 @@ export function corrected(
     if (ours === undefined) {
       // We have no entry for this actor, for example because ours discarded their values and was then pruned.
       if (theirs.siblings.length > 0) added.push(theirs);
-    } else if (theirs.siblings.some((value) => isUndone(value, ours))) {
+    } else if (theirs.siblings.some((value) => isDiscardedByOldWrite(value, ours))) {
       // A merge keeps the higher `discarded`, so ours is reset to let their values back in.
       entries.set(ours.actor, { ...ours, discarded: NO_TIMESTAMP, supersededAt: undefined });
       added.push(theirs);

@@ -12,8 +12,8 @@ const HINTS_MAX = 100_000;
 const RETRY_EVERY_MS = 1_000;
 /** Keys per batch. Small enough that new client requests are noticed soon. */
 const BATCH_KEYS = 64;
-/** Keys per batch while clients are not busy. */
-const BATCH_KEYS_IDLE = 512;
+/** While clients are not busy, batches double up to this size. */
+const BATCH_KEYS_MAX = 512;
 /**
  * Concurrent repairs. Higher than for the scrub (the background comparison of every key's replicas), because concurrent
  * repairs share an fsync on the peer.
@@ -83,7 +83,7 @@ export class Hints extends Worker {
   /** @returns the delay before the next round; Infinity to sleep until `add` wakes the worker */
   async #round(): Promise<number> {
     for (const [peer, missed] of this.#missed) {
-      await this.#handOff(peer, missed);
+      await this.#repairPeer(peer, missed);
       const hasLeft = !this.#isMember(peer);
       if (missed.failedAttempts >= FAILED_ATTEMPTS_MAX || hasLeft) missed.keys.clear();
       if (!hasLeft) this.#updateGauge(peer, missed);
@@ -96,7 +96,7 @@ export class Hints extends Worker {
    * Repairs the keys that are hinted now, until a repair fails or the peer goes down again. Newer hints wait for the
    * next round, so that a peer that keeps missing writes does not starve the others.
    */
-  async #handOff(peer: NodeId, missed: Missed): Promise<void> {
+  async #repairPeer(peer: NodeId, missed: Missed): Promise<void> {
     const { replicas } = this.#modules;
     const { keys } = missed;
     // If the hints have overflowed, the peer needs a tree exchange anyway, which also repairs faster. `isPrompt` means
@@ -129,8 +129,8 @@ export class Hints extends Worker {
       missed.failedAttempts = failed < batch.length ? 0 : missed.failedAttempts + 1;
       this.#updateGauge(peer, missed);
       await this.#pacer.pace(batch.length);
-      // Batches grow while clients are idle, and shrink again as soon as the pacer yields to them.
-      const doubled = Math.min(2 * batchKeys, BATCH_KEYS_IDLE);
+      // `isYielding`: the pacer is pausing for busy clients.
+      const doubled = Math.min(2 * batchKeys, BATCH_KEYS_MAX);
       batchKeys = this.#pacer.isYielding ? BATCH_KEYS : doubled;
     }
   }

@@ -32,6 +32,7 @@ const PAGE_MS_MAX = 10_000;
 const RECONNECT_POLL_MS = 1_000;
 const RECONNECT_MS_MAX = 30_000;
 /**
+ * A segment is a time slice of a pass (unrelated to `partitionSegments`, the part of a key that is hashed).
  * A pass stores its position after each segment, so a restart costs at most one. Within these limits a segment takes a
  * twelfth of `forgetAfterMs`, the retention time of tombstones, so that a short retention gives short segments.
  */
@@ -107,15 +108,15 @@ interface PartitionGroup extends PlacedBucket {
  * Invariant: a pass is reported to `TombstoneGc` only if it compared every key on all its replicas, and repaired every
  * difference. If it skipped one page of n3, which had missed a delete, the other replicas would collect the tombstone,
  * and n3's value would come back. A pass can take hours, so it advances in segments of a few minutes. A segment with a
- * gap (such as a missing response) is repeated. While a member is down, the node runs passes that only
- * repair, with a cursor of their own. See docs/design/003-anti-entropy.md.
+ * gap (a missing response, a failed repair or an old transaction lock) is repeated. While a member is down, the node
+ * runs passes that only repair, with a cursor of their own. See docs/design/003-anti-entropy.md.
  *
  * "Up" means `isPrompt`: the failure detector expects the node to respond quickly.
  */
 export class Scrub extends Worker {
   /** Set while an operator waits for the GC watermark. */
   isUrgent = false;
-  /** The passes that have ended. */
+  /** The runs of this worker that have ended, whether or not they completed a pass. */
   passes = 0;
   readonly #segmentMs: number;
   /** The stored progress of the passes that count as evidence. */
@@ -164,8 +165,8 @@ export class Scrub extends Worker {
     this.#isWaiting = true;
     await this.#waitForReconnected();
     this.#isWaiting = false;
-    for (let isOver = false; !isOver && !this.isStopped;)
-      isOver = (await this.#evidenceSegment()) ?? (await this.#repairOnlySegment());
+    for (let hasReachedLastKey = false; !hasReachedLastKey && !this.isStopped;)
+      hasReachedLastKey = (await this.#evidenceSegment()) ?? (await this.#repairOnlySegment());
     this.passes += 1;
     this.#modules.telemetry.metrics.antiEntropyWalks.with().add();
   }
@@ -181,6 +182,7 @@ export class Scrub extends Worker {
   async #evidenceSegment(): Promise<boolean | undefined> {
     const { barrier, tombstoneGc } = this.#modules;
     const stored = await this.#evidence.load();
+    // Needed for every segment: `onPassComplete` is ignored after a new layout or resync since this call.
     const fence = await tombstoneGc.beginPass();
     const opening = barrier.open();
     // There is no opening while a member is down or out of sync. That is not a failure of the segment.
@@ -190,21 +192,20 @@ export class Scrub extends Worker {
     const known = stored?.scope === scope ? stored : { scope, compared: NO_TIMESTAMP };
     // After a restart, `TombstoneGc` learns of the last complete pass from the stored evidence.
     tombstoneGc.onPassComplete(known.compared);
-    // A new pass takes the current write fence, the timestamp up to which all replicas reject new writes.
     const pass = known.pass ?? { fence, next: START };
     // The write fences of some members are not known yet.
     if (pass.fence === NO_TIMESTAMP) return undefined;
     const next = await this.#compareSegment(pass.next);
     if (!this.#isComplete || this.isStopped || !(await barrier.close(opening, this))) {
-      // The segment does not count, and the stored position stays. Repeated failures lead to a pass that only repairs.
-      // That is pointless if this segment ran from the first key (no `known.pass`) to the last (no `next`).
+      // The segment does not count, and the stored position stays. Repeated failures lead to a pass that only repairs,
+      // to reach the other keys. There are none if this segment ran from the start (no `known.pass`) to the end.
       if (next !== undefined || known.pass !== undefined) this.#failures += 1;
       return next === undefined;
     }
     this.#failures = 0;
     if (next !== undefined) await this.#evidence.save({ ...known, pass: { ...pass, next } });
     else {
-      // A pass of one segment (no `known.pass`) is cheaper to repeat than to store, so it saves undefined.
+      // A pass of one segment (no `known.pass`) clears the stored evidence: after a restart, it is cheap to repeat.
       await this.#evidence.save(known.pass && { scope, compared: pass.fence });
       tombstoneGc.onPassComplete(pass.fence);
     }
@@ -246,12 +247,12 @@ export class Scrub extends Worker {
     // Most buckets are small, so try one page for all partitions of the group. If it does not reach the last key, start
     // again, one partition at a time.
     if (at.partition === undefined)
-      return (await this.#compare(group, undefined)) === undefined
+      return (await this.#compareWithRetry(group, undefined)) === undefined
         ? nextGroup
         : { ...at, partition };
     const after =
       partition === from && at.after !== undefined ? (latin1(at.after) as Key) : undefined;
-    const through = await this.#compare({ ...group, partitions: [partition] }, after);
+    const through = await this.#compareWithRetry({ ...group, partitions: [partition] }, after);
     return through === undefined
       ? { bucket, group: at.group, partition: partition + 1 }
       : { bucket, group: at.group, partition, after: latin1Text(through) };
@@ -275,8 +276,8 @@ export class Scrub extends Worker {
   }
 
   /**
-   * The partitions that this node compares: those for which it is the first replica that is up. A node that is only
-   * gaining a partition is excluded, because it has yet to copy it.
+   * The partitions that this node compares: those for which it is the first replica that is up. `layout.sources`
+   * excludes a node that is only gaining a partition, because it has yet to copy it.
    */
   #groupsToCompare(
     bucket: BucketName,
@@ -297,7 +298,7 @@ export class Scrub extends Worker {
     }));
   }
 
-  /** Compares the partitions one by one, until `#comparePage` returns the position of the next group. */
+  /** Compares the partitions one by one. The position is never stored: `group` only turns from 0 to 1 at the end. */
   async #compareEachPartition(group: PartitionGroup): Promise<void> {
     let at: Position = { bucket: group.bucket, group: 0, partition: 0 };
     while (at.group === 0 && !this.isStopped) at = await this.#comparePage(group, at);
@@ -307,10 +308,10 @@ export class Scrub extends Worker {
    * Runs {@link #compareOnce}, and retries once if that made the segment incomplete. A replica that was briefly busy
    * must not invalidate the whole segment.
    */
-  async #compare(group: PartitionGroup, after: Key | undefined): Promise<Key | undefined> {
+  async #compareWithRetry(group: PartitionGroup, after: Key | undefined): Promise<Key | undefined> {
     const wasComplete = this.#isComplete;
     const through = await this.#compareOnce(group, after);
-    // No retry if this page had no gap, or if an earlier page has already spoilt the segment.
+    // Both true: this page had no gap. Both false: an earlier page has already spoilt the segment.
     if (this.#isComplete === wasComplete || this.isStopped) return through;
     await this.#waitForReconnected();
     this.#isComplete = true;
@@ -344,7 +345,7 @@ export class Scrub extends Worker {
     if (pages.length < group.replicas.length) this.#noteGap(group.bucket);
     if (pages.length + damaged < group.responsesMin) return { keys: 0, through: undefined };
     // Every responding replica has rejected the page as corrupt, so no key is known. They are probably not all corrupt
-    // in the same partition, so a request for a single partition can still get a page.
+    // in the same partition, so single partitions can still be repaired. The gap remains.
     if (pages.length === 0 && group.partitions.length > 1) await this.#compareEachPartition(group);
     const { entries, through } = mergePages(pages);
     const toRepair = entries.filter(({ values }) => {
@@ -371,17 +372,22 @@ export class Scrub extends Worker {
   }
 
   /**
-   * Compares the records of one key. `replicas` is the number that returned a page, including those without the key.
+   * Compares the records of one key. `responded` counts the replicas that returned a page, with the key or without.
    *
    * - `alike`: no repair is needed. A replica that has already garbage-collected the key does not count as different.
    * - `different`: the records differ, or a replica lacks one that it should have.
    * - `expired`: the records are equal, but hold a value that expired long ago and that garbage collection will not
-   *   remove. The replicas cannot drop it independently, so a repair removes it from all of them together.
+   *   remove. The replicas cannot drop it independently, so a repair removes it from all of them together. An `lww`
+   *   record needs none: once its only version has expired, all of it is collected.
+   *
+   * Each member has its own GC watermark. All have reached `clusterWatermark`, so what expired before it has expired
+   * by every clock. None is above `highestWatermark`. `bucketWatermark` lowers either while a mirror may still deliver
+   * older records, and `watermarkFor` gives zero until collection is enabled for the mode.
    */
   #classify(
     { bucket }: PartitionGroup,
     [first, ...others]: readonly KvRecord[],
-    replicas: number,
+    responded: number,
   ): "alike" | "different" | "expired" {
     const { clusterConfig, tombstoneGc } = this.#modules;
     const mirror = clusterConfig().mirrors?.get(bucket);
@@ -398,10 +404,10 @@ export class Scrub extends Worker {
       first.mode === "strong" ? highest : clusterWatermark,
     );
     // Some replica lacks the key. That is a difference unless the record is old enough to have been collected there.
-    if (others.length < replicas - 1 && !isCollectable(first, watermark)) return "different";
+    if (others.length < responded - 1 && !isCollectable(first, watermark)) return "different";
     // All copies are equal. What remains is whether an expired value needs a repair, or garbage collection removes it.
     if (first.mode === "strong" && tombstoneGc.collectsRegisters) return "alike";
-    // Without a change feed, garbage collection is about to delete the record, values and all.
+    // Garbage collection is about to delete the record, values and all, unless a change feed makes it keep the record.
     const hasChangeFeed = clusterConfig().buckets.get(bucket)?.changesSince !== undefined;
     if (first.mode === "siblings" && !hasChangeFeed && isCollectable(first, watermark))
       return "alike";
@@ -414,6 +420,7 @@ export class Scrub extends Worker {
   ): Promise<readonly ReplicaResponse<ListResponse>[]> {
     const { clock, replicas } = this.#modules;
     const range = { bucket, partitionSegments, prefix: new Uint8Array(), after };
+    // `withRecent` includes each record's recent write ids, in which replicas can differ too.
     const request = { range, partitions, entriesMax: PAGE_KEYS, withRecent: true };
     const deadline = clock.now() + PAGE_MS_MAX;
     const responseOf = (node: NodeId): Promise<ReplicaResponse<ListResponse>> =>
@@ -440,8 +447,8 @@ export class Scrub extends Worker {
   }
 
   /**
-   * Reads the key from all replicas that responded. A corrupt record may be beyond repair, as with W=1, and must not
-   * block the repair of the others. So after a failure the intact ones are read alone, if there are two to compare.
+   * Reads the key from as many replicas as responded. A corrupt record may be beyond repair, as with W=1, and must not
+   * block the repair of the others. So after a failure, a read needs only `intact` responses, if that is two or more.
    * @returns the size of the record in bytes
    */
   async #repairKey(key: RecordKey, { intact, damaged }: PageCounts): Promise<number> {

@@ -9,7 +9,7 @@ const SCANS_MAX = 64;
 /** How many times a listing reads further in partitions that have more than their share of the page's keys. */
 const EXTENSIONS_MAX = 64;
 /** How many partitions are read further each time. */
-const EXTENDED_MAX = 16;
+const RUNS_PER_EXTENSION_MAX = 16;
 
 export interface KeyQuery {
   readonly range: KeyRange;
@@ -23,7 +23,7 @@ export interface KeyQuery {
 }
 
 export interface FoundKeys {
-  /** The first keys of the range, sorted by client key. Empty only if the range is empty. */
+  /** The first keys of the range, by client key. Maybe fewer than `keysMax`, but none only if the range is empty. */
   readonly keys: readonly RecordKey[];
   /** The range has no further keys. */
   readonly ended: boolean;
@@ -89,7 +89,7 @@ export class KeyFinder {
         some.map(async (run) => {
           const after = run.entries.at(-1)?.key ?? range.after;
           // With `partitionSegments`, only a key's prefix is hashed. Consecutive keys then share a partition, which may
-          // fill the page alone. So the run that ends the page (`open` is sorted by last key) doubles with each read.
+          // fill the page alone. So the run that ends the page, which `runsToExtend` puts first, doubles each time.
           const doubles = range.partitionSegments !== undefined && run === open[0];
           const page = await this.#storage.scanKeys(
             boundsIn({ ...range, after }, run.partition),
@@ -125,7 +125,7 @@ function runsToExtend(runs: readonly Run[], order: KeyOrder): Run[] {
   return runs
     .filter(({ ended }) => !ended)
     .toSorted((a, b) => order(lastOf(a), lastOf(b)))
-    .slice(0, EXTENDED_MAX);
+    .slice(0, RUNS_PER_EXTENSION_MAX);
 }
 
 function lastOf({ entries }: Run): Uint8Array {

@@ -140,10 +140,11 @@ export class PageCopier {
     // `same` means that the source's page has the digest of `expected`.
     const wasSent = sent !== "same";
     const page = wasSent ? { ...sent, bytes: pageBytes(sent), digest: pageDigest(sent) } : expected;
-    // The source confirmed a digest although none was sent.
+    // The source confirmed a digest although the request had none.
     if (page === undefined) return { kind: "unknown", reason: "damaged-answer" };
     const shared = this.#sharedEntries(page, peer);
     const merged = isWanted === undefined ? shared : shared.filter(isWanted);
+    // What the previous source's page has already stored is not stored again.
     const entries = notYetMerged(expected?.merged ?? [], merged);
     // The key after which the page begins; for the first page, the start of the partition or bucket.
     const after = request.after ?? rangeOf(request.partition, request.bucket).after;
@@ -248,14 +249,14 @@ export class PageCopier {
   }
 }
 
-/** The entries that are not in `merged` with the same record. Both lists are in key order. */
+/** The entries that are not in `previous` with the same record. Both lists are in key order. */
 function notYetMerged(
-  merged: ScanPage["entries"],
+  previous: ScanPage["entries"],
   entries: ScanPage["entries"],
 ): ScanPage["entries"] {
   let at = 0;
   return entries.filter((entry) => {
-    for (let other = merged[at]; other !== undefined; other = merged[at]) {
+    for (let other = previous[at]; other !== undefined; other = previous[at]) {
       // If the source only confirmed the digest, both lists hold the same objects, and no bytes are compared.
       const order = other === entry ? 0 : compareBytes(other.key, entry.key);
       if (order > 0) break;

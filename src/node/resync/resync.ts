@@ -35,15 +35,15 @@ type ResyncModules = ResyncStateModules & Omit<ScanServerModules, "isInSync">;
  * heartbeats. A report that is ahead of the data directory proves a loss (`ResyncState`). Peers may be down, so callers
  * require different amounts of evidence:
  *
- * - `hasMajorityOfReports`: a majority has reported, counting this node. Needed for coordinator-only nodes' queries:
- *   a member reports before it sends a query, but those nodes remember nothing that they could report.
+ * - `hasMajorityOfReports`: a majority has reported, counting this node. Needed to serve a coordinator-only node's
+ *   reads. A member reports before it reads here, which can reveal a loss, but those nodes remember nothing.
  * - `hasAllPeerReports`: every peer has reported. Needed to trust that no `siblings` version created here was lost:
  *   any one peer may be the only one that can reveal the loss.
  * - `startupChecked`: every peer has reported and, if the directory is new, it is known whether it replaces a lost one.
  * - `hasWaitedForPeers`: the same, or `PEER_REPORTS_MS_MAX` has passed. Needed to serve reads, and to vote on the
  *   cluster configuration.
  *
- * These say only that reports have arrived. `isInSync` and `isFullyInSync` say whether data is missing.
+ * None of these says whether data is missing. `isFullyInSync` does; `isInSync` also requires `hasWaitedForPeers`.
  *
  * The timeout lets a restarted node serve while a peer is down, and leaves a risk. A directory that was rolled back is
  * trusted until a peer that remembers more of it reports, and reads can miss the lost writes until then:
@@ -166,8 +166,8 @@ export class Resync {
   }
 
   /**
-   * Writes to disk now what this node remembers of the peer's data directory.
-   * @returns whether the stored memory has reached `state`
+   * Writes `remembered(peer)` to disk now, so that a later rollback of the peer to before `state` is detected.
+   * @returns whether what is stored has reached `state`
    */
   storeHistory(peer: NodeId, state: DirectoryState): Promise<boolean> {
     return this.#peerDirectories.store(peer, state);

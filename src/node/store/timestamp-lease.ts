@@ -51,7 +51,8 @@ interface TimestampLeaseModules {
  * arrive. A restarted node continues above the lease, whatever its wall clock says.
  *
  * If the disk is too slow or too full to store a lease, `assign` waits or fails. `assignPromptly` goes on under a
- * temporary actor that exists only in this run, so its timestamps cannot collide with those of any other run.
+ * temporary actor that exists only in this run, so its timestamps cannot collide with those of any other run. `lww`
+ * writes use it.
  */
 export class TimestampLease implements Timestamps {
   readonly #directory: { readonly actor: ActorId };
@@ -104,7 +105,7 @@ export class TimestampLease implements Timestamps {
     return timestampOfMs(this.#modules.clock.wallMs());
   }
 
-  /** The later of `reading()` and another node's reading, which counts only up to the allowed clock skew. */
+  /** The later of `reading()` and another node's reading, capped at the allowed skew. Used to judge expiry. */
   latest(reported: HlcTimestamp): HlcTimestamp {
     const { clock, clockOffsetMaxMs } = this.#modules;
     const reading = this.reading();
@@ -130,7 +131,7 @@ export class TimestampLease implements Timestamps {
     this.#modules.checkClock();
     // Read the clock once. The process may stall between two readings, and the second might be past the lease.
     const wallMs = this.#modules.clock.wallMs();
-    return this.#headroom(wallMs) > 0 ? this.#hlc.assign(wallMs) : this.#assignLater();
+    return this.#headroom(wallMs) > 0 ? this.#hlc.assign(wallMs) : this.#assignAfterRenewal();
   }
 
   /** Returns the timestamp together with its actor (a `Dot`), because that may be the temporary one. */
@@ -141,13 +142,13 @@ export class TimestampLease implements Timestamps {
       return { timestamp: this.#hlc.assign(wallMs), actor: this.actor };
     // Do not wait for a hanging disk, or every write would leave a waiter behind.
     const isHanging = this.#renewal !== undefined && this.#waitLeftMs <= 0;
-    return isHanging ? this.#assignWithoutLease(wallMs) : this.#assignInTime();
+    return isHanging ? this.#assignWithoutLease(wallMs) : this.#assignOrFallBack();
   }
 
   /** Waits up to `WAIT_MS_MAX` for a new lease, and then falls back to the temporary actor. */
-  async #assignInTime(): Promise<Dot> {
+  async #assignOrFallBack(): Promise<Dot> {
     const { checkClock, clock } = this.#modules;
-    const leased = this.#assignLater().catch((error: unknown) => {
+    const leased = this.#assignAfterRenewal().catch((error: unknown) => {
       if (error instanceof StorageError) return undefined;
       throw error;
     });
@@ -172,7 +173,7 @@ export class TimestampLease implements Timestamps {
   }
 
   /** Assigns after renewing the lease. If the clock has passed the new lease by then, the timestamp lags behind it. */
-  async #assignLater(): Promise<HlcTimestamp> {
+  async #assignAfterRenewal(): Promise<HlcTimestamp> {
     if (this.#waiting >= WAITING_MAX) {
       throw new StorageError(
         "io",

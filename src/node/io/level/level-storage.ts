@@ -59,15 +59,15 @@ declare module "level" {
 const CURRENT = "CURRENT";
 /** The free space that LevelDB may need to open, in addition to that for rewriting its logs as tables. */
 const OPEN_BYTES = 4 * 1024 * 1024;
-/** How often `#compact` checks whether LevelDB has switched to a new memtable and log. Writes wait until it has. */
+/** How often `#compactRange` checks whether LevelDB has switched to a new memtable and log. Writes wait for that. */
 const SWITCH_POLL_MS = 1;
 /** A manual compaction waits while level 0 has this many tables, because automatic ones are then more urgent. */
 const BUSY_TABLES = 6;
-/** How often, and for how long, a requested compaction checks whether level 0 is still busy. */
+/** How often, and for how long, `compact` checks whether level 0 is still busy. */
 const BUSY_POLL_MS = 200;
 const BUSY_MS_MAX = 600_000;
 /** Sorts before all other keys, so compacting the range that has only this key is almost free. */
-const NO_KEY = Uint8Array.of(0);
+const LOWEST_KEY = Uint8Array.of(0);
 
 interface LevelStorageModules {
   readonly clock?: Clock;
@@ -79,8 +79,11 @@ interface LevelStorageModules {
  *
  * Its helpers each work around one weakness of LevelDB 1.20 (docs/design/016-leveldb.md):
  *
- * - `SnapshotGate` orders reads and writes, so that a compaction cannot revive an overwritten value.
- * - `KeyFilter` answers most lookups of absent keys, which would otherwise cause compactions.
+ * - `SnapshotGate` keeps compactions from reviving an overwritten value. That can happen if LevelDB switches memtables
+ *   while a read's snapshot lacks the latest write, so the gate delays whatever may switch until such reads end.
+ * - `findMisorderedKeys` finds the keys that this fault has hit under releases without the gate, up to 0.7.0.
+ * - `KeyFilter`, a Bloom filter, answers most lookups of absent keys, which would otherwise cause compactions.
+ *   `KeyFilterSaver` saves it for the next start. A new LevelDB log outdates the file, hence the calls of `changed`.
  * - `WriteThrottle` slows writes down gradually when compactions fall behind.
  * - `RangeCompactor` frees the space of deleted records.
  * - `FileReaper` keeps the deletion of large files from blocking reads and writes.
@@ -103,8 +106,9 @@ export class LevelStorage implements Storage {
   #stats = parseLevelStats("");
   /** Cleared by a reopen. Until then no manual compaction starts, and the key filter is not saved. */
   #hasFailedWrite = false;
-  /** Writes wait for all of a reopen, and reads only for the part in `#closingAndOpening`. */
+  /** A whole reopen, including the test for free space that precedes it. Writes wait for this. */
   #reopening: Promise<void> | undefined;
+  /** The part of a reopen in which LevelDB is unavailable. Reads wait only if it has begun. */
   #closingAndOpening: Promise<void> | undefined;
   /** A reopen has begun to close LevelDB, and has not yet made the new files durable. */
   #isHalfReopened = false;
@@ -126,7 +130,7 @@ export class LevelStorage implements Storage {
     this.#writeBufferBytes = writeBufferSize;
     this.#clock = clock;
     this.#gate = new SnapshotGate(
-      // Whether the memtable may be full, so that the next write switches it. The property also counts the block cache
+      // Whether the memtable may be full, so that the next write switches it. This figure also counts the block cache
       // and a memtable that is being flushed, so it can only err towards "full".
       () => Number(db.getProperty("leveldb.approximate-memory-usage")) > writeBufferSize,
     );
@@ -154,13 +158,13 @@ export class LevelStorage implements Storage {
       canCompact: async () => (await this.#compactionObstacle()) === undefined && !this.#isBusy,
       shortfallBytes: () => this.#freeSpace.shortfallBytes,
       urgentGarbageBytes: () => this.#freeSpace.urgentGarbageBytes,
-      compact: (range) => this.#compact(range),
+      compact: (range) => this.#compactRange(range),
       save: (counts) => writeGarbage(path, counts),
       onError: (err) => telemetry?.log.warn({ err }, "deleted data could not be compacted"),
     });
   }
 
-  /** @throws KvError `directory-in-use`, or one of ENDING_CODES; its cause is a StorageError. */
+  /** @throws KvError `directory-in-use`, or a fatal error's code (`ENDING_CODES`); its cause is a StorageError. */
   static async open(
     path: string,
     limits: StorageLimits = {},
@@ -169,6 +173,7 @@ export class LevelStorage implements Storage {
     try {
       await makePrivateFolder(path);
       await checkCurrentFile(path);
+      // Before LevelDB opens: a compaction could drop the deletion marker that exposes a revived value.
       const misordered = await findMisorderedKeys(path, modules.telemetry);
       const options = levelOptions(limits, await diskUsageAt(path));
       const bits = await loadKeyFilter(path, options.keyFilterBytes);
@@ -185,7 +190,7 @@ export class LevelStorage implements Storage {
       });
       // The compactor's counts of deleted bytes that still await compaction, as saved by the previous process.
       storage.#compactor.restore(await readGarbage(path));
-      // Opening began a new log. The saver must hear of everything that may do so, as batches and compactions also can.
+      // Opening began a new log.
       storage.#filterSaver.changed();
       return storage;
     } catch (error) {
@@ -235,7 +240,7 @@ export class LevelStorage implements Storage {
       return keys.map((key) => {
         if (key !== wanted[next]) return undefined;
         const value = values[next++];
-        // After enough such misses in a partition that the filter does not cover yet, it considers loading its keys.
+        // The filter is built per partition of the ring. Many misses in one that it lacks can make it load that one.
         if (value === undefined) this.#filter.missed(key);
         return value;
       });
@@ -302,7 +307,7 @@ export class LevelStorage implements Storage {
   async #flush(): Promise<void> {
     try {
       const before = await logsIn(this.#path);
-      await this.#compact({ start: NO_KEY, end: NO_KEY });
+      await this.#compactRange({ start: LOWEST_KEY, end: LOWEST_KEY });
       const after = await logsIn(this.#path);
       if (!before.some((log) => after.includes(log))) return;
       throw new StorageError("io", "LevelDB could not write its log to a table");
@@ -316,9 +321,9 @@ export class LevelStorage implements Storage {
     try {
       const space: StorageSpace = {
         ...spaceOf(await statfs(this.#path)),
-        // The free space that the node should keep, and below, the space without which no manual compaction starts.
+        // The free space that the node should keep.
         headroomBytes: this.#bytesOf(HEADROOM_BUFFERS),
-        // The two extra buffers are the current log and the one that is being flushed.
+        // What a manual compaction needs. The two extra buffers are the current log and the one being flushed.
         compactionBytes: this.#bytesOf(COMPACTION_BUFFERS) + 2 * this.#writeBufferBytes,
       };
       this.#freeSpace.measured(space);
@@ -342,8 +347,8 @@ export class LevelStorage implements Storage {
     let obstacle = await this.#compactionObstacle();
     if (obstacle !== undefined) return obstacle;
     await this.flush();
-    // The caller now writes keys that enclose all others. LevelDB rewrites a table of its lowest level only if a higher
-    // table overlaps it.
+    // LevelDB rewrites a table of its lowest level only if a higher table overlaps it. So the caller now deletes the
+    // unused keys 0x00 and 0xff, which gives a table that overlaps all others.
     await afterFlush();
     const mayContinue = async (): Promise<boolean> => {
       const until = this.#clock.now() + BUSY_MS_MAX;
@@ -367,16 +372,16 @@ export class LevelStorage implements Storage {
     return this.#stats;
   }
 
-  /** False after a failed reopen that got as far as closing LevelDB: a power cut could then lose even fsynced writes. */
+  /** False from a reopen's close until its fsync of the directory, without which a power cut can lose synced writes. */
   get isUsable(): boolean {
     return !this.#isHalfReopened;
   }
 
   /**
    * Reopens the database with a larger table size, if it has grown so much that it will soon have more tables than
-   * LevelDB keeps open. It does nothing while a manual compaction runs or could not run. Calls wait during the
-   * reopening, so this first empties the log, which LevelDB would replay, and lets slow scans end.
-   * @param reopen the caller's wrapper around {@link reopen}
+   * LevelDB keeps open. It does nothing during a manual compaction, or if the disk is short of space or damaged. Calls
+   * wait during the reopening, so this first empties the log, which LevelDB would replay, and lets slow scans end.
+   * @param reopen calls {@link reopen} in turn with the caller's own writes
    */
   async enlargeTables(reopen: () => Promise<void>): Promise<void> {
     const options = { maxFileSize: this.#maxFileSize, writeBufferSize: this.#writeBufferBytes };
@@ -408,10 +413,11 @@ export class LevelStorage implements Storage {
   }
 
   /**
-   * `compactRange` first switches memtables, and may then run for a long time. Writes wait only for the switch. LevelDB
-   * creates the new log while the switch heads its queue of writers, so once that file exists no write can overtake it.
+   * A manual compaction, as opposed to those that LevelDB starts itself. `compactRange` first switches memtables, and
+   * may then run for a long time. The gate must hold writes back only until none can overtake the switch. That is so
+   * once the new log file exists, because LevelDB creates it while the switch heads its queue of writers.
    */
-  async #compact({ start, end }: KeyRange): Promise<void> {
+  async #compactRange({ start, end }: KeyRange): Promise<void> {
     const { compaction } = await this.#gate.switchMemtable(async () => {
       const before = await logsIn(this.#path);
       const compaction = this.#db.compactRange(start, end);

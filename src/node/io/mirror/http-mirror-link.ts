@@ -107,8 +107,8 @@ export class HttpMirrorLink implements MirrorLink {
   }
 
   /**
-   * Tries the URLs in turn. Even a refusal leads to the next one, because the peer's nodes may differ in their users
-   * and their release.
+   * Tries the URLs in turn. Even a refusal leads to the next one, because the other site's nodes may differ in their
+   * user accounts and their release.
    *
    * @param timeoutMs how long each URL may stay silent
    * @throws KvError `mirror-peer-failed`, with the cause for each URL
