@@ -17,9 +17,9 @@ import { partitionOf } from "./partition.ts";
  *     'r' | partition, 2 bytes big-endian | bucket | partitionSegments, or 0x00 | key
  *
  * Each partition is therefore one contiguous range, each bucket is one within it, and listing is in key order.
- * The byte after the bucket is at most 8, and no name contains such a low byte. So it ends the name, and no address is
- * a prefix of another bucket's. It also says how the key was placed (see {@link PlacedBucket}), so the partition can be
- * verified without the cluster configuration.
+ * The byte after the bucket is at most `PARTITION_SEGMENTS_MAX` (8), and no name contains such a low byte. So it ends
+ * the name, and no address is a prefix of another bucket's. It also says how the key was placed (see {@link
+ * PlacedBucket}), so the partition can be verified without the cluster configuration.
  */
 export type RecordKey = Uint8Array & { readonly __brand: "RecordKey" };
 
@@ -105,7 +105,7 @@ function endsName(byte: number | undefined): boolean {
   return byte !== undefined && byte <= PARTITION_SEGMENTS_MAX;
 }
 
-/** The exclusive bounds of a bucket's addresses within a partition, however they were placed. */
+/** The exclusive bounds of a bucket's addresses within a partition, however they were placed. No key is empty. */
 export function recordKeysOf(
   partition: number,
   bucket: BucketName,

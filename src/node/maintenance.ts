@@ -80,6 +80,7 @@ export class Maintenance {
   readonly scrub: Scrub;
   /** Completes a configuration change whose proposer has died. */
   readonly changeRecovery: ChangeRecovery;
+  /** This member's side of `kv compact`: collects tombstones now, and then compacts LevelDB. */
   readonly compaction: LocalCompaction;
   /** This member's side of `kv repair`. */
   readonly convergence: LocalConvergence;
@@ -91,14 +92,17 @@ export class Maintenance {
   readonly intents: IntentRecovery;
   /** Deletes the records of removed buckets. */
   readonly purger: BucketPurger;
-  /** Tells whether the current stage of a rebalance is finished. `transfers` then starts the next. */
+  /** Tells whether the current stage of a rebalance is finished. */
   readonly stage: Stage;
+  /** Drives a rebalance from one stage to the next. */
   readonly transfers: Transfers;
   /** The fast anti-entropy, which compares hash trees with the peers. */
   readonly treeExchange: TreeExchange;
+  /** Counts the keys and bytes that this member stores. */
   readonly usage: UsageCounter;
   /** Has the members flush their disks, so that a crash cannot undo what the scrub has compared. */
   readonly #barrier: SyncBarrier;
+  /** Restores corrupt local records from the other replicas. */
   readonly #damageRepair: DamageRepair;
   readonly #hints: Hints;
   readonly #sweeper: Sweeper;
@@ -188,7 +192,7 @@ export class Maintenance {
   async respondToGc(action: CompactionAction | "flush"): Promise<ReplicaResponse<Report>> {
     const result =
       action === "flush" ? await this.#barrier.flush() : this.compaction.handle(action);
-    // The flush has failed with a storage error.
+    // The flush has failed. Every storage error is reported as `no-space`.
     if (result === undefined) return { kind: "refused", reason: "no-space" };
     return { kind: "ok", value: utf8(JSON.stringify(result)) };
   }

@@ -19,6 +19,8 @@ import type { Replicas } from "../ports/replicas.ts";
 import { requestPeer } from "./request-peer.ts";
 import type { MirrorModules, MirrorWorkerModules } from "./mirror/modules.ts";
 
+// A mirror replicates a bucket between two clusters, its sites. This file wires the classes that run mirrors.
+
 type CommonParts = Omit<BaseNodeParts, "mirrors">;
 
 interface MemberParts extends CommonParts {
@@ -32,8 +34,8 @@ interface MemberParts extends CommonParts {
 }
 
 /**
- * Builds what `MirrorService` needs to serve operators and other sites, on a member or on a coordinator-only node. Only a
- * member passes `member` and `resync`, with which it answers its own share of a request locally.
+ * Builds what `MirrorService` needs to serve operators and other sites, on a member or on a coordinator-only node. Only
+ * a member passes `member` and `resync`, with which it answers its own share of a request locally.
  */
 export function mirrorModulesOf(
   { clockOffsetMaxMs }: Pick<MaintenanceOptions, "clockOffsetMaxMs">,
@@ -42,6 +44,8 @@ export function mirrorModulesOf(
   resync?: Ownership["resync"],
 ): MirrorModules {
   const { transport } = cluster.membership;
+  // The feed reads this site's records, to send them to the other site or to compare the two (`PeerSite`). It scans the
+  // members with the request that a resync uses, so `peer` here is a member of this cluster.
   const feed = coordinator.recordFeed(async (peer, scan, deadline) => {
     const request = { kind: "scan", scan } as const;
     const response = await (peer === environment.self && resync !== undefined
@@ -76,9 +80,9 @@ export function mirrorModulesOf(
 }
 
 /**
- * Wires a member's part in the mirrors, which replicate buckets between this cluster and another site. It keeps one
- * `MirrorWorker` for each mirror in the cluster configuration, and starts and stops them as that changes. `member` serves
- * the other members' requests about mirrors, and `service` those of operators and the other site.
+ * Wires a member's part in the mirrors. It keeps one `MirrorWorker` for each mirror in the cluster configuration, and
+ * starts and stops them as that changes. `member` serves the other members' requests about mirrors, and `service` those
+ * of operators and the other site.
  */
 export class Mirroring {
   readonly member: MirrorMember;
@@ -103,27 +107,29 @@ export class Mirroring {
       // A replica's write fence is the timestamp up to which it rejects writes, for tombstone GC. This is the highest
       // of all replicas.
       fence: () => ownership.tombstoneGc.highestFence,
-      // The clock's reading is left out while the clock is known to be wrong.
+      // An upper bound on the timestamps that this member has assigned. A clock known to be wrong is left out.
       timestamp: () =>
         highest(
           timestamps.lastAssigned,
           membership.clockGuard.problem === undefined ? timestamps.reading() : undefined,
         ),
+      // No resync or rebalance can copy records to this member, so its report that a bucket is empty is reliable.
       isQuiescent: () => {
         const { layout } = clusterConfig();
         // `prompt` is the failure detector's best level: the peer is likely to respond at once.
         const arePrompt = layout.others(self).every((peer) => membership.isAtLeast(peer, "prompt"));
         return arePrompt && layout.transfer === undefined && ownership.resync.isFullyInSync;
       },
+      // Before a source hands over, coordinator-only nodes must know of it, and its transactions must have ended.
       areCoordinatorsLagging: () => membership.propagation.areCoordinatorsLagging,
       drainIntents: (bucket) => maintenance.intents.drain(bucket),
       retainedBytes: (bucket) => maintenance.retainedBytes(bucket),
       store,
     });
-    const common = mirrorModulesOf(options, parts, this.member, ownership.resync);
-    this.service = new MirrorService(common);
+    const serviceModules = mirrorModulesOf(options, parts, this.member, ownership.resync);
+    this.service = new MirrorService(serviceModules);
     this.#modules = {
-      ...common,
+      ...serviceModules,
       self,
       // Tombstones up to this timestamp can be collected.
       clusterWatermark: () => ownership.tombstoneGc.clusterWatermark,
@@ -177,8 +183,8 @@ export class Mirroring {
       const worker = known?.worker ?? new MirrorWorker(bucket, this.#options, this.#modules);
       this.#workers.set(bucket, { worker, mirror });
       if (known === undefined) worker.start();
-      // A lease is a `strong` value with a TTL, which a timer revokes. A read-only site cannot revoke one, and just
-      // drops the timer. The new phase may be writable, so have the timers restored from the stored leases.
+      // A read-only site cannot revoke a client's lease, a `strong` value with a TTL, and just drops its timer. The new
+      // phase may be writable, so have `LeaseRevoker` restore the timers from the stored leases.
       this.#parts.store.leases.needsRestore = true;
       const { role, phase, epoch, isDetached } = mirror;
       telemetry.log.info(

@@ -63,8 +63,8 @@ export async function collectVersions(
     const isReplica = plan.replicasOf(partitionOfRecordKey(versions.key)).list.includes(node);
     if (isReplica && metadata !== "unknown") versions.records.set(node, metadata);
   }
-  // Query the replicas that have not reported the key. `counts` has the partitions for which a member's response counts
-  // towards a quorum; elsewhere the member may be missing data, and is not queried.
+  // Query the replicas that have not reported the key. `counts` is the set of partitions for which a member's response
+  // counts towards a quorum; elsewhere the member may be missing data, and is not queried.
   const wanted = new Map<NodeId, RecordKey[]>();
   for (const { key, records } of byKey.values()) {
     const partition = partitionOfRecordKey(key);
@@ -78,13 +78,13 @@ export async function collectVersions(
   for (const [node, records] of lookedUp.records) {
     for (const [id, metadata] of records) byKey.get(id)?.records.set(node, metadata);
   }
-  const clocks = [...responses.values()].map(({ clock }) => clock);
+  const readings = [...responses.values()].map(({ clock }) => clock);
   return {
     replicaVersions: [...byKey.values()].map(({ key, records }) => ({
       key,
       records: [...records.values()],
     })),
-    clock: Math.max(NO_TIMESTAMP, lookedUp.clock, ...clocks) as HlcTimestamp,
+    clock: Math.max(NO_TIMESTAMP, lookedUp.clock, ...readings) as HlcTimestamp,
   };
 }
 
@@ -122,12 +122,12 @@ async function lookUp(
     },
     modules,
   );
-  const clocks = [...responses.values()].map(({ clock }) => clock);
+  const readings = [...responses.values()].map(({ clock }) => clock);
   return {
     records: new Map(
       [...responses].map(([node, response]) => [node, listingOf(response, keysOf.get(node) ?? [])]),
     ),
-    clock: Math.max(NO_TIMESTAMP, ...clocks) as HlcTimestamp,
+    clock: Math.max(NO_TIMESTAMP, ...readings) as HlcTimestamp,
   };
 }
 

@@ -27,14 +27,14 @@ import type { RoundModules } from "../rounds/round.ts";
 import { propertiesOf } from "../target.ts";
 
 /** Groups in flight: enough to overlap the replicas' fsyncs, and few enough not to delay client writes. */
-const GROUPS_MAX = 3;
+const CONCURRENT_GROUPS_MAX = 3;
 /**
  * Groups start at this size, and grow only while they finish in time, so that a backlog does not starve the clients.
  */
 const GROUP_RECORDS_MIN = 16;
 const GROUP_MS_MAX = 150;
 const TIMEOUT_MS = 5_000;
-/** The parts of a plan that only client writes use. */
+/** Fills the fields of a plan that describe a client's request. A mirrored record has none. */
 const NO_REQUEST = {
   content: undefined,
   ttlSeconds: undefined,
@@ -93,7 +93,7 @@ export interface PeerPage {
 }
 
 /** The inbound fence, and its value when this site began to receive. Nothing up to `start` counts as a late write. */
-type Fences = Pick<InboundFence, "start" | "fence">;
+type FenceAndStart = Pick<InboundFence, "start" | "fence">;
 
 interface RecordWriterOptions {
   readonly requestTimeoutMaxMs: number;
@@ -120,8 +120,8 @@ interface RecordWriterOptions {
  * it sends a record to the replicas, and tombstone GC waits for the messages in flight.
  *
  * The exception is a late write: a version that this site has never had, although the fence has passed it. For example,
- * it reached only one of the peer's replicas, which was then down for a long time. `#areLate` tells such a version from
- * a deleted one; see also `core/mirror/inbound-record.ts`.
+ * it reached only one of the peer's replicas, which was then down for a long time. `#admitUnknown` tells such a
+ * version from a deleted one; see also `core/mirror/inbound-record.ts`.
  */
 export class RecordWriter {
   readonly #timeoutMs: number;
@@ -139,7 +139,7 @@ export class RecordWriter {
   async write(records: readonly KeyedRecord[], write: RecordWrite): Promise<void> {
     const { clock } = this.#modules;
     let size = GROUP_RECORDS_MIN;
-    // A failure closes the generator, which ends the other loops too.
+    // The concurrent loops share one generator. A throw out of one `for…of` closes it, which ends the others too.
     const groups = groupsOf(records, () => size);
     const work = async (): Promise<void> => {
       for (const group of groups) {
@@ -150,7 +150,7 @@ export class RecordWriter {
         size = Math.min(BATCH_ITEMS_MAX, Math.max(GROUP_RECORDS_MIN, next));
       }
     };
-    await allFinished(Array.from({ length: GROUPS_MAX }, work));
+    await allFinished(Array.from({ length: CONCURRENT_GROUPS_MAX }, work));
   }
 
   /**
@@ -159,6 +159,7 @@ export class RecordWriter {
    */
   async #writeGroup(group: readonly KeyedRecord[], write: RecordWrite): Promise<void> {
     const { awaitLease, caughtUp, clock, clusterConfig, running } = this.#modules;
+    // Errors report the outcome `unknown`; other groups may be stored already.
     const [outcome, until] = ["unknown", clock.now() + this.#timeoutMs] as const;
     await caughtUp(outcome, until);
     await awaitLease(outcome, until);
@@ -186,15 +187,18 @@ export class RecordWriter {
     const { layout } = this.#modules.clusterConfig();
     const properties = propertiesOf(this.#modules.clusterConfig(), write.bucket);
     // Records with the same replicas and quorum are written together.
-    const bySet = new Map<string, { plan: SequencerPlan; writes: PlannedRecord[] }>();
+    const byReplicaSet = new Map<string, { plan: SequencerPlan; writes: PlannedRecord[] }>();
     for (const { key, record } of group) {
       const { list, n, w } = layout.replicaSet(partitionOfRecordKey(key), properties);
       const id = `${n} ${w} ${list.join()}`;
-      const subgroup = bySet.get(id) ?? { plan: this.#plan(key, write, deadline), writes: [] };
-      bySet.set(id, subgroup);
+      const subgroup = byReplicaSet.get(id) ?? {
+        plan: this.#plan(key, write, deadline),
+        writes: [],
+      };
+      byReplicaSet.set(id, subgroup);
       subgroup.writes.push({ key, record, plan: subgroup.plan });
     }
-    const quorums = [...bySet.values()].map(
+    const quorums = [...byReplicaSet.values()].map(
       ({ plan, writes }) => new SubgroupWrite(writes, plan.preferenceList),
     );
     const errors: KvError[] = [];
@@ -204,11 +208,11 @@ export class RecordWriter {
     if (errors[0] !== undefined) throw errors[0];
   }
 
-  /** The records without the versions that this site has superseded, or that are not yet proven to be late writes. */
+  /** Removes the versions that this site has superseded, and holds back records with an unproven late write. */
   async #filter(
     records: readonly KeyedRecord[],
     write: RecordWrite,
-    { start, fence }: Fences,
+    { start, fence }: FenceAndStart,
   ): Promise<readonly KeyedRecord[]> {
     const { clock, clusterConfig, pruningWatermark } = this.#modules;
     const pruneUpTo = prunableUpTo(clusterConfig().mirrors?.get(write.bucket), pruningWatermark());
@@ -221,11 +225,11 @@ export class RecordWriter {
       const local = needsLocalRecord(record, inbound)
         ? await this.#readMajority(this.#plan(key, write, deadline))
         : undefined;
-      // `unknown`: the versions up to the fence of which this site has no trace. Each is either a late write, or was
-      // deleted here and its tombstone collected.
+      // `unknown`: the versions in `remaining`, up to the fence, of which this site has no trace. Each is either a late
+      // write, or was deleted here and its tombstone collected. Most records have none.
       const { record: remaining, unknown } = filterInbound(key, record, local, inbound);
       const ids = unknown.map((dot) => `${fence} ${dot.actor} ${dot.timestamp} ${latin1Text(key)}`);
-      if (remaining !== undefined && this.#areLate(ids, write))
+      if (remaining !== undefined && this.#admitUnknown(ids, write))
         group.push({ key, record: remaining });
     };
     await allFinished(records.map(filter)).finally(() => deadline.cancel());
@@ -233,31 +237,33 @@ export class RecordWriter {
   }
 
   /**
-   * Whether these versions are late writes: the page was requested after this site had found no trace of them. If not,
+   * Whether a record with these unknown versions may be stored: there are none, or each is a proven late write. If not,
    * this notes the time and marks the page as incomplete, so that it is requested again.
    *
-   * The second request decides it, because this site collects a tombstone only after a majority of the peer's replicas
-   * have it. From then on, the peer cannot send the deleted version. If it still sends one, that was never deleted.
+   * The proof is that the peer sends the version in a page requested after this site had found no trace of it. Had it
+   * been deleted here, its tombstone would have been collected by then. That happens only after a majority of the
+   * peer's replicas have the tombstone, and from then on the peer cannot send the deleted version.
    *
    * An entry of `unknownSince` expires after `forgetAfterMs`, or when the fence rises (its id includes the fence). By
    * then another worker could have stored the version, a client deleted it, and this site collected the tombstone.
    */
-  #areLate(ids: readonly string[], { page }: RecordWrite): boolean {
+  #admitUnknown(ids: readonly string[], { page }: RecordWrite): boolean {
     const now = this.#modules.clock.now();
-    let areLate = true;
+    let areAllProven = true;
     for (const id of ids) {
       const since = page.unknownSince.get(id) ?? -Infinity;
-      const isValid = now - since < this.#forgetAfterMs;
-      if (!isValid) page.unknownSince.set(id, now);
-      areLate &&= isValid && since <= page.requestedAt;
+      const isUnexpired = now - since < this.#forgetAfterMs;
+      if (!isUnexpired) page.unknownSince.set(id, now);
+      areAllProven &&= isUnexpired && since <= page.requestedAt;
     }
-    page.isComplete &&= areLate;
-    return areLate;
+    page.isComplete &&= areAllProven;
+    return areAllProven;
   }
 
   /**
    * Reads this site's record. A majority has everything up to the fence, because each page was stored on a majority.
-   * The read gets no GC watermark, so that it repairs old tombstones like any other version.
+   * The read gets no GC watermark, so that it repairs old tombstones like any other version. `extra` counts the
+   * replicas beyond N during a rebalance.
    */
   async #readMajority(plan: SequencerPlan): Promise<KvRecord | undefined> {
     const r = majority(plan.preferenceList.length - plan.extra);
@@ -266,7 +272,10 @@ export class RecordWriter {
     return (await read({ ...plan, r, readRepair: "blocking" }, modules)).record;
   }
 
-  /** Stores a `strong` record through a proposal, which keeps the version with the higher timestamp. */
+  /**
+   * Stores a `strong` record through a proposal, which keeps the version with the higher timestamp and applies the
+   * fence itself (`mirroredRegister`). Without a `registerValue`, the key was never written; a delete has one.
+   */
   async #propose({ key, record }: KeyedRecord, write: RecordWrite): Promise<void> {
     if (record.mode !== "strong" || record.registerValue === undefined) return;
     const { clock, sequencer } = this.#modules;
@@ -310,7 +319,7 @@ export class RecordWriter {
   }
 
   /** The mirror's current inbound fence. @throws KvError `mirror-refused` if the records are no longer wanted */
-  #inbound({ bucket, mirror: { id, epoch }, origin }: RecordWrite): Fences {
+  #inbound({ bucket, mirror: { id, epoch }, origin }: RecordWrite): FenceAndStart {
     const mirror = this.#modules.clusterConfig().mirrors?.get(bucket);
     if (mirror?.id === id && mirror.epoch === epoch) {
       // This site's own writes pass the ordinary write fence, so nothing is filtered.

@@ -15,7 +15,7 @@ export type Role = (typeof ROLES)[number];
 export interface User {
   readonly name: string;
   readonly role: Role;
-  /** Buckets in which a reader or writer may read and write; undefined: all. Operators are not bound to buckets. */
+  /** The buckets to which the user's role applies; undefined: all. Operators are not bound to buckets. */
   readonly buckets: ReadonlySet<BucketName> | undefined;
   /**
    * SHA-256 of the user's token, 64 hexadecimal digits; undefined: the user can only be identified by a
@@ -47,7 +47,7 @@ export const ANYBODY: User = {
 /** As long as the common name of a certificate may be (X.520). */
 const NAME_LENGTH_MAX = 64;
 /** The length of the fingerprint that `markOf` returns, short enough to compare by eye. */
-const MARK_DIGITS = 12;
+const FINGERPRINT_DIGITS = 12;
 const FIELDS: ReadonlySet<string> = new Set([
   "role",
   "buckets",
@@ -85,8 +85,8 @@ export function mayUse({ buckets }: User, bucket: BucketName): boolean {
 }
 
 /**
- * A reader without buckets exists only to monitor the cluster, and gets all metrics. This is not a role of its own,
- * because nodes of earlier releases reject a users file with an unknown role.
+ * A reader with `"buckets": []` exists only to monitor the cluster, and gets all metrics. This is not a role of its
+ * own, because nodes of earlier releases reject a users file with an unknown role.
  */
 export function isMonitoringUser({ role, buckets }: User): boolean {
   return role === "reader" && buckets?.size === 0;
@@ -146,7 +146,7 @@ export function markOf(users: Users, secret: string): string {
     );
   // The prefix separates this MAC from others that are made with the cluster secret.
   const text = `users\n${usersText(new Map(sorted))}`;
-  return hex(new Mac(secret).of([utf8(text)])).slice(0, MARK_DIGITS);
+  return hex(new Mac(secret).of([utf8(text)])).slice(0, FINGERPRINT_DIGITS);
 }
 
 function userOf(name: string, about: unknown): User {
@@ -172,7 +172,7 @@ function userOf(name: string, about: unknown): User {
     name,
     role,
     buckets: buckets === undefined ? undefined : bucketsOf(name, buckets),
-    tokenSha256: tokenSha256 === undefined ? undefined : hashOf(name, tokenSha256),
+    tokenSha256: tokenSha256 === undefined ? undefined : tokenSha256Of(name, tokenSha256),
     ...(requestsPerSecond !== undefined && { requestsPerSecond: rateOf(name, requestsPerSecond) }),
   };
 }
@@ -189,7 +189,7 @@ function rateOf(name: string, rate: unknown): number {
   throw invalid(`requestsPerSecond of '${name}' must be a positive integer; omit it for no limit`);
 }
 
-function hashOf(name: string, hash: unknown): string {
+function tokenSha256Of(name: string, hash: unknown): string {
   if (typeof hash === "string" && /^[0-9a-f]{64}$/.test(hash)) return hash;
   throw invalid(`tokenSha256 of '${name}' must be 64 lower-case hexadecimal digits`);
 }

@@ -82,7 +82,7 @@ export function parseConfig(sources: {
   // The rest protects the peer port, which a coordinator-only node does not have.
   if (config.role === "coordinator") return config;
   const hasNoSecret = config.secret === undefined && config.secretFile === undefined;
-  // `--secret-former none` still admits peers without a secret, while a cluster introduces one.
+  // `--secret-former none` means "also admit peers without a secret", for a cluster that introduces one.
   if (hasNoSecret || config.secretFormer === NO_SECRET) {
     const why = hasNoSecret ? "no secret is set" : `${flagOf("secretFormer")} ${NO_SECRET} is set`;
     checkWithoutSecret(config, why, (name) => {
@@ -94,14 +94,14 @@ export function parseConfig(sources: {
 }
 
 /** The first of each pair is at most the second. */
-const ORDERED = [
+const ORDERED_PAIRS = [
   ["requestTimeoutMs", "requestTimeoutMaxMs"],
   ["clientHeadersTimeoutMs", "clientRequestTimeoutMs"],
   ["peerSuspectAfterMinMs", "peerSuspectAfterMaxMs"],
 ] as const;
 
 /** The first of each pair requires the second. */
-const NEEDED = [
+const REQUIRED_PAIRS = [
   ["tlsCert", "tlsKey"],
   ["tlsKey", "tlsCert"],
   ["tlsCa", "tlsCert"],
@@ -140,15 +140,15 @@ function checkRelations(config: Config): void {
     const detail = `${flagOf("peers")} ${does} this node, '${config.id}'${why}`;
     throw new KvError("option-invalid", detail);
   }
-  for (const [least, most] of ORDERED) {
-    if (config[least] > config[most]) {
+  for (const [lower, upper] of ORDERED_PAIRS) {
+    if (config[lower] > config[upper]) {
       throw new KvError(
         "option-invalid",
-        `${flagOf(least)} exceeds ${flagOf(most)} (${config[least]} is more than ${config[most]}); lower the first or raise the second`,
+        `${flagOf(lower)} exceeds ${flagOf(upper)} (${config[lower]} is more than ${config[upper]}); lower the first or raise the second`,
       );
     }
   }
-  for (const [input, needed] of NEEDED) {
+  for (const [input, needed] of REQUIRED_PAIRS) {
     if (config[input] !== undefined && config[needed] === undefined) {
       throw new KvError("option-invalid", `${flagOf(input)} needs ${flagOf(needed)}`);
     }
@@ -178,9 +178,10 @@ function checkSecrets(config: Config): void {
 }
 
 /**
- * Checks that running without a secret is safe: anyone who reaches the peer port can then read and write everything.
+ * Without a secret, anyone who reaches the peer port can read and write everything. So this rejects a port that is not
+ * on loopback, and options that would protect only the client port.
  *
- * @param why the reason that peers need no secret, for the error message
+ * @param why the option or omission that admits peers without a secret, for the error message
  * @param displayName how an option was given, since a variable may have been meant for another command
  */
 function checkWithoutSecret(

@@ -23,8 +23,8 @@ import { lastRegister } from "./vote.ts";
 import type { Intent } from "../version/strong/intent.ts";
 import type { Step, StepResult } from "./transaction-step.ts";
 
-// The `forward` request and its response. A write to a `siblings` or `strong` key must run on one replica of the key, its
-// sequencer, which orders that key's writes. A coordinator forwards the whole write to it, and gets the result back.
+// The `forward` request and its response. A write to a `siblings` or `strong` key must run on one replica of the key,
+// its sequencer, which orders that key's writes. A coordinator forwards the whole write to it, and gets the result back.
 // A "feature" below is enabled only once the upgrade to its release is finalised, so that every node can decode it.
 
 /**
@@ -48,17 +48,17 @@ export interface SequencerRequest {
   readonly context: CausalContext | undefined;
   /** Of writes to strong buckets only. */
   readonly condition: Condition | undefined;
-  /** A change of the stored value, such as an increment. Of writes to strong buckets only. Needs `withEffects`. */
+  /** A change of the stored value, such as an increment. Of writes to strong buckets only. */
   readonly update?: Update | undefined;
   /**
-   * Selects the current layout of the message, which every supported release sends. The original layout is still
-   * decoded: it has the TTL in whole seconds, no update and no step. The name is from `effects` in the response.
+   * Selects the current layout of the message, and coordinators always set it. An update or a step implies it. The
+   * original layout has the TTL in whole seconds, no update and no step. The name is from `effects` in the response.
    */
   readonly withEffects?: boolean;
   /**
-   * An instant of the sequencer's monotonic clock at which the client had not yet sent this attempt. It limits how long
-   * the attempt can have been delayed, and so tells whether the replicas remember write ids for long enough to rule out
-   * another attempt. Of client writes only, with the feature `attempts`.
+   * The client sent this attempt after this instant. `RemoteReplica` translates it to the sequencer's monotonic clock.
+   * Replicas remember write ids for a limited time, so an attempt that was delayed for longer could be applied twice,
+   * and the sequencer must know its age. Of client writes only, with the feature `attempts`.
    */
   readonly sentAfter?: number | undefined;
   /** Only with `sentAfter`: an earlier attempt may have been applied. */
@@ -84,7 +84,10 @@ export type SequencerResponse =
       /** What only the sequencer knows, such as the result of an increment or whether a delete removed a value. */
       readonly effects?: WriteEffects | undefined;
     }
-  /** The condition failed. `record` is the key's state, as a linearizable read would return it. */
+  /**
+   * The condition failed, which is also the normal result of a `read` or a `repair` (see `CONDITIONS`). `record` is the
+   * key's state, as a linearizable read would return it.
+   */
   | { readonly kind: "unmet"; readonly acked: number; readonly record: StrongRecord | undefined }
   | { readonly kind: "step"; readonly result: StepResult }
   /**
@@ -108,7 +111,7 @@ const FLAG_EFFECTS = 128;
  * Marks a second byte of flags, which precedes W. W never has this bit, so without these flags the message is the same
  * as in 0.7.0.
  */
-const MORE_FLAGS = 128;
+const SECOND_FLAGS_MARK = 128;
 const MORE_SENT_AFTER = 1;
 const MORE_RETRY = 2;
 const MORE_MUST_NOT_GROW = 4;
@@ -117,7 +120,7 @@ const SENT_AFTER_BIAS_MS = 2 ** 48;
 
 /**
  * The intent has no field on the wire. A read or a repair is sent as a write whose condition no key can meet:
- * `If-Match` with no ETag, or with one that no version can have. `intentOf` reverses this.
+ * `If-Match` with no ETag, which the HTTP API rejects, or with `"none"`. `intentOf` reverses this.
  */
 const CONDITIONS: Readonly<Record<Exclude<SequencerIntent, "write">, Condition>> = {
   read: { ifMatch: [] },
@@ -135,13 +138,16 @@ const RESULT_LOCKED = 12;
 const STEP_MARK = 0xffff;
 
 /**
- * Appends what follows the key. Sizes are in bytes, and a flag announces each optional field except the step:
+ * Appends what follows the key. Sizes are in bytes:
  *
  *     flags, 1 | [more flags, 1] | W, 1 | [sentAfter, 8] | write id | [content type] | [content encoding] |
  *     [TTL, 8] | [context] | [condition] | [step] | [update] | [value] | CRC-32 of the key and all of these
  *
- * The checksum is needed because the value is not yet part of a record, which has its own. Earlier releases cannot
- * mistake an update for a delete: they reject bytes after a delete's condition.
+ * Flags say which optional fields are present. `FLAG_EFFECTS` announces the update, which may be empty, and `STEP_MARK`
+ * the step. An update has no value, like a delete. A decoder that knows only the original layout rejects its bytes
+ * after the condition, and so cannot take it for a delete.
+ *
+ * The checksum is needed because the value is not yet part of a record, which has its own.
  */
 export function encodeSequencerRequest(writer: ByteWriter, request: SequencerRequest): void {
   const { intent, content, ttlSeconds, context } = request;
@@ -164,7 +170,7 @@ export function encodeSequencerRequest(writer: ByteWriter, request: SequencerReq
     (sentAfter === undefined ? 0 : MORE_SENT_AFTER) |
     (sentAfter !== undefined && request.isRetry === true ? MORE_RETRY : 0) |
     (request.mustNotGrow === true ? MORE_MUST_NOT_GROW : 0);
-  if (more !== 0) writer.u8(MORE_FLAGS | more);
+  if (more !== 0) writer.u8(SECOND_FLAGS_MARK | more);
   writer.u8(request.w);
   if (sentAfter !== undefined) writer.u64(Math.floor(sentAfter) + SENT_AFTER_BIAS_MS);
   writer.shortText(request.identity.writeId);
@@ -185,7 +191,7 @@ export function decodeSequencerRequest(bytes: Uint8Array, key: RecordKey): Seque
   const reader = new ByteReader(bytes, 0, bytes.length - CHECKSUM_BYTES);
   const flags = reader.u8();
   const second = reader.u8();
-  const more = second & MORE_FLAGS ? second : 0;
+  const more = second & SECOND_FLAGS_MARK ? second : 0;
   const w = more === 0 ? second : reader.u8();
   const sentAfter = more & MORE_SENT_AFTER ? reader.u64() - SENT_AFTER_BIAS_MS : undefined;
   const writeId = reader.shortText() as WriteId;
@@ -289,7 +295,7 @@ export function decodeSequencerResult(
   return { kind: "ok", value: { kind: "failed", error: parseError(reader.rest()) } };
 }
 
-/** A commit step lists up to 100 keys, so its length takes four bytes. */
+/** A commit step lists up to 100 keys, which can exceed the 64 KiB of `writeJson`, so its length takes four bytes. */
 function writeStep(writer: ByteWriter, step: Step): void {
   const bytes = utf8(JSON.stringify(step));
   writer.u16(STEP_MARK);

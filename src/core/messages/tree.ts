@@ -12,8 +12,8 @@ import { decodeFailure, encodeFailure, RESPONSE_OK } from "./response.ts";
 // has missed (`node/repair/tree-exchange.ts`). Each bucket has one tree in each partition. The member descends only
 // where hashes differ: from the partitions, to the buckets of one partition, to the leaves of one tree, to their keys.
 //
-// The layouts, with sizes in bytes. A request starts with its kind, 1, and a response with its status, 1. Texts, keys
-// and cursors follow their length. A part in braces repeats until the message ends.
+// The layouts, with sizes in bytes. A request starts with a byte for its kind, and a response with a status byte.
+// Texts, keys and cursors are prefixed with their length. A part in braces repeats until the message ends.
 //
 //     kind        request                                             response
 //     partitions  from                                                {partition, 1 | hash, 4}
@@ -31,7 +31,10 @@ export interface TreeId {
 
 export interface TreeKeysRequest extends TreeId {
   readonly kind: "keys";
-  /** Each key hashes to one of `SLOT_COUNT` slots. A segment is a range of slots, such as that of one leaf. */
+  /**
+   * Each key hashes to one of `SLOT_COUNT` slots. A segment is a range of slots, such as one leaf's; `end` is
+   * exclusive.
+   */
   readonly segment: Segment;
   /** The `next` of the previous page. */
   readonly after: Uint8Array | undefined;
@@ -44,7 +47,7 @@ export type TreeRequest =
   | { readonly kind: "buckets"; readonly partition: number }
   | ({ readonly kind: "leaves" } & TreeId)
   | TreeKeysRequest
-  /** The receiver has missed more writes than the sender has hints for, and should start an exchange itself. */
+  /** The receiver may have missed writes that no hint will bring, and should start an exchange itself. */
   | { readonly kind: "behind" };
 
 export interface TreeEntry {

@@ -15,8 +15,7 @@ import type { ConfigClient } from "./config-client.ts";
 import type { ConfigManager } from "./config-manager.ts";
 import type { MajorityChanges } from "./majority-changes.ts";
 
-/** The limit on queued changes. Further ones are rejected. */
-const CHANGES_MAX = 16;
+const QUEUED_CHANGES_MAX = 16;
 /** The time limit for one change, which may have to wait for the leases of unreachable members to expire. */
 export const CHANGE_MS_MAX = 20_000;
 /** How long a change waits for the response of a joining member. */
@@ -46,12 +45,13 @@ interface ConfigChangesModules {
  * it only queues them for {@link MajorityChanges}, which decides each by Paxos.
  *
  * Paxos needs voters, the members that the configuration lists as acceptors. A cluster gets those in the change that
- * first finalises it, which means that it commits to the formats of its release. For that change, and in a cluster
- * that was last finalised before release 0.3.0, this class runs a simpler protocol that needs every member. One member,
- * the sequencer, orders all changes. It reads the configuration of every other member, applies the change to the
- * newest, and succeeds when all have stored the result. So two different configurations are never acknowledged with the
- * same version, even if members crash or lose a disk in between. Only full members must respond. One that is joining or
- * has just left is notified, but the change does not depend on its response.
+ * first finalises it, which means that it commits to the formats of its release. For that change, and in a cluster that
+ * was last finalised before release 0.3.0, this class runs a simpler protocol that needs every member.
+ *
+ * One member, the sequencer (unrelated to a key's sequencer), orders all changes. It reads the configuration of every
+ * other member, applies the change to the newest, and succeeds when all have stored the result. An acknowledged version
+ * is thus on every member, so the next change sees it even if some have lost their disks, and never reuses its number.
+ * Only full members must respond. One that is joining or has just left is notified, but need not respond.
  */
 export class ConfigChanges {
   readonly #modules: ConfigChangesModules;
@@ -73,10 +73,10 @@ export class ConfigChanges {
     const until = clock.now() + Math.min(timeoutMs, NEW_CLUSTER_MS_MAX);
     for (;;) {
       try {
-        return await this.#change(change, timeoutMs);
+        return await this.#attempt(change, timeoutMs);
       } catch (error) {
-        const maySucceedSoon = this.#isNewCluster && clock.now() < until;
-        if (!maySucceedSoon || !hasCode(error, "members-missing", "upgrade-incomplete"))
+        const isWorthRetrying = this.#isNewCluster && clock.now() < until;
+        if (!isWorthRetrying || !hasCode(error, "members-missing", "upgrade-incomplete"))
           throw error;
       }
       await sleep(clock, POLL_MS);
@@ -94,10 +94,10 @@ export class ConfigChanges {
     return configManager.current.finalisation === undefined && releases().every(mayBeNew);
   }
 
-  async #change(change: ConfigChange, timeoutMs: number): Promise<ClusterConfig> {
+  async #attempt(change: ConfigChange, timeoutMs: number): Promise<ClusterConfig> {
     const { client, clock, configManager, self } = this.#modules;
-    const proposer = configManager.current.voters === undefined ? this.#sequencer : self;
-    // Also checked here, because a sequencer that runs an earlier release does not know this kind of change.
+    const proposer = configManager.current.voters === undefined ? this.#layoutSequencer : self;
+    // `#apply` checks a finalisation too, but a sequencer that runs an earlier release does not know what one is.
     this.#checkMemberReleases(change, "upgrade-incomplete");
     const limitMs = Math.min(timeoutMs, CHANGE_MS_MAX);
     const deadline = clock.now() + limitMs;
@@ -128,13 +128,14 @@ export class ConfigChanges {
   }
 
   /**
-   * Whether this member proposes the changes that no operator requests, such as the next stage of a rebalance. With
-   * majority voting, the next member takes over while the first is down, and it is harmless if two propose at once.
+   * Whether this member proposes the changes that no operator requests, such as the next stage of a rebalance. Without
+   * voters, that is the sequencer. With voters, there is no sequencer despite the name: the next member takes over
+   * while the first is down, and it is harmless if two propose at once.
    */
   get isSequencer(): boolean {
     const { configManager, isResponding, self } = this.#modules;
     const { layout, voters } = configManager.current;
-    if (voters === undefined) return this.#sequencer === self;
+    if (voters === undefined) return this.#layoutSequencer === self;
     // The first responsive member that the current rebalance, if any, does not remove.
     const to = layout.transfer?.to ?? layout.fullMembers;
     const staying = layout.fullMembers.filter(({ id }) => to.some((member) => member.id === id));
@@ -143,7 +144,7 @@ export class ConfigChanges {
 
   /** Queues the change behind earlier ones. Without majority voting, only the sequencer may call this. */
   enqueue(change: ConfigChange, deadline: Instant): Promise<ClusterConfig> {
-    if (this.#waiting >= CHANGES_MAX) {
+    if (this.#waiting >= QUEUED_CHANGES_MAX) {
       const detail = `${this.#waiting} configuration changes are already queued; retry later`;
       return Promise.reject(new KvError("overloaded", detail));
     }
@@ -159,13 +160,14 @@ export class ConfigChanges {
 
   async #apply(requested: ConfigChange, deadline: Instant): Promise<ClusterConfig> {
     const { configManager, majority } = this.#modules;
+    // Throws if this node knows none of the current members, because it must not proceed alone.
     configManager.checkPeerList();
     if (configManager.current.voters !== undefined) return majority.change(requested, deadline);
     // The rest is the protocol for a cluster without voters: read from all members, then write to all.
     const change = this.#withVoters(requested);
     // The previous change may have made another member the sequencer.
     if (!this.isSequencer) {
-      const detail = `${this.#sequencer} now orders configuration changes, not ${this.#modules.self}; retry the change`;
+      const detail = `${this.#layoutSequencer} now orders configuration changes, not ${this.#modules.self}; retry the change`;
       throw new KvError("members-missing", detail);
     }
     // With `toTake`, a member that has no disk space for the result refuses now, before any member has stored it.
@@ -175,8 +177,8 @@ export class ConfigChanges {
       response.kind === "ok" ? [response.value] : [],
     );
     const newest = known.reduce((a, b) => (isNewer(b, a) ? b : a), configManager.current);
-    // This node lost its disk or was down. The newer configuration may have other members and another sequencer,
-    // or voters, so the change starts again under it.
+    // This node lost its disk or was down. A later layout may have other members and another sequencer, and voters need
+    // the other protocol, so the change starts again. Any other newer version can simply be built on.
     const hasLaterLayout = newest.layout.epoch.number > configManager.current.layout.epoch.number;
     if (hasLaterLayout || newest.voters !== undefined) {
       await this.#adopt(newest, "members-missing");
@@ -187,12 +189,12 @@ export class ConfigChanges {
     );
     this.#checkMemberReleases(change, "upgrade-incomplete");
     const changed = changedConfig(newest, change);
-    // `changedConfig` returns its argument if the change is already made, as on a retry. If members also store
-    // different configurations with this version, none of those was acknowledged, and a new version must replace them.
+    // `changedConfig` returns its argument if the change is already made, as on a retry. But failed changes may have
+    // left members with different configurations under this version. A new version must then replace them all.
     const isSplit = changed === newest && sameVersion.some((other) => !isSame(other, newest));
     const next = isSplit ? { ...newest, version: newest.version + 1 } : changed;
     await this.#adopt(next, "change-unknown");
-    // A member that has been rolled back meanwhile would store the configuration without its finalisation.
+    // Checked again, because a member that was downgraded during that disk write would drop the finalisation.
     this.#checkMemberReleases(change, "change-unknown");
     // Sent to the members of `newest`, not those of `next`, so that a member that leaves is notified too.
     const adoptions = await this.#queryOthers(adoptRequest(next), deadline, newest);
@@ -260,7 +262,7 @@ export class ConfigChanges {
     return new Map((await Promise.all(pending)).flat());
   }
 
-  get #sequencer(): NodeId {
+  get #layoutSequencer(): NodeId {
     return this.#modules.configManager.current.layout.sequencer;
   }
 }
@@ -286,7 +288,7 @@ function confirmationOf(
  */
 function isNewer(a: ClusterConfig, b: ClusterConfig): boolean {
   if (a.version !== b.version) return a.version > b.version;
-  // `b` cannot succeed `a` if that would undo the finalisation of `a`.
+  // True if replacing `a` with `b` would undo the finalisation of `a`.
   return !canSucceed(b, a);
 }
 

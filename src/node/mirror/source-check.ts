@@ -11,9 +11,9 @@ import { Worker } from "../background/worker.ts";
 import type { MirrorModules } from "./modules.ts";
 
 /** The limit for all URLs of all mirrors, which are tried concurrently. A starting node is not ready meanwhile. */
-const START_ATTEMPT_MS = 3_000;
+const START_POLL_MS_MAX = 3_000;
 /** A running node has clients waiting, so its limit is below their default timeout. */
-const ATTEMPT_MS = 1_500;
+const POLL_MS_MAX = 1_500;
 const TICK_MS = 1_000;
 /** A longer gap between two ticks means that the process was frozen, or its machine suspended. */
 const FROZEN_MS = 5_000;
@@ -46,16 +46,18 @@ export class SourceCheck extends Worker {
   /** undefined until `open`, because the sites are created after this object. */
   #sites: Sites | undefined;
   #lastObserved = { at: -Infinity, wallMs: -Infinity };
-  /** At the last observation, this node had its configuration lease and was not waiting for a missed configuration. */
+  /**
+   * This node has had its configuration lease at every observation since one at which its configuration was current.
+   */
   #isConfirmed = false;
-  /** The time limit of a poll. It drops to `ATTEMPT_MS` once the configuration has first been confirmed. */
-  #attemptMs = START_ATTEMPT_MS;
+  /** The time limit of a poll. It drops to `POLL_MS_MAX` once the configuration has first been confirmed. */
+  #pollMsMax = START_POLL_MS_MAX;
 
   constructor(modules: SourceCheckModules) {
     super(modules.clock, {
       run: async () => {
         this.#observe();
-        // The delay until the next run. Without mirrors, the worker sleeps until it is woken.
+        // The delay until the next run. Without mirrors, the worker sleeps until a configuration change wakes it.
         return modules.clusterConfig().mirrors === undefined ? Infinity : TICK_MS;
       },
     });
@@ -67,10 +69,10 @@ export class SourceCheck extends Worker {
     this.wake();
   }
 
-  /** Resolves when the current polls have ended, or have had their time. */
+  /** For a starting node: resolves when the current polls have ended, or have had their time. */
   async polled(): Promise<void> {
     this.#observe();
-    await this.#within(START_ATTEMPT_MS, Promise.all(this.#pending.values()));
+    await this.#within(START_POLL_MS_MAX, Promise.all(this.#pending.values()));
   }
 
   /**
@@ -130,7 +132,7 @@ export class SourceCheck extends Worker {
       });
       this.#pending.set(bucket, check);
     }
-    if (this.#isConfirmed) this.#attemptMs = ATTEMPT_MS;
+    if (this.#isConfirmed) this.#pollMsMax = POLL_MS_MAX;
   }
 
   /** Polls the other site at all of its URLs, and marks this site as diverged if the other has been promoted. */
@@ -139,11 +141,11 @@ export class SourceCheck extends Worker {
       const local = this.#modules.clusterConfig().mirrors?.get(bucket);
       return isPairedSource(local) && !this.isStopped ? local : undefined;
     };
-    const until = this.clock.now() + this.#attemptMs;
+    const until = this.clock.now() + this.#pollMsMax;
     const poll = (url: string): Promise<SiteState> => peerSite.request(bucket, { peerUrls: [url] });
     // Each URL gets two attempts, because the peer may have closed an idle connection while this node was frozen.
     const first = Promise.any(mirror.peerUrls.map((url) => poll(url).catch(() => poll(url))));
-    if (!(await this.#within(this.#attemptMs, first))) return;
+    if (!(await this.#within(this.#pollMsMax, first))) return;
     const state = await first.catch(() => undefined);
     if (state === undefined) return;
     // Requests wait while this loop runs. If the peer was promoted, it retries without a time limit until this site is

@@ -39,9 +39,9 @@ export interface Opening {
  * Keeps the scrub's progress valid across restarts. The scrub compares all replicas, and tombstones are collected only
  * after a complete pass of it. It works in segments, and encloses each in `open` and `close`.
  *
- * A member's commit position is a counter on its disk, which advances with each synced batch whose loss must be
- * detectable. Peers store it. A member that turns out to be behind the position that they have stored has lost data,
- * and takes a new directory id.
+ * A member's commit position (`DirectoryState.position`) counts its tracked batches: those with an fsync and with data
+ * that peers depend on. Heartbeats report it, and peers store it. A member that turns out to be behind the position
+ * that they have stored has lost data, and takes a new directory id.
  *
  * Invariant: a segment counts only if everything that it read from any member is on that member's disk, and stays there
  * unless the member gets a new directory id. Three events would break it, and each could resurrect a deleted value:
@@ -51,9 +51,9 @@ export interface Opening {
  * 2. It loses power during the segment, and flushes only after its restart. So the flush must come from the run that
  *    `open` saw.
  * 3. Its disk is restored to a state from before the flush. Peers detect that only up to the commit position that they
- *    have stored, which lags by seconds. So `close` waits until this node has stored the position of the flush. The
- *    member then takes a new directory id, which changes the scope. If this node's own disk is restored, the scrub's
- *    cursor goes back with it.
+ *    have stored, which lags by seconds. So `close` waits until this node has stored the position of the flush. A
+ *    restore then gives the member a new directory id, which changes the scope. If this node's own disk is restored,
+ *    the scrub's cursor goes back with it.
  *
  * Until the upgrade that added this is finalised, members cannot be asked to flush, so any restart changes the scope.
  */
@@ -66,7 +66,7 @@ export class SyncBarrier {
     this.#modules = modules;
   }
 
-  /** @returns undefined while a member is down or out of sync */
+  /** Changes nothing, so `close` calls it too. @returns undefined while a member is down or needs a resync */
   open(): Opening | undefined {
     const { clusterConfig, membership, resync, self, store } = this.#modules;
     const { layout } = clusterConfig();
@@ -78,8 +78,8 @@ export class SyncBarrier {
       runs.set(peer, response.directory);
     }
     // Before finalisation, the scope names each member's run, not only its directory, so that a restart changes it.
-    const members = [...runs.values()].map((run) => (this.#isFinal ? run.directoryId : idOf(run)));
-    return { scope: [layout.epoch.number, layout.epoch.hash, ...members].join(), runs };
+    const ids = [...runs.values()].map((run) => (this.#isFinal ? run.directoryId : runIdOf(run)));
+    return { scope: [layout.epoch.number, layout.epoch.hash, ...ids].join(), runs };
   }
 
   /** @returns whether the segment since `open` counts */
@@ -92,13 +92,14 @@ export class SyncBarrier {
   /** Makes this node's writes durable, and their loss detectable. @returns undefined if its disk does not allow that */
   async flush(): Promise<DirectoryState | undefined> {
     const { store } = this.#modules;
+    // Read before the flush: a fence that rises meanwhile is then tracked by the next one.
     const { fence } = store.watermark;
     try {
       await store.commits.flush();
-      // An empty write now advances the commit position past the batches that were unsynced, so peers can detect a
-      // rollback to before them. `put` leaves the position alone if there were none, whereas `putTracked` always
-      // advances it. That is needed if the write fence has risen since the last flush: the scrub relies on the fence,
-      // so a rollback to a lower one must be detectable too.
+      // The batches that had no fsync are durable now, but have not advanced the commit position. An empty `put`
+      // advances it if there were any, so that peers can detect a restore to before them. `putTracked` always does. It
+      // is used if the write fence has risen, because a node restored to a lower fence would accept old writes in keys
+      // that the scrub has already compared.
       await (fence === this.#trackedFence ? store.put() : store.putTracked());
     } catch (error) {
       if (error instanceof StorageError) return undefined;
@@ -125,8 +126,8 @@ export class SyncBarrier {
       { clock, clusterConfig, transport: membership.transport },
     );
     const flushed = response.kind === "ok" ? stateOf(response.value) : undefined;
-    if (flushed === undefined || idOf(flushed) !== idOf(run)) return false;
-    // Only a position from a heartbeat is stored, so wait until one has reported the flush.
+    if (flushed === undefined || runIdOf(flushed) !== runIdOf(run)) return false;
+    // `storeHistory` saves the position from the member's last heartbeat. It is false until that covers the flush.
     while (!(await resync.storeHistory(member, flushed))) {
       if (worker.isStopped || clock.now() >= deadline || !membership.isInSync(member)) return false;
       await worker.pause(POLL_MS);
@@ -136,7 +137,7 @@ export class SyncBarrier {
 }
 
 /** Identifies a run: `startEpoch` changes with each start of the member's process. */
-function idOf({ directoryId, startEpoch }: DirectoryState): string {
+function runIdOf({ directoryId, startEpoch }: DirectoryState): string {
   return `${directoryId}.${startEpoch}`;
 }
 

@@ -17,12 +17,12 @@ import { TreeReader } from "./tree-reader.ts";
 const REQUEST_MS_MAX = 10_000;
 /**
  * Long enough for a reconnected peer to respond to a heartbeat, and for a write in flight to arrive. It also serves as
- * the first retry delay, and as the pause for a busy peer.
+ * the first retry delay, and as the pause for an overloaded peer.
  */
 const SETTLE_MS = 1_000;
 const EVERY_MS_MIN = 10_000;
-/** A request waits this long for a peer that is busy. */
-const BUSY_MS_MAX = 600_000;
+/** A request is repeated for this long while the peer refuses it as `overloaded`. */
+const OVERLOADED_MS_MAX = 600_000;
 /**
  * A node that has repaired this many keys in one exchange is catching up. It refuses its peers' comparisons as
  * `overloaded` meanwhile, because they would mostly list the keys that it lacks itself.
@@ -78,14 +78,14 @@ export class TreeExchange extends Worker {
    * tombstone. Later exchanges skip such a tree until the difference changes.
    */
   readonly #knownDifferences = new Map<NodeId, KnownDifferences>();
-  /** The peers that have writes that this node has missed. */
+  /** The peers that have writes that this node has missed. While there is one, this node reports `isBehind`. */
   readonly #peersAhead = new Set<NodeId>();
   readonly #pacer: Pacer;
   #begunRound = 0;
   #completedRound = 0;
   #repairedKeysTotal = 0;
-  /** A further round is wanted, for a reason that arose during this one. */
-  #needsAnotherRound = false;
+  /** An urgent round was requested during this one, so `#isUrgent` must outlast it. `wake` schedules that round. */
+  #isUrgentRoundQueued = false;
   /** There is a reason to expect missed writes, or an operator is waiting. Listing keys is then not rate-limited. */
   #isUrgent = false;
   /** A rebalance has kept an exchange from covering all of this node's partitions. */
@@ -96,8 +96,8 @@ export class TreeExchange extends Worker {
    * Keys repaired in the current exchange; see {@link CATCHING_UP_KEYS}. It is reset when the peer defers a request of
    * this node, so that two nodes that are both catching up never wait for each other.
    */
-  #repairedWithoutWaiting = 0;
-  /** The work since the last pause, in units of the scrub's rate limit: `REPAIR_PACE` repaired keys cost 1. */
+  #catchUpKeys = 0;
+  /** The work since the last pause, in scrubbed keys: 100 repaired keys, or 10 listed ones, count as one. */
   #cost = 0;
 
   constructor(
@@ -107,10 +107,11 @@ export class TreeExchange extends Worker {
     super(modules.clock, { run: () => this.#run() });
     this.#options = options;
     this.#modules = modules;
+    // A rate of 0 disables the automatic rounds. One that an operator requests then has no rate limit.
     const perSecond = (): number => options.antiEntropyKeysPerSecond || Infinity;
     this.#pacer = new Pacer(this, {
       clientLoad: modules.clientLoad,
-      // Unrelated to `#isUrgent`. It makes the pacer yield only while clients are busy, which suits every round.
+      // Unrelated to `#isUrgent`. With false, the pacer would leave every round only a tenth of the time.
       isUrgent: () => true,
       perSecond,
     });
@@ -139,14 +140,14 @@ export class TreeExchange extends Worker {
   /** Schedules a round, because this node may have missed writes. */
   onMissed(): void {
     this.#isUrgent = true;
-    this.#needsAnotherRound = true;
+    this.#isUrgentRoundQueued = true;
     this.#retryMs = SETTLE_MS;
     if (this.#isEnabled) this.wake(SETTLE_MS);
   }
 
   /**
-   * Called when stale trees, which may not have matched the records, have been rebuilt. Schedules a round here and,
-   * once no tree is stale, on the peers, whose retries may have backed off for minutes.
+   * Called when stale trees, which may not have matched the records, have been rebuilt. Schedules a round here and on
+   * the peers, whose retries may have backed off for minutes. `notifyBehind` sends nothing while any tree is stale.
    */
   onRebuilt(): void {
     if (!this.#isEnabled || this.isStopped) return;
@@ -167,7 +168,7 @@ export class TreeExchange extends Worker {
   runNow(): number {
     const round = this.#begunRound + 1;
     this.#isUrgent = true;
-    this.#needsAnotherRound = true;
+    this.#isUrgentRoundQueued = true;
     this.wake();
     return round;
   }
@@ -183,15 +184,15 @@ export class TreeExchange extends Worker {
     if (this.isStopped) return { kind: "refused", reason: "stopping" };
     if (request.kind === "behind") {
       this.onMissed();
-      // `notifyBehind` ignores the reason for a refusal, so `resynchronising` stands for any obstacle to pulling.
+      // `notifyBehind` ignores the reason for a refusal, so `resynchronising` stands for any obstacle to pulling. The
+      // successful response is `{ kind: "behind" }`, the same as the request.
       const canPull =
         this.#isEnabled && this.#state !== "building" && !this.#modules.store.space.readOnly;
       return canPull
         ? { kind: "ok", value: request }
         : { kind: "refused", reason: "resynchronising" };
     }
-    if (this.#repairedWithoutWaiting >= CATCHING_UP_KEYS)
-      return { kind: "refused", reason: "overloaded" };
+    if (this.#catchUpKeys >= CATCHING_UP_KEYS) return { kind: "refused", reason: "overloaded" };
     return this.#reader.respond(request);
   }
 
@@ -230,7 +231,7 @@ export class TreeExchange extends Worker {
 
   /** @returns the delay before the next round */
   async #run(): Promise<number> {
-    this.#needsAnotherRound = false;
+    this.#isUrgentRoundQueued = false;
     this.#begunRound += 1;
     await this.#round();
     this.#completedRound += 1;
@@ -240,7 +241,7 @@ export class TreeExchange extends Worker {
       ({ id, result }) => result !== "verified" && this.#modules.replicas.isConnected(id),
     );
     // The urgency lasts until a round leaves nothing to do.
-    this.#isUrgent &&= needsRetry || this.#needsAnotherRound;
+    this.#isUrgent &&= needsRetry || this.#isUrgentRoundQueued;
     const delayMs = needsRetry ? this.#retryMs : everyMs;
     this.#retryMs = needsRetry ? Math.min(2 * this.#retryMs, everyMs) : SETTLE_MS;
     return this.#isEnabled ? delayMs : Infinity;
@@ -259,11 +260,11 @@ export class TreeExchange extends Worker {
       if (result === "verified") this.#peersAhead.delete(id);
       this.#peers.set(id, { id, result, verifiedAtMs });
       this.#progress.done = PARTITION_COUNT * (i + 1);
-      this.#repairedWithoutWaiting = 0;
+      this.#catchUpKeys = 0;
       telemetry.metrics.treeExchanges.with(result).add();
     }
     // A peer that failed in the middle of a pull stays in `#peersAhead`. If it is now unreachable and all reachable
-    // peers are verified, nothing more can be pulled, so this node stops reporting that it is behind.
+    // peers (at least one) are verified, nothing more can be pulled, so this node stops reporting that it is behind.
     const results = new Set(this.view.peers.map(({ result }) => result));
     if (results.has("verified") && !results.has("incomplete")) this.#peersAhead.clear();
     const { repairedKeys: keys } = this.#progress;
@@ -273,7 +274,7 @@ export class TreeExchange extends Worker {
 
   async #exchange(peer: NodeId, begunAtMs: number): Promise<PeerConvergence["result"]> {
     const { replicas, self, store } = this.#modules;
-    // A peer is prompt if the failure detector expects it to respond at once.
+    // A connected peer counts as unreachable too, unless the failure detector expects it to respond at once (prompt).
     if (!replicas.isPrompt(peer)) return "unreachable";
     const isGaining = this.#isGaining();
     this.#awaitsRebalance ||= isGaining;
@@ -283,11 +284,12 @@ export class TreeExchange extends Worker {
       reader: this.#reader,
       puller: this.#puller,
       request: async (request) => {
-        const response = isAbandoned ? undefined : await this.#request(peer, request);
+        const response = isAbandoned ? undefined : await this.#sendWithRetries(peer, request);
         isAbandoned ||= response === undefined;
         return response?.kind === "ok" ? response.value : undefined;
       },
       repair: (differences) => {
+        // The disk is nearly full, so `#repair` pulls nothing and reports a failure. Further listing is pointless.
         isAbandoned ||= store.space.readOnly;
         // A write that is more recent may merely be in flight to this node.
         const isMissed = ({ entry, isNewer }: Difference): boolean =>
@@ -312,11 +314,12 @@ export class TreeExchange extends Worker {
     this.#modules.telemetry.metrics.antiEntropyKeys.with("different").add(differences.length);
     this.#cost += differences.length / REPAIR_PACE;
     const failed = await this.#puller.pull(peer, differences);
-    // A lower bound for the missed writes that were repaired: `failed` also counts keys that were not newer.
+    // A difference that is not `isNewer` is pulled only because the metadata cannot tell which side is behind. `failed`
+    // includes those, so this is a lower bound for the missed writes that were repaired.
     const repaired = Math.max(0, differences.filter(({ isNewer }) => isNewer).length - failed);
     this.#repairedKeysTotal += repaired;
     this.#progress.repairedKeys += repaired;
-    this.#repairedWithoutWaiting += repaired;
+    this.#catchUpKeys += repaired;
     return failed === 0;
   }
 
@@ -330,18 +333,18 @@ export class TreeExchange extends Worker {
     return result;
   }
 
-  /** Waits while the peer is busy. @returns undefined if further requests to it are pointless. */
-  async #request<R extends TreeRequest>(
+  /** @returns undefined if further requests to the peer are pointless */
+  async #sendWithRetries<R extends TreeRequest>(
     peer: NodeId,
     request: R,
   ): Promise<ReplicaResponse<TreeResponseTo<R>> | undefined> {
     const { clock } = this.#modules;
-    const until = clock.now() + BUSY_MS_MAX;
+    const until = clock.now() + OVERLOADED_MS_MAX;
     while (!this.isStopped && clock.now() < until) {
       const response = await this.#send(peer, request);
       if (response.kind === "ok" || PARTITION_FAILURES.has(response.reason)) return response;
       if (response.reason !== "overloaded") break;
-      this.#repairedWithoutWaiting = 0;
+      this.#catchUpKeys = 0;
       await this.pause(SETTLE_MS);
     }
     return undefined;

@@ -24,7 +24,7 @@ import type { Quarantine } from "../store/quarantine.ts";
 import type { ReadTickets, RecordCache } from "../store/record-cache.ts";
 import { NEWER, type StoredRecords } from "../store/stored-records.ts";
 
-/** The records that one page may scan across all partitions, including dead (deleted or expired) ones. */
+/** The records, including dead (deleted or expired) ones, that a page should scan. A probe gets its share of them. */
 const PAGE_RECORDS_MAX = 32 * 1024;
 /** The same limit for one partition. Processing its records blocks the event loop. */
 const RUN_RECORDS_MAX = 2_048;
@@ -88,21 +88,23 @@ interface LiveFinderModules {
  * Builds one page of a listing of live keys, those that are neither deleted nor expired.
  *
  * Keys are placed by hash, so the next keys in order are spread over all partitions, and each partition must be
- * scanned. The first few partitions show roughly at which key the page will end, and the others are scanned only up to
- * that key. What one partition contributes is a run. `LiveKeys` merges the runs, and the page ends where the first
- * incomplete run does. If the page costs too much time or too many bytes (`PageCost`), it is shortened.
+ * scanned. What one partition contributes is a run. `LiveKeys` merges the runs, and the page ends where the first
+ * incomplete run does (`through`). Later partitions are scanned only up to that key. If the page costs too much time or
+ * too many bytes (`PageCost`), it is shortened.
+ *
+ * The scans return metadata records: a small record whole, and a large one without its values.
  *
  * Two caches save reads: `DeadRuns` skips long stretches of tombstones, and `ReadAhead` keeps records for the next
  * pages.
  */
 export class LiveFinder {
   readonly #modules: LiveFinderModules;
-  readonly #dead = new DeadRuns();
+  readonly #deadRuns = new DeadRuns();
   readonly #readAhead: ReadAhead;
 
   constructor(modules: LiveFinderModules) {
     this.#modules = modules;
-    modules.cache.observe(this.#dead);
+    modules.cache.observe(this.#deadRuns);
     this.#readAhead = new ReadAhead(modules);
   }
 
@@ -130,7 +132,7 @@ export class LiveFinder {
       const some = partitions.slice(done, done + count);
       const { through } = keys;
       // Most listings end with their first page, so only later pages read ahead.
-      const readsAhead = range.after !== undefined && cost.isSparse;
+      const readsAhead = range.after !== undefined && cost.hasFewSmallRecords;
       const runs = await Promise.all(
         some.map((partition) => this.#readPartition({ partition, through, readsAhead }, query)),
       );
@@ -172,30 +174,32 @@ export class LiveFinder {
     const { range, aliveAt, keysMax, partitions } = query;
     const { partition, through } = scan;
     const isSpread = range.partitionSegments === undefined && range.reverse !== true;
-    // Only a probe must keep to its share of the records: later partitions have about as many up to the same key.
-    const recordShare =
+    // A probe keeps to its share of the records. Later partitions then have about as many up to the same key.
+    const probeRecordsMax =
       isSpread && through === undefined ? PAGE_RECORDS_MAX / partitions.length : Infinity;
-    const recordsMax = Math.min(Math.ceil(recordShare), RUN_RECORDS_MAX);
-    const isProbe = recordShare !== Infinity;
-    const keyShare = Math.max(
+    const runRecordsMax = Math.min(Math.ceil(probeRecordsMax), RUN_RECORDS_MAX);
+    const isProbe = probeRecordsMax !== Infinity;
+    const probeKeysMax = Math.max(
       PROBE_RECORDS_MIN,
       Math.ceil((PROBE_SLACK * keysMax) / partitions.length),
     );
-    const liveMax = isProbe ? Math.min(keysMax, keyShare) : keysMax;
+    const runKeysMax = isProbe ? Math.min(keysMax, probeKeysMax) : keysMax;
     const live: PageEntry<KvRecord>[] = [];
     const entries: StoragePage["entries"][number][] = [];
-    const dead = this.#dead.begin(partition, boundsIn(range, partition, through), aliveAt);
+    const dead = this.#deadRuns.begin(partition, boundsIn(range, partition, through), aliveAt);
     try {
       // Terminates because each scan adds entries or ends a gap.
       for (let gap = dead.nextGap(); gap !== undefined; gap = dead.nextGap()) {
-        if (live.length >= liveMax || entries.length >= recordsMax)
+        if (live.length >= runKeysMax || entries.length >= runRecordsMax)
           return { live, entries, reach: keyOf(entries.at(-1)) };
-        // The size of the next scan, for the three cases above.
-        const least = isProbe ? Math.max(liveMax, PROBE_RECORDS_MIN) : keysMax;
-        const wanted = isSpread && !isProbe ? recordsMax : Math.max(least, GROWTH * entries.length);
-        const entriesMax = Math.min(wanted, recordsMax - entries.length);
+        // Of the three cases above, the second asks for `runRecordsMax`. The others start small and grow.
+        const firstScanSize = isProbe ? Math.max(runKeysMax, PROBE_RECORDS_MIN) : keysMax;
+        const scanSize =
+          isSpread && !isProbe ? runRecordsMax : Math.max(firstScanSize, GROWTH * entries.length);
+        const entriesMax = Math.min(scanSize, runRecordsMax - entries.length);
         // Taken before the read. The cache accepts a record only if its ticket shows that no write has come since.
         const tickets = query.warmsCache === true ? this.#modules.cache.tickets() : undefined;
+        // A read-ahead hit has the whole gap, so it is always `ended`, and may exceed `entriesMax`.
         const ahead = isSpread ? await this.#fromReadAhead(scan, gap, query) : undefined;
         const page =
           ahead ??
@@ -214,7 +218,7 @@ export class LiveFinder {
       }
       return { live, entries, reach: undefined };
     } finally {
-      this.#dead.end(dead);
+      this.#deadRuns.end(dead);
     }
   }
 
@@ -241,15 +245,16 @@ export class LiveFinder {
     const { cache, quarantine } = this.#modules;
     const live: PageEntry<KvRecord>[] = [];
     for (const { key, value } of entries) {
+      // Skips an `lww` tombstone with a valid checksum without decoding it, because there may be very many.
       if (isSoundTombstone(key, value)) {
         dead.passDead(key, NO_TIMESTAMP);
         continue;
       }
       const address = parseRecordKey(key);
       if (address === undefined) return DAMAGED;
-      // If the bytes do not decode, `#readAgain` returns the record, undefined if it is gone, or a failure.
-      const stored = decodeMetadataRecord(address, value);
-      const record = stored.kind === "metadata" ? stored.record : await this.#readAgain(address);
+      // The kind `metadata` means that the bytes decoded. Otherwise the record is read again, and may be gone by then.
+      const decoded = decodeMetadataRecord(address, value);
+      const record = decoded.kind === "metadata" ? decoded.record : await this.#readAgain(address);
       if (record !== undefined && record.kind !== "record") return record;
       if (record === undefined || !isLive(record, aliveAt)) {
         // An expired value is known to be dead only from `aliveAt` on. A tombstone is dead at any time.
@@ -258,7 +263,8 @@ export class LiveFinder {
         continue;
       }
       dead.passLive(key);
-      const isSmall = stored.kind === "metadata" && stored.hasValues && value.length <= SMALL_BYTES;
+      const isSmall =
+        decoded.kind === "metadata" && decoded.hasValues && value.length <= SMALL_BYTES;
       // A quarantined key may have valid bytes, which must not be served.
       if (tickets !== undefined && isSmall && !quarantine.has(address))
         cache.addRead(address, { kind: "full", record }, tickets(address));
@@ -266,14 +272,17 @@ export class LiveFinder {
       const listed = isFull ? record : metadataOf(address, record);
       const entry = { key: keyOfRecordKey(address), value: listed };
       if (withSizes === true) {
-        const sized = stored.kind === "metadata" ? stored : new MetadataRecord(record);
+        const sized = decoded.kind === "metadata" ? decoded : new MetadataRecord(record);
         live.push({ ...entry, valueBytes: valueBytesOf(sized) });
       } else live.push(entry);
     }
     return live;
   }
 
-  /** Rereads through `StoredRecords`, which quarantines corruption and notices a repair that has happened meanwhile. */
+  /**
+   * Rereads through `StoredRecords`, which quarantines corruption and notices a repair that has happened meanwhile.
+   * @returns undefined if the key has no record now; `NEWER` if a newer release wrote it
+   */
   async #readAgain(address: RecordKey): Promise<KvRecord | undefined | Failure> {
     const [stored] = await this.#modules.stored.getMany([address]);
     if (stored?.kind === "failed") throw stored.error;
@@ -290,7 +299,9 @@ class PageCost {
   #bytes = 0;
   #records = 0;
   #margin = BUDGET_MARGIN;
-  /** The entries last read from one partition. They serve as a sample of the key distribution in the others. */
+  /**
+   * The last run with at least two entries, so that it can be halved. It stands for the keys of the other partitions.
+   */
   #sample: StoragePage["entries"] = [];
 
   constructor(clock: Clock, deadline: Instant) {
@@ -310,7 +321,7 @@ class PageCost {
   }
 
   /** Whether the page takes only a few small records from each partition. */
-  get isSparse(): boolean {
+  get hasFewSmallRecords(): boolean {
     return this.#sample.length <= FEW_RECORDS && this.#bytes <= SMALL_BYTES * this.#records;
   }
 

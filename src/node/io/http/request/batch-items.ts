@@ -34,11 +34,14 @@ import type { Update } from "../../../../core/version/update.ts";
 
 // Parses the JSON body of `POST /v1/batch`. An operation's options are turned into the query string of the equivalent
 // single request and parsed as that, so that both have the same rules and errors.
+//
+// A write id is a write's idempotency key. An operation can have its own id and attempt number, or inherit those of the
+// batch. The batch's may come from the client, or from a proxy such as HAProxy, which generates an id if there is none.
 
 const PUT_FIELDS = ["value", "value64", "contentType", "contentEncoding"] as const;
 const WRITE_FIELDS = ["writeId", "attempt", "context", "ifMatch", "ifNoneMatch"] as const;
 /** The fields of an operation that a single request does not have in its query. */
-const FIELDS: Readonly<Record<KeyOperation, readonly string[]>> = {
+const NON_QUERY_FIELDS: Readonly<Record<KeyOperation, readonly string[]>> = {
   get: ["op", "bucket", "key", "key64"],
   put: ["op", "bucket", "key", "key64", ...WRITE_FIELDS, ...PUT_FIELDS],
   delete: ["op", "bucket", "key", "key64", ...WRITE_FIELDS],
@@ -72,13 +75,13 @@ type FieldName =
 const ID_PREFIX_LENGTH_MAX = WRITE_ID_LENGTH_MAX - `:${BATCH_ITEMS_MAX - 1}`.length;
 
 /**
- * Bounds the work of `JSON.parse`, which blocks the event loop, before the operations can be counted. A put with every
- * field has 33 JSON parts, so 64 per operation is ample.
+ * Bounds the work of `JSON.parse`, which blocks the event loop, before the operations can be counted. Each `,`, `:`,
+ * `[` and `{` outside a string begins a part. A put with every field has 33, so 64 per operation is ample.
  */
 const JSON_PARTS_MAX = 64 * BATCH_ITEMS_MAX;
 
 /**
- * The array in a body of the form `{"FIELD": [...]}`.
+ * The array in a body of the form `{"FIELD": [...]}`, of a batch or a transaction.
  * @throws KvError `request-invalid`, `batch-too-large`
  */
 export function itemsOf(
@@ -103,11 +106,11 @@ export function itemsOf(
   return items;
 }
 
-/** The `KV-Write-Id` and `KV-Attempt` of a batch; undefined where the header is absent. */
+/** The `KV-Write-Id` and `KV-Attempt` of a batch, undefined where the header is absent, and how it arrived. */
 interface BatchHeaders {
   readonly writeId: WriteId | undefined;
   readonly attempt: number | undefined;
-  /** The client sent the batch after this instant, which limits the age of its writes. */
+  /** The client sent the batch after this instant of this node's clock, which limits the age of its writes. */
   readonly sentAfter?: number | undefined;
   /** When this node received the batch, and whether it may have been delayed before that. */
   readonly arrival?: RequestArrival | undefined;
@@ -115,11 +118,11 @@ interface BatchHeaders {
 
 /**
  * Parses the operations of one batch. Their fields correspond to the path, query, headers and body of a single request.
- * Items are written out field by field, because on Node.js 20 one spread costs more than all the rest.
+ * `parse` lists each field of its result, because on Node.js 20 one spread costs more than all the rest.
  */
 export class BatchItemParser {
   readonly #traced: Traced;
-  readonly #attempt: number | undefined;
+  readonly #batchAttempt: number | undefined;
   readonly #sentAfter: number | undefined;
   readonly #arrival: RequestArrival | undefined;
   readonly #idPrefix: string | undefined;
@@ -128,7 +131,7 @@ export class BatchItemParser {
 
   constructor({ writeId, attempt, sentAfter, arrival }: BatchHeaders, traced: Traced) {
     this.#traced = traced;
-    this.#attempt = attempt;
+    this.#batchAttempt = attempt;
     this.#sentAfter = sentAfter;
     this.#arrival = arrival;
     const isLong = writeId !== undefined && writeId.length > ID_PREFIX_LENGTH_MAX;
@@ -151,13 +154,13 @@ export class BatchItemParser {
       return { kind: "read", bucket, key, r: parameters.r, requestId, traceparent, span, user };
     }
     const ownId = textOf("writeId", operation.writeId);
-    const ownAttempt = attemptOf(operation);
-    // An increment that is marked as a retry must have its own write id, or `incrementOf` rejects it. The batch's id
-    // may have been generated for this attempt alone by an HTTP proxy in front of the cluster, and under a new id the
-    // increment would count twice.
+    const ownAttempt = ownAttemptOf(operation);
+    // An increment whose own `attempt` marks it as a retry gets no derived id, so `incrementOf` rejects it unless it
+    // has its own. A proxy may have generated the batch's id just now, and under a new id the increment would count
+    // twice. A retry of the whole batch is different: its id comes with its attempt number.
     const needsOwnId = op === "increment" && (ownAttempt ?? 1) >= 2;
     const writeId = ownId ?? (needsOwnId ? undefined : this.#derivedId(position));
-    const attempt = this.#attemptOf(ownId, ownAttempt);
+    const attempt = this.#effectiveAttempt(ownId, ownAttempt);
     const condition = parseCondition({
       ifMatch: textOf("ifMatch", operation.ifMatch),
       ifNoneMatch: textOf("ifNoneMatch", operation.ifNoneMatch),
@@ -202,12 +205,16 @@ export class BatchItemParser {
     return this.#idPrefix === undefined ? undefined : `${this.#idPrefix}:${position}`;
   }
 
-  /** The higher of the operation's own attempt number and that of the batch; undefined if neither has one. */
-  #attemptOf(ownId: string | undefined, own: number | undefined): number | undefined {
-    const ofBatch = this.#attempt;
-    // A proxy sends attempt 1 with the id that it generated. That does not prove that the operation's own id is new.
-    const isOfOtherId = ofBatch === 1 && this.#idPrefix !== undefined && ownId !== undefined;
-    return ofBatch === undefined || isOfOtherId ? own : Math.max(own ?? 1, ofBatch);
+  /**
+   * The higher of the operation's own attempt number and that of the batch. undefined: unknown. That differs from 1
+   * only for an increment with a write id, which is then treated as a possible retry.
+   */
+  #effectiveAttempt(ownId: string | undefined, own: number | undefined): number | undefined {
+    const ofBatch = this.#batchAttempt;
+    // Attempt 1 of the batch says only that the batch's id is new. An operation's own id may have been used before.
+    const ignoresBatchAttempt =
+      ofBatch === 1 && this.#idPrefix !== undefined && ownId !== undefined;
+    return ofBatch === undefined || ignoresBatchAttempt ? own : Math.max(own ?? 1, ofBatch);
   }
 }
 
@@ -223,7 +230,7 @@ function opOf({ op }: Fields): KeyOperation {
   );
 }
 
-function attemptOf({ attempt }: Fields): number | undefined {
+function ownAttemptOf({ attempt }: Fields): number | undefined {
   if (attempt === undefined || attempt === 1) return attempt;
   // The empty string makes anything but a number fail with the usual error.
   return parseAttempt("attempt", typeof attempt === "number" ? String(attempt) : "");
@@ -240,14 +247,16 @@ function updateOf(
   op satisfies "increment";
   const { min, max } = parameters;
   const increment = parseInteger("by", queryValueOf("by", by));
-  // `after` is an ETag of the counter that the client saw before its first attempt.
+  // `after` is an ETag that the client saw before its first attempt. It limits how far back that attempt can be.
   return incrementOf({ increment, min, max }, { writeId, attempt, after: textOf("after", after) });
 }
 
-/** A field's value as the text of a query parameter. */
+/**
+ * A field's value as the text of a query parameter. The pattern keeps out `&`, `=` and anything that needs escaping.
+ */
 function queryValueOf(name: string, value: unknown): string {
-  const isSwitch = name === "lease" && typeof value === "boolean";
-  const text = typeof value === "number" || isSwitch ? String(value) : value;
+  const isBooleanOption = name === "lease" && typeof value === "boolean";
+  const text = typeof value === "number" || isBooleanOption ? String(value) : value;
   if (typeof text === "string" && /^[a-z0-9.-]{1,24}$/.test(text)) return text;
   throw new KvError(
     "parameter-invalid",
@@ -257,7 +266,7 @@ function queryValueOf(name: string, value: unknown): string {
 
 /** The query string of the equivalent single request. Every field is checked, so that none is ignored. */
 function queryOf(fields: Fields, op: KeyOperation): string {
-  const known = FIELDS[op];
+  const known = NON_QUERY_FIELDS[op];
   const ofQuery: readonly string[] = KEY_OPERATIONS[op].batchQuery;
   let query = "";
   for (const name of Object.keys(fields)) {
@@ -289,9 +298,9 @@ function contentOf(fields: Fields): Content {
 function bytesOf(
   { name, encoding, decode }: typeof KEY,
   text: string | undefined,
-  code: string | undefined,
+  encoded: string | undefined,
 ): Uint8Array {
-  if ((text === undefined) === (code === undefined)) {
+  if ((text === undefined) === (encoded === undefined)) {
     throw new KvError(
       "request-invalid",
       `exactly one of the fields '${name}' and '${name}64' must be given`,
@@ -306,7 +315,7 @@ function bytesOf(
       `the field '${name}' is not valid Unicode; send arbitrary bytes in '${name}64'`,
     );
   }
-  const bytes = decode(code ?? "");
+  const bytes = decode(encoded ?? "");
   if (bytes !== undefined) return bytes;
   throw new KvError("request-invalid", `the field '${name}64' is not valid ${encoding}`);
 }

@@ -18,7 +18,13 @@ import type { RouteModules } from "./route.ts";
 const ITEMS_PER_TURN = 32;
 const ONE_TURN_BYTES_MAX = 128 * 1024;
 
-/** `POST /v1/batch`: independent reads and writes, no transaction; 207 with one result per operation, in order. */
+/**
+ * `POST /v1/batch`: independent reads and writes, no transaction; 207 with one result per operation, in order.
+ * Conditions belong to the operations, so conditional headers are rejected.
+ *
+ * A proxy such as HAProxy may stand in front of the nodes. It adds a write id (the idempotency key) to a batch that has
+ * none, and resends it to another node after a 503; see {@link retryElsewhereError}.
+ */
 export async function handleBatch(
   exchange: Exchange,
   { diagnostics, operations }: RouteModules,
@@ -52,21 +58,21 @@ export async function handleBatch(
   const items: BatchItem[] = [];
   for (const operation of requested) {
     if (yields && parsed.length % ITEMS_PER_TURN === ITEMS_PER_TURN - 1) await nextTurn();
-    const item = itemOf(operation, parsed.length, parser, exchange);
+    const item = parseAndAuthorize(operation, parsed.length, parser, exchange);
     parsed.push(item);
     if (item instanceof KvError) continue;
     items.push(item);
     diagnostics.hotKeys.count(item.bucket, item.key, item.kind === "read" ? "reads" : "writes");
   }
-  const ended = await operations.batch({ items, timeoutMs: exchange.remainingOf(timeoutMs) });
-  // A proxy may resend only a batch that has a write id, its idempotency key. If a write is a retry, an earlier attempt
-  // may have been applied, so `inDoubt` changes the error's outcome to `unknown`.
-  const refusal = writeId === undefined ? undefined : failoverErrorOf(items, ended);
-  if (refusal !== undefined) {
-    throw requested.some((one) => isRetriedWrite(one, attempt)) ? inDoubt(refusal) : refusal;
+  const ran = await operations.batch({ items, timeoutMs: exchange.remainingOf(timeoutMs) });
+  // Only a batch with a write id is safe to resend. Any error of a retried write has the outcome `unknown` (`inDoubt`),
+  // because an earlier attempt may have been applied.
+  const batchError = writeId === undefined ? undefined : retryElsewhereError(items, ran);
+  if (batchError !== undefined) {
+    throw requested.some((one) => isRetriedWrite(one, attempt)) ? inDoubt(batchError) : batchError;
   }
   // Merge the results of `items` with the rejected operations, in the order of the request.
-  const results = ended.values();
+  const results = ran.values();
   const responses = parsed.map((item, at): BatchResult => {
     const result =
       item instanceof KvError ? ({ kind: "failed", error: item } as const) : results.next().value;
@@ -82,7 +88,7 @@ export async function handleBatch(
   });
   // A read-only bucket is a mirror of one in another cluster. After a failover between them, a new connection may reach
   // the cluster that accepts writes.
-  if (ended.some((one) => one.kind === "failed" && one.error.code === "bucket-read-only"))
+  if (ran.some((one) => one.kind === "failed" && one.error.code === "bucket-read-only"))
     exchange.closeAfterwards();
   exchange.respond(
     207,
@@ -117,7 +123,7 @@ function charge(
 }
 
 /** An error in one operation is the result of that operation alone. */
-function itemOf(
+function parseAndAuthorize(
   operation: unknown,
   position: number,
   parser: BatchItemParser,
@@ -136,7 +142,7 @@ function itemOf(
 
 /**
  * The error that replaces the result of a read if, while the batch ran, its user lost access, or this cluster stopped
- * being the writable side of a mirror although the client demanded that side (`siteRefusal`).
+ * being the writable side of a mirror although the `Quorate-Mirror` header demanded that side (`siteRefusal`).
  */
 function readDenial({ kind, bucket, key }: BatchItem, exchange: Exchange): KvError | undefined {
   if (kind !== "read") return undefined;
@@ -150,7 +156,8 @@ function readDenial({ kind, bucket, key }: BatchItem, exchange: Exchange): KvErr
 }
 
 /**
- * Whether the operation is a retried write, so that an earlier attempt may have been applied even if this one fails.
+ * Whether the operation is a retried write, so that an earlier attempt may have been applied even if this one fails. It
+ * reads the raw JSON, because that also holds for an operation that was not parsed, or is invalid.
  */
 function isRetriedWrite(operation: unknown, batchAttempt = 1): boolean {
   const fields = fieldsOf(operation);
@@ -162,13 +169,14 @@ function isRetriedWrite(operation: unknown, batchAttempt = 1): boolean {
 }
 
 /**
- * Replaces the 207 by one 503 if every operation failed in a way that another node might not, so that a proxy fails
- * over as it does for single requests. The proxy resends the batch unchanged, so this is done only if no first attempt
- * of a write may have been applied: it would arrive as a first attempt again. A retry is already marked as one.
+ * Replaces the 207 by one 503 if every operation that ran failed in a way that another node might not, so that a proxy
+ * tries another node, as it does for single requests. The proxy resends the body unchanged. A write with attempt 1 that
+ * may have been applied would then claim again to have no earlier attempt, so it keeps the 207. A write with attempt 2
+ * or more makes no such claim, and may be resent whatever its outcome.
  *
  * @returns undefined if the response stays a 207
  */
-function failoverErrorOf(
+function retryElsewhereError(
   items: readonly BatchItem[],
   results: readonly BatchResult[],
 ): KvError | undefined {

@@ -29,7 +29,9 @@ interface BlockHandle {
 }
 
 export interface DataBlock extends BlockHandle {
-  /** The block's key in the index, as Latin-1 text. The block has no greater key, and the next one no smaller key. */
+  /**
+   * The block's index key without its suffix, as Latin-1 text. The block has no greater key, the next no smaller one.
+   */
   readonly limit: string;
 }
 
@@ -124,8 +126,9 @@ export class TableFile {
   }
 
   /**
-   * Of a damaged block, this returns what can still be decoded. The read blocks the event loop, because the thread pool
-   * would cost several times as much, and a node serves nothing during a salvage.
+   * For a salvage, which keeps what is readable of a damaged database: returns what can be decoded, even if the
+   * checksum is wrong. The read blocks the event loop, because the thread pool would cost several times as much, and a
+   * node serves nothing during a salvage.
    */
   async read(block: DataBlock): Promise<BlockEntries> {
     const entries: Entry[] = [];
@@ -189,13 +192,13 @@ function* pairsOf(stored: Buffer): Generator<readonly [key: string, value: Uint8
   }
 }
 
-function entryOf(stored: string, value: Uint8Array): Entry {
-  const length = stored.length - KEY_SUFFIX_BYTES;
+function entryOf(storedKey: string, value: Uint8Array): Entry {
+  const length = storedKey.length - KEY_SUFFIX_BYTES;
   if (length < 0) throw new DecodeError("a key is too short");
   // The suffix is the type (0: deletion), and then the sequence number in little-endian order.
   let sequence = 0;
-  for (let at = stored.length - 1; at > length; at--)
-    sequence = sequence * 256 + stored.charCodeAt(at);
-  const isDeletion = stored.charCodeAt(length) === 0;
-  return { key: stored.slice(0, length), sequence, value: isDeletion ? undefined : value };
+  for (let at = storedKey.length - 1; at > length; at--)
+    sequence = sequence * 256 + storedKey.charCodeAt(at);
+  const isDeletion = storedKey.charCodeAt(length) === 0;
+  return { key: storedKey.slice(0, length), sequence, value: isDeletion ? undefined : value };
 }
