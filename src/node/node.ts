@@ -83,14 +83,17 @@ export interface NodeModules extends CommonModules {
 /** The parts that load their state from the data directory. */
 interface PersistentParts {
   readonly store: Store;
+  /** The coordinator-only nodes that this member knows. Its own coordinator is in `RequestParts.coordination`. */
   readonly coordinators: Coordinators;
   readonly timestamps: TimestampLease;
+  /** The state of this node's partitions: resync, inbound transfers and tombstone GC. */
   readonly ownership: Ownership;
   readonly ballots: Ballots;
 }
 
 /** The parts that serve reads and writes. */
 interface RequestParts {
+  /** This node's own replica; `replicas` reaches that of any member. */
   readonly replica: Replica;
   readonly replicas: MemberReplicas;
   readonly sequencer: LocalSequencer;
@@ -110,7 +113,7 @@ interface ControlParts {
   readonly usage: UsageReports;
 }
 
-/** In order of creation. Each group depends only on those above it. */
+/** Roughly in order of creation. `persistent` is the exception: its `store` and `coordinators` precede `cluster`. */
 interface NodeParts {
   readonly environment: Environment;
   readonly cluster: ClusterParts;
@@ -122,7 +125,7 @@ interface NodeParts {
 /**
  * A member of the cluster: a replica for its own partitions, and a coordinator for all of them.
  *
- * This file is the composition root, and has no logic of its own. `open` creates the parts in groups (see `NodeParts`),
+ * This file is the composition root, which wires the parts together. `open` creates them in groups (see `NodeParts`),
  * and hands each part what it needs of the earlier ones. The clock, the disk and the network are passed in, so
  * `main.ts` runs this on the real ones, and the simulator runs the same code on virtual ones.
  */
@@ -310,8 +313,8 @@ function createReplica(
     onRequest: () => ownership.clientLoad.onRequest(),
     quarantine: store.quarantine,
     soleCopies: resync.soleCopies,
-    // During a resync or a rebalance: if only this replica has a `siblings` value up to this timestamp, the others have
-    // deleted it and collected its tombstone.
+    // During a resync or a rebalance, a `siblings` value up to this timestamp that the other replicas lack is stale:
+    // they have deleted it and collected its tombstone.
     staleUpTo: (key) => ownership.staleUpTo(key),
     storage: store.storage,
     stored: store.stored,

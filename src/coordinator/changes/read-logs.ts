@@ -35,7 +35,7 @@ export async function readLogs(
   // the logs, the fence advances to the GC watermark, up to which all replicas have every write. The watermark is read
   // before the logs, so that they include those writes. It is lower for a bucket that may still receive older records
   // from another cluster (a mirror).
-  const clusterWatermark = bucketWatermark(plan.mirror, modules.clusterWatermark());
+  const watermark = bucketWatermark(plan.mirror, modules.clusterWatermark());
   const responses = await requestLogs(cursor, plan, modules, {
     entriesMax: Math.min(plan.limit, LOG_ENTRIES_MAX),
     withMetadata: true,
@@ -69,9 +69,9 @@ export async function readLogs(
   // With values, only the first changes may fit into the page.
   const changes = await plan.addValues(resolved.changes);
   // The cursor must not pass a key that is left out of the page.
-  const unread = [...resolved.unresolved.keys()].map(keyOfRecordKey);
+  const unresolved = [...resolved.unresolved.keys()].map(keyOfRecordKey);
   const excess = resolved.changes.slice(changes.length).map(({ key }) => key);
-  const leftOut = new Set([...unread, ...excess].map((key) => latin1Text(key)));
+  const leftOut = new Set([...unresolved, ...excess].map((key) => latin1Text(key)));
   const consumed = new Map([...slices].map(([node, slice]) => [node, sliceBefore(slice, leftOut)]));
   const isCurrent = [...consumed.values()].every(({ ended }) => ended);
   const page = {
@@ -79,7 +79,7 @@ export async function readLogs(
     cursor: {
       // The configuration version that enabled the bucket's feed.
       since: plan.since,
-      fence: isCurrent && clusterWatermark > cursor.fence ? clusterWatermark : cursor.fence,
+      fence: isCurrent && watermark > cursor.fence ? watermark : cursor.fence,
       members: positionsAfter(cursor, responses, consumed),
     },
     isCurrent,
@@ -88,8 +88,8 @@ export async function readLogs(
 }
 
 /**
- * The partitions that each log covers (`counts`): those for which its member is in sync and has omitted no change. A
- * log that does not reach back to the cursor has no `through`, and covers none.
+ * For each log, the partitions for which it counts towards a quorum (`counts`). A log that does not reach back to the
+ * cursor counts for none: its response has no `through`, the position after its entries.
  */
 export function coverageOf(responses: ReadonlyMap<NodeId, LogResponse>): Coverage {
   return new Map(

@@ -46,13 +46,14 @@ type FeedPage = Pick<ChangesPage, "isCurrent" | "missingMembers"> & { readonly n
 /**
  * The sending side of a mirror: serves a bucket's change feed to the other site, the peer. It uses the cursors and
  * rules of the clients' feed (`ChangeFeed`), with three differences. Pages carry full records, with their timestamps.
- * Snapshots include tombstones, and run in storage order. And a cursor never gets too old, because this site keeps each
- * tombstone until the peer has it.
+ * Snapshots always include tombstones (`hasCopy`), and run in storage order. And a cursor never gets too old, because
+ * this site keeps each tombstone until the peer has it.
  *
  * The peer pulls pages with a cursor. Normally they come from the replicas' change logs. A peer without a usable cursor
- * first gets a snapshot of the whole bucket, and then the logs from the point at which that snapshot began.
+ * first gets a snapshot of the whole bucket, and then the logs from the point at which that snapshot began. A
+ * snapshot's cursor holds those log positions too, so `#newChanges` can advance them while the snapshot runs.
  *
- * The functions that build a page append its records to a shared `records` array, and return only the cursor.
+ * The functions that build a page append its records to a shared `records` array, instead of returning them.
  */
 export class RecordFeed {
   readonly #modules: RecordFeedModules;
@@ -82,12 +83,12 @@ export class RecordFeed {
   ): Promise<RecordPage> {
     const { clock, clusterWatermark } = this.#modules;
     const { inbound, role } = mirror;
-    // The last page of the feed carries a GC watermark, which tells the peer: you now have all writes up to this
-    // timestamp. The peer raises its inbound fence to it. A site that has itself received records (`inbound`) may lack
-    // older ones on some replicas, so it reports no more than `inbound.settled`, up to which they are equal.
+    // The last page carries a GC watermark, which tells the peer: you now have all of my clients' writes up to here. A
+    // site that has itself received records caps it at `inbound.settled`, up to which its replicas agree on those.
     //
     // In a two-way mirror that cap would stall both sites: A's `settled` follows what B reports, and B's follows what A
-    // reports. So there the cap ends once `settled` has reached `start`, the fence with which this site began.
+    // reports. So there it applies only while `settled` is below `start`, the timestamp at which this site began to
+    // receive. That happens if `settled` is left from an earlier period of receiving.
     const isUncapped =
       role === "two-way" && inbound !== undefined && inbound.settled >= inbound.start;
     const records: KeyedRecord[] = [];
@@ -101,7 +102,8 @@ export class RecordFeed {
       const end = { wallMs: clock.wallMs(), watermark, isDrain };
       const page = await this.#page(bucket, isDrain, next, records);
       // The feed has just fallen back to a snapshot, whose cursor skips to the end of the logs. Send the skipped
-      // changes from the old cursor now, or they would wait until the snapshot reaches their keys.
+      // changes from the old cursor now, or they would wait until the snapshot reaches their keys. The snapshot's
+      // cursor is the one to continue from.
       if (next !== undefined && !isInSnapshot(next) && isInSnapshot(page.next))
         await this.#newChanges(bucket, next, records);
       next = page.next;
@@ -160,6 +162,7 @@ export class RecordFeed {
     let unresponsive: readonly NodeId[] = [];
     try {
       return await this.#run(bucket, async (basePlan) => {
+        // A majority of the logs suffices to send changes, but only `plan`'s quorums make a page current.
         const logPlan = withQuorums(basePlan, isDrain ? "all" : "majority");
         const plan: ChangesPlan = {
           ...withQuorums(basePlan, isDrain ? "all" : "complete"),
@@ -175,12 +178,12 @@ export class RecordFeed {
           usableCursor(plan, since) ??
           (await snapshotStart({ plan, hasCopy: true, isNow: false }, this.#modules));
         const page = await this.#modules.changeFeed.resume(from, plan);
-        return { ...page, next: textOf(plan, page.cursor) };
+        return { ...page, next: mirrorCursor(plan, page.cursor) };
       });
     } catch (error) {
       if (!hasCode(error, "read-unavailable") || unresponsive.length === 0 || since === undefined)
         throw error;
-      // Drop what the failed page has appended, and send the available changes. In a snapshot, `changes` has done so.
+      // Drop what the failed page has appended, and send the available changes. In a snapshot, the caller already has.
       records.length = earlier;
       const next = isInSnapshot(since) ? since : await this.#newChanges(bucket, since, records);
       if (records.length === 0) throw error;
@@ -201,7 +204,7 @@ export class RecordFeed {
         const plan = withQuorums(basePlan, "majority");
         const cursor = usableCursor(plan, since);
         if (cursor === undefined) return since;
-        return textOf(plan, await readAvailableLogs(cursor, plan, records, this.#modules));
+        return mirrorCursor(plan, await readAvailableLogs(cursor, plan, records, this.#modules));
       });
     } catch (error) {
       if (!(error instanceof KvError)) throw error;
@@ -213,6 +216,7 @@ export class RecordFeed {
   /** Runs one read with the current cluster configuration, under a valid configuration lease. */
   async #run<T>(bucket: BucketName, read: (plan: ChangesPlan) => Promise<T>): Promise<T> {
     const { awaitLease, caughtUp, clock, clusterConfig, running } = this.#modules;
+    // `outcome` only labels the errors of these checks, which writes use too.
     const [outcome, until] = ["not-applied", clock.now() + PAGE_TIMEOUT_MS] as const;
     await caughtUp(outcome, until);
     await awaitLease(outcome, until);
@@ -242,8 +246,8 @@ export class RecordFeed {
 /**
  * Replaces the bucket's own quorums, which may need every replica: with N=3 and R=3, one failure would stop the mirror.
  *
- * - `majority` suffices to send changes.
- * - `complete` overlaps every write quorum, which a snapshot and the end of the feed need.
+ * - `majority` is for sending changes. It may miss a write, which a later page then sends.
+ * - `complete` overlaps every write quorum. A snapshot needs that, and so does the claim that nothing is left to send.
  * - `all` is for a drain, the last read before the sites swap roles. An unacknowledged write on a skipped replica
  *   would later appear at this site alone.
  */
@@ -252,7 +256,7 @@ function withQuorums(basePlan: ChangesPlan, quorum: "majority" | "complete" | "a
     const replicas = basePlan.replicasOf(partition);
     if (quorum === "all") return { ...replicas, r: replicas.n };
     const majority = Math.floor(replicas.n / 2) + 1;
-    // `extra` counts the additional replicas of a moving partition. It is added to `r` later, so is left out here.
+    // `extra` counts the additional replicas of a moving partition. `membersNeeded` adds it to the new `r` again.
     const needed = quorum === "complete" ? membersNeeded(replicas) - replicas.extra : 0;
     return { ...replicas, r: Math.max(majority, needed), w: majority };
   };
@@ -260,7 +264,7 @@ function withQuorums(basePlan: ChangesPlan, quorum: "majority" | "complete" | "a
 }
 
 /** A mirror's cursor: that of the change feed, a dot, and the partition that its snapshot has reached. */
-function textOf(plan: ChangesPlan, cursor: ChangeCursor): string {
+function mirrorCursor(plan: ChangesPlan, cursor: ChangeCursor): string {
   return `${cursorText(plan, cursor)}.${cursor.snapshot?.partition ?? 0}`;
 }
 
@@ -275,7 +279,7 @@ function usableCursor(plan: ChangesPlan, since: string | undefined): ChangeCurso
   if (text === undefined || partition >= PARTITION_COUNT) return undefined;
   try {
     const cursor = parseCursor(plan, text);
-    // These are the configuration versions that enabled the feed. If they differ, the cursor is from an earlier feed.
+    // Here `since` is the configuration version that enabled the feed. If it differs, the cursor is of an earlier feed.
     if (cursor.since !== plan.since) return undefined;
     return { ...cursor, snapshot: cursor.snapshot && { ...cursor.snapshot, partition } };
   } catch (error) {

@@ -13,8 +13,9 @@ import { writeFailure, type WritePlan } from "./replicate.ts";
 import type { RoundModules } from "./round.ts";
 import { hasOverlap } from "./query-timestamp.ts";
 
-// Gives a write its HLC timestamp, and builds the version that carries it. A node assigns timestamps only below a limit
-// that it has stored on disk (its timestamp lease), so assigning one occasionally has to wait for the disk.
+// Gives a write its HLC timestamp, and builds the version that carries it. A node's own timestamps stay below a limit
+// that it has stored on disk (its timestamp or clock lease), so assigning one occasionally has to wait for the disk.
+// The write then takes a higher one if the key's newest version or a mirror requires it.
 
 export interface WriteModules extends RoundModules {
   readonly timestamps: Timestamps;
@@ -42,14 +43,14 @@ export function assignTimestamp(
     timestamp: aboveFloor(plan, own),
     latest: timestamps.latest(END_OF_TIME),
   });
-  const own = withinDeadline(plan, () => timestamps.assign());
+  const own = runAssignment(plan, () => timestamps.assign());
   return own instanceof Promise ? own.then(complete) : complete(own);
 }
 
 /**
- * Assigns a timestamp to an `lww` version, which need not be ordered after the other versions of its actor (the
- * writer's identity). So if the local disk is failing, the node does not wait for it, but writes as a temporary actor.
- * That actor is unique to this run, so the result (a `Dot`: timestamp and actor) is unique without a stored limit.
+ * Like {@link assignTimestamp}, but if its disk is failing, the node writes as a temporary actor (writer identity)
+ * instead of waiting. That actor is unique to this run, so the `Dot` (timestamp and actor) is unique without a stored
+ * limit. Only for `lww`, which has no version vector that would have to list the actor.
  *
  * @throws as {@link assignTimestamp}
  */
@@ -62,7 +63,7 @@ export function assignPromptly(
     actor,
     latest: timestamps.latest(END_OF_TIME),
   });
-  const dot = withinDeadline(plan, () => timestamps.assignPromptly());
+  const dot = runAssignment(plan, () => timestamps.assignPromptly());
   return dot instanceof Promise ? dot.then(complete) : complete(dot);
 }
 
@@ -75,7 +76,7 @@ function aboveFloor({ mirror }: WritePlan, own: HlcTimestamp): HlcTimestamp {
 }
 
 /** Returns a promise only if it has to wait, because nearly no write does. */
-function withinDeadline<T>(plan: WritePlan, assign: () => T | Promise<T>): T | Promise<T> {
+function runAssignment<T>(plan: WritePlan, assign: () => T | Promise<T>): T | Promise<T> {
   const fail = (error: unknown): never => {
     // An earlier attempt may have been applied, so a retry's error gets the outcome `unknown`.
     throw plan.attempt === 1 ? error : inDoubt(error);
@@ -126,20 +127,22 @@ export function recordAbove(
 ): LwwRecord {
   const timestamp = timestampAfter({ own: assigned.timestamp, newest });
   const version = versionOf(plan, { timestamp, actor: assigned.actor, latest: assigned.latest });
-  // A record lists the ids of its key's recent writes, to recognise retries. Include those from the local replica, so
-  // that replicas with the same history can store these bytes unchanged.
+  // A record lists the ids of its key's recent writes, to recognise retries. `recent` has those of the local replica.
+  // With them, a replica that has the same list can store the record as it arrives, without encoding a merged one.
   return encodeRecord(plan.key, version, mergeRecent(recentOf(timestamp, plan.identity), recent));
 }
 
 /**
- * Whether an `lww` write must repeat its query with the record's timestamp, because replicas that disagree have raised
- * it. A query announces the timestamp that the attempt intends to use, and the replicas note it.
+ * Whether an `lww` write must repeat its timestamp query, because the responses disagreed and raised its timestamp. A
+ * query looks up the write id, and announces the timestamp that this attempt of the write intends to use.
  *
- * Suppose that the attempt announced 100, n1 reported 90 as the key's newest timestamp, and n2 later reported 200.
- * The record gets 201, which is unsafe for two reasons:
+ * Suppose that an attempt to write A announces 100. n1 reports 90 as the key's newest timestamp, and n2 later reports
+ * 200, so A would get 201. That is unsafe if the client has retried A:
  *
- * - n1 has noted the attempt with 100, so a retry that asks n1 would guard later writes against too low a timestamp.
- * - A retry may have been acknowledged between the two responses, and 200 may be the write that followed it.
+ * - The retry may have been acknowledged between the two responses, and 200 may be the client's next write, B. A at 201
+ *   would undo B.
+ * - A retry makes later writes exceed the timestamps that other attempts have announced (`fenceAttempts`). n1 would
+ *   report 100, so B could get 101 and lose against A.
  *
  * The second query announces 201, and finds the write id if a retry has been acknowledged. That is certain only if
  * R + W > N (`hasOverlap`), so other writes skip it.

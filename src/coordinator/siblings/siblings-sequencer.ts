@@ -36,7 +36,7 @@ import type { Backlog } from "../../core/limits/batch-limits.ts";
 export interface SiblingsSequencerModules extends WriteModules {
   /** Why the local disk would reject this record now; undefined if it would accept it. */
   readonly refusalOf: (record: SiblingsRecord, ahead: Backlog) => Refusal | undefined;
-  /** The highest local GC watermark of any member. */
+  /** The highest of the members' own GC watermarks. Some replica may have collected tombstones up to it. */
   readonly highestWatermark: () => HlcTimestamp;
   /** The GC watermark up to which version vectors may be pruned; undefined while none may be. */
   readonly pruningWatermark: () => HlcTimestamp | undefined;
@@ -57,18 +57,23 @@ export interface SiblingsSequencerModules extends WriteModules {
  * version is built on the record on the local disk. If that record may be missing a version of this actor, the node
  * first becomes a new actor.
  *
- * A GC watermark is a timestamp up to which all replicas have had every version. A write uses three of them:
+ * A client's retry, or a second forwarding, is another attempt of the same write, with the same write id. Attempts can
+ * overlap, and each may create a version. The record then gets a mark that names the one that counts (`fenceAttempts`).
  *
- * - `stable`: the versions up to it can be superseded without a read repair first. Once they are superseded, reads may
- *   omit them, which `contextAfterWrite` must allow for.
- * - `pruneUpTo`: version vectors drop the entries that were superseded up to it.
- * - `watermark`: the record drops its marks up to it. Two attempts of one write may each create a version, and a mark
- *   says which of them counts (`RetriedWrites`).
+ * A write uses three limits that derive from the GC watermarks:
+ *
+ * - `stable`: older versions need no read repair before they are superseded, and reads may omit them afterwards.
+ * - `pruneUpTo`: the version vector drops the entries that were superseded up to it.
+ * - `marksUpTo`: the record drops its marks up to it.
+ *
+ * They differ in a bucket that is mirrored to another cluster. All three are capped while older records may still
+ * arrive (`bucketWatermark`), and the last two also until that cluster has what they would drop (`prunableUpTo`).
  */
 export class SiblingsSequencer {
   readonly #modules: SiblingsSequencerModules;
   readonly #trust: ActorTrust;
   readonly #settled = new SettledVersions();
+  /** These two batch the timestamp queries and the replica writes of concurrent client writes. */
   readonly #queries: SharedQueries;
   readonly #writes: SharedWrites;
 
@@ -111,11 +116,12 @@ export class SiblingsSequencer {
    * The steps of a write:
    *
    * 1. Query the replicas for the key's newest timestamp, and for this write's id.
-   * 2. Read-repair the versions that the write will supersede, unless a quorum is known to have them.
+   * 2. Settle the versions that the write will supersede: read-repair them, unless a quorum is known to have them. A
+   *    version on n1 alone could be superseded on n2 and n3, where its retry would miss the write id and write again.
    * 3. If a replica knows the write id, confirm the earlier attempt and stop.
    * 4. Build the next record from the local one, under a new actor if necessary.
    * 5. Replicate it to W replicas.
-   * 6. If the write may have other attempts, fence them.
+   * 6. If the write may have other attempts, mark its version, so that superseding it discards their versions too.
    *
    * @param watchLocalWrite is given the local replica's response as a promise, once the record is sent to it
    */
@@ -126,29 +132,28 @@ export class SiblingsSequencer {
     const modules = this.#modules;
     const { blindWrites, siblingsMax } = plan.properties;
     const order = queryOrder(modules.replicas, plan.preferenceList);
-    // The replicas note this attempt when it queries them, so that a retry of the same write can find it.
+    // The queried replicas note this attempt, so that the write's other attempts learn of it. It is undefined if
+    // retries have no guarantee, as with R + W ≤ N.
     const attempt = announcedAttempt(plan, modules.timestamps.reading(), modules);
     let query = await this.#queries.query(plan, order, attempt);
-    // A blind write has no causal context. If the bucket lets it overwrite, it supersedes all that the query found.
+    // A blind write has no causal context and supersedes all that the query found, if the bucket allows that.
     const isBlind = plan.context === undefined && blindWrites === "overwrite";
     let context = plan.context ?? (isBlind ? query.seen : NOTHING_SEEN);
-    // A write may supersede only settled versions: those that a quorum has stored. Otherwise a retry of the superseded
-    // write could miss its write id, and be applied again. `settle` stores them on a quorum by read repair.
-    // `witnesses` are replicas that already know this write's id. With any of them, this attempt supersedes nothing,
-    // and only confirms the earlier attempt.
+    // `witnesses` are replicas that already know this write's id. With any, this attempt supersedes nothing.
+    // `lacks` is true if the context names a version above `stable` that a quorum is not known to have.
     const stable = bucketWatermark(plan.mirror, modules.highestWatermark());
     const isUnsettled =
       query.witnesses.length === 0 && this.#settled.lacks(plan, above(stable, context), query);
     if (isUnsettled) {
       context = await settle(plan, stable, modules);
-      // Since the query, another attempt may have been acknowledged, and a client may then have written B. A blind
-      // write takes its context from the repair's read, and would supersede B. So look the write id up again.
+      // A blind write now has the context of the repair's read. That may include B, which a client wrote after another
+      // attempt of this write was acknowledged. So look the write id up again, rather than supersede B.
       if (isBlind) query = await queryTimestamp(plan, order, attempt, modules);
     }
     const { witnesses } = query;
     if (witnesses.length > 0) {
-      // Until it writes, a sequencer has only half of the timeout, so that the coordinator can try another replica.
-      // `extend` gives it the rest.
+      // A sequencer starts with half of the timeout, so that the coordinator can try another replica. `extend` gives it
+      // the rest once it confirms or replicates a version.
       plan.deadline.extend();
       const known = await confirmKnown(plan, order, { witnesses, attempt }, modules);
       return { ...known, context: plan.context ?? NOTHING_SEEN };
@@ -164,7 +169,7 @@ export class SiblingsSequencer {
     // Take the watermark before reading the record. One taken later could cover a version that arrived after the read.
     const pruneUpTo = prunableUpTo(plan.mirror, modules.pruningWatermark());
     const before = await readLocalRecord(plan, modules);
-    // A delete adds no sibling. The limit counts none that may have expired by `latest`, the highest correct clock.
+    // A delete adds no sibling. The limit ignores those that may have expired by any correct clock (`latest`).
     if (plan.content !== undefined) {
       checkSiblings(before, { context, siblingsMax, writeId, clock: assigned.latest });
     }
@@ -176,10 +181,8 @@ export class SiblingsSequencer {
     const { actor } = modules.timestamps;
     const version = versionOf(plan, { timestamp, latest: assigned.latest, actor });
     const recent = recentOf(timestamp, plan.identity);
-    // If the bucket is mirrored to another cluster, `prunableUpTo` lowers the watermark, so that the marks of retried
-    // writes stay until that cluster has them too.
-    const watermark = prunableUpTo(plan.mirror, modules.highestWatermark());
-    const write = { version, context, recent, clock, watermark, pruneUpTo };
+    const marksUpTo = prunableUpTo(plan.mirror, modules.highestWatermark());
+    const write = { version, context, recent, clock, watermark: marksUpTo, pruneUpTo };
     const record = successor(plan.key, before, write);
     this.#checkSpace(plan, { before, record, clock });
     const shared = this.#writes;
@@ -187,8 +190,7 @@ export class SiblingsSequencer {
     plan.deadline.extend();
     const acked = await replicate(plan, order, written, modules);
     this.#settled.noteStored(plan, { before, record, wasRepaired: isUnsettled });
-    // Another attempt of this write may still be running (`hasRival`: one has queried a replica). Before the
-    // acknowledgement, make sure that its version cannot outlive this one.
+    // Step 6. `hasRival`: another attempt has queried a replica, and may still be running.
     if (attempt !== undefined && (plan.isRetry === true || query.hasRival)) {
       const stored = { record, timestamp, actor };
       await fenceAttempts(plan, order, { tag: attempt.tag, stored }, modules);
@@ -255,8 +257,8 @@ async function readLocalRecord(
 }
 
 /**
- * Version vectors drop their entries up to `pruneUpTo`, so no new version may be that old. The message names the write
- * fence, up to which replicas reject client writes, and which is never below a GC watermark.
+ * Version vectors drop their entries up to `pruneUpTo`, so no new version may be that old. The replicas would reject it
+ * too, because their write fence is never below a GC watermark. Hence the message.
  */
 function checkAbovePruned(
   plan: SequencerPlan,

@@ -12,7 +12,7 @@ const MAC_BYTES = 32;
 
 /** How the tokens that clients carry are bound to the cluster. */
 export interface TokenIdentity {
-  /** Tokens with a different identity are rejected; undefined: this node has no identity yet and accepts any. */
+  /** A token that names another identity is rejected, one that names none is not. undefined: any is accepted. */
   readonly accepted: string | undefined;
   /** The identity put into new tokens; undefined: none, because they may reach a release that cannot read it. */
   readonly issued: string | undefined;
@@ -38,10 +38,10 @@ export interface SealOptions {
 /**
  * Signs and verifies the tokens that clients carry and must not be able to forge, such as sessions and causal contexts:
  *
- *     base64url(version 1 | body | HMAC-SHA-256 over purpose and `signedData`, 32)
- *     base64url(version 2 | cluster identity, 8 | body | HMAC-SHA-256 over version, identity, purpose, `signedData`, 32)
+ *     base64url(0x01 | body | MAC of purpose and `signedData`)
+ *     base64url(0x02 | cluster identity | body | MAC of 0x02, identity, purpose and `signedData`)
  *
- * The numbers after commas are sizes in bytes. The body is not encrypted.
+ * The identity has 8 bytes, and the MAC (HMAC-SHA-256) 32. The body is not encrypted.
  *
  * The identity distinguishes a lost cluster from its replacement, which has the same name and usually the same secret.
  * `signedData` holds the body and everything else that the token is bound to. Its encoding must be unambiguous,
@@ -110,7 +110,10 @@ export class Seal {
   }
 }
 
-/** The cluster identity and body that a token claims, without a check of its MAC. Undefined if it names no cluster. */
+/**
+ * The cluster identity and body that a token claims; undefined if it names no cluster. The MAC is not checked, so both
+ * may be forged. This is for sessions from a mirror's other cluster, whose MAC this one cannot verify.
+ */
 export function unverified(token: string): { identity: string; body: Uint8Array } | undefined {
   const bytes = fromBase64url(token);
   const bodyAt = 1 + IDENTITY_BYTES;

@@ -42,7 +42,7 @@ export const NO_SECRET = "none";
 
 /**
  * A node's options. The flag (`--peer-listen`), variable (`KV_PEER_LISTEN`), configuration file key (`peerListen`),
- * help, docs/options.md and the type {@link Config} all derive from this table. The descriptions are in OPTION_DOCS.
+ * help, docs/options.md and the type {@link Config} all derive from this table. option-docs.ts describes each option.
  */
 export const OPTIONS = {
   id: option<NodeId>({ default: undefined, parse: parseNodeId, placeholder: "ID" }),
@@ -262,7 +262,7 @@ export function parsePeers(text: string): readonly PeerEntry[] {
   return peers;
 }
 
-/** The addresses that a peer list gives to more than one member. */
+/** The addresses that several members share. That is allowed: a dead member's successor may reuse its address. */
 export function sharedAddresses(
   peers: readonly PeerEntry[],
 ): readonly { readonly address: string; readonly members: readonly NodeId[] }[] {

@@ -27,7 +27,7 @@ export type ReadAction =
  * How many replicas must have a version before a read may return it. It is the maximum of:
  * - W, so that the version is as durable as an acknowledged write;
  * - N − R + 1, to intersect every later read with the same R;
- * - R, as when all responses agree, to intersect every later read with R' > N − R, so that reads are monotonic.
+ * - R, which is how many have it if all responses agree. A later read of more than N − R replicas relies on that.
  *
  * This is the write-back of Attiya, Bar-Noy and Dolev (JACM 1995), skipped when all R responses agree.
  */
@@ -36,7 +36,7 @@ export function writeBackQuorumSize({ n, r, w }: { n: number; r: number; w: numb
 }
 
 /** One replica's response. These are kept in an array, because searching a handful is faster than building a Map. */
-interface ReplicaRecord {
+interface ReplicaDigest {
   readonly node: NodeId;
   readonly digest: Digest;
 }
@@ -60,7 +60,7 @@ export class ReadQuorum {
    * the watermark predates the upgrade that enabled their garbage collection.
    */
   readonly #siblingsWatermark: HlcTimestamp;
-  readonly #records: ReplicaRecord[] = [];
+  readonly #responses: ReplicaDigest[] = [];
   readonly #known: Known[] = [];
   #clock: HlcTimestamp = NO_TIMESTAMP;
 
@@ -84,7 +84,7 @@ export class ReadQuorum {
     if (response.kind !== "ok") return;
     const { value } = response;
     if (value.clock > this.#clock) this.#clock = value.clock;
-    if ("digest" in value) this.#records.push({ node, digest: value.digest });
+    if ("digest" in value) this.#responses.push({ node, digest: value.digest });
     else this.#addRecord(node, digestOf(value.record), value.record);
   }
 
@@ -95,8 +95,8 @@ export class ReadQuorum {
    */
   adopt(earlier: ReadQuorum): ReadonlySet<NodeId> {
     const nodes = new Set<NodeId>();
-    for (const { node, digest } of earlier.#records) {
-      const known = earlier.#recordOf(digest);
+    for (const { node, digest } of earlier.#responses) {
+      const known = earlier.#findKnown(digest);
       if (known === undefined) continue;
       nodes.add(node);
       this.#tally.add(node, "ok");
@@ -107,11 +107,11 @@ export class ReadQuorum {
   }
 
   #addRecord(node: NodeId, digest: Digest, record: KvRecord | undefined): void {
-    this.#records.push({ node, digest });
-    if (this.#recordOf(digest) === undefined) this.#known.push({ digest, record });
+    this.#responses.push({ node, digest });
+    if (this.#findKnown(digest) === undefined) this.#known.push({ digest, record });
   }
 
-  #recordOf(digest: Digest): Known | undefined {
+  #findKnown(digest: Digest): Known | undefined {
     return this.#known.find((known) => known.digest === digest);
   }
 
@@ -133,10 +133,10 @@ export class ReadQuorum {
     assert(this.verdict() === "met", "an action needs the quorum");
     // All responses agree, and at least one of them has the record and not only its digest.
     const [first] = this.#known;
-    if (first !== undefined && this.#records.every(({ digest }) => digest === first.digest)) {
+    if (first !== undefined && this.#responses.every(({ digest }) => digest === first.digest)) {
       return { kind: "respond", record: first.record };
     }
-    const from = this.#records.filter(({ digest }) => this.#recordOf(digest) === undefined);
+    const from = this.#responses.filter(({ digest }) => this.#findKnown(digest) === undefined);
     if (from.length > 0) return { kind: "fetch", from: from.map(({ node }) => node) };
     let merged: KvRecord | undefined;
     for (const { record } of this.#known) {
@@ -149,12 +149,14 @@ export class ReadQuorum {
       record === undefined || isCollectable(record, watermark);
     if (this.#known.every(isAbsentOrCollectable)) return { kind: "respond", record: merged };
     const digest = digestOf(merged);
-    const holders = this.#records.filter((replica) => replica.digest === digest);
+    const holders = this.#responses.filter((replica) => replica.digest === digest);
     return {
       kind: "write-back",
       record: merged,
       holders: new Set(holders.map(({ node }) => node)),
-      stale: this.#records.flatMap((replica) => (replica.digest === digest ? [] : [replica.node])),
+      stale: this.#responses.flatMap((replica) =>
+        replica.digest === digest ? [] : [replica.node],
+      ),
     };
   }
 }

@@ -17,24 +17,24 @@ import type { Version } from "./version.ts";
 // The proof is the cluster GC watermark. It reaches 20 only after all of this:
 //
 // 1. Every member has raised its write fence to 20, and so rejects client writes with a timestamp up to 20.
-// 2. A scrub that began after that has compared every key on all of its replicas, so n3 has the tombstone too.
+// 2. A scrub, which compares and repairs every key on all of its replicas, has run since, so n3 has the tombstone too.
 // 3. Every member has waited out the requests in flight, which might carry a copy of A, and has flushed its disk.
 //
 // So no replica has A, no copy of it is on its way, and a tombstone up to the watermark means the same as no record.
-// Each replica may remove it at its own pace. Step 3 rests on a timing assumption: a repair that the network delays
-// beyond the wait must make its sender suspect the receiver, which stops the watermark (see `TombstoneGc`).
+// Each replica may remove it at its own pace. Step 3 rests on a timing assumption: if a repair is delayed beyond the
+// wait, its sender suspects the receiver for the overdue response. The watermark stops while any peer is suspect.
 //
 // While n3 is down, the watermark stands still. A disk that is restored from before the delete is detected, and its
-// resync drops A. Another site may still send A, so the limit is lower in a mirrored bucket.
+// resync drops A. A bucket mirrored from another cluster may still receive A, so callers pass a lower watermark.
 //
-// The watermark is also a past reading of the slowest member's clock. A value that had expired by then is absent for
-// every reader, and counts as a tombstone.
+// Step 1 takes the fence from a past reading of the slowest member's clock. So a value that had expired by the
+// watermark is absent for every reader, and counts as a tombstone.
 
 /**
  * Whether a replica may remove the record: it has no live value, and nothing in it is newer than the watermark.
  *
  * @param clusterWatermark for a `strong` or `siblings` record, pass it through `TombstoneGc.watermarkFor` first,
- *   because a watermark that an earlier release prepared proves nothing about those modes
+ *   because a watermark that was reached under an earlier release proves nothing about those modes
  */
 export function isCollectable(record: KvRecord, clusterWatermark: HlcTimestamp): boolean {
   if (record.timestamp > clusterWatermark) return false;

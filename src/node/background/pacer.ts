@@ -16,7 +16,7 @@ const DEFERRING = { ...YIELDING, factor: ROUTINE.factor };
 const YIELD_MS = 1_000;
 /** The time within which a changed rate limit applies. */
 const RATE_POLL_MS = 1_000;
-/** The token bucket holds the units of this time, which makes up for late timers. */
+/** The token bucket's capacity, as time at the full rate. It lets a job catch up after a late timer. */
 const BURST_MS = 50;
 
 interface Pace {
@@ -48,7 +48,7 @@ export class Pacer {
   readonly #worker: Worker;
   readonly #pace: Pace;
   /** Runs concurrent steps one at a time while the job yields to clients. */
-  readonly #yielding = new SerialQueue();
+  readonly #serialSteps = new SerialQueue();
   #yieldsUntil: Instant = -Infinity;
   /** A step's cost is known only afterwards, so the step overdraws the bucket, and the next one waits out the debt. */
   readonly #bucket = new TokenBucket();
@@ -82,7 +82,7 @@ export class Pacer {
     // Refills only up to the step's start, so that the bucket's capacity does not cut off what accrued during the step.
     this.#refill(this.#worker.clock.now() - tookMs);
     this.#bucket.take(units);
-    await this.#worker.pause(Math.max(this.#pauseAfter(tookMs), this.#checkDebtMs()));
+    await this.#worker.pause(Math.max(this.#pauseAfter(tookMs), this.#pollDebtMs()));
     await this.#awaitTokens();
   }
 
@@ -98,25 +98,25 @@ export class Pacer {
       return result;
     };
     await this.#awaitTokens();
-    return this.#checkYielding() ? this.#yielding.run(paced) : paced();
+    return this.#pollYielding() ? this.#serialSteps.run(paced) : paced();
   }
 
   /** Like `isYielding`, but first samples this node's client load. */
-  #checkYielding(): boolean {
+  #pollYielding(): boolean {
     if (this.#pace.clientLoad?.checkBusy() === true) this.onBusy();
     return this.isYielding;
   }
 
   #pauseAfter(tookMs: number): number {
     const isUrgent = this.#pace.isUrgent();
-    if (isUrgent && !this.#checkYielding()) return 0;
-    const yielding = this.#pace.canWait === true ? DEFERRING : YIELDING;
-    const { factor, pauseMsMax } = isUrgent ? yielding : ROUTINE;
+    if (isUrgent && !this.#pollYielding()) return 0;
+    const whileBusy = this.#pace.canWait === true ? DEFERRING : YIELDING;
+    const { factor, pauseMsMax } = isUrgent ? whileBusy : ROUTINE;
     return Math.min(Math.round(factor * tookMs), pauseMsMax);
   }
 
   async #awaitTokens(): Promise<void> {
-    for (let ms = this.#checkDebtMs(); ms > 0 && !this.#worker.isStopped; ms = this.#checkDebtMs())
+    for (let ms = this.#pollDebtMs(); ms > 0 && !this.#worker.isStopped; ms = this.#pollDebtMs())
       await this.#worker.pause(ms);
   }
 
@@ -124,7 +124,7 @@ export class Pacer {
    * Refills the bucket, and returns how long to pause for its debt. The result is not positive if there is no debt or
    * no rate limit.
    */
-  #checkDebtMs(): number {
+  #pollDebtMs(): number {
     this.#refill(this.#worker.clock.now());
     // Without a rate limit the quotient can be NaN, which `|| 0` replaces.
     return Math.min(Math.ceil((-1_000 * this.#bucket.tokens) / this.perSecond), RATE_POLL_MS) || 0;

@@ -90,14 +90,14 @@ export class PeerConnections {
    * @returns the peers that are new
    */
   #connectTo(targets: readonly Member[]): readonly NodeId[] {
-    const { members } = this.#modules;
+    const { members: peerStates } = this.#modules;
     this.#targets = targets;
     const peers = new Set(targets.map(({ id }) => id).filter((id) => id !== this.#options.id));
-    const joining = [...peers].filter((peer) => !members.has(peer));
-    for (const peer of joining) members.set(peer, new KnownMember(this.#options));
+    const added = [...peers].filter((peer) => !peerStates.has(peer));
+    for (const peer of added) peerStates.set(peer, new KnownMember(this.#options));
     this.#transport.reach(targets);
-    for (const peer of members.keys()) if (!peers.has(peer)) this.#remove(peer);
-    return joining;
+    for (const peer of peerStates.keys()) if (!peers.has(peer)) this.#remove(peer);
+    return added;
   }
 
   #remove(peer: NodeId): void {

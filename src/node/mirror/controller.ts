@@ -53,11 +53,12 @@ const DRAINED_MS_MAX = 30_000;
  * - A planned promotion, which swaps the roles: the target is `promoting`, and the source `demoting` (read-only), until
  *   the target has drained the source, that is, received its last write.
  *
- * Four timestamps recur:
+ * These timestamps recur:
  *
  * - The checkpoint's `watermark`: a site has received all of its peer's writes up to it.
  * - The inbound fence, `inbound.fence`: this site no longer stores the peer's records up to it.
- * - `peerFence`: the peer has all of this site's tombstones up to it.
+ * - `inbound.settled`: an earlier inbound fence, up to which all replicas here are equal. It limits tombstone GC.
+ * - `peerFence`: the peer has all of this site's tombstones up to it, so they may be collected. It rejects nothing.
  * - A member's write fence: it rejects client writes up to it. Mirrored records may be older, and are exempt.
  */
 export class Controller {
@@ -92,6 +93,8 @@ export class Controller {
    *    since step 1. All replicas are then equal up to `fence`, so it becomes `settled`, and tombstones up to it can be
    *    collected.
    *
+   * `inbound` shows which step is next: 1 if `settled` equals `fence`, 3 if `settlesAt` is set, and otherwise 2.
+   *
    * @returns `local` if no step is due, and undefined to delete a removed mirror
    */
   async advance(local: Mirror): Promise<Mirror | undefined> {
@@ -110,7 +113,8 @@ export class Controller {
         ? undefined
         : local;
     const expectsRecords = isReceiving(local) || local.phase === "demoting";
-    // Step 1. A site that expects no more records skips it, runs steps 2 and 3 once more, and then drops the fence.
+    // Step 1. A site that expects no more records skips it. It runs steps 2 and 3 once more, so that its last records
+    // reach all replicas, and then drops the fence.
     if (expectsRecords && inbound.settled === inbound.fence) {
       const { watermark } = newestCheckpoint(local, [member.state(this.#bucket).checkpoint]);
       const isDue = watermark > inbound.fence + this.#fenceStep;
@@ -125,8 +129,8 @@ export class Controller {
     try {
       // Step 2. A barrier waits until every member has the current configuration, and has finished its earlier writes.
       // The GC watermark can pass the write fences that they report only by a scrub pass that begins afterwards.
-      const { fence } = await localSite.barrier(this.#bucket, local);
-      return { ...local, inbound: { ...inbound, settlesAt: highest(fence + 1) } };
+      const { fence: writeFence } = await localSite.barrier(this.#bucket, local);
+      return { ...local, inbound: { ...inbound, settlesAt: highest(writeFence + 1) } };
     } catch (error) {
       // Not worth failing the worker: collection waits for a missing member anyway, and replication can go on.
       if (hasCode(error, "members-missing")) return local;
@@ -158,10 +162,10 @@ export class Controller {
         // The last argument is `keepsOldCopy`: the bucket has records, which `#clear` must purge.
         return startClearing(local, peer, !(await localSite.isEmpty(bucket, local, "check")));
       case "demote": {
-        // With "settled", the barrier fails while a resync or a rebalance is copying records to a member.
+        // "settled" (unrelated to `inbound.settled`) fails the barrier while a resync or rebalance copies to a member.
         const { timestamp } = await localSite.barrier(bucket, local, "settled");
         // Writes continue until the target has read to the end of every replica's log once in this promotion, so that
-        // the read-only time is short.
+        // the read-only time is short. `drainedRevision` records that first read, and `drained` the final one.
         const isReady = peer.checkpoint.drainedRevision === peer.mirror.revision;
         return isReady ? startDemoting(local, peer.mirror, timestamp) : local;
       }
@@ -176,8 +180,8 @@ export class Controller {
       case "diverge":
         return markDiverged(local, peer.mirror);
       case undefined: {
-        // No change of phase is due. Keep `peerSite` equal to the peer's `site`, which the peer may have recorded late.
-        // Also, a member of release 0.7.0 changes `peerId` without it.
+        // No change of phase is due. `peerId` and `peerSite` are copies of the peer's `id` and `site`. Release 0.7.0
+        // records neither `site` nor `peerSite`, so the copy may be missing or outdated.
         const { id, site = local.peerSite } = peer.mirror;
         if (id === local.peerId && site !== local.peerSite) return { ...local, peerSite: site };
         // The peer has everything up to its watermark, so this site need not keep older tombstones for it.
@@ -216,7 +220,7 @@ export class Controller {
    */
   async #clear(local: Mirror): Promise<Mirror> {
     const { clock, localSite, peerSite } = this.#modules;
-    // The phase has two stages: the wait while `keepsOldCopy` is set (below), and then the purge.
+    // First the wait while `keepsOldCopy` is set (below), then the purge. Each call with "purge" deletes some records.
     if (isPurging(local)) {
       return (await localSite.isEmpty(this.#bucket, local, "purge"))
         ? enterPhase(local, "copying")
@@ -250,38 +254,38 @@ export class Controller {
    *
    * One call works for about `MERGE_MS_MAX`, and the next one continues from there.
    *
-   * @param frozen the peer's state, which is read-only
+   * @param peer the state of the peer, which takes no writes meanwhile
    * @returns whether the merge is complete, or none is needed
    */
-  async #mergeFrom(local: Mirror, frozen: Mirror): Promise<boolean> {
-    // Set only if the peer joins for a reseed, and so has an old copy. For a key that the peer lacks, it tells whether
-    // the peer deleted it and collected the tombstone, or never received it.
-    const { collected } = frozen;
+  async #mergeFrom(local: Mirror, peer: Mirror): Promise<boolean> {
+    // Describes the values that the peer once had, so that a key it lacks can be told as deleted or never received. It
+    // is set only if the peer joins for a reseed, and so has an old copy.
+    const { collected } = peer;
     // Only paired sites merge. If their epochs differ, the peer's changes are already merged, or cannot be told from
     // stale keys.
-    if (local.role !== "two-way" || collected === undefined || !arePaired(local, frozen))
-      return true;
+    if (local.role !== "two-way" || collected === undefined || !arePaired(local, peer)) return true;
     // The peer was restored from older disks. Its values would undo deletes whose tombstones this site has collected.
-    if (frozen.isRestored === true) return true;
-    // `completeUpToMs`: the peer has completed a copy. `seededUpTo`: it was the origin of one. With neither, its last
-    // reseed did not finish, so it has had no writes since that reseed's merge.
-    if (frozen.completeUpToMs === undefined && frozen.seededUpTo === undefined) return true;
+    if (peer.isRestored === true) return true;
+    // The peer has neither received a complete copy (`completeUpToMs`) nor provided one (`seededUpTo`). So its last
+    // reseed did not finish, and it has taken no writes since that reseed's merge.
+    if (peer.completeUpToMs === undefined && peer.seededUpTo === undefined) return true;
     const { clock, localSite, peerSite, writer } = this.#modules;
     const bucket = this.#bucket;
-    const id = [local.id, local.revision, frozen.id, frozen.revision].join();
+    const id = [local.id, local.revision, peer.id, peer.revision].join();
     if (this.#merge?.id !== id) this.#merge = { id, after: undefined, unknownSince: new Map() };
     const until = clock.now() + MERGE_MS_MAX;
     do {
-      // `writer` stores a version below the inbound fence that this site does not know only if the peer sends it again,
-      // which proves that it was not deleted here. `unknownSince` remembers those versions from one scan to the next.
+      // An unknown version below the inbound fence is either new here, or was deleted and collected while its page was
+      // delayed. Collection waits until the peer has the delete, so a later scan cannot return a deleted one. `writer`
+      // therefore notes it in `unknownSince`, clears `isComplete`, and stores it only if it comes again.
       const { unknownSince } = this.#merge;
       const received = { requestedAt: clock.now(), unknownSince, isComplete: true };
       const scanned = await peerSite.scan(bucket, local, this.#merge.after);
-      if (scanned.mirror.id !== frozen.id || scanned.mirror.revision !== frozen.revision)
-        return false;
+      if (scanned.mirror.id !== peer.id || scanned.mirror.revision !== peer.revision) return false;
       // Read before the local keys, so that every client write that the comparison misses is above `summary.fence`, the
       // write fence.
       const summary = await localSite.quorum(local, { bucket });
+      // Reads the local records of the same key range.
       const page = await peerSite.compare(bucket, local, this.#merge.after, scanned);
       if (localSite.mirror(bucket).revision !== local.revision) return false;
       const limits = {
@@ -293,11 +297,10 @@ export class Controller {
         const record = reconcile(pair, limits);
         return record === undefined ? [] : [{ key: pair.key, record }];
       });
-      // Merged records get new timestamps, and count as this site's own writes. Only siblings keep theirs, which may be
-      // below the write fence, so they count as the peer's and are checked against the inbound fence.
+      // `reconcile` lifts `lww` records above the write fence, so they count as this site's own writes. Siblings keep
+      // the timestamps by which version vectors name them, so they count as the peer's and must pass the inbound fence.
       const origin = scanned.properties.mode === "siblings" ? "peer" : "local";
       await writer.write(records, { bucket, mirror: local, origin, page: received });
-      // `writer` has cleared `isComplete` if it needs to see a version again (`unknownSince`), so repeat this page.
       if (!received.isComplete) continue;
       unknownSince.clear();
       if (page.next === undefined) return true;

@@ -32,7 +32,7 @@ export interface ResyncEntry {
 
 /** An operator has allowed the resync to end without the writes that no surviving replica has. */
 export interface AcceptedLoss {
-  /** The peers that have been up since then. They are evidently not lost, so the resync never ends without them. */
+  /** The peers that have been up since the loss was accepted. The resync must copy from each of them. */
   readonly survivors: readonly string[];
 }
 

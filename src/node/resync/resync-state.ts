@@ -57,7 +57,7 @@ export interface ResyncStateModules {
  *   missing, and the directory gets a new id.
  * - The directory is new. All partitions are missing until every peer confirms that it knows no earlier directory of
  *   this node. A majority is not enough: the one peer that is down may be the only one that remembers, and may have the
- *   only other copy of a write.
+ *   only other copy of a write. The exception is a node that is still joining (`#isConfirmedAsJoining`).
  * - Otherwise the directory is in sync at once, because a restarted node must serve while another one is down.
  *
  * The phases of the state machine:
@@ -68,7 +68,8 @@ export interface ResyncStateModules {
  *     in-sync       no partition is known to be missing                      → copying
  *
  * The "entry" is the part of the state that is stored: the missing partitions, their cause, and the `predecessors`, the
- * ids of the directories that this one replaces. `#writer` stores it in the background.
+ * ids of the directories that this one replaces. `#writer` stores the steps away from `in-sync` in the background.
+ * The steps towards it await `modules.put` instead.
  *
  * What must hold: once a loss is known, a partition is not served until it has been copied, even across a restart. So a
  * step away from `in-sync` takes effect at once: the peer sends reads as soon as it has the response to the heartbeat
@@ -80,7 +81,7 @@ export interface ResyncStateModules {
  * See docs/design/001-resynchronising.md.
  */
 export class ResyncState {
-  /** These partitions were lost, not moved here by a rebalance; see `MissingPartitions`. */
+  /** For the interface `MissingPartitions`: these partitions were lost, not moved here by a rebalance. */
   readonly areInbound = false;
   readonly #options: ResyncStateOptions;
   readonly #modules: ResyncStateModules;
@@ -123,9 +124,12 @@ export class ResyncState {
   }
 
   /**
-   * Loads the stored state. With `--accept-data-loss`, it also gives the directory a new id, under which the directory
-   * takes over the node's vote, and lets a resync in progress end with the data that survives. The progress under the
-   * old id is kept in `renamed`, so that the new id does not hide a rollback.
+   * Loads the stored state. `--accept-data-loss` has two further effects:
+   *
+   * - A resync in progress may end without the peers that stay down.
+   * - The directory gets a new id, which claims the node's vote on the cluster configuration. The old id becomes a
+   *   predecessor, and peers that remember a predecessor normally prove no loss. So `renamed` keeps the progress under
+   *   that id: if it was position 500 and a peer remembers 900, the node still resyncs, with the loss accepted.
    *
    * @throws KvError `directory-damaged`
    */
@@ -140,18 +144,18 @@ export class ResyncState {
     // `runs` has the commit position at which each earlier run of the process ended.
     const progress = { ...directory.state, runs: directory.runs };
     const predecessors = withId(entry.predecessors, progress.directoryId);
+    // `withId` keeps only the newest ids, and `renamed` follows it.
     const renamed = [...(entry.renamed ?? []), progress].filter(({ directoryId }) =>
       predecessors.includes(directoryId),
     );
     const hasSources = clusterConfig().layout.others(options.id).length > 0;
-    // A resync in progress (`cause`) continues if there are peers to copy from. A new directory is treated as lost,
-    // since a lost member would never confirm it. `survivors`, the peers that the resync must not skip, is filled as
-    // they report.
-    const resync: ResyncEntry =
+    // A resync in progress continues if there are peers to copy from. `new` becomes `lost`, or the directory would wait
+    // for a confirmation from peers that never return. Peers are added to `survivors` as they report.
+    const remaining: ResyncEntry =
       entry.cause !== undefined && hasSources
         ? { cause: "lost", missing: entry.missing, predecessors, acceptedLoss: { survivors: [] } }
         : { ...NOTHING_MISSING, predecessors };
-    const accepted = { ...resync, renamed };
+    const accepted = { ...remaining, renamed };
     await directory.replaceId([resyncWrite(accepted)], undefined, CLAIMS_VOTE);
     telemetry.log.warn(
       { partitions: entry.missing.length },
@@ -169,7 +173,7 @@ export class ResyncState {
     return this.#missing.size === 0;
   }
 
-  /** The partitions to copy now. Empty until it is known that data was lost, and which buckets exist. */
+  /** The partitions to copy now. Empty while unconfirmed, or while a newer configuration may list more buckets. */
   checkToCopy(): readonly number[] {
     return awaitsConfirmation(this.#state) || this.#modules.isBehind() ? [] : [...this.#missing];
   }
@@ -215,7 +219,7 @@ export class ResyncState {
     return this.#peers().every((peer) => this.#reported.has(peer));
   }
 
-  /** This node and the peers that have reported form a majority. */
+  /** This node and the peers that have reported form a majority. `Resync` lists which caller needs which evidence. */
   get hasMajorityOfReports(): boolean {
     const peers = this.#peers();
     const reported = peers.filter((peer) => this.#reported.has(peer));
@@ -264,11 +268,12 @@ export class ResyncState {
       this.#apply({ kind: "survivor-found", peer: from });
       this.#writer.write("entry");
     }
+    // A peer that remembers nothing confirms only later, once it has recorded this directory.
     if (remembered !== undefined) {
       const { directoryId } = remembered;
       // The node was decommissioned with that directory and has joined again since, so nothing depends on its data.
       const isRetired = clusterConfig().removedDirectories?.has(directoryId) === true;
-      // A peer that remembers a known predecessor neither contradicts nor confirms this directory.
+      // A peer that remembers a predecessor does not confirm. It contradicts only if it is ahead of `renamed`.
       if (!isRetired && this.#isContradictedBy(remembered)) this.#onContradiction(from, remembered);
       else if (isRetired || directoryId === directory.state.directoryId) this.#confirmed.add(from);
     }
@@ -298,20 +303,21 @@ export class ResyncState {
     return contradicts(remembered, local, this.#state.entry.predecessors);
   }
 
-  /** This data directory as it was when a start accepted data loss, if the peer remembers it under its id of then. */
+  /** If the peer remembers an id that `--accept-data-loss` replaced: how far this directory had got under that id. */
   #progressUnderOldId({ directoryId }: RememberedDirectory): DirectoryProgress | undefined {
     return this.#state.entry.renamed?.find((found) => found.directoryId === directoryId);
   }
 
   /**
-   * A directory id from an earlier run is replaced, and all partitions become missing. An id from this run (`fresh`)
-   * stays: the directory is new, or its loss has been handled, so the peer's ids only join its predecessors.
+   * If the directory id is `inherited`, the directory was rolled back or copied: all partitions become missing, and it
+   * gets a new id, which is `fresh`. A `fresh` id stays, and so do the missing partitions, because this run has already
+   * marked them all. The ids that the peer remembers only become predecessors.
    */
   #onContradiction(peer: NodeId, remembered: RememberedDirectory): void {
     const { directory, clusterConfig, telemetry } = this.#modules;
     const own = directory.state;
     const before = this.#state;
-    // The operator's acceptance covers this loss if it was given at this start, or for the id that the peer remembers.
+    // The resync may skip dead peers if `--accept-data-loss` was given at this start, or replaced the remembered id.
     const isAccepted =
       this.#options.acceptDataLoss || this.#progressUnderOldId(remembered) !== undefined;
     const survivors = new Set([...(this.acceptedLoss?.survivors ?? []), ...this.#reported]);
@@ -323,6 +329,7 @@ export class ResyncState {
       acceptedLoss: isAccepted ? { survivors: [...survivors] } : undefined,
     });
     if (before.identity === "fresh") {
+      // Only an unconfirmed directory learns of the loss here.
       if (awaitsConfirmation(before)) telemetry.log.warn({ peer }, DATA_MISSING);
       this.#writer.write("entry");
     } else {

@@ -56,7 +56,7 @@ interface Identity {
   readonly placement?: Placement;
   /** The release that uses it, without the patch level. Release 0.1.0 drops this and `since` at each start. */
   readonly release?: string;
-  /** Since when only this release has used it, in milliseconds since 1970; 0 if no other release ever did. */
+  /** See {@link Directory.since}. */
   readonly since?: number;
   /** The release that uses it maintains the Merkle trees. Releases up to 0.6.0 drop this at each start. */
   readonly keepsTrees?: true;
@@ -81,14 +81,14 @@ interface DirectoryModules {
   readonly layout: Layout;
   /** The data directory holds the configuration of a finalised cluster. */
   readonly isFinal?: boolean;
-  /** Opens the data directory even if the layout differs, although some keys may then not be found. */
+  /** Opens the directory even if the layout differs: after a rebalance, or with `--accept-data-loss`. */
   readonly acceptLayout?: boolean;
   /** Stored together with the identity if this start creates the data directory. */
   readonly firstEntries?: readonly StorageWrite[];
 }
 
 /**
- * The identity of the data directory. It has three jobs.
+ * The identity of the data directory. Besides recording which release uses it, for upgrades, it has three jobs.
  *
  * It refuses a directory that belongs to another node or cluster, or whose keys were placed for other members. Reads
  * would otherwise look for acknowledged writes on nodes that never had them.
@@ -159,13 +159,13 @@ export class Directory {
     // identity on disk, and `before` is the one that this run continues, if any:
     //
     //     found                     records      result
-    //     none                      no           created (`isNew`, `isEmpty`)
+    //     none                      no           created (`isNew`, `startsEmpty`)
     //     none                      yes          salvaged from a damaged database (`isNew`)
     //     same or accepted layout   not checked  continued
-    //     other layout              no           reinitialised (`isNew`, `isEmpty`)
+    //     other layout              no           reinitialised (`isNew`, `startsEmpty`)
     //     other layout              yes          refused
-    const isEmpty = (hasOtherLayout || found === undefined) && !(await hasRecords(storage));
-    const before = hasOtherLayout && isEmpty ? undefined : found;
+    const startsEmpty = (hasOtherLayout || found === undefined) && !(await hasRecords(storage));
+    const before = hasOtherLayout && startsEmpty ? undefined : found;
     if (before?.placement !== undefined && hasOtherLayout)
       refuseOtherLayout(before.placement, placement);
     const lease = leaseBytes === undefined ? NO_TIMESTAMP : parseLease(leaseBytes);
@@ -185,14 +185,17 @@ export class Directory {
       keepsTrees: true,
       release: FORMAT_RELEASE,
       // A salvaged data directory has no identity, but has records that another release may have written.
-      since: isEmpty ? 0 : sinceOf(found, nowMs),
+      since: startsEmpty ? 0 : sinceOf(found, nowMs),
     };
-    assert(found === undefined || !isNew || isEmpty, "only an empty directory is reinitialised");
+    assert(
+      found === undefined || !isNew || startsEmpty,
+      "only an empty directory is reinitialised",
+    );
     const staleMetadata = isNew && found !== undefined ? await metadataDeletions(storage) : [];
     const writes = [...staleMetadata, identityWrite(identity), ...(isNew ? firstEntries : [])];
     // The stored Merkle trees do not match records that were salvaged, or written by a release that did not maintain
     // them.
-    if (found === undefined ? !isEmpty : found.keepsTrees !== true) writes.push(STALE_TREES);
+    if (found === undefined ? !startsEmpty : found.keepsTrees !== true) writes.push(STALE_TREES);
     // Uses fsync, because a new database fails to open if it loses power before its first synced write.
     await storage.batch(writes, { sync: true });
     return new Directory(modules, { identity, lease, position, isNew });
@@ -242,7 +245,7 @@ export class Directory {
   }
 
   /**
-   * Since when only this release has used it, in milliseconds since 1970; 0 if no other release ever did. The delay
+   * When this release took the directory over from another, in Unix milliseconds; 0 if no other ever used it. The delay
    * before an upgrade is finalised automatically counts from the latest such time among the members (`finalAtMs`).
    */
   get since(): number {
@@ -310,7 +313,7 @@ export class Directory {
     return this.#identity.claims === true;
   }
 
-  /** Drops the claim once the cluster configuration lists this data directory, so that it replaces no later one. */
+  /** Drops the claim once the configuration lists this directory, or it could later take the vote from a successor. */
   async dropClaim(store: WriteDurably): Promise<void> {
     await this.#update((current) => ({ ...current, claims: undefined }), { store });
   }

@@ -27,7 +27,7 @@ export interface WrittenRecord {
   readonly merged: KvRecord | undefined;
 }
 
-/** Another cache of what is stored. It gets the calls of the same names that {@link RecordCache} gets. */
+/** Another cache of what is stored, to which {@link RecordCache} passes on these three calls. */
 export interface WriteObserver {
   beginWrite(records: readonly WrittenRecord[]): void;
   endWrite(): void;
@@ -98,7 +98,7 @@ export class RecordCache {
     return (key) => commits[slotOf(key)] ?? 0;
   }
 
-  /** One ticket for all keys of a partition, for other caches that keep whole ranges of its records. */
+  /** One ticket for all keys of a partition, for the scans' read-ahead, which caches whole ranges of its records. */
   partitionTicket(partition: number): ReadTicket {
     return this.#partitionCommits[partition] ?? 0;
   }

@@ -13,18 +13,19 @@ import type { Version } from "../version.ts";
 // the key's next record: its timestamp, the limits on siblings, and the causal context for the response.
 //
 // An actor is the identity under which a node creates versions. A node gets a new one after each crash. A record is a
-// version vector with one entry per actor, which holds that actor's remaining versions.
+// version vector with one entry per actor, which holds that actor's remaining versions. `record.siblings` lists them
+// all, tombstones and expired values included.
 
 /** Limit on the total size of a key's siblings, as known to the sequencer of a new one. */
 const SIBLINGS_BYTES_MAX = 4 * 1024 * 1024;
 /**
- * Limit on all versions of a key, since `siblingsMax` counts only values. A deleted or expired version stays as long as
- * an older one of its actor is live, and takes about 50 bytes.
+ * Limit on all versions of a key, since `siblingsMax` counts only values. A tombstone or expired value stays as long as
+ * an older version of its actor is live (see `withoutDead`), and takes about 50 bytes.
  */
 const VERSIONS_MAX = 1_024;
 /**
- * Limit on the entries of a version vector, at 30 bytes each. They are pruned an hour after they were superseded, so a
- * key reaches it only if it is written after each of this many crashes while the GC watermark stands still.
+ * Limit on the entries of a version vector, at 30 bytes each. An entry is pruned an hour after it lost its last
+ * version, so a key reaches the limit only if it is written after each of this many crashes while tombstone GC stalls.
  */
 export const ACTORS_MAX = 16_384;
 /** How many replicas the limit below allows for. Each may fill `SIBLINGS_BYTES_MAX` without seeing the others. */
@@ -52,8 +53,7 @@ export function highestTimestamp(
 }
 
 /**
- * Checks `siblingsMax` before a version is created. The limit applies only to client writes, never to replication. A
- * delete adds no sibling, so it is never rejected either.
+ * Checks `siblingsMax` before a client writes a value. Deletes and replication skip this check.
  *
  * @param write.clock versions that have expired by then do not count
  * @throws KvError `too-many-siblings`
@@ -120,9 +120,13 @@ export function successor(
  *
  * A context covers all of an actor's versions up to a timestamp. Suppose that n1 creates A at 10 for one client, and B
  * at 11 for another that has not seen A. A context with B would cover A too, and that client's next write would discard
- * a value that it never saw. So the new version is included only if the writer has seen every earlier one of its actor:
- * no other is live, and none was superseded by a write unknown to the writer. The writer cannot know of versions that
- * reads no longer report, so those do not count.
+ * a value that it never saw. So B is included only if both of these hold:
+ *
+ * - `isAlone`: the record has no other version of n1.
+ * - `knowsOlder`: the writer has seen the versions of n1 that were superseded earlier. If another write replaced A,
+ *   a replica that has missed that write still has A, and a context with B would discard it there.
+ *
+ * The second condition is waived if reads no longer report those versions, because no writer could then meet it.
  *
  * @param watermark reads may have omitted the versions up to this timestamp that are superseded
  */
@@ -144,14 +148,13 @@ export function contextAfterWrite(
     of?.entries.find((entry) => entry.actor === actor);
   const [only, ...others] = entryIn(record)?.siblings ?? [];
   // The actor's versions up to this timestamp had been superseded before this write.
-  const superseded = entryIn(before)?.discarded ?? NO_TIMESTAMP;
+  const discardedUpTo = entryIn(before)?.discarded ?? NO_TIMESTAMP;
   const isAlone = only?.timestamp === timestamp && others.length === 0;
-  // The writer has seen those, or reads no longer report them: they are below the watermark, or their actor is omitted,
-  // as it is when a record has many actors without a version.
+  // Reads omit superseded versions up to the watermark, and all but the newest 32 actors that have no version left.
   const knowsOlder =
-    superseded <= Math.max(context.get(actor) ?? NO_TIMESTAMP, watermark) ||
+    discardedUpTo <= Math.max(context.get(actor) ?? NO_TIMESTAMP, watermark) ||
     !clientContext(before).has(actor);
-  // A client that only ever passes on the context of its last write must not collect every actor.
+  // Otherwise the context of a client that only writes, and passes each context on, would grow with every new actor.
   const seen = reportedPart(context, record);
   return isAlone && knowsOlder ? joinContexts(seen, new Map([[actor, timestamp]])) : seen;
 }
