@@ -12,6 +12,8 @@ import { runStep, type StepModules, type StepScope } from "./steps.ts";
 // Ends a transaction from one of its intents (the locks that it leaves on keys), when its coordinator is slow or has
 // failed. Writers that wait for a key, readers and a background job all do this. One key of a transaction is its
 // primary, and the others are secondaries. A step (`runStep`) is one operation on the Paxos register of one key.
+// A `release` step removes a pending intent, and applies its staged write only if given `committedAt`. A `forget` step
+// removes the commit record, which is the second kind of `Intent`.
 //
 // Invariant: a secondary key's staged write is applied if the transaction has committed, and is dropped only if it
 // never can. Only the register of the transaction's primary key knows which:
@@ -43,15 +45,15 @@ export async function resolveIntent(
   const { id, configVersion } = intent;
   const scope = { ...limits, configVersion };
   // undefined if `key` is itself the primary: only the pending intent of a secondary names another key.
-  const otherPrimary = intent.kind === "pending" ? intent.primary : undefined;
-  const primary = otherPrimary === undefined ? key : keyOfText(otherPrimary);
+  const namedPrimary = intent.kind === "pending" ? intent.primary : undefined;
+  const primary = namedPrimary === undefined ? key : keyOfText(namedPrimary);
   // This aborts the transaction if it is undecided, and otherwise leaves the commit record in place and reports it.
   const abort = await runStep({ key: primary, step: { kind: "release", id } }, scope, modules);
   const record = commitRecordOf(id, abort.intent);
   const resolved = modules.telemetry.metrics.resolvedTransactions;
   if (abort.isApplied) resolved.with("aborted").add();
-  // A secondary that the commit record does not list has nothing to apply: it was only checked, or there is no commit.
-  if (otherPrimary !== undefined && record?.secondaries.includes(keyTextOf(key)) !== true)
+  // A secondary that the commit record does not list has nothing to apply: it was not written, or there is no commit.
+  if (namedPrimary !== undefined && record?.secondaries.includes(keyTextOf(key)) !== true)
     await runStep({ key, step: { kind: "release", id } }, scope, modules);
   if (record !== undefined && (await completeCommit(primary, record, scope, modules)))
     resolved.with("completed").add();
@@ -76,7 +78,6 @@ export async function isUndecided(
   const { intent } = await runStep(query, scope, modules);
   if (intent?.kind === "pending" && intent.id === id) return true;
   const committedAt = commitRecordOf(id, intent)?.timestamp;
-  // With `committedAt`, the release applies the staged write. Without it, the release drops it.
   await runStep({ key, step: { kind: "release", id, committedAt } }, scope, modules);
   return false;
 }

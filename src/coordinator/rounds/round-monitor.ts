@@ -75,7 +75,7 @@ export class RoundMonitor {
 
   /**
    * Calls back after the current hedging delay, again at the longest delay, and then at that interval while a replica
-   * is left. It repeats because a hedged request that is not allowed now may be later.
+   * is left. It repeats because the budget (`takeHedge`) may allow a hedged request later.
    */
   watch(onOverdue: OnOverdue, delayMs: number = this.#modules.hedging.delayMs): void {
     const { clock, hedging } = this.#modules;
@@ -102,7 +102,7 @@ export class RoundMonitor {
   sending(request: SentRequest): void {
     const { node, reason } = request;
     const { replicas, telemetry } = this.#modules;
-    // This metric counts hedged requests, and fallbacks after a failure.
+    // A spare request is a hedged one, or a fallback after a failure.
     if (reason !== "initial") telemetry.metrics.spareRequests.with(labelOf(this.#name)).add();
     request.span = this.#span?.child(
       `${spanNameOf(this.#name)} on ${node}${reason === "initial" ? "" : ` (${reason})`}`,

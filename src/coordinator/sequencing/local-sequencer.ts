@@ -63,6 +63,7 @@ interface LocalSequencerModules
   readonly awaitLease: (outcome: Outcome, until: Instant) => Promise<void> | undefined;
   /** Whether the local disk would accept such a version. */
   readonly hasSpaceFor: (write: WriteClass) => boolean;
+  /** Counts operations by the layout that they use (their cohort), so that a rebalance can wait for them. */
   readonly running: RunningOperations;
   /** The sequencers of all members, given this node's own. */
   readonly sequencersWith: (local: Sequencer) => Sequencers;
@@ -70,16 +71,22 @@ interface LocalSequencerModules
 
 /**
  * Runs the `siblings` and `strong` operations that coordinators forward to this node. In those modes one replica of a
- * key, its sequencer, orders the key's writes and runs their rounds. A request passes these steps:
+ * key, its sequencer, orders the key's writes and runs their rounds. A request passes these stages:
  *
  * 1. `sequence` admits it, or refuses it so that the coordinator tries another replica.
- * 2. `#serve` holds it back while a backup pauses writes or a transaction has locked the key.
- * 3. `#start` checks it against this node's cluster configuration, and makes its plan.
- * 4. Under the key's lock, `SiblingsSequencer` writes it, or `Combiner` makes it part of a Paxos proposal.
+ * 2. `#serve` holds it back while a backup pauses writes (`pause`) or a transaction has the key (`#intents`).
+ * 3. `#run` waits for a newer cluster configuration, if any. `#start` checks the request against it, and makes a plan.
+ * 4. Under the key's mutex (`#locks`), `SiblingsSequencer` writes it, or `Combiner` makes it part of a Paxos proposal.
+ *
+ * The local disk may hang, so a write must start within half of its time, which leaves the coordinator the rest to try
+ * another replica. With a timeout of 2 s, `deadline.endsAt` stays at 2 s, and `halve` moves `deadline.at`, when it
+ * passes, to 1 s. A write that queues for the mutex may use all 2 s (`extend`). If it gets the mutex at 1.2 s, `halve`
+ * moves `at` to 1.6 s.
  */
 export class LocalSequencer implements Sequencer {
   /** Holds writes back during a backup. */
   readonly pause: WritePause;
+  /** Where clients wait for a key to have no value, as to acquire a distributed lock. See `turn`. */
   readonly waitQueues: WaitQueues;
   readonly #operationsMax: number;
   readonly #modules: LocalSequencerModules;
@@ -133,12 +140,14 @@ export class LocalSequencer implements Sequencer {
     await sleep(this.#modules.clock, LAST_RESPONSES_MS);
   }
 
-  /** Whether every `siblings` version created by this node's actor, its identity in version vectors, is on its disk. */
+  /**
+   * Whether every `siblings` version created by this node's actor, its identity in version vectors, is on its disk.
+   * Only then may the node keep that actor across a restart.
+   */
   get isTrusted(): boolean {
     return this.#siblings.isTrusted;
   }
 
-  /** Handles a write that queues until its key is free, as for a lock. */
   turn(request: TurnRequest, deadline: Instant, onResponse: OnResponse<"applied">): void {
     this.waitQueues.handle(request, deadline, onResponse);
   }
@@ -178,15 +187,13 @@ export class LocalSequencer implements Sequencer {
     const bucket = bucketOfRecordKey(request.key);
     this.#inflight.add(bucket, 1);
     const cohort = running.begin();
-    // The local disk may hang. A write that has not started after half the time fails, so that another replica can try.
-    // This sets `deadline.at` to that point; `deadline.endsAt` remains the end of the full timeout.
     deadline.halve();
     let value: SequencerResponse;
     try {
       const paused = this.pause.hold(request, deadline);
       if (paused !== undefined) {
         await paused;
-        // The wait is short, and the pause may go on. `locked` makes the coordinator forward the write again.
+        // `hold` waits only briefly, so the pause may go on. `locked` makes the coordinator forward the write again.
         value = { kind: "locked", intent: undefined };
       } else if (request.step === undefined) {
         value = await this.#run(request, deadline);
@@ -242,7 +249,11 @@ export class LocalSequencer implements Sequencer {
     sequenceEach(this, { requests, deadline, span }, this.#modules.clock, onResponse);
   }
 
-  /** Proposes a mirrored register under the key's lock. This node need not be one of its replicas. */
+  /**
+   * Stores a `strong` record from a mirror's other site by a Paxos proposal. This node need not be one of its replicas.
+   *
+   * @param fence the mirror's inbound fence, up to which this site already has the other's writes
+   */
   async proposeMirrored(
     plan: SequencerPlan,
     register: StrongRecord,
@@ -280,13 +291,13 @@ export class LocalSequencer implements Sequencer {
     const replicas = config.layout.replicaSet(partitionOfRecordKey(request.key), properties);
     const plan = planOf(request, { properties, replicas }, config, deadline);
     // A quorum that must overlap others needs the configuration lease: proof that this node's configuration is current.
-    // After a wait for it, start again, because the configuration may have changed.
+    // W=1 with R=2 and N=3 overlaps nothing. After a wait, start again, because the configuration may have changed.
     const leaseWait = dependsOnConfig(plan.w, replicas)
       ? modules.awaitLease("not-applied", deadline.at)
       : undefined;
     if (leaseWait !== undefined) return leaseWait.then(() => this.#run(request, deadline));
-    // The partition has moved away, and the coordinator does not know that yet. A version created here would not be on
-    // the local disk, yet this actor's next version would appear to supersede it.
+    // The partition has moved away, and the coordinator does not know that yet. A `siblings` version created here would
+    // not be on the local disk, yet this actor's next version would appear to supersede it.
     if (!plan.preferenceList.includes(modules.replicas.self)) {
       throw notSequenced(plan, "no longer owns the key's partition");
     }
@@ -314,7 +325,7 @@ export class LocalSequencer implements Sequencer {
     return hasSpaceFor("client") || hasSpaceFor(reserveWriteOf(plan) ?? "client");
   }
 
-  /** Whether a retry of the write may have been applied so long ago that its write id was garbage-collected since. */
+  /** Whether this attempt is so late that a retry may have overtaken it, and its write id been dropped since. */
   #isTooOld({ sentAfter }: SequencerPlan): boolean {
     const { clock, windowLimits } = this.#modules;
     const ageMs = sentAfter === undefined ? 0 : clock.now() - sentAfter;
@@ -324,8 +335,8 @@ export class LocalSequencer implements Sequencer {
   }
 
   /**
-   * Takes the key's lock, without a promise if it is free. The wait may last until the full timeout while the queue
-   * advances, but ends early if one holder is stuck.
+   * Takes the key's mutex, without a promise if it is free. `KeyLocks` lets the wait last until the full timeout while
+   * the queue advances, but ends it early if one holder is stuck.
    *
    * @returns the release function
    * @throws KvError if the key stays locked for too long
@@ -415,7 +426,8 @@ async function awaitLock(
   // Undo `halve`: leaving a queue that advances would only put the write at the end of another replica's queue.
   plan.deadline.extend();
   const unlock = await plan.deadline.race(acquired, "turn");
-  // Anything but the release function means that the wait has failed. A lock granted after that is released at once.
+  // `"turn"` only labels the wait in the log. Anything but the release function means that the wait has failed, and a
+  // lock granted after that is released at once.
   if (typeof unlock === "function") {
     const now = clock.now();
     if (plan.deadline.endsAt - now >= (now - begun) * LEFT_SHARE_MIN) {

@@ -31,13 +31,17 @@ import type { ForwardPlan } from "../rounds/forward.ts";
  * 1. Only decided writes leave the list (`Proposal.decide`). So a majority has stored A's id, say n1 and n2.
  * 2. A replica remembers every write that it has stored, for as long as it reports in `knownMs` (`WriteHistory`).
  * 3. `absent` needs a majority whose `knownMs` reaches back to the earliest time at which another attempt could have
- *    been applied. That majority includes n1 or n2, which reports the id. With fewer, the verdict is `forgotten`, and
- *    the write fails unless its `If-Match` proves that it is new.
+ *    been applied. That majority includes n1 or n2, which reports the id. With fewer, the verdict is `forgotten`.
+ *
+ * The verdict is `applied` if a replica has the id and knows that its proposal was decided, and `in-doubt` if it has
+ * the id but does not know that. After `forgotten` or `in-doubt`, the caller fails the write unless `If-Match` proves
+ * it new.
  *
  * No attempt can be applied between the lookup and the write, because both belong to one ballot. Another proposal in
  * between preempts that ballot, and the next round looks the id up again.
  *
- * A counter lists its increments separately, in a longer list that is called its window.
+ * A counter lists its increments separately, in a longer list called its window. A retried increment is marked by
+ * `update.attempt`, which is separate from `isRetry`.
  */
 export type RegisterHistory = (plan: ForwardPlan) => EarlierVerdict;
 
@@ -83,14 +87,14 @@ function fromReports(
     // Not looked up: a read, or a write without a send time (an internal one, or one from before an upgrade enabled
     // `attempts`). The invariant does not cover such a write, because nothing says how far back a history must reach.
     if (at < 0) return ABSENT;
-    // If a write is newer than the list's oldest entry but not on the list, it was never evicted. The replica has it
-    // from an abandoned proposal, and it does not count.
+    // Each report has at most one write per plan. The list evicts its oldest entries first, so an unlisted write that
+    // is newer than those was never on it. It comes from an abandoned proposal, and does not count.
     const evicted = reports
       .flatMap(({ writes }) => writes[at] ?? [])
       .filter(({ timestamp }) => timestamp < evictedBelow);
     const write = evicted.find(({ isDecided }) => isDecided);
     if (write !== undefined) return { kind: "applied", write };
-    // A replica has the write, but cannot say that its proposal was decided.
+    // An abandoned write can also be older than the list, and then looks like an evicted one.
     if (evicted.length > 0 || mayPredatePromotion(plan, clock)) return { kind: "in-doubt" };
     const neededMs = lookBackMs(plan, clock);
     // A report is conclusive if it reaches back far enough. `w + extra` is the quorum, which grows in a rebalance.
@@ -111,7 +115,7 @@ export function localHistory(
   local: {
     readonly evictedWrites: EvictedWrites;
     readonly clock: WallAndNow;
-    /** The write fence: replicas reject client writes up to this timestamp. */
+    /** The write fence. Ids up to this timestamp may have been garbage-collected, so it limits `knownMs`. */
     readonly fence: HlcTimestamp;
   },
 ): RegisterHistory | undefined {
@@ -137,7 +141,8 @@ export function localIncrementHistory(
   { evictedWrites, clock, fence }: Parameters<typeof localHistory>[2],
 ): RegisterHistory | undefined {
   const key = increments[0]?.key;
-  // The window lists every increment above the fence. Older ids are never checked: no history reaches back that far.
+  // If all evicted increments are at or below the fence, they are older than the period in which a retry is
+  // recognised (`attemptAgeMsMax`), so the window alone decides.
   if (key === undefined || evictedUpToOf(record.window) <= fence) return NOTHING_EVICTED;
   const knownMs = Math.min(
     clock.now() - proposerSince,
@@ -156,8 +161,8 @@ export function localIncrementHistory(
 /** How long ago another attempt of the write may have been applied. */
 function lookBackMs(plan: ForwardPlan, clock: WallAndNow): number {
   const ms = clock.now() - earliestAttemptOf(plan);
-  // A retried increment is checked against the entire history (`RECENT_MS`), because a queue may redeliver it minutes
-  // later. So is an increment whose send time (`sentAfter`) is unknown.
+  // A retried increment is checked against the entire history (`RECENT_MS`), because a client's message queue may
+  // redeliver it minutes later. So is one without `sentAfter`, the lower bound on when the client sent it.
   const needsAll =
     isRetriedIncrement(plan) || (plan.update?.kind === "increment" && plan.sentAfter === undefined);
   return needsAll ? Math.max(ms, RECENT_MS) : ms;
@@ -170,7 +175,7 @@ function isRetriedIncrement({ update }: ForwardPlan): boolean {
 /**
  * Whether an earlier attempt may have been applied by the cluster that this one mirrored, before a promotion made this
  * one writable. A mirror sends only the latest state of a key, so the replicas here have never seen the ids that the
- * source evicted between two pulls.
+ * source evicted between two pulls. Only a retry has an earlier attempt.
  */
 function mayPredatePromotion(plan: ForwardPlan, clock: WallAndNow): boolean {
   const promotedAtMs = plan.mirror?.promotedAtMs;

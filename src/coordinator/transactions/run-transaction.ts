@@ -25,8 +25,10 @@ export interface Committed {
  * which.
  *
  * Invariant: a transaction commits at most once per write id, and never after the client was told that a retry of it
- * was rejected. One of its written keys, the anchor, remembers the outcome. Every attempt must lock the anchor, which
- * looks the id up in its recent writes and its write history. A commit adds the id there before the anchor is unlocked.
+ * was rejected. One of its written keys, the anchor, remembers the outcome; it need not be the primary key, which
+ * decides the commit. Every attempt must lock the anchor, which looks the id up in its recent writes and its write
+ * history. A commit adds the id there before the anchor is unlocked. An "earlier attempt" may be of this request or of
+ * another with the same id.
  *
  * - Suppose that a transfer of 10 commits, and its response is lost. Without the lookup, the retry would transfer
  *   another 10, or fail a check that the transfer itself made false and report "nothing was written".
@@ -34,7 +36,7 @@ export interface Committed {
  *   deposit, the first request would pass its check and commit. So the retry records its rejection on the anchor too.
  *
  * @param whileLocked runs when all keys are locked, so once in each attempt that gets that far
- * @throws KvError with `index` if a check or a bound fails; otherwise as a write does
+ * @throws KvError with `index` if a check or a counter's limit fails; otherwise as a write does
  */
 export async function runTransaction(
   plan: TransactionPlan,
@@ -113,8 +115,8 @@ async function reject(
 ): Promise<Committed> {
   const { anchor } = plan;
   const isRetry = anchor?.write?.isRetry === true;
-  // `isFirst` means that the attempt has already asked the anchor, which knew of no earlier one. The extra step is then
-  // needed only to record the rejection of a retry.
+  // `isFirst` is not the opposite of `isRetry`: it means that the anchor was already asked, and knew of no earlier
+  // attempt. The extra step is then needed only to record the rejection of a retry.
   if (anchor?.write !== undefined && (isRetry || !isFirst)) {
     // The anchor stores only a hash per write id, so the rejection is encoded as an offset from the transaction's hash.
     // 0 stands for a commit. `earlierOutcome` decodes it.
@@ -131,7 +133,8 @@ async function reject(
 
 /**
  * The outcome of the earlier attempt. The anchor lists a commit under the transaction's hash, and a rejection under
- * that hash plus a code of its index and reason.
+ * that hash plus a code of its index and reason. If another transaction reuses the id, its 32-bit hash can be mistaken
+ * for one of these, with a chance of five in 2^32 per key.
  */
 async function earlierOutcome(
   earlier: Exclude<Earlier, "absent">,
@@ -139,7 +142,8 @@ async function earlierOutcome(
   modules: StepModules,
 ): Promise<Committed> {
   // `in-doubt`: a replica has the id, perhaps from an abandoned proposal, so the outcome is unknown. `forgotten`: no
-  // replica has shown the id, but their write histories do not reach back far enough to rule it out.
+  // replica has shown the id, but their write histories do not reach back far enough to rule it out. As for a single
+  // write, that is reported as not applied, which describes this request only.
   if (typeof earlier === "string") {
     const detail =
       "the replicas cannot tell whether another attempt of this transaction has committed, so this one has not; read its keys to find out";

@@ -7,7 +7,8 @@ import { isExpired } from "../version/version.ts";
 
 // A mirror replicates one bucket asynchronously between two independent clusters, the sites. The other site is the
 // peer. In a one-way mirror the source accepts writes and the target is read-only; in a two-way mirror both accept
-// writes. A promotion makes the target the source. A reseed replaces one site's copy with a new one from its peer.
+// writes. A promotion makes the target the source: a planned one with the source's help, a forced one without it. A
+// reseed replaces one site's copy with a new one from its peer.
 //
 // This file has the state that each site stores for a mirror, its half, and what that state means for the rest of the
 // node: whether the bucket can be read and written, and which of its tombstones can be collected. `transitions.ts` has
@@ -29,7 +30,7 @@ export type MirrorRole = "source" | "target" | "two-way";
  *     its source, once it learns of that    active → diverged
  */
 export type MirrorPhase =
-  /** This site accepts writes, and no peer replicates them. */
+  /** This site accepts writes, and waits for a peer to join. */
   | "waiting"
   /** This site asks the peer for a new copy. */
   | "joining"
@@ -52,20 +53,23 @@ export type MirrorPhase =
  * fence, and collects tombstones only up to `settled`.
  */
 export interface InboundFence {
-  /** The value of `fence` when this site began to receive. */
+  /** `fence` when this site began to receive. A missing version up to here is never taken for a late write. */
   readonly start: HlcTimestamp;
   /** Everything that the peer's clients wrote up to this timestamp is on a quorum here, and is not applied again. */
   readonly fence: HlcTimestamp;
   /** An earlier `fence`, up to which all replicas, not only a quorum, are equal. It caps the bucket's GC watermark. */
   readonly settled: HlcTimestamp;
-  /** When the cluster GC watermark reaches this timestamp, `settled` advances to `fence`. */
+  /**
+   * Once the cluster GC watermark is here, all replicas have been compared since `fence` rose, so `settled` advances to
+   * it. `fence` does not rise meanwhile (`Controller.advance`).
+   */
   readonly settlesAt?: HlcTimestamp | undefined;
 }
 
 /**
  * Lets the reseed of a two-way mirror decide whether a key that only the peer has was deleted here or never arrived. A
- * detached site has collected the tombstones that would show it. So a missing value counts as deleted if this site once
- * had it: the value is no newer than `upTo`, or was written in one of `directories`.
+ * detached site has collected the tombstones that would show it. So a missing value counts as deleted if this site may
+ * have had it: the value is no newer than `upTo`, or was written in one of `directories`. Empty unless it has detached.
  */
 export interface CollectedDeletes {
   /** This site may have received any value up to this timestamp. */
@@ -91,7 +95,7 @@ export interface Handover {
 export interface Mirror {
   /** Random, so that a rebuilt cluster or a mirror that was added again is not mistaken for the peer. */
   readonly id: string;
-  /** The cluster's identity and the bucket's generation, which outlast this half. Release 0.7.0 does not record it. */
+  /** Names this cluster's bucket, so the peer recognises it if the mirror is added again. Absent in release 0.7.0. */
   readonly site?: string | undefined;
   readonly role: MirrorRole;
   readonly phase: MirrorPhase;
@@ -102,15 +106,16 @@ export interface Mirror {
   readonly peerUrls: readonly string[];
   /** The `id` of the peer's half. This site exchanges records with no other. */
   readonly peerId?: string | undefined;
-  /** The identity of the peer's cluster, once this site has been its target. */
+  /** The cluster identity in the cursors of the peer's change feed, so that they can be recognised here. */
   readonly peerIdentity?: string | undefined;
   readonly handover?: Handover | undefined;
   /** The `site` of the peer's half. */
   readonly peerSite?: string | undefined;
   /** The peer's `revision` to which this site last reacted. A polled state that is no newer causes no reaction. */
   readonly peerRevision: number;
-  /** The peer has every tombstone up to this timestamp. */
+  /** The peer has acknowledged every tombstone up to this timestamp. Later ones are kept for it. */
   readonly peerFence: HlcTimestamp;
+  /** Set by an operator. No records flow, but `isSending` stays true and tombstones are kept. */
   readonly isPaused: boolean;
   /** This site has stopped keeping tombstones for the peer. No records flow until one of the sites is reseeded. */
   readonly isDetached: boolean;
@@ -132,7 +137,7 @@ export interface Mirror {
    * one input to `CollectedDeletes.upTo`.
    */
   readonly seededUpTo?: HlcTimestamp | undefined;
-  /** Set if this site is `joining` for a reseed, and so has an old copy. Absent when it joins for the first time. */
+  /** Set if this site is `joining` for a reseed, even one-way, and so has an old copy. Absent on its first join. */
   readonly collected?: CollectedDeletes | undefined;
   /**
    * Set in the first stage of `clearing`, which waits for requests on the old copy to end before it deletes that. A
@@ -146,9 +151,9 @@ export interface Mirror {
   readonly completeUpToMs?: number | undefined;
   /** When this site last changed from a target to accepting writes, by its wall clock. */
   readonly promotedAtMs?: number | undefined;
-  /** On a diverged source: the `promotedAtMs` of the peer that has replaced it. */
+  /** On a diverged source: the `promotedAtMs` of the peer that has replaced it, for `kv mirror` commands. */
   readonly peerPromotedAtMs?: number | undefined;
-  /** After a planned promotion: `completeUpToMs` by the old source's clock instead of this site's. */
+  /** After a planned promotion: `completeUpToMs` by the old source's clock, for its use. Not part of `handover`. */
   readonly handoverMs?: number | undefined;
   /** While promoting: the id that the buckets of one promotion share, and their number. Absent for a single bucket. */
   readonly promotion?: { readonly id: string; readonly size: number } | undefined;
@@ -159,7 +164,7 @@ export interface MirrorConfig {
   readonly mirrors?: ReadonlyMap<BucketName, Mirror> | undefined;
 }
 
-/** Costs nothing in a cluster without mirrors. */
+/** Unlike `mirrorOf`, this includes a removed mirror, whose fence and floor still apply. */
 export function mirrorOfKey({ mirrors }: MirrorConfig, key: RecordKey): Mirror | undefined {
   return mirrors?.get(bucketOfRecordKey(key));
 }
@@ -190,7 +195,7 @@ export function isWritable(mirror: Mirror | undefined): boolean {
  * Whether the record has a lease (a `strong` value with a TTL) that has expired by the clock, and that this read-only
  * site must therefore hide. On a writable site a lease stays visible until its tombstone is written. A target cannot
  * write one, and its source may be down, so the lease would be visible for ever. Hiding stores nothing, so after a
- * promotion the lease still lasts until the replicas' own timers for it end.
+ * promotion the lease still lasts until it has also expired by the replicas' monotonic timers.
  */
 export function hidesExpiredLease(
   mirror: Mirror | undefined,
@@ -223,15 +228,15 @@ export function retainsTombstones({ role, phase, isDetached }: Mirror): boolean 
   return role !== "target" && !isDetached && phase !== "waiting" && phase !== "removed";
 }
 
-/** Caps a GC watermark for a bucket that may still receive older records. */
+/** Caps a GC watermark for a bucket that may still receive older records. The sweeper also applies `peerFence`. */
 export function bucketWatermark(mirror: Mirror | undefined, watermark: HlcTimestamp): HlcTimestamp {
   const settled = mirror?.inbound?.settled;
   return settled !== undefined && settled < watermark ? settled : watermark;
 }
 
 /**
- * Caps the watermark for pruning the version vectors of `siblings` keys. An entry without versions acts as their
- * tombstone, so like any tombstone it stays until the peer has it (`peerFence`).
+ * Caps the watermark for pruning the version vectors of `siblings` keys. An actor's entry is the only proof that its
+ * earlier versions were deleted, so like a tombstone it stays until the peer has it (`peerFence`).
  */
 export function prunableUpTo(
   mirror: Mirror | undefined,

@@ -19,6 +19,7 @@ type Gate = "always" | "known" | "final";
 interface FeatureSpec {
   /** The release that introduced it. */
   readonly since: string;
+  /** When it may be used, whether in a message or on disk. */
   readonly sent: Gate;
 }
 
@@ -160,7 +161,7 @@ export interface NodeInfo {
    * When an earlier release last used its data directory, in Unix milliseconds by its own clock; 0 if none ever did.
    */
   readonly since: number;
-  /** Its cluster identity; undefined until the cluster is finalised. */
+  /** Its cluster identity; undefined until the cluster's first finalisation. */
   readonly identity: string | undefined;
   /** The id of its data directory. */
   readonly directoryId?: string | undefined;

@@ -18,14 +18,14 @@ import type { TombstoneGc, TombstoneGcOptions } from "../tombstone-gc/tombstone-
 const POLL_MS = 200;
 /** A member that is slow for less than this does not count as blocking the GC watermark. */
 const BLOCKED_MS_MAX = 3_000;
-/** After this many scrubs without progress, the compaction gives up. The first may have begun before the request. */
+/** The scrub passes to wait for before giving up on the fence. The first may have begun before the request. */
 const PASSES_MAX = 4;
 /**
- * After its own pass, this member waits `PEERS_MS_MAX` for the others, plus `PEERS_SLOWER_MAX` times as long as it took
+ * After its own pass, this member waits this long for the others, plus `PEERS_WAIT_FACTOR` times as long as it took
  * itself, so that the limit grows with the data. Both are only estimates: on timeout, the sweep collects less.
  */
-const PEERS_MS_MAX = 120_000;
-const PEERS_SLOWER_MAX = 3;
+const PEERS_WAIT_BASE_MS = 120_000;
+const PEERS_WAIT_FACTOR = 3;
 /**
  * Deletions of two keys that never exist, and that enclose all others. LevelDB rewrites a table of its lowest level only
  * if a higher table overlaps it, and a small database may have nothing else.
@@ -106,7 +106,7 @@ export class LocalCompaction extends Worker {
     scrub.isUrgent = true;
     try {
       // A nearly full disk must not wait for the scrub, so compact it first. The result is ignored: if the obstacle
-      // remains, the second compaction below reports it.
+      // remains, the second `#compact` below reports it.
       if (store.space.readOnly) await this.#compact();
       const blocker = await this.#raiseWatermark();
       if (blocker !== undefined) this.#blockers.add(`the GC watermark cannot advance: ${blocker}`);
@@ -127,11 +127,11 @@ export class LocalCompaction extends Worker {
   }
 
   /**
-   * Waits until the cluster GC watermark has reached the current write fence. It gives up in three cases:
+   * Waits until the cluster GC watermark has reached the members' lowest write fence. It gives up in three cases:
    *
    * - Tombstone GC stays blocked for `BLOCKED_MS_MAX`, for example because a member is down.
    * - `PASSES_MAX` passes of this member's scrub have not reached the fence.
-   * - This member's scrub has reached it, but the other members take too long (`PEERS_MS_MAX`).
+   * - This member's scrub has reached it, but the other members take too long (`PEERS_WAIT_BASE_MS`).
    *
    * @returns why it gave up; undefined on success, or if the node is stopping
    */
@@ -152,14 +152,17 @@ export class LocalCompaction extends Worker {
       }
       unblockedAt = now;
       if (lowestWatermark >= target) break;
-      // Until a pass of this member covers the target, it requests one after another, up to `PASSES_MAX`.
+      // `compared` is the timestamp up to which this member's scrub has compared the replicas.
       const isOwnPassComplete = state.compared >= target;
       if (isOwnPassComplete) {
         // Wait for the other members' scrubs. After the last of them, each member also waits out the longest request
         // timeout before it raises its watermark. `Math.min` keeps the first deadline.
         deadline = Math.min(
           deadline,
-          now + PEERS_SLOWER_MAX * (now - begun) + PEERS_MS_MAX + this.#options.requestTimeoutMaxMs,
+          now +
+            PEERS_WAIT_FACTOR * (now - begun) +
+            PEERS_WAIT_BASE_MS +
+            this.#options.requestTimeoutMaxMs,
         );
         if (now >= deadline) return `it waits for ${tombstoneGc.membersBehind(target).join(", ")}`;
       } else if (scrub.passes - passesBefore >= PASSES_MAX) {
@@ -189,8 +192,8 @@ export class LocalCompaction extends Worker {
     const { clock, tombstoneGc } = this.#modules;
     const agedAtMs = tombstoneGc.agedAtMs(deadSince);
     const cause = heldBy ?? (agedAtMs > clock.wallMs() ? "age" : "watermark");
-    // When the record can be collected: once it is old enough, or once its bucket's change feed lets it go. No time is
-    // known if it waits for a mirror or for the watermark.
+    // When the record can be collected: once it is old enough, or once the change feed has kept it for `heldForMs`. No
+    // time is known if it waits for a mirror or for the watermark.
     const atMs = {
       age: agedAtMs,
       changes: msOfTimestamp(deadSince) + heldForMs,

@@ -104,7 +104,10 @@ export class ConfigLease {
     });
   }
 
-  /** Whether enough voters are connected. `votesNeeded` is a majority, or fewer if voters have lost their disks. */
+  /**
+   * Whether enough voters are connected. `votesNeeded` is a majority. If voters have lost their disks it is fewer, but
+   * still overlaps every earlier majority, or else is all that remain: two of four voters if one is lost.
+   */
   get #reachesMajority(): boolean {
     const { clusterConfig, monitor, self } = this.#modules;
     const { voters = new Map<NodeId, string>() } = clusterConfig();
@@ -171,7 +174,8 @@ export class ConfigLease {
   get haveOlderLeasesExpired(): boolean {
     const { clock, clusterConfig, self } = this.#modules;
     const { version, votedSince, voters } = clusterConfig();
-    // `votedSince` is the version that introduced voters. A node that missed it still has a lease that never expires.
+    // `votedSince` is the version that introduced voters. A node that missed it has a lease that never expires, so this
+    // version takes effect only when every member reports it.
     if (voters === undefined || version === votedSince) return false;
     const before = clock.now() - LEASE_EXPIRY_MS;
     const hasItLongEnough =
@@ -186,7 +190,7 @@ export class ConfigLease {
     );
   }
 
-  /** The other voters that still have the data directory registered for their vote. */
+  /** The other voters that still have the data directory whose id `voters` has registered for them. */
   #otherVoters(voters: ReadonlyMap<NodeId, string>): readonly KnownMember[] {
     const { clusterConfig, members } = this.#modules;
     return [...voters.keys()].flatMap((id) => {

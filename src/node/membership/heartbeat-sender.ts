@@ -77,7 +77,7 @@ export class HeartbeatSender {
     for (const peer of peers) if (!this.#heartbeats.has(peer)) this.beat(peer);
   }
 
-  /** Sends a heartbeat now, then periodically while the peer is a member. Nothing is sent without a connection. */
+  /** Sends a heartbeat now, then periodically while the peer is a member. `probe` needs a connection. */
   beat(peer: NodeId): void {
     const { clock, membership, idleIntervalMs, rng } = this.#modules;
     if (this.#closed) return;
@@ -87,8 +87,8 @@ export class HeartbeatSender {
     const everyMs = idleMs ?? this.#everyMs;
     let delayMs = Math.round(everyMs * (1 - JITTER + 2 * JITTER * rng.fraction()));
     if (idleMs === undefined && this.#usesRounds) {
-      // Join the next round. If that is running or about to begin, this heartbeat counts as part of it, and schedules
-      // the round after it.
+      // The first heartbeat of a round finds `#nextRoundAt` past or near, and schedules the next round. The others
+      // join that one.
       const now = clock.now();
       if (this.#nextRoundAt - now < everyMs * JITTER) this.#nextRoundAt = now + delayMs;
       delayMs = Math.floor(this.#nextRoundAt - now);

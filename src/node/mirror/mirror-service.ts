@@ -32,7 +32,7 @@ const PAGES_MAX = 64;
 /** An operator's request is repeated if a `MirrorWorker` changes the mirror at the same time. */
 const ATTEMPTS_MAX = 4;
 /** How long a request waits for this node's cluster configuration to be confirmed as current. */
-const LEASE_MS_MAX = 2_000;
+const CONFIG_WAIT_MS_MAX = 2_000;
 
 /**
  * The API of mirrors, on any node. A mirror replicates a bucket between two clusters ("sites"), normally from a
@@ -42,7 +42,8 @@ const LEASE_MS_MAX = 2_000;
  * - The peer's `MirrorWorker`, the background task that polls this site's state and pulls its records (`serve`).
  *
  * A mirror's role and phase (`Mirror`) are in the cluster configuration. Its replication progress (`Checkpoint`) and
- * its worker's report are kept by the members, and `localSite` combines theirs into a `SiteSummary`.
+ * its worker's report are kept by the members, and `localSite` combines theirs into a `SiteSummary`: `cached` from
+ * this member alone, `quorum` from a majority, and `barrier` from all.
  *
  * A planned promotion swaps the roles. The target first drains the source: it reads every replica's log to its end. The
  * source then enters the phase `demoting`, in which it is read-only, and the target drains it once more.
@@ -59,7 +60,7 @@ export class MirrorService implements Mirrors {
     );
   }
 
-  /** The status of each mirror as this member knows it, without a request. */
+  /** The status of each mirror from this member's memory. Unlike `list`, it queries no other member. */
   latest(): readonly MirrorStatus[] {
     const { configLease, configManager, localSite } = this.#modules;
     // No majority has confirmed this node's configuration since it started. It may be from before a promotion, so even
@@ -115,7 +116,7 @@ export class MirrorService implements Mirrors {
       peerSite.compare(bucket, localSite.mirror(bucket), after),
     );
     // This comparison is also the preview of a reseed, which replaces this site's copy with a writable peer's. A reseed
-    // is refused if the peer is not the site that this one was paired with, so the first page makes the same check.
+    // is refused if the peer is not the site that this one was paired with (its origin), so the first page checks that.
     if (after === undefined && isWritable(page.peer))
       await checkOrigin(
         bucket,
@@ -130,7 +131,12 @@ export class MirrorService implements Mirrors {
     return { differences, compared: page.compared, hidden: page.hidden, next: page.next };
   }
 
-  /** Responds to a request from the peer with this site's state and, if requested, a page of records. */
+  /**
+   * Responds to the peer with this site's state (`SiteState`) and a page of records: none for `state`, from the change
+   * feed for `changes` and `drain`, and in key order for `scan`, which a comparison uses.
+   *
+   * @param mayRead filters the response to `buckets`, a request that lists all buckets and ignores `bucket`
+   */
   async serve(
     bucket: BucketName,
     bytes: Uint8Array,
@@ -147,8 +153,8 @@ export class MirrorService implements Mirrors {
       );
     }
     const mirror = localSite.mirror(bucket);
-    // The peer relies on this node's clock: to choose the timestamps of its own writes, and to tell up to when its copy
-    // is complete.
+    // The peer relies on this node's clock. After a promotion it writes above `timestamp`, and it dates its copy by
+    // this node's wall time.
     this.#modules.checkClock();
     // A drain must not miss a write that is still in progress, so it first waits for those on all members: a barrier.
     // If that fails, the request is served as a normal one for changes, so replication continues while the promotion
@@ -166,6 +172,7 @@ export class MirrorService implements Mirrors {
     let page = await this.#page(bucket, mirror, request, afterBarrier !== undefined);
     const { id, revision } = localSite.mirror(bucket);
     // The response shows the earlier state of the mirror, so it must not carry records that were read in a later one.
+    // A scan must fail, because an empty page would mean that it has ended.
     if (id !== mirror.id || revision !== mirror.revision) {
       if (request.kind === "scan")
         throw new KvError("mirror-refused", `the mirror of '${bucket}' has just changed; retry`);
@@ -181,7 +188,7 @@ export class MirrorService implements Mirrors {
         timestamp,
         checkpoint: await this.#checkpointForPeer(bucket, checkpoint),
         problem,
-        // Whether the worker's last poll was answered by the paired site; undefined if that poll has failed.
+        // Tells a would-be target that this site still replicates with another; undefined if the last poll failed.
         reachesPeer: report?.peer && report.peer.id === mirror.peerId,
         ...page,
       },
@@ -191,7 +198,7 @@ export class MirrorService implements Mirrors {
 
   /**
    * Waits until every member has the current configuration, and has finished the writes that it admitted under earlier
-   * ones. The argument `"settled"` also makes it fail while a resync or a rebalance copies records to a member.
+   * ones. `"settled"` (unrelated to `InboundFence.settled`) makes it fail while a resync or a rebalance copies records.
    *
    * On a demoting source, each member also ends the transactions that have an intent (a lock with a staged write) on
    * it. Doing so can copy an intent to a member that has already responded, so a second barrier ends those copies.
@@ -259,12 +266,12 @@ export class MirrorService implements Mirrors {
   }
 
   /**
-   * Waits until this node has the newest cluster configuration, and a majority has confirmed that (the configuration
-   * lease). On timeout it throws an error with the outcome `not-applied`, because nothing has been changed yet.
+   * Waits until this node has the newest cluster configuration that it has heard of (`caughtUp`), and a majority has
+   * confirmed it (`awaitLease`). A timeout has the outcome `not-applied`, because nothing has been changed yet.
    */
   async #awaitConfig(): Promise<void> {
     const { awaitLease, caughtUp, clock } = this.#modules;
-    const until = clock.now() + LEASE_MS_MAX;
+    const until = clock.now() + CONFIG_WAIT_MS_MAX;
     await caughtUp("not-applied", until);
     await awaitLease("not-applied", until);
   }

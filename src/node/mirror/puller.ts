@@ -26,7 +26,7 @@ const SOON_MS = 1;
  * The checkpoint's ceiling, an upper bound on the received timestamps, is raised this far beyond those of a page. Each
  * rise is a request to a majority, which most pages then do not need.
  */
-const CEILING_STEP = timestampOfMs(2_000);
+const CEILING_MARGIN = timestampOfMs(2_000);
 
 interface PulledPage extends SiteResponse, PeerPage {
   /** When the request was sent, by the local wall clock. */
@@ -44,8 +44,9 @@ interface PulledPage extends SiteResponse, PeerPage {
  * bucket's mirror worker also creates a new puller, which resumes from the checkpoint. These phases matter here:
  *
  * - `copying`: the first copy is incomplete. At the end of the feed, the mirror becomes `active`.
- * - `promoting`: a planned failover to this site. The source is `demoting` and becomes read-only. This site drains it,
- *   which means reading its feed to the very end, and then becomes writable.
+ * - `promoting`: a planned failover to this site. It drains the source, that is, reads its feed to the very end,
+ *   twice. The first drain sets `drainedRevision`, on which the source becomes read-only (`demoting`). The second sets
+ *   `drained`, and this site becomes writable.
  *
  * Each page takes three steps, and their order protects the data:
  *
@@ -64,12 +65,14 @@ export class Puller {
   /** Why the copy is not known to be complete, although changes are arriving. */
   warning: string | undefined;
   readonly #bucket: BucketName;
+  /** The mirror when this puller was created. Below, `local` is its current state, and `page.mirror` the peer's. */
   readonly #mirror: Mirror;
   readonly #modules: MirrorWorkerModules;
+  /** Where the next request starts; undefined until a majority has supplied the checkpoint. */
   #position: Pick<Checkpoint, "cursor"> | undefined;
   /** The next page, which is requested while the current one is stored. */
   #prefetched: Promise<PulledPage> | undefined;
-  /** Kept across the requests for one page, so that the writer can recognise late writes (see `step`). */
+  /** For each version that the writer left out of the current page: when it first did. The writer fills it. */
   readonly #unknownSince = new Map<string, Instant>();
   /** The ceiling that this puller has stored on a majority. */
   #storedCeiling = NO_TIMESTAMP;
@@ -105,6 +108,7 @@ export class Puller {
     if (page.next === undefined || !canReplicate(page.mirror, local)) return POLL_MS;
     // `isRolledBack(a, b)`: site a shows less progress than site b has seen from it, so it was restored from a backup.
     // A restored sender must not overwrite the later writes, and a restored receiver may have missed deletes.
+    // In both calls, b is the older snapshot; otherwise progress during the request would look like a rollback.
     if (
       isRolledBack(page.checkpoint, page.localCheckpoint) ||
       isRolledBack(this.#checkpoint, page.checkpoint)
@@ -123,8 +127,8 @@ export class Puller {
     await this.#store(page);
     // The writer clears `isComplete` if it has left out an old version of which this site has no trace. There are two
     // explanations: the write reached the peer late and must be stored, or it was deleted and this site has collected
-    // the tombstone since the page was read. Requesting the page again tells them apart. A tombstone is collected only
-    // after the peer has it, so the peer would no longer send a deleted version.
+    // the tombstone since the page was read. So the page is requested again. A tombstone is collected only after the
+    // peer has it, so a version that arrives a second time (`#unknownSince`) was not deleted, and the writer stores it.
     if (!page.isComplete) {
       this.#prefetched = undefined;
       return SOON_MS;
@@ -173,12 +177,11 @@ export class Puller {
     const [bucket, mirror] = [this.#bucket, this.#mirror];
     const newest = records.reduce((max, { record }) => Math.max(max, record.timestamp), 0);
     if (newest > this.#storedCeiling) {
-      // A two-way mirror, in which both sites accept writes, gets no margin. A reseed, which reconciles sites that have
-      // diverged, may take a value that is missing here for deleted if it is below the ceiling
-      // (`LocalSite.collectedDeletes`). With a margin, that could include values that never arrived.
-      const step = mirror.role === "two-way" ? 0 : CEILING_STEP;
+      // No margin if both sites accept writes. When they are reconciled, a value below the ceiling that is missing here
+      // may count as deleted (`LocalSite.collectedDeletes`). A margin would extend that to values that never arrived.
+      const margin = mirror.role === "two-way" ? 0 : CEILING_MARGIN;
       const checkpoint = member.updateCheckpoint(bucket, mirror, ({ ceiling }) => ({
-        ceiling: highest(ceiling, newest + step),
+        ceiling: highest(ceiling, newest + margin),
       }));
       await localSite.quorum(mirror, { bucket, checkpoint });
       this.#storedCeiling = checkpoint.ceiling;
@@ -186,7 +189,7 @@ export class Puller {
     await writer.write(records, { bucket, mirror, origin: "peer", page });
   }
 
-  /** Step 3. At the end of the feed, it also records up to which timestamp and time this site's copy is complete. */
+  /** Step 3. At the end of the feed, it also records up to which timestamp (`watermark`) and time the copy reaches. */
   #advance({ records, next, end, requestedMs, isComplete }: PulledPage): Checkpoint {
     assert(isComplete, "the cursor passes only a page of which no record was left out");
     return this.#modules.member.updateCheckpoint(this.#bucket, this.#mirror, (before) => ({

@@ -37,11 +37,12 @@ interface Interval {
 interface Run extends Interval {
   /** No record in it is live at this timestamp or a later one. */
   readonly deadSince: HlcTimestamp;
+  /** May be 0: an empty run bridges the space between two others. */
   readonly records: number;
   /**
-   * The run reaches from where a listing starts to no further than its first record, and is never merged. This is for
-   * a client that uses its keys as a stack, and lists them in reverse. If it has popped keys 9,000 down to 1, the edge
-   * covers 9,000 and all above. Pushing 9,001 then drops only the edge, and the long runs below it survive.
+   * An edge begins where a listing starts, has at most one record, and is never merged. Suppose that a client uses its
+   * keys as a stack, lists them in reverse, and has popped 9,000 down to 1. The edge covers 9,000 and all above, so
+   * pushing 9,001 drops only the edge, and the long runs below it survive.
    */
   readonly isEdge: boolean;
   /** The number of the last scan that added or skipped it. */
@@ -92,7 +93,7 @@ export class DeadRuns implements WriteObserver {
       for (const scan of this.#scans) scan.overlap(written);
       const runs = this.#runs.get(partitionOfRecordKey(written.key));
       if (runs === undefined) continue;
-      const at = firstAbove(runs, written.key);
+      const at = firstEndingAbove(runs, written.key);
       const run = runs[at];
       if (run !== undefined && contains(run, written.key) && hasValue(written))
         this.#replace(runs, { at, count: 1 });
@@ -121,7 +122,7 @@ export class DeadRuns implements WriteObserver {
   add(partition: number, run: Run, aliveAt: HlcTimestamp): void {
     const runs = this.#runs.get(partition) ?? [];
     // The runs from `at` up to, but not including, `end` are replaced. At first, those are the overlapping ones.
-    let at = firstAbove(runs, run.low);
+    let at = firstEndingAbove(runs, run.low);
     let end = at;
     for (let old = runs[end]; old && compareBytes(old.low, run.high) < 0; old = runs[++end]) {
       // A concurrent scan has added it.
@@ -223,7 +224,7 @@ export class DeadScan {
     const runs = this.#cache.runsOf(partition);
     this.#gapEnd = undefined;
     // `at` may start one past the last run. A reverse scan then steps back to the runs below its position.
-    for (let at = firstAbove(runs, this.#here()); at >= 0 && at <= runs.length; at += step) {
+    for (let at = firstEndingAbove(runs, this.#here()); at >= 0 && at <= runs.length; at += step) {
       const run = runs[at];
       if (run === undefined || !isBefore(this.#position, run[far])) continue;
       if (!isBefore(run[near], end)) break;
@@ -260,7 +261,7 @@ export class DeadScan {
     this.#last = key;
   }
 
-  /** @param deadSince `NO_TIMESTAMP` for a tombstone */
+  /** @param deadSince when the value expired; for a tombstone, `NO_TIMESTAMP`, the lowest timestamp */
   passDead(key: Uint8Array, deadSince: HlcTimestamp): void {
     const open = this.#openRun();
     if (deadSince > open.deadSince) open.deadSince = deadSince;
@@ -350,7 +351,7 @@ function contains({ low, high }: Interval, key: Uint8Array): boolean {
 }
 
 /** Binary search for the first run that contains the key or lies above it. */
-function firstAbove(runs: readonly Run[], key: Uint8Array): number {
+function firstEndingAbove(runs: readonly Run[], key: Uint8Array): number {
   let [low, high] = [0, runs.length];
   while (low < high) {
     const middle = (low + high) >> 1;

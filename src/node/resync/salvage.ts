@@ -40,11 +40,14 @@ type Entries = StoragePage["entries"];
 interface Salvage {
   readonly from: StorageReader;
   readonly to: Storage;
-  /** `from` has lost files or log records, so related entries may be missing. */
+  /** Files or log records of `from` are missing or unreadable, so a large record may have lost its metadata. */
   readonly isIncomplete?: boolean;
-  /** The files of `from` are known to have every fsynced write. */
+  /**
+   * Proof, not merely no sign of loss, that `from` has every fsynced write, as when only LevelDB's `CURRENT` file is
+   * damaged. Never set for a resumed salvage, whose count covers only its own run.
+   */
   readonly hasAllWrites?: boolean;
-  /** Given if the disk has no room for two databases. It deletes the files of `from` whose records have been copied. */
+  /** Given if the disk has no room for two databases. It frees the copied tables of `from`, and allows resuming. */
   readonly progress?: CopyProgress | undefined;
 }
 
@@ -59,9 +62,9 @@ interface Salvage {
  *
  * What must hold: the new database never passes for the old one. A lost block may have held the newest version of any
  * key, so a record with a valid checksum can still be outdated, and nothing shows which. If n1 kept its directory id
- * and commit position, its peers would see no loss, and n1 would return old values in read quorums. So the identity,
- * the position and the resync progress are left out. The next start creates a new directory id and actor (its
- * writer identity in version vectors), and resyncs like a node that has lost its disk.
+ * and commit position (how far it has written), its peers would see no loss, and n1 would return old values in read
+ * quorums. So the identity, the position and the resync progress are always left out. The next start creates a new
+ * directory id and actor (its writer identity in version vectors), and resyncs like a node that has lost its disk.
  *
  * A resync cannot restore a bucket that has no other replica. So the first batch records that writes may be lost, which
  * makes `SoleCopies` refuse such buckets. That entry is removed at the end only if nothing was lost.
@@ -84,18 +87,18 @@ export async function salvageDatabase({
   // Uses fsync, because a new database may fail to open if it loses power before its first synced write.
   await to.batch(entries, { sync: true });
   // `count` is about records, so these entries get a count of their own, which is discarded.
-  await copyIntact(
+  await copyValid(
     { from, to, range: PEERS, isValid: isPeerEntry },
     { kept: 0, damaged: 0, gaps: 0 },
   );
   const recordCopy = { from, to, progress, isValid: isRecord };
-  await copyIntact({ ...recordCopy, range: RECORDS, read: withoutMetadata }, count);
-  // A value without metadata belongs to a removed record, but only in an intact database. Otherwise its metadata may
-  // have been lost, stored under a corrupted key, or deleted by `progress` after the pass above.
-  const isIntact =
+  await copyValid({ ...recordCopy, range: RECORDS, read: withoutMetadata }, count);
+  // A value without metadata belongs to a removed record, and is dropped. But it is kept if the metadata may have been
+  // lost, stored under a corrupted key, or freed by `progress` after the pass above.
+  const hasAllMetadata =
     !isIncomplete && progress === undefined && count.gaps === 0 && count.damaged === 0;
-  const read = (entries: Entries) => separatedRecords(entries, isIntact ? from : undefined);
-  await copyIntact({ ...recordCopy, range: VALUE_RANGE, read }, count);
+  const read = (entries: Entries) => separatedRecords(entries, hasAllMetadata ? from : undefined);
+  await copyValid({ ...recordCopy, range: VALUE_RANGE, read }, count);
   if (hasAllWrites && count.gaps === 0 && count.damaged === 0) {
     // Nothing was lost, so undo `lossWrite`. This deletes the entry, unless the old database had one too: the loss of
     // an earlier salvage may still be waiting for an operator.
@@ -111,12 +114,12 @@ interface Copy {
   readonly range: ScanRange;
   readonly progress?: CopyProgress | undefined;
   readonly isValid: (key: Uint8Array, value: Uint8Array) => boolean;
-  /** Transforms the entries of a page. Defaults to no change. */
+  /** Turns a page's entries into the ones to copy. */
   readonly read?: (entries: Entries) => Entries | Promise<Entries>;
 }
 
 /** Copies the valid entries of a key range, and adds them to `count`. It resumes where `progress` says. */
-async function copyIntact(
+async function copyValid(
   { from, to, range, progress, isValid, read = (entries) => entries }: Copy,
   count: SalvageCount,
 ): Promise<void> {
@@ -137,8 +140,8 @@ async function copyIntact(
     count.damaged += entries.length - intact.length;
     if (page.damaged) count.gaps += 1;
     const last = page.ended ? undefined : page.entries.at(-1)?.key;
-    // `progress` deletes only LevelDB tables that were copied in full, so it needs the last key that was skipped as
-    // damaged. `read` may have changed the keys, so the page's last key stands in: it is at or above every skipped one.
+    // `progress` frees only the LevelDB tables above the last skipped key, so that no uncopied record is destroyed. The
+    // page's last key stands in for that key, because `read` may have changed the keys.
     const skipped = intact.length < entries.length ? page.entries.at(-1)?.key : undefined;
     await progress?.copied(last ?? range.before, skipped);
     if (last === undefined) return;
@@ -162,7 +165,7 @@ function withoutMetadata(entries: Entries): Entries {
  * A separately stored value is a full record, so it is enough to restore its key. The new database stores it directly
  * under that key, which every release can read.
  *
- * @param intactDatabase the database, if it is intact; a value without metadata then belongs to a removed record
+ * @param intactDatabase where to look up each value's metadata; undefined to keep all values
  */
 async function separatedRecords(
   entries: Entries,

@@ -14,8 +14,8 @@ type Found = readonly (Uint8Array | undefined)[];
 const DAMAGED = EMPTY_BYTES;
 
 /**
- * After a read has found a separately stored value, this many further reads fetch value and metadata together. A second
- * read for the value costs twenty times as much as looking up a value that does not exist.
+ * After a read has found a separately stored value, this many further reads fetch value and metadata together. That
+ * breaks even, because a second read costs twenty times as much as looking up a value that does not exist.
  */
 const SPECULATIVE_READS = 20;
 
@@ -32,7 +32,8 @@ interface MetadataEntry {
 
 /**
  * The read side of `ValueSeparatingStorage`. A large record is stored as two entries: its metadata under the record
- * key, and the full record under a value key. This class replaces the first with the second.
+ * key, and the full record under a value key. This class replaces the first with the second. "Value" here
+ * means that full record.
  *
  * A write may replace both between the two reads. The metadata has the full record's size and checksum, which reveals
  * that, and both are then read again in one call. If they still do not match, the record is corrupt.
@@ -72,11 +73,10 @@ export class ValueReader {
     const values = await this.#storage.getMany(metadata.map(({ key }) => valueKey(key)));
     const joined = [...found];
     const mismatched: MetadataEntry[] = [];
-    for (const [i, recordMetadata] of metadata.entries()) {
+    for (const [i, entry] of metadata.entries()) {
       const value = values[i];
-      if (value !== undefined && recordMetadata.metadataRecord.isOf(value))
-        joined[recordMetadata.at] = value;
-      else mismatched.push(recordMetadata);
+      if (value !== undefined && entry.metadataRecord.isOf(value)) joined[entry.at] = value;
+      else mismatched.push(entry);
     }
     if (mismatched.length === 0) return joined;
     // A write may have replaced them between the two reads.
@@ -85,7 +85,7 @@ export class ValueReader {
     return joined;
   }
 
-  /** Like `join`, but an unreadable block affects only the records in it, which are found by bisection. */
+  /** Like `join`, but returns `DAMAGED` for the records in an unreadable LevelDB block, found by bisection. */
   async joinIntact(keys: readonly Uint8Array[], found: Found): Promise<Found> {
     try {
       return await this.join(keys, found);

@@ -38,17 +38,17 @@ interface EpochDrainModules {
  * from n1 to n4, with N=3, R=W=2, and a slow write has picked n1, n2 and n3. If n4 copied the partition now, and n1 and
  * n2 acknowledged the write afterwards, a later read of n3 and n4 would miss it.
  *
- * An epoch numbers a layout. The current one is drained once it is in effect (no node can begin an operation with an
- * older one), and either every member reports that those operations have ended, or the longest request timeout has
- * passed. Members that are declared dead or have left need not report, because no member accepts their requests while
- * partitions move (see `PeerConnections`).
+ * An epoch numbers a layout. Epoch 5 is "drained" when no operation of epoch 4 or earlier is left. It must be in
+ * effect, so that no node can begin one. Then either every member reports that its own have ended, or the longest
+ * request timeout passes. Members that are declared dead or have left need not report, because no member accepts their
+ * requests while partitions move (see `PeerConnections`).
  */
 export class EpochDrain {
   readonly #options: EpochDrainOptions;
   readonly #modules: EpochDrainModules;
   /** The newest epoch that was found to be drained. */
   #drainedEpoch = 0;
-  /** When the wait for an epoch times out. It uses the monotonic `awakeNow`, which a clock step cannot advance. */
+  /** When the wait for an epoch times out. Unlike `clock.now`, `awakeNow` does not advance with a clock step. */
   #timeout: { readonly epoch: number; readonly at: number } | undefined;
 
   constructor(options: EpochDrainOptions, modules: EpochDrainModules) {
@@ -92,7 +92,7 @@ export class EpochDrain {
     return true;
   }
 
-  /** What the drain waits for, for status reports; undefined if it waits for no node. */
+  /** What the drain waits for, for status reports; undefined if no node. This also runs `checkDrained`. */
   get progress(): DrainProgress | undefined {
     const { clock, clusterConfig } = this.#modules;
     const awaited = this.checkDrained() ? [] : this.#undrainedNodes();

@@ -36,7 +36,7 @@ import { FORMAT, FORMAT_WITHOUT_RECENT, MODE_LWW } from "../record-format.ts";
  * Format 1 had neither expiry nor recent writes; it is still read.
  *
  * The checksum covers the record key, so a record found under another key counts as corrupt too. The record has
- * a checksum of its own because LevelDB, as bound here, returns wrong bytes silently after a bit flip.
+ * a checksum of its own because LevelDB, through its Node binding, returns wrong bytes silently after a bit flip.
  *
  * Replicas compare timestamps and pass bytes on, so the other fields of a version are decoded only on demand.
  */
@@ -142,7 +142,7 @@ export function withRecent(key: RecordKey, record: LwwRecord, recent: RecentWrit
   return new LwwRecord(writer.written(), timestamp, recentAt);
 }
 
-/** The same version with an empty value and no recent writes, copied without decoding it. Not for format 1. */
+/** For a metadata entry: the same version, with an empty value and no recent writes. Not for format 1. */
 export function lwwMetadataOf(
   key: RecordKey,
   { bytes, timestamp, recentAt }: LwwRecord,
@@ -176,7 +176,7 @@ export function decodeLww(bytes: Uint8Array, reader: ByteReader): LwwRecord {
   return new LwwRecord(bytes, timestamp, recentAt);
 }
 
-/** Whether the bytes of a record are a tombstone in the current format, with no other flag set. */
+/** A fast path for listings. Stricter than `isDeleted`: only the current format, with no other flag set. */
 export function isTombstone(bytes: Uint8Array): boolean {
   return bytes[0] === FORMAT && bytes[1] === MODE_LWW && bytes[FLAGS_OFFSET] === FLAG_TOMBSTONE;
 }
