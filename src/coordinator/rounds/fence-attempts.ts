@@ -33,7 +33,8 @@ interface StoredWrite {
 }
 
 /**
- * The last step of a retried `lww` or `siblings` write, between its write phase and its acknowledgement.
+ * The last step of a retried `lww` or `siblings` write, between its write phase and its acknowledgement. It is
+ * unrelated to the write fence of tombstone GC.
  *
  * Invariant: once the retry is acknowledged, every other attempt of the write loses against all later writes. An
  * attempt that queries from now on finds the write id and stops. But one that has passed its query may still write, or
@@ -53,8 +54,9 @@ interface StoredWrite {
  * - `siblings`: a mark on the retry's version. Once a write supersedes that version, every merge discards the versions
  *   of the other attempts too (`RetriedWrites`).
  *
- * Replicas keep their notes in memory. After a witness has restarted, a `siblings` retry always sets the mark. An `lww`
- * attempt whose note was lost can win only if its clock was further ahead than the restart took.
+ * Replicas keep their notes in memory. After a witness has restarted, a `siblings` retry always sets the mark. For
+ * `lww`, this is an exception to the invariant: an attempt whose note was lost can still win, if its clock was so
+ * far ahead that the other clocks have not passed its timestamp by the end of the restart.
  *
  * @param tag distinguishes this attempt from the others with the same write id
  * @throws KvError `write-unknown`
@@ -80,8 +82,8 @@ export async function fenceAttempts(
  * the write suffice.
  */
 export function witnessSizeOf({ extra, r, w }: WritePlan, replicas: readonly NodeId[]): QuorumSize {
-  // Any n − L + 1 replicas overlap a query quorum of L. While the partition moves, it has `extra` replicas beyond n,
-  // and every quorum grows by as many.
+  // If a query needs L of n replicas, any n − L + 1 overlap it. While the partition moves, it has `extra` replicas
+  // beyond n, and every quorum grows by as many.
   const n = replicas.length - extra;
   return { replicas, needed: n - queryQuorumSize({ n, r, w }) + 1 + extra };
 }
@@ -95,7 +97,7 @@ async function queryWitnesses(
 ): Promise<WitnessQuorum> {
   const { key, deadline, identity } = plan;
   const size = witnessSizeOf(plan, order);
-  // The tag tells this attempt from the others. Without a timestamp, the query only asks, and announces no write.
+  // The tag tells this attempt from the others. Replicas note a query's timestamp, so this one sends none.
   const query = { key, idHash: identity.idHash, attempt: { tag, timestamp: NO_TIMESTAMP } };
   for (let tries = 0; ; tries++) {
     const quorum = new WitnessQuorum(size);

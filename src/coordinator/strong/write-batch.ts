@@ -50,12 +50,13 @@ type Outcome =
   | { readonly kind: "failed"; readonly error: KvError };
 
 /**
- * One operation of the batch. Its `plan.intent` is `write`, `read` or `repair` (a read that always proposes the value
- * again), and is unrelated to a transaction's `Intent`.
+ * One client request (`plan`) in the batch. Its `plan.intent` is `write`, `read` or `repair` (a read that always
+ * proposes the value again), and is unrelated to a transaction's `Intent`. `unknownSince` is set once a round may have
+ * applied it: from then on, a failure must be reported as "outcome unknown".
  */
 interface Member extends BatchMember {
   readonly plan: ForwardPlan;
-  /** Its outcome if the latest round is decided; undefined for a read, and before the first round. */
+  /** Its outcome if the latest round is decided. undefined for a read, and for an unmet write in a skipped proposal. */
   outcome: Outcome | undefined;
 }
 
@@ -70,8 +71,9 @@ interface Member extends BatchMember {
  */
 export class WriteBatch implements OperationBatch {
   /**
-   * Tells replicas whether the accept request is a `client` write or a `repair`. It is `client` whenever a member is
-   * applied, even a delete, because a replica of a read-only mirror refuses only `client` writes.
+   * The class of the accept request, unrelated to `plan.intent`. A nearly full disk and a read-only mirror (the copy of
+   * another cluster's bucket) refuse `client`, but not `repair`. It is `client` whenever a write is applied, so that a
+   * mirror refuses deletes too. A full disk still takes deletes and leases, which it recognises by the record.
    */
   purpose: WritePurpose;
   readonly preparePurpose: WritePurpose;
@@ -81,8 +83,8 @@ export class WriteBatch implements OperationBatch {
 
   constructor(plans: readonly Member["plan"][], modules: BatchModules) {
     this.writes = plans.filter(({ intent }) => intent === "write");
-    // Deletes and leases may use the reserved space of a nearly full disk. A replica cannot tell that from a prepare
-    // request, so they prepare as `repair`, which such a disk still accepts.
+    // A prepare request does not show that a delete or a lease will follow. So those, and batches of only reads,
+    // prepare as `repair`, which a nearly full disk still accepts.
     const mayUseReserve = this.writes.every((plan) => reserveWriteOf(plan) !== undefined);
     this.preparePurpose = mayUseReserve ? "repair" : "client";
     this.purpose = this.preparePurpose;
@@ -91,8 +93,8 @@ export class WriteBatch implements OperationBatch {
   }
 
   /**
-   * Whether the proposal can be skipped: no member would write, is a repair, or is the retry of an applied write. If
-   * so, it also sets the members' outcomes.
+   * Whether the proposal can be skipped: no member would write, is a repair, or is the retry of an applied write, which
+   * only `apply` reports as `known`. If so, it also sets the members' outcomes.
    */
   changesNothing(prepared: Prepared, live: Version | undefined): boolean {
     const locked = lockedOutcome(prepared);
@@ -111,12 +113,15 @@ export class WriteBatch implements OperationBatch {
    * Sets each write's outcome. The first of these cases decides it:
    *
    * 1. Its write id was applied before: `known`, or `failed` if that write had other content.
-   * 2. An earlier round may have applied it, and the register can no longer tell: `failed`.
+   * 2. An earlier round of this batch may have applied it, and the register can no longer tell: `failed`. This precedes
+   *    4, because the write's own effect could make its condition fail.
    * 3. A transaction holds the key: `locked`.
    * 4. Its condition does not hold: `unmet`.
-   * 5. Another attempt of it cannot be ruled out, or it would exceed the quota: `failed`.
+   * 5. Another attempt by the client may have been applied, or it would exceed the quota: `failed`.
    * 6. Otherwise: `written`.
    *
+   * @param initial `live` before the first write
+   * @param assigned the first version's timestamp, and `latest`, a cap on the time from which a TTL counts
    * @returns the register's next value; undefined if no write was applied
    */
   apply(
@@ -137,14 +142,16 @@ export class WriteBatch implements OperationBatch {
       const known =
         findEarlierAttempt(prepared, plan) ??
         (registerValue === prepared.registerValue ? undefined : knownIn(registerValue, plan));
-      member.outcome = known ? knownOutcome(member, known, live) : evictedFailure(member, prepared);
+      member.outcome = known
+        ? knownOutcome(member, known, live)
+        : earlierRoundFailure(member, prepared);
       member.outcome ??= lockedOutcome(prepared);
       if (member.outcome !== undefined) continue;
       if (!wouldWrite(plan, live)) {
         member.outcome = { kind: "unmet", found: registerValue };
         continue;
       }
-      member.outcome = unverifiedFailure(plan, prepared) ?? quotaFailure(plan, live);
+      member.outcome = otherAttemptFailure(plan, prepared) ?? quotaFailure(plan, live);
       if (member.outcome !== undefined) continue;
       const dot = { timestamp, latest: assigned.latest, actor };
       const version = versionOf(effectivePlan(plan, live), dot, prepared.ballot);
@@ -174,7 +181,7 @@ export class WriteBatch implements OperationBatch {
 
   responses(decided: StrongRecord, acked: number): readonly SequencerResponse[] {
     return this.#members.map(({ plan, outcome }) => {
-      // A read gets the register in the form of a failed condition.
+      // A read succeeds with `unmet`, because that is the response that carries the register.
       if (plan.intent !== "write") return { kind: "unmet", record: decided, acked };
       if (outcome === undefined || outcome.kind === "unmet") {
         const found = outcome === undefined ? decided.registerValue : outcome.found;
@@ -209,13 +216,13 @@ function knownIn(
  * Fails a write if the replicas cannot rule out that another attempt of it was applied. A write with `If-Match` needs
  * no such proof: its condition holds, so the key has not changed since the client read it.
  */
-function unverifiedFailure(plan: ForwardPlan, { history }: Prepared): Outcome | undefined {
+function otherAttemptFailure(plan: ForwardPlan, { history }: Prepared): Outcome | undefined {
   const { kind } = history(plan);
   if (kind === "absent" || namesVersion(plan.condition)) return undefined;
   const detail =
     "the key's replicas cannot tell whether another attempt of this write was applied, so this one was not; read the key to find out";
   // `in-doubt`: a replica has stored the id, but perhaps in an abandoned proposal. Otherwise the write histories do not
-  // reach back far enough.
+  // reach back far enough. `not-applied` describes only this attempt: for a retry, `writeFailure` reports "unknown".
   const outcome = kind === "in-doubt" ? "unknown" : "not-applied";
   return {
     kind: "failed",
@@ -232,7 +239,6 @@ function quotaFailure(plan: ForwardPlan, live: Version | undefined): Outcome | u
   return { kind: "failed", error: growthError() };
 }
 
-/** The outcome of a member that was applied before. */
 function knownOutcome(member: Member, known: KnownWrite, live: Version | undefined): Outcome {
   const { contentHash, writeId } = member.plan.identity;
   if (known.contentHash !== contentHash) {
@@ -253,9 +259,10 @@ function knownOutcome(member: Member, known: KnownWrite, live: Version | undefin
 /**
  * Fails a member that an earlier round may have applied, if the register no longer shows whether it did. Say round 1
  * reached one replica and was preempted, and other proposers have made 16 writes since. The id is then missing from the
- * recent writes whether or not they built on round 1, so applying the member now could apply it twice.
+ * recent writes whether or not they built on round 1, so applying the member now could apply it twice. The write
+ * histories did not have it either, but that is no proof for every write: some are never looked up (`RegisterHistory`).
  */
-function evictedFailure(
+function earlierRoundFailure(
   { plan, unknownSince: timestamp }: Member,
   { registerValue }: Prepared,
 ): Outcome | undefined {

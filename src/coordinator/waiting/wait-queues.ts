@@ -56,7 +56,7 @@ export class WaitQueues {
     this.#modules = modules;
   }
 
-  /** Queues a waiter, whose response `applied` is its turn to write; or, for `pass`, gives an unused turn back. */
+  /** Queues a waiter, or for `pass` gives an unused turn back. To a waiter, `applied` means "your turn". */
   handle(request: TurnRequest, deadline: Instant, onResponse: OnResponse<"applied">): void {
     const { key, writeId, action } = request;
     if (this.#isClosed) return onResponse({ kind: "refused", reason: "stopping" });
@@ -102,7 +102,7 @@ export class WaitQueues {
         if (queue.size === 0) this.#entries.delete(id);
       },
     });
-    // A copy, so that the queue does not pin the chunk in which the request arrived.
+    // A copy, so that the queue does not pin the network buffer in which the request arrived.
     const entry: Entry = { key: Uint8Array.from(key) as RecordKey, queue, read: "none" };
     this.#entries.set(id, entry);
     return queue;
@@ -132,6 +132,7 @@ export class WaitQueues {
     });
   }
 
+  /** Any replica of the key may act as its proposer. */
   #owns(key: RecordKey): boolean {
     const { buckets, layout } = this.#modules.clusterConfig();
     const bucket = buckets.get(bucketOfRecordKey(key));

@@ -32,7 +32,7 @@ export type ReplicaFacts =
       /** The replica's clock when it responded. */
       readonly clock: HlcTimestamp;
       readonly relation: Relation;
-      /** The replica's record equals the merge of all, including the write ids of superseded writes. */
+      /** Stricter than the relation `equal`: the record's list of recent write ids also equals that of the merge. */
       readonly inSync: boolean;
       readonly record: RecordFacts | undefined;
     };
@@ -78,7 +78,7 @@ export function explain({ key, properties, clock, responses }: Responses): Expla
       record: record && recordFacts(record, { replica, coordinator: clock }),
     };
   };
-  // The forecast needs this count, because a read with blocking repair can fail for lack of replicas to write to.
+  // The forecast needs this count, because a read that waits for its read repair fails if too few replicas take it.
   const repairable = [...responses.values()].filter(takesRepairs).length;
   return {
     replicas: [...responses].map(([node, response]) => factsOf(node, response)),
@@ -107,7 +107,7 @@ function takesRepairs(response: ReplicaResponse<unknown>): boolean {
  *
  * - `equal`: they are exactly the versions of the merge of all.
  * - `behind`: another replica has or supersedes everything that this one has, and has more.
- * - `concurrent`: no other replica does, so only a merge of several is complete. Never in `lww` buckets.
+ * - `concurrent`: it lacks a version, but is behind no single replica. Never in `lww` buckets.
  * - `absent`: this replica has no record, but another one does.
  */
 type Relation = "equal" | "behind" | "concurrent" | "absent";
@@ -135,9 +135,9 @@ function relationOf({ key, record, others, merged }: Compared): Relation {
 
 /** Whether both records have the same versions. The write ids of superseded writes may differ. */
 function sameVersions(a: KvRecord | undefined, b: KvRecord | undefined): boolean {
-  return namesOf(a) === namesOf(b);
+  return sortedDotsText(a) === sortedDotsText(b);
 }
 
-function namesOf(record: KvRecord | undefined): string {
+function sortedDotsText(record: KvRecord | undefined): string {
   return dotsOf(record).map(dotText).toSorted().join(" ");
 }

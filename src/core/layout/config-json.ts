@@ -27,9 +27,9 @@ interface ClusterConfigJson {
   readonly buckets: Readonly<Record<string, unknown>>;
   /** The names of removed buckets, which stay reserved while a member may still store their records. */
   readonly removed: readonly string[];
-  /** For those names, the `partitionSegments` property that the bucket had, if any. */
+  /** For those names, the bucket's `partitionSegments`, if any: how many leading segments of a key place it. */
   readonly removedSegments?: Readonly<Record<string, number>>;
-  /** The numbering of removals, which tells a bucket from an earlier one of the same name. */
+  /** The numbering of bucket removals, which tells a bucket from an earlier one of the same name. */
   readonly removals?: unknown;
   /**
    * `ClusterConfig.finalisation`: the record that an upgrade can no longer be rolled back. Absent until the first one,
@@ -132,7 +132,7 @@ export function propertiesJson(
 export function parseClusterConfig(json: unknown, known: Layout): ClusterConfig | undefined {
   const fields = fieldsOf(json);
   const layoutFields = fields?.has("layout") === true ? fieldsOf(fields.get("layout")) : undefined;
-  // Only an absent layout falls back to `known`. One that `parseLayout` rejects makes the whole result undefined.
+  // A layout that `parseLayout` rejects does not fall back to `known`, but makes the whole result undefined.
   const layout = layoutFields === undefined ? known : parseLayout(layoutFields, known);
   const buckets = fields && layout && parseBuckets(fields.get("buckets"), layout, layoutFields);
   const [version, removed] = ["version", "removed"].map((name) => fields?.get(name));
@@ -239,8 +239,9 @@ function memoised<I, O>(convert: (input: I) => O, keyOf: (input: I) => unknown):
 }
 
 /**
- * The placement of partitions is not stored: every node computes it from the members and from `kept`, the exceptions
- * (see `parseKept`). The epoch includes its hash, so that the reader can verify that it computes the same one.
+ * The placement of partitions is not stored: every node computes it from the members and from `kept`, the
+ * partitions that the last rebalance left in place. The epoch includes the placement's hash, so that the reader can
+ * verify that it computes the same one.
  */
 function layoutJson(
   { epoch, fullMembers, kept, transfer }: Layout,
@@ -254,7 +255,10 @@ function layoutJson(
   };
 }
 
-/** A rebalance in progress. The N, R and W that buckets will have after it (`Bucket.next`) are stored as `sizes`. */
+/**
+ * A rebalance in progress. `kept` has the partitions that it leaves in place, and `sizes` the N, R and W that buckets
+ * will have after it (`Bucket.next`).
+ */
 function transferJson(
   { stage, to, dead, kept }: Transfer,
   buckets: ClusterConfig["buckets"],

@@ -19,12 +19,12 @@ import type { Member } from "./member.ts";
 const REMOVED_DIRECTORIES_MAX = 4_096;
 const DIRECTORY = /^[0-9a-f]{16}$/;
 
-/** A member's announcement of its current address and the data directory with which it votes. */
+/** Registers the data directory with which a member votes, its new address, or both. */
 interface IntroduceChange {
   readonly kind: "introduce";
   readonly id: NodeId;
   readonly directory: string;
-  /** This directory replaces the one that voted before; see {@link Voter}. */
+  /** See {@link Voter.claims}. */
   readonly claims?: boolean | undefined;
   /** undefined: the address has not changed. */
   readonly address: Address | undefined;
@@ -36,20 +36,23 @@ export interface RetireChange {
   readonly id: NodeId;
 }
 
-/** Records that every member knows the first voters, so that from now on a majority can proceed without the rest. */
+/**
+ * Clears `votedSince`, the version that first had voters, once every member has it. Until then, a member that missed it
+ * holds no configuration lease that could expire, so a majority cannot proceed without the rest.
+ */
 interface SettleChange {
   readonly kind: "settle";
 }
 
 export type VoterChange = IntroduceChange | RetireChange | SettleChange;
 
-/** A member's voting identity. */
+/** What a member reports about itself. Its vote counts if that matches `ClusterConfig.voters`. */
 export interface Voter {
-  /** The id of its data directory; undefined if that has turned out to be missing data. */
+  /** The id of its data directory; undefined if it has none, or that directory has lost data. */
   readonly directory: string | undefined;
   /**
-   * An operator has accepted data loss, so this directory replaces the member's previous one. Without that, no majority
-   * might remain.
+   * The directory claims the vote of the member's previous one, because an operator has passed `--accept-data-loss`.
+   * With three voters of which two are gone for good, one such replacement restores a majority.
    */
   readonly claims: boolean;
 }
@@ -67,13 +70,14 @@ export function isVoter(
 }
 
 /**
- * The votes needed for a decision, normally a majority. A voter that has lost its data directory will never vote with
- * it again, so a majority of the others is enough, provided that it intersects every earlier majority. With four voters
- * of which one is lost, that is two of the other three. If too many are lost for that, all remaining voters together
- * decide, since none is left that could decide differently. With two voters of which one is lost, the other decides
- * alone.
+ * The votes needed for a decision, normally a majority. A voter that is back with a new data directory will never vote
+ * with the old one again. So a majority of the others is enough, provided that it intersects every earlier majority.
+ * If too few are left for that, all of them decide together. That cannot split the cluster, but they do not learn of a
+ * change that only the lost directories had accepted.
  *
- * @param lost the number of voters that report a different data directory
+ *     4 voters, 1 lost: 2 of the other 3      2 voters, 1 lost: the other alone      3 voters, 2 lost: the last alone
+ *
+ * @param lost the number of voters that respond with a different data directory. One that is merely down is not lost.
  */
 export function votesNeeded({ size }: ReadonlyMap<NodeId, string>, lost: number): number {
   const left = Math.max(1, size - lost);
@@ -83,7 +87,7 @@ export function votesNeeded({ size }: ReadonlyMap<NodeId, string>, lost: number)
 
 /**
  * Changes at most one vote, so that majorities before and after always intersect. A member with a new data directory
- * therefore loses its vote in one change and regains it in the next.
+ * therefore loses its vote in one change and regains it in the next, unless it `claims` it or is the only voter.
  *
  * @throws KvError as {@link checkVotesWithout}
  */
@@ -93,13 +97,12 @@ export function changedVoters(config: ClusterConfig, change: VoterChange): Clust
   const next = new Map(voters);
   const removeVote = (id: NodeId): void => {
     next.delete(id);
-    // `layout.transfer` is the rebalance in progress, and `dead` its leaving members that an operator declared dead.
-    // They never vote, so only the removal of another vote can cost the majority.
+    // Members that an operator declared dead in the current rebalance (`transfer`) stay in `voters` until they retire,
+    // but never respond. So removing a live member's vote could leave no live majority.
     if (!layout.isDead(id))
       checkVotesWithout(layout.transfer?.dead ?? [], { layout, voters: next });
   };
   if (change.kind === "settle") {
-    // `votedSince` is the version that introduced the voters. It is set until every member has received that version.
     const isSettled = config.votedSince === undefined;
     return isSettled ? config : { ...config, version: version + 1, votedSince: undefined };
   }
@@ -111,12 +114,11 @@ export function changedVoters(config: ClusterConfig, change: VoterChange): Clust
     return { ...config, version: version + 1, voters: next };
   }
   const { claims, directory, id } = change;
-  const known = voters.get(id);
-  // Only a member that neither joins nor leaves is enrolled. It votes with its new directory at once if it had no
-  // vote, if an operator has accepted data loss, or if it is the only voter. Otherwise it first loses its old vote.
+  const oldDirectory = voters.get(id);
+  // Only a member that neither joins nor leaves gets a vote.
   const hasNewDirectory =
-    known !== directory && layout.isFullMember(id) && remainsMember(layout, id);
-  if (hasNewDirectory && (known === undefined || claims === true || voters.size === 1)) {
+    oldDirectory !== directory && layout.isFullMember(id) && remainsMember(layout, id);
+  if (hasNewDirectory && (oldDirectory === undefined || claims === true || voters.size === 1)) {
     next.set(id, directory);
   } else if (hasNewDirectory) removeVote(id);
   const moved = withNewAddress(layout, change);
@@ -125,8 +127,8 @@ export function changedVoters(config: ClusterConfig, change: VoterChange): Clust
 }
 
 /**
- * Checks that a majority of the voters remains. No node communicates with a member that is declared dead, so if its
- * vote were needed, the rebalance could neither continue nor be cancelled.
+ * Checks that a majority of the voters is not in `dead`, the members that are, or are about to be, declared dead. No
+ * node communicates with those, so if their votes were needed, the rebalance could neither continue nor be cancelled.
  *
  * @throws KvError `members-refused`
  */
@@ -154,7 +156,7 @@ export function remainsMember({ fullMembers, transfer }: Layout, id: NodeId): bo
 
 /**
  * The leaving member that loses its vote next: dead ones first, then unreachable ones. The others keep voting until the
- * remaining members have a majority without them.
+ * voters that are up have a majority without the one that retires.
  */
 export function nextToRetire(
   { layout, voters = new Map() }: Pick<ClusterConfig, "layout" | "voters">,
@@ -163,12 +165,12 @@ export function nextToRetire(
   const leaving = [...voters.keys()].filter((id) => !remainsMember(layout, id));
   const absent = leaving.find((id) => layout.isDead(id)) ?? leaving.find((id) => !isUp(id));
   // Strictly more, because the voter that retires is among those that are up.
-  const areEnough = [...voters.keys()].filter(isUp).length > majority(voters.size - 1);
-  return absent ?? (areEnough ? leaving[0] : undefined);
+  const haveMajorityWithoutOne = [...voters.keys()].filter(isUp).length > majority(voters.size - 1);
+  return absent ?? (haveMajorityWithoutOne ? leaving[0] : undefined);
 }
 
 /**
- * The layout with the member's new address. An address moves no partition, so the layout's version, its epoch, stays.
+ * The layout with the member's new address. An address moves no partition, so the layout keeps its epoch number.
  * The exception is epoch 1, which becomes 2. The layout of epoch 1 comes from `--peers` and is not stored, so the new
  * address would be lost.
  */

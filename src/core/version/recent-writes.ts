@@ -9,14 +9,14 @@ import type { WriteIdentity, WriteIdHash } from "./write-identity.ts";
  *
  *     timestamp, 8 | hash of the write id, 8 | hash of the content, 4
  *
- * Invariant: a replica that has stored a write can find its id, or reports that its memory does not reach back that
- * far. The version's own write id would not do. Suppose that A is written with the id X, then B, and then a delayed
- * attempt of X arrives: the record shows only B, so X would look new, and A would replace B. Two rules keep the list
- * usable as proof:
+ * Invariant: a replica that has stored a write can find its id, here or in its write history, or reports that these
+ * do not reach back that far. The version's own write id would not do. Suppose that A is written with the id X, then B,
+ * and then a delayed attempt of X arrives: the record shows only B, so X would look new, and A would replace B. Two
+ * rules keep the list usable as proof:
  *
  * - The oldest entries leave first. So the list is complete above {@link listedAfter}, and a replica can compute which
- *   entries a commit evicts ({@link evictionsOf}). In the same batch, it moves those into its write history,
- *   where it remembers write ids that records no longer list.
+ *   entries a commit evicts ({@link evictionsOf}). It moves those into its write history, on disk, atomically with
+ *   the record.
  * - In `lww` and `siblings` records, what is kept depends only on the set of writes: the newest RECENT_MAX of those
  *   within RECENT_MS of the newest. Merging thus stays commutative, associative and idempotent, and replicas converge
  *   on the same bytes. Entries are ordered as their bytes are.
@@ -32,7 +32,7 @@ export interface KnownWrite {
   readonly contentHash: number;
 }
 
-/** A write that a replica has stored, and may since have evicted from the key's recent writes. */
+/** What a replica's write history reports about a write, which the record may no longer list. */
 export interface PastWrite extends KnownWrite {
   /** In a `strong` bucket: false if the write may belong to a proposal that was abandoned. */
   readonly isDecided: boolean;
@@ -42,6 +42,7 @@ export interface PastWrite extends KnownWrite {
 
 /** Whether a write that its register no longer lists was applied. */
 export type EarlierVerdict =
+  /** It certainly was not. */
   | { readonly kind: "absent" }
   | { readonly kind: "applied"; readonly write: PastWrite }
   /**
@@ -73,7 +74,10 @@ export function recentOf(
   return writer.written();
 }
 
-/** Returns one of its arguments, by identity, when the result equals it. */
+/**
+ * Returns one of its arguments, by identity, when the result equals it. The shortcut excludes a list that
+ * {@link withEntry} has made too long, which must be trimmed.
+ */
 export function mergeRecent(a: RecentWrites, b: RecentWrites): RecentWrites {
   if (a.length <= RECENT_MAX * RECENT_ENTRY_BYTES && isOneWriteAfter(a, b)) return a;
   const merged = trimmed(union(a, b));
@@ -82,16 +86,17 @@ export function mergeRecent(a: RecentWrites, b: RecentWrites): RecentWrites {
 }
 
 /**
- * The list with one more entry, even if that exceeds the limits: the entry may be older than all others, and trimming
- * would drop it unseen. A replica that merges the result moves the excess into its write history.
+ * Puts an evicted write back on the list, so that the replicas that receive the record learn its id. The result may
+ * exceed the limits, because trimming would drop that old entry again. A replica moves the excess into its history.
  */
 export function withEntry(recent: RecentWrites, entry: RecentWrites): RecentWrites {
   return union(trimmed(recent), entry);
 }
 
 /**
- * The recent writes of a register after one more write. Registers are not merged, so an entry can stay until it is
- * certainly old, and a clock that jumps forward evicts nothing. A list that is not full is therefore complete.
+ * The recent writes of a register with a new first entry. Registers are not merged, so an entry can stay until no
+ * retry of it is accepted, even if a clock jumps forward. So a list that is not full has every write that can still be
+ * retried.
  *
  * @param entry newer than all others
  * @param agedUpTo no attempt of a write with this timestamp or an earlier one is accepted any more
@@ -146,9 +151,9 @@ interface Evictions {
   /** Newest first. `idAt` is the offset of the write id's hash in the earlier list. */
   readonly writes: readonly (KnownWrite & { readonly idAt: number })[];
   /**
-   * The two lists share at least `PROPOSAL_WRITES_MAX` entries. For a register, this proves that the
-   * evicted writes were decided, because the later list descends from the earlier one. A shorter overlap could be the
-   * writes of one proposal, made twice on different ancestors, one of which was abandoned.
+   * For a register: the evicted writes are known to be decided. That is so if the later list continues the earlier one:
+   * its oldest entry is in the earlier list, at position `PROPOSAL_WRITES_MAX` or beyond. A shorter overlap could be
+   * just the writes of one proposal, made twice on different ancestors, one of which was abandoned.
    */
   readonly areConsecutive: boolean;
 }
@@ -156,21 +161,23 @@ interface Evictions {
 /** The entries of `before` that are older than all of `after`; undefined if there are none. */
 export function evictionsOf(before: RecentWrites, after: RecentWrites): Evictions | undefined {
   if (after.length === 0) return undefined;
-  const oldestAt = after.length - RECENT_ENTRY_BYTES;
-  // The length in bytes of the part of `before` that is not evicted.
-  let kept = before.length;
-  while (kept > 0 && compareEntries(before, kept - RECENT_ENTRY_BYTES, after, oldestAt) < 0)
-    kept -= RECENT_ENTRY_BYTES;
-  if (kept === before.length) return undefined;
+  const oldestOffset = after.length - RECENT_ENTRY_BYTES;
+  let keptBytes = before.length;
+  while (
+    keptBytes > 0 &&
+    compareEntries(before, keptBytes - RECENT_ENTRY_BYTES, after, oldestOffset) < 0
+  )
+    keptBytes -= RECENT_ENTRY_BYTES;
+  if (keptBytes === before.length) return undefined;
   const writes: Evictions["writes"][number][] = [];
-  for (let at = kept; at < before.length; at += RECENT_ENTRY_BYTES) {
+  for (let at = keptBytes; at < before.length; at += RECENT_ENTRY_BYTES) {
     const idAt = at + TIMESTAMP_BYTES;
     const timestamp = timestampAt(before, at) as HlcTimestamp;
     writes.push({ idAt, timestamp, contentHash: u32At(before, idAt + ID_HASH_BYTES) });
   }
   const areConsecutive =
-    kept >= PROPOSAL_WRITES_MAX * RECENT_ENTRY_BYTES &&
-    compareEntries(before, kept - RECENT_ENTRY_BYTES, after, oldestAt) === 0;
+    keptBytes >= PROPOSAL_WRITES_MAX * RECENT_ENTRY_BYTES &&
+    compareEntries(before, keptBytes - RECENT_ENTRY_BYTES, after, oldestOffset) === 0;
   return { writes, areConsecutive };
 }
 
@@ -192,8 +199,8 @@ export function findRecent(recent: RecentWrites, id: WriteIdHash): KnownWrite | 
 }
 
 /**
- * Whether all writes since the one with this timestamp are listed. They are if that write is, because the oldest
- * entries are evicted first.
+ * Whether the write with exactly this timestamp, such as the one that an `If-Match` names, is listed. All later writes
+ * then are too, because the oldest entries are evicted first.
  */
 export function remembersSince(recent: RecentWrites, timestamp: HlcTimestamp): boolean {
   for (let at = 0; at < recent.length; at += RECENT_ENTRY_BYTES) {

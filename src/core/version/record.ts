@@ -49,7 +49,7 @@ export interface NewerRecord {
   readonly kind: "newer";
 }
 
-/** Equal for two records exactly when no merge would change either; {@link NO_RECORD} if there is no record. */
+/** Equal for two records when no merge would change either, and almost never otherwise. {@link NO_RECORD}: absent. */
 export type Digest = string & { readonly __brand: "Digest" };
 
 export const NO_RECORD = "" as Digest;
@@ -60,13 +60,13 @@ const NEWER: NewerRecord = { kind: "newer" };
 export const RECORD_OVERHEAD_BYTES_MAX =
   LWW_OVERHEAD_BYTES_MAX + STRONG_OVERHEAD_BYTES + INCREMENT_WINDOW_BYTES_MAX;
 
-/** The content is a view of `bytes`, which must not change afterwards. */
+/** The record's value is a view of `bytes`, which must not change afterwards. */
 export function decodeRecord(
   key: RecordKey,
   bytes: Uint8Array,
 ): KvRecord | DamagedRecord | NewerRecord {
   try {
-    return decodeChecked(key, bytes);
+    return verifyAndDecode(key, bytes);
   } catch (error) {
     if (error instanceof NewerFormatError) return NEWER;
     if (error instanceof DecodeError) return { kind: "damaged", reason: "format" };
@@ -94,7 +94,7 @@ export function isSoundTombstone(key: Uint8Array, bytes: Uint8Array): boolean {
   return isTombstone(bytes) && hasValidChecksum(key, bytes);
 }
 
-function decodeChecked(key: RecordKey, bytes: Uint8Array): KvRecord | DamagedRecord {
+function verifyAndDecode(key: RecordKey, bytes: Uint8Array): KvRecord | DamagedRecord {
   return hasValidChecksum(key, bytes)
     ? decodeSound(bytes)
     : { kind: "damaged", reason: "checksum" };
@@ -106,7 +106,7 @@ export function decodeSound(bytes: Uint8Array): KvRecord {
   const format = reader.u8();
   const mode = reader.u8();
   if (format === FORMAT && isSiblingsMode(mode)) return decodeSiblings(bytes, reader);
-  // A register has its own mode byte if it also stores a counter's increments, or a transaction's lock.
+  // A register has its own mode byte if it also stores a counter's increments, or an intent (a transaction's lock).
   const isRegister = mode === MODE_STRONG || mode === MODE_COUNTER || mode === MODE_INTENT;
   if (format === FORMAT && isRegister) return decodeStrong(bytes, reader);
   const formatKnown = format === FORMAT || format === FORMAT_WITHOUT_RECENT;

@@ -35,16 +35,19 @@ type Task = "poll" | "pull" | "advance" | "report";
  *
  * - `poll` requests the state of the other site, the peer, and reacts to it (`Controller`, `RestoreCheck`).
  * - `pull` copies the peer's changes (`Puller`).
- * - `advance` takes the steps that are due at this site. If the tombstones kept for the peer take too much space, it
- *   detaches the mirror: replication stops until a reseed replaces one site's copy with the other's.
- * - `report` sends the other members any problem, and the checkpoint: how far this site has copied the peer's changes.
+ * - `advance` takes the steps that need no poll, such as deleting an old copy (`Controller`). A site keeps
+ *   each tombstone until the peer has it. If they take too much space, this loop detaches the mirror: replication stops
+ *   until a reseed replaces one site's copy with the other's.
+ * - `report` sends the other members any problem, and the checkpoint: how far this site has copied the peer's changes,
+ *   and what it last learned about the peer.
  *
  * Each step gets `local`, this site's state of the mirror in the cluster configuration. Its `revision` rises with each
- * change of phase.
+ * change of phase (`MirrorPhase` lists them).
  *
  * Every member has this object, but normally only one member, the worker, runs the mirror (`#isWorker`). There is no
  * election, because two workers do no harm: records merge, any checkpoint is valid, and every change of state is a
- * compare-and-set.
+ * compare-and-set. `modules.member` is this node's in-memory state of its mirrors. `localSite.quorum` exchanges
+ * checkpoints with a majority of this site's members.
  */
 export class MirrorWorker {
   readonly #bucket: BucketName;
@@ -56,11 +59,11 @@ export class MirrorWorker {
   readonly #startedAt: number;
   readonly #failures = new Map<Task, unknown>();
   #puller: Puller | undefined;
-  /** From the puller: why the copy is not known to be complete, although changes are arriving. */
+  /** From the puller's last step: why the copy may be incomplete, although nothing has failed. */
   #warning: string | undefined;
   /** The peer's state at the last poll; undefined if that failed, or this member is not the worker. */
   #peer: SiteState | undefined;
-  /** The revision of this site's mirror at the start of the last poll that has ended. */
+  /** The revision of this site's mirror at the last poll, even a failed one. Reports say that they describe it. */
   #polledRevision: number | undefined;
   /** This member has fetched the checkpoint from a majority since it became the worker. */
   #hasCheckpoint = false;
@@ -159,19 +162,25 @@ export class MirrorWorker {
       this.#polledRevision = local.revision;
     }
     const state = this.#peer;
-    // The restore check detects a site that was restored from older disks, and can need every member. So it is skipped
-    // on `diverge`: the peer was promoted without this site, which must become read-only at once.
-    // Each step runs only if the earlier ones have changed nothing, which they show by returning `local` itself.
-    const isReplaced = reactionTo(local, state.mirror) === "diverge";
-    let next = isReplaced ? local : await this.#restoreCheck.react(local, state);
+    // Three steps, each only if the earlier ones have changed nothing, which they show by returning `local` itself:
+    // 1. Check whether a site was restored from older disks. That can need every member, so it is skipped on `diverge`:
+    //    the peer has become the writable site without this one, which must become read-only at once.
+    // 2. Change phase in reaction to the peer's phase.
+    // 3. Raise this site's mark (see `#notePeer`). That changes the checkpoint, and not `local`.
+    const mustDiverge = reactionTo(local, state.mirror) === "diverge";
+    let next = mustDiverge ? local : await this.#restoreCheck.react(local, state);
     if (next === local) next = await this.#controller.react(local, state);
     if (next === local) await this.#restoreCheck.advance(local, state);
     return this.#change(local, next);
   }
 
   /**
-   * Records in the checkpoint the peer's clock offset, its progress, and its mark. The mark is a counter that only
-   * grows. This site echoes it, so that the peer notices if it was restored from older disks (`RestoreCheck`).
+   * Records in the checkpoint what a poll has shown, unless the response is from another mirror than the known peer:
+   *
+   * - How far the peer's wall clock is ahead, and how far its HLC timestamps are, which a forced promotion must exceed.
+   * - Its mark, a counter that it raises as replication progresses. This site's poll responses echo it, so a peer that
+   *   was restored from older disks sees a higher mark than its own.
+   * - Up to when its copy is complete, if both sites are in the same epoch (`arePaired`).
    */
   #notePeer(
     local: Mirror,
@@ -184,8 +193,7 @@ export class MirrorWorker {
       clockOffsetErrorMs: clockOffset.errorMs,
       timestampOffsetMs: msOfTimestamp(timestamp) - requestedMs,
       ...(storedMark !== undefined && { peerMark: { id: mirror.id, mark: storedMark } }),
-      // `complete` says up to when the peer's copy has all writes. This site sent those, so `senderMs` is already a
-      // time on the local clock.
+      // This site is the sender of the peer's copy, so the sender's clock is the local one, and both times are equal.
       ...(complete &&
         arePaired(local, mirror) && {
           peerComplete: { senderMs: complete.senderMs, localMs: complete.senderMs },
@@ -200,7 +208,7 @@ export class MirrorWorker {
     [this.#puller, this.#warning] = [undefined, previous?.warning];
     if (!isReceiving(local) || !this.#isWorker) return TICK_MS;
     if (this.#peer === undefined || !canReplicate(this.#peer.mirror, local)) return TICK_MS;
-    // Replicas accept mirrored `strong` records as repairs, even on a nearly full disk. So the worker must stop itself.
+    // The worker must stop itself, because a nearly full replica would still accept `strong` records, as repairs.
     if (this.#modules.isDiskLow())
       throw new KvError("no-space", `${this.#modules.self} has no disk space`);
     const puller =
@@ -214,8 +222,8 @@ export class MirrorWorker {
     const { isDiskLow, member, telemetry } = this.#modules;
     const { retainedBytes } = member.state(this.#bucket);
     // A peer that is down must not fill this disk with the tombstones kept for it. So any member, not just the worker,
-    // can detach the mirror. A `siblings` mirror never detaches, because the reseed that follows could not tell which
-    // siblings were superseded here.
+    // can detach the mirror, which keeps its phase. A `siblings` mirror never detaches, whatever the space, because the
+    // reseed that follows could not tell which siblings were superseded here.
     if (
       local.phase === "active" &&
       this.#modules.clusterConfig().buckets.get(this.#bucket)?.mode !== "siblings" &&

@@ -4,12 +4,14 @@ import { isTimestamp, NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts"
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
 import { damagedEntry, metaKey, encodeMeta, decodeMeta } from "./meta.ts";
 
+/** "floor" is the earlier name of the watermark, and stays on disk. */
 const WATERMARK_KEY = metaKey("floor");
 
 /**
- * Says which scrubs (step 2 at {@link GcWatermark}) remain valid after this node restarts. A crash could undo unsynced
- * writes that a scrub has seen here, so a restart would normally require a new scrub. But a scrub for a write fence
- * higher than `above` has made the data directory `directoryId` flush what it compared.
+ * Says which scrubs (full anti-entropy passes; step 2 below) still count after this node restarts. Say a scrub saw an
+ * unsynced tombstone here: a crash could undo it, so that scrub proves nothing. Earlier releases had that gap. Every
+ * scrub for a fence higher than `above` makes this node flush, and so counts. That holds only while the data directory
+ * has the id `directoryId`: it gets a new one when it has lost data.
  */
 interface FlushedPasses {
   readonly directoryId: string;
@@ -17,7 +19,8 @@ interface FlushedPasses {
 }
 
 /**
- * Stores the two timestamps that make tombstone garbage collection safe on this replica. `TombstoneGc` raises them.
+ * Stores the two timestamps that make tombstone garbage collection safe on this replica. `TombstoneGc` raises them. The
+ * other three fields record from when on the guarantees that later releases added hold.
  *
  * - The write fence, `fence`: the replica rejects client writes (`KeyCommit`) and ballots (`Replica`) at or below it.
  * - The local GC watermark, `local`: up to it, the replica has on disk every version that any replica has, or a newer
@@ -31,8 +34,8 @@ interface FlushedPasses {
  * So a tombstone is removed only after these steps:
  *
  * 1. Every member stores a fence of at least 200. From then on the stalled PUT is rejected wherever it arrives, so the
- *    set of versions up to 200 can no longer grow. New writes are unaffected: timestamp queries report the fence, and
- *    so they get a higher timestamp.
+ *    set of versions up to 200 can no longer grow. New writes are unaffected: replicas report the fence to the
+ *    coordinator, which picks a higher timestamp.
  * 2. A scrub, a full anti-entropy pass, starts after that and makes the replicas of every key equal. Each now has the
  *    tombstone instead of the value. Without the fence, a version could arrive just behind the scrub.
  * 3. Every member waits out the repairs in flight, flushes its disk, and raises `local` to that fence.
@@ -71,7 +74,7 @@ export class GcWatermark {
   }
 
   /**
-   * Records of `strong` buckets, which are Paxos registers, are collected only once the watermark is above this.
+   * Records of `strong` buckets, which are Paxos registers, are collected only once the watermark passes this.
    * Releases up to 0.5.0 raised the watermark without fencing ballots or comparing all registers, so a lower one proves
    * nothing about them. undefined until the upgrade is finalised, which rules out a rollback to such a release.
    */

@@ -20,6 +20,7 @@ import type { WriteHistory } from "./history/write-history.ts";
 
 const APPLIED: ReplicaResponse<"applied"> = { kind: "ok", value: "applied" };
 const DAMAGED: ReplicaResponse<"applied"> = { kind: "refused", reason: "damaged-record" };
+/** Here `expired` means that the write is too old. It has nothing to do with a TTL. */
 const FENCED: ReplicaResponse<"applied"> = { kind: "refused", reason: "expired" };
 
 /**
@@ -27,8 +28,8 @@ const FENCED: ReplicaResponse<"applied"> = { kind: "refused", reason: "expired" 
  *
  * - `full`: the complete record, or undefined if the key is absent.
  * - `metadata`: a large record whose value was not read.
- * - `quarantined`: the record was found corrupt. `record` is only what has been written since, and with `isUnread` even
- *   that has yet to be read.
+ * - `quarantined`: the record was found corrupt. `record` is only what has been written since, and is stored with the
+ *   flag "unconfirmed". `isUnread`: that record is large, and its value was not read.
  */
 export type Mergeable = Exclude<StoredMetadata, { kind: "failed" | "newer" }>;
 
@@ -42,8 +43,12 @@ interface KeyCommitModules {
  * All writes to one key in one batch of the `CommitQueue`. `merge` applies them in order to the stored record, and the
  * queue then reads from this object what to store, what to update in its caches and trees, and how to respond.
  *
- * This is where a replica enforces its write fence, the timestamp up to which it refuses client writes as too late: see
- * `#isFenced`. A register is the record of a `strong` key, which holds its Paxos state.
+ * A register is the record of a `strong` key, which holds its Paxos state. The kinds of `QueuedWrite` are:
+ *
+ * - A client write (`isClientWrite`) or a repair from another replica: its `record` is merged, unless it is so old that
+ *   it could resurrect a deleted key (`#isFenced`).
+ * - A Paxos request or a maintenance task: its function `next` computes the new record.
+ * - A restore (`isRestore`): it ends a quarantine with the record of a quorum of peers, undefined if they have none.
  */
 export class KeyCommit {
   readonly key: RecordKey;
@@ -51,14 +56,14 @@ export class KeyCommit {
   readonly id: string;
   readonly writers: QueuedWrite[];
   /** Writes rejected because a tombstone that superseded them may have been garbage-collected. Very rare. */
-  #fenced: Set<QueuedWrite> | undefined;
+  #fencedWrites: Set<QueuedWrite> | undefined;
   /** The record after all writes; undefined if the key is absent. */
   merged: KvRecord | undefined;
   /** Readers may see a different result than before. A register's new promise alone is invisible to them. */
   isVisibleChange = false;
   /** The stored bytes must be replaced or removed. */
   isChanged = false;
-  #before: "intact" | "quarantined" = "intact";
+  #storedState: "intact" | "quarantined" = "intact";
   /** The size of the stored record; undefined if it is corrupt or is being rewritten. */
   #replacedBytes: number | undefined;
   /** What the stored record contributes to its Merkle tree; undefined if it is corrupt. */
@@ -67,7 +72,7 @@ export class KeyCommit {
   replacedCharge: Charge | undefined;
   /** Only the stored record's metadata was merged, but its values may survive. Merge again with the full record. */
   needsValues = false;
-  /** The changes to the indexes of leases and intents, if `merged` needs any. */
+  /** The changes to the indexes of leases and of intents (transaction locks), if `merged` needs any. */
   indexWrites: readonly StorageWrite[] | undefined;
 
   readonly #modules: KeyCommitModules;
@@ -100,7 +105,7 @@ export class KeyCommit {
   merge(stored: Mergeable, fence: HlcTimestamp, sizes: Pick<StoredSizes, "covers">): void {
     const { history } = this.#modules;
     const before = stored.kind === "metadata" ? stored.metadata.record : stored.record;
-    this.#before = stored.kind === "quarantined" ? "quarantined" : "intact";
+    this.#storedState = stored.kind === "quarantined" ? "quarantined" : "intact";
     this.#replacedBytes = storedBytesOf(stored);
     this.replacedHash =
       stored.kind === "quarantined"
@@ -111,22 +116,22 @@ export class KeyCommit {
         ? chargeOf(this.key, stored.kind === "metadata" ? stored.metadata : before)
         : undefined;
     this.merged = before;
-    this.#fenced = undefined;
+    this.#fencedWrites = undefined;
     for (const writer of this.writers) {
       const { record, next } = writer;
-      // A Paxos request or a maintenance task computes the next record itself. On a quarantined key it is refused.
+      // On a quarantined key, `responseTo` refuses such a write.
       if (next !== undefined) {
         if (stored.kind !== "quarantined") this.#setMerged(next(this.merged));
         continue;
       }
-      // A restore replaces a quarantined register instead of merging with it. That is safe, because the replica casts
-      // no Paxos vote during a quarantine. A merge could keep a value whose tombstone the others have collected.
+      // A restore discards a quarantined register, because a merge could keep a value whose tombstone the others have
+      // collected. No Paxos vote is lost: the replica casts none during a quarantine.
       if (writer.isRestore && stored.kind === "quarantined" && this.merged?.mode === "strong")
         this.merged = undefined;
       if (record === undefined) continue;
       if (this.#isFenced(writer, record, fence)) {
-        this.#fenced ??= new Set();
-        this.#fenced.add(writer);
+        this.#fencedWrites ??= new Set();
+        this.#fencedWrites.add(writer);
         continue;
       }
       this.#setMerged(merge(this.key, this.#baseFor(writer), record));
@@ -136,8 +141,8 @@ export class KeyCommit {
     }
     // The ids of the writes in the corrupt record are lost, so the write history is no longer complete.
     if (this.endsQuarantine) history.noteGap(partitionOfRecordKey(this.key));
-    // A rewrite stores the record again as if the old one were unknown, which removes any orphaned value or index entry
-    // of the key. It skips a quarantined key: without its corrupt bytes, the key would look absent after a restart.
+    // The maintenance task `rewrite` stores the record as if the old one were unknown, which removes any orphaned value
+    // or index entry. It skips a quarantined key: without its corrupt bytes, the key would look absent after a restart.
     const isRewritten =
       stored.kind !== "quarantined" && this.writers.some(({ rewrites }) => rewrites === true);
     if (isRewritten) this.#replacedBytes = undefined;
@@ -153,10 +158,10 @@ export class KeyCommit {
   }
 
   /**
-   * The record into which the write is merged: normally the current one. During a resync, a `siblings` record may come
-   * from an old disk. Say it has value A, which B has since superseded on the other replicas, and garbage collection
-   * has pruned the version vector entry that proves it. A plain merge would revive A as a sibling of B. So the values
-   * up to the GC watermark `correctsUpTo` that the incoming record lacks are removed first.
+   * The record into which the write is merged: normally the stored one. But during a resync, this node's disk may be
+   * old. Say it has sibling A, which B has since superseded on the other replicas, and tombstone GC has pruned the
+   * version vector entry that proves it. A plain merge would revive A beside B. So the stored record first loses its
+   * values up to the GC watermark `correctsUpTo` that the incoming record lacks.
    */
   #baseFor({ correctsUpTo, record }: QueuedWrite): KvRecord | undefined {
     const { key, merged } = this;
@@ -166,8 +171,8 @@ export class KeyCommit {
   }
 
   /**
-   * Tells the lease timers, the open intents and the write history of each step, before the batch is stored. A later
-   * promise in the same batch already reports from them, for example what is left of a lease.
+   * Tells the lease timers, the open intents and the write history of each step, before the batch is stored. They must
+   * be current, because the response to a later Paxos prepare in the batch reads them, as for the rest of a lease.
    */
   #setMerged(merged: KvRecord | undefined): void {
     this.#modules.leases.note(this.key, this.merged, merged);
@@ -183,9 +188,9 @@ export class KeyCommit {
    * store the deleted value. The replica cannot tell this from a key that was never deleted, so it refuses both.
    *
    * - A client write is refused at or below the fence. One that changes nothing is harmless, and is acknowledged.
-   * - A repair is refused only up to its own limit, `above`. One that a member sends has none, because the scrub (full
-   *   anti-entropy) must spread old versions, and tombstone GC waits for such repairs in flight. A repair from a
-   *   coordinator-only node has a limit, and so has a record that this replica fetches itself (`record-puller.ts`).
+   * - A repair ignores the fence, because anti-entropy must spread old versions. One that a member sends is never
+   *   refused: tombstone GC waits for those in flight. One from a coordinator-only node (a node without data), or one
+   *   that this replica fetches itself, brings its own limit, and must be newer than `above`.
    * - A register is not checked here: `Replica` rejects its ballots up to the fence.
    */
   #isFenced({ above, isClientWrite }: QueuedWrite, record: KvRecord, fence: HlcTimestamp): boolean {
@@ -220,28 +225,28 @@ export class KeyCommit {
     return this.writers.every((writer) => writer.isMirrored === true);
   }
 
-  /** The result is the tombstone of a batched delete. Many of those would push the live records out of the cache. */
+  /** The result is a tombstone from a multi-key message (`isGrouped`). Many would evict live records from the cache. */
   get isBulkDelete(): boolean {
     const { merged, writers } = this;
     return writers[0]?.isGrouped === true && merged?.mode === "lww" && merged.isDeleted;
   }
 
   get endsQuarantine(): boolean {
-    return this.#before === "quarantined" && this.writers.some(({ isRestore }) => isRestore);
+    return this.#storedState === "quarantined" && this.writers.some(({ isRestore }) => isRestore);
   }
 
   /** The record is not quarantined after this commit. */
   get isConfirmed(): boolean {
-    return this.#before === "intact" || this.endsQuarantine;
+    return this.#storedState === "intact" || this.endsQuarantine;
   }
 
   /** A corrupt register rejects promises and accepts, because its earlier promises are unknown. */
   responseTo(writer: QueuedWrite): ReplicaResponse<"applied"> {
-    if (this.#fenced?.has(writer) === true) return FENCED;
-    return writer.next === undefined || this.#before === "intact" ? APPLIED : DAMAGED;
+    if (this.#fencedWrites?.has(writer) === true) return FENCED;
+    return writer.next === undefined || this.#storedState === "intact" ? APPLIED : DAMAGED;
   }
 
-  /** The storage write for `merged`. If a repair found that the key is absent, this removes the corrupt bytes. */
+  /** The storage write for `merged`. If a restore found that the key is absent, this removes the corrupt bytes. */
   get write(): StorageWrite | undefined {
     const { key, merged } = this;
     const replacedBytes = this.#replacedBytes;
@@ -255,7 +260,10 @@ export class KeyCommit {
   }
 }
 
-/** Whether a merge would add a live sibling that is so old that the entry which superseded it may have been pruned. */
+/**
+ * Whether a merge would add a sibling so old that the version vector entry which superseded it may have been pruned.
+ * One that has expired on every clock is harmless, because no read returns it.
+ */
 function resurrectsSibling(
   stored: KvRecord | undefined,
   merged: KvRecord,
@@ -266,7 +274,7 @@ function resurrectsSibling(
   return added.some(({ version }) => !isExpiredEverywhere(version, watermark));
 }
 
-/** @returns undefined if it is not known. */
+/** @returns the size of the stored record; undefined if it is quarantined */
 export function storedBytesOf(stored: Mergeable): number | undefined {
   if (stored.kind === "metadata") return stored.metadata.recordBytes;
   return stored.kind === "full" ? (stored.record?.bytes.length ?? 0) : undefined;

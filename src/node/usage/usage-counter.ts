@@ -32,8 +32,9 @@ interface Count extends ScannedUsage {
 }
 
 /**
- * Counts the keys and bytes that this member stores. It counts only on request, and only if something has changed since
- * the last count. Nothing is persisted and writes do no bookkeeping, so the figures cannot drift.
+ * Counts the keys and bytes that this member stores, from a sample if there are many. It counts only on request, and
+ * only if something has changed since the last count. Nothing is persisted and writes do no bookkeeping for it, so
+ * errors do not accumulate. The quota figures are not counted here, but come from the store (`quotaSizes`).
  */
 export class UsageCounter extends Worker {
   readonly #id: NodeId;
@@ -69,7 +70,7 @@ export class UsageCounter extends Worker {
     return Math.max(0, Math.ceil(this.#nextCountAt - this.#modules.clock.now()));
   }
 
-  /** This member's bytes of each bucket with a quota. A size is null for a partition that it cannot report. */
+  /** This member's bytes of each bucket with a quota, summed over the partitions whose size it knows. */
   #quotas(): readonly QuotaUsage[] {
     const { clusterConfig, quotaSizes } = this.#modules;
     return [...clusterConfig().buckets].flatMap(([name, { quotaBytes }]) => {
@@ -85,7 +86,7 @@ export class UsageCounter extends Worker {
     return fingerprint === this.#fingerprint() && this.#modules.clock.wallMs() < validUntilMs;
   }
 
-  /** Changes with every commit, because the record cache numbers the commits of each partition. */
+  /** Changes with every commit, because a partition's ticket is the record cache's number for its last commit. */
   #fingerprint(): string {
     const { cache, clusterConfig, isInSync } = this.#modules;
     const tickets = Array.from({ length: PARTITION_COUNT }, (_, partition) =>
@@ -107,7 +108,7 @@ export class UsageCounter extends Worker {
       },
       { isInSync, isStopped, storage },
     );
-    // A failed count is charged like a full sample, so that its retries are rate-limited too.
+    // The work done, as a number of small records. A failed count costs a full sample, so retries are limited too.
     let cost = SAMPLE_RECORDS;
     try {
       const scanned = await scan.run();
@@ -116,7 +117,6 @@ export class UsageCounter extends Worker {
     } catch (error) {
       telemetry.log.warn({ err: error }, "the stored keys could not be counted");
     }
-    // `cost` is the work done, as a number of small records.
     this.#nextCountAt = begun.begunAt + (1_000 * cost) / RECORDS_PER_SECOND;
   }
 }

@@ -27,24 +27,26 @@ import { exists } from "../files/exists.ts";
 
 /** Where LevelDB lives within the data directory. */
 const DATABASE = "db";
-/** A file beside the database: as long as it exists, the database must be salvaged before it is used. */
-const MARKER = "salvage";
 /**
- * The marker's content if the damage was found at startup, and so is visible in the database's files. A running node
- * writes an empty marker, because the damage that it finds may leave no trace in them.
+ * A file beside the database: as long as it exists, the database must be salvaged before it is used. Its content is:
+ *
+ * - "startup": the startup check found the damage, so it is visible in the database's files.
+ * - empty: a running node found it, and it may have left no trace in the files.
+ * - "in parts": release 0.7.0 asked for its own kind of salvage.
  */
+const MARKER = "salvage";
 const FOUND_AT_STARTUP = "startup";
 /** During a salvage: the damaged database, and the new one until it is complete. */
 const DAMAGED = "db.damaged";
 const UNFINISHED = "db.salvaging";
 /**
- * The new database of a salvage that frees the old tables as it goes. It may have the only copy of their records. Its
- * name differs, because every release deletes the {@link UNFINISHED} database of an interrupted salvage.
+ * Replaces {@link UNFINISHED} if the salvage frees the old tables as it goes. It may then have the only copy of their
+ * records, so it needs another name: every Quorate release deletes a leftover `db.salvaging`.
  */
 const MOVED = "db.moved";
 /** What an interrupted salvage of release 0.7.0 or earlier may have left behind. */
 const PARTS = "db.parts";
-/** A file in the database that names its node, in case the damage destroys the identity entry. */
+/** A file in the database that names its node, in case the damage destroys the LevelDB entry that does. */
 const OWNER = "OWNER";
 /** How many damaged databases are kept, as `db.damaged-1` and so on. When there are that many, no salvage begins. */
 const KEPT_MAX = 8;
@@ -70,9 +72,9 @@ export interface DatabaseModules extends CheckedStorageModules {
   readonly copyRecords: (parts: {
     from: StorageReader;
     to: Storage;
-    /** `from` has lost files or log records. */
+    /** Files or log records of `from` are missing or unreadable, so related entries may be missing. */
     isIncomplete?: boolean;
-    /** `from` is known to have every fsynced write, despite the damage. */
+    /** `from` is known to have every fsynced write. If all its records are intact too, no data loss is recorded. */
     hasAllWrites?: boolean;
     /** Set if the old tables are freed as they are copied. */
     progress?: CopyProgress | undefined;
@@ -145,7 +147,7 @@ async function openOrSalvage(
     await makePrivateFolder(path);
     await refuseIfInUse(path);
     if (!options.salvage && !(await exists(join(data, MARKER)))) {
-      const opened = await openOrDamage(options, modules);
+      const opened = await openUnlessDamaged(options, modules);
       if (opened instanceof CheckedStorage) return opened;
       // The files also look inconsistent if another process has opened them during the check.
       await refuseIfInUse(path);
@@ -160,7 +162,7 @@ async function openOrSalvage(
   await rename(join(data, name), join(data, DATABASE));
   const setAside = await completeSalvage(data);
   telemetry.log.warn({ ...count, setAside }, "the database was salvaged");
-  const opened = await openOrDamage(options, modules);
+  const opened = await openUnlessDamaged(options, modules);
   if (opened instanceof CheckedStorage) return opened;
   throw new KvError(
     "directory-damaged",
@@ -185,8 +187,8 @@ async function recoverMoved(data: string, { telemetry }: DatabaseModules): Promi
   const path = join(data, DATABASE);
   await refuseIfInUse(path);
   if (await TableRelease.hasBegun(path)) {
-    // A salvage has begun to free the tables of `db`, so that is the source. After a rollback, an earlier release has
-    // failed to salvage it, and has given it its old name back.
+    // `db` is the source, because a salvage has begun to free its tables. This happens after a downgrade: the earlier
+    // release fails to salvage `db.damaged`, and renames it to `db`.
     await rename(path, join(data, DAMAGED));
   } else if (await exists(path)) {
     // Another database has taken the source's place, so the salvage cannot resume.
@@ -194,7 +196,7 @@ async function recoverMoved(data: string, { telemetry }: DatabaseModules): Promi
     telemetry.log.warn({ setAside }, "the records of an abandoned salvage were set aside");
   } else {
     // Only the partial copy is left, so it becomes the database.
-    // A salvage notes the data loss in the copy before the first record, so the node will know that it is incomplete.
+    // `copyRecords` writes a data-loss entry before the first record, so the node will know that it is incomplete.
     telemetry.log.error({}, `${DAMAGED} is gone; only the records that were salvaged remain`);
     await rename(join(data, MOVED), path);
     await rm(join(data, MARKER), { force: true });
@@ -202,8 +204,8 @@ async function recoverMoved(data: string, { telemetry }: DatabaseModules): Promi
   await syncDirectory(data);
 }
 
-/** @returns a description of the damage if the database must be salvaged */
-async function openOrDamage(
+/** @returns the open database, or a description of the damage if it must be salvaged */
+async function openUnlessDamaged(
   options: DatabaseOptions,
   modules: DatabaseModules,
 ): Promise<CheckedStorage | string> {
@@ -248,16 +250,12 @@ async function writeMarker(data: string, content: string): Promise<void> {
   await syncDirectory(data);
 }
 
-/** Whether the damaged database is known to have lost no fsynced write. */
-async function isDamageHarmless(data: string): Promise<boolean> {
-  return (await isFoundAtStartup(data)) && hasAllWrites(join(data, DAMAGED));
+async function filesHaveAllWrites(data: string): Promise<boolean> {
+  return (await isDamageVisibleInFiles(data)) && hasAllWrites(join(data, DAMAGED));
 }
 
-/**
- * False if the node had already run with the damage, and marked its database for a salvage. A salvage without a marker
- * was forced by the `salvage` option.
- */
-async function isFoundAtStartup(data: string): Promise<boolean> {
+/** Whether the files can be trusted to show all damage: the startup check found it, or `--salvage` left no marker. */
+async function isDamageVisibleInFiles(data: string): Promise<boolean> {
   const marker = join(data, MARKER);
   return !(await exists(marker)) || (await readFile(marker, "utf8")) === FOUND_AT_STARTUP;
 }
@@ -291,18 +289,17 @@ async function salvage(
   for (const name of [UNFINISHED, MOVED]) await refuseIfInUse(join(data, name));
   await rm(join(data, UNFINISHED), { recursive: true, force: true });
   await rm(join(data, PARTS), { recursive: true, force: true });
-  // Rewrite the marker as an empty file, because release 0.7.0 may have left a content that asks for its own kind of
-  // salvage ("in parts"). `TableRelease` makes a database unopenable before it frees a table, so that no earlier
-  // release uses what is left. After a rollback, 0.7.0 would bypass that protection if it found that content.
-  if (!(await isFoundAtStartup(data))) await markForSalvage(data);
+  // Empty the marker, in case it says "in parts". After a downgrade, 0.7.0 would run that salvage, which ignores the
+  // seal by which `TableRelease` keeps earlier releases from using a database with freed tables.
+  if (!(await isDamageVisibleInFiles(data))) await markForSalvage(data);
   const isResumed = await exists(join(data, MOVED));
   const name = isResumed || (await isShortOfSpace(options, modules)) ? MOVED : UNFINISHED;
   let progress: TableRelease | undefined;
   try {
     // A new salvage discards the progress that an earlier one recorded, because that describes another copy.
     await (isResumed ? checkMoved(data, modules) : TableRelease.reset(damaged));
-    // The write buffers are sized from `diskFreeBytesMin`, which this disk may not have. 0 sizes them from its free
-    // space.
+    // LevelDB's write buffers are sized to fit in `diskFreeBytesMin`, but less than that may be free here. With 0, they
+    // are sized from the actual free space.
     const limits = name === MOVED ? { ...options, diskFreeBytesMin: 0 } : options;
     const count = await withNewDatabase(join(data, name), limits, async (to) => {
       // The new database must not lose its name in a power cut.
@@ -310,9 +307,10 @@ async function salvage(
       const from = await SalvageReader.open(damaged);
       try {
         await checkOwner(from, options, modules);
-        // A resumed salvage may have freed tables, so a loss cannot be ruled out. `hasUnreadableFile` is checked too,
-        // because a failing disk may give `isDamageHarmless` a file that it did not give `from`.
-        const isLossless = !isResumed && !from.hasUnreadableFile && (await isDamageHarmless(data));
+        // A resumed salvage may have freed tables, so a loss cannot be ruled out. On a failing disk, a file that `from`
+        // could not read may be readable a moment later, so the check of the files is not enough.
+        const isLossless =
+          !isResumed && !from.hasUnreadableFile && (await filesHaveAllWrites(data));
         if (name === MOVED) progress = await TableRelease.open(damaged, from);
         return await modules.copyRecords({
           from,
@@ -327,7 +325,7 @@ async function salvage(
     });
     return { name, count: { ...count, ...(progress && { freedTables: progress.freedTables }) } };
   } catch (error) {
-    // Another process began to salvage at the same moment, and both databases are its own.
+    // Another process began to salvage at the same moment. Leave the damaged database and the copy to it.
     if (hasCode(error, "directory-in-use")) throw error;
     const hasFreed = progress !== undefined && progress.freedTables > 0;
     if (isResumed || hasFreed || (await TableRelease.hasBegun(damaged))) {

@@ -20,7 +20,7 @@ import type { PeerIdentity } from "./handshake.ts";
 import { PeerLink, type PeerLinkOptions, type ReachablePeer } from "./peer-link.ts";
 import { PeerListener } from "./peer-listener.ts";
 
-/** A run is a random id of this process. Peers compare runs to detect two processes with the same node id. */
+/** The size of `run`, a random id of this process. Peers compare it to detect two processes with one node id. */
 const RUN_BYTES = 8;
 
 export interface PeerTransportOptions extends Omit<
@@ -31,8 +31,8 @@ export interface PeerTransportOptions extends Omit<
   /** The listen address; undefined if no peer dials this node. */
   readonly address: Address | undefined;
   /**
-   * The peers in this node's options. Their addresses are tried in turn with those in the layout and those that peers
-   * advertise, because any of them may be out of date.
+   * The members in this node's options, which may include itself. Their addresses are tried in turn with those in the
+   * layout and those that peers advertise, because any of them may be out of date.
    */
   readonly peers: readonly Member[];
 }
@@ -70,7 +70,7 @@ export class PeerTransport implements Transport {
       id,
       clusterId,
       secret,
-      // A getter, because each handshake must present the current layout version.
+      // A getter, because each handshake must present the current epoch, the layout's version.
       get epoch() {
         return events.layout().epoch;
       },
@@ -94,7 +94,7 @@ export class PeerTransport implements Transport {
       for (const [peer, address] of others) this.#links.get(peer)?.onGossip(address);
     };
     const onConnected = (peer: NodeId): void => {
-      // The listener can now compare runs, and closes an inbound connection from another process with this id.
+      // The peer's `run` is now known, so the listener closes an inbound connection from another process with its id.
       listener?.reached(peer);
       events.onConnected?.(peer);
     };
@@ -108,8 +108,8 @@ export class PeerTransport implements Transport {
   /** Sets the peers: accepts their connections, dials the new ones, and closes the links to all others. */
   reach(members: readonly Member[]): void {
     const { listener, linkTo } = this.#running;
-    const reached = members.map((member) => this.#reachable(member));
-    listener?.accept(reached);
+    const peers = members.map((member) => this.#withAddresses(member));
+    listener?.accept(peers);
     for (const [peer, link] of this.#links) {
       if (members.some(({ id }) => id === peer)) continue;
       link.close();
@@ -117,7 +117,7 @@ export class PeerTransport implements Transport {
       // A rotation of the cluster secret waits for the members that lack the new one, but not for one that has left.
       this.#options.identity.secret.forget(peer);
     }
-    for (const peer of reached) {
+    for (const peer of peers) {
       if (peer.id === this.#options.identity.id) continue;
       const link = this.#links.get(peer.id);
       if (link !== undefined) {
@@ -143,7 +143,7 @@ export class PeerTransport implements Transport {
   }
 
   /** The addresses to try: the one in this node's options first, and then the layout's if it differs. */
-  #reachable({ id, address }: Member): ReachablePeer {
+  #withAddresses({ id, address }: Member): ReachablePeer {
     const configured = this.#options.peers.find((peer) => peer.id === id)?.address;
     const isOther = configured !== undefined && addressText(configured) !== addressText(address);
     return { id, addresses: isOther ? [configured, address] : [address] };

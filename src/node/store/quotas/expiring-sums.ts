@@ -15,7 +15,7 @@ interface Slot {
   readonly bytes: Float64Array;
 }
 
-/** As JSON. */
+/** The state of an {@link ExpiringSums}, in a form that can be stored as JSON. */
 export interface SavedSums {
   readonly nowMs: number;
   readonly sums: readonly number[];
@@ -28,8 +28,8 @@ export interface SavedSums {
  *
  * So a charge with a TTL is also added to a slot: an interval of expiry times, whose total is subtracted once all of it
  * has expired. The slot follows from the charge alone, so an overwrite can subtract the charge again without an index
- * of keys. Longer TTLs get wider slots. A slot spans 1/128 to 1/64 of its TTL, so each power of two of TTLs has at
- * most about 128 slots of 2 KiB at a time, however many values there are.
+ * of keys. Longer TTLs get wider slots. A slot spans 1/128 to 1/64 of its TTL, so all TTLs from 2^k to 2^(k+1) ms
+ * share at most about 128 slots of 2 KiB at a time, however many values there are.
  */
 export class ExpiringSums {
   readonly #sums = new Float64Array(PARTITION_COUNT);
@@ -94,8 +94,8 @@ export class ExpiringSums {
     if (expiry !== undefined) {
       const id = slotIdOf(expiry);
       let slot = this.#slots.get(id);
-      // The charge is in no sum if it has expired and has no slot, or had expired before its slot was created. The
-      // second case arises when a slot is dropped, and a later charge creates one with the same id.
+      // Skip an expired charge that is in no sum: its slot was dropped, or it was never added. A later charge may have
+      // created a new slot with the same id, which `sinceMs` shows.
       if (expiry.atMs <= (slot?.sinceMs ?? this.#nowMs)) return;
       if (slot === undefined) {
         slot = { sinceMs: this.#nowMs, endsAtMs: 0, bytes: new Float64Array(PARTITION_COUNT) };

@@ -35,7 +35,7 @@ export interface Parameters {
   /** Selects one of a key's concurrent values (siblings) by its dot: the writer's id and its timestamp. */
   readonly version: string | undefined;
   readonly explain: ExplainChoice | undefined;
-  /** Long poll: respond only when there is a change or the timeout expires. */
+  /** For a read: a long poll, until there is a change. For a put: wait until the key has no value, as for a lock. */
   readonly wait: boolean;
   /** For a conditional put: its TTL is an exclusive lease. */
   readonly lease: boolean;
@@ -55,7 +55,7 @@ export interface Parameters {
   readonly cursor: string | undefined;
   /** For a mirror's differences: the last key of the previous page, as base64url. */
   readonly after: string | undefined;
-  /** Include each key's value. */
+  /** Include each key's value, or its metadata. */
   readonly values: boolean;
   readonly metadata: boolean;
   /** For removing a member: it is permanently dead. */
@@ -140,7 +140,7 @@ const KV_HEADERS = {
   ]),
   batch: new Set(["kv-request-id", "kv-write-id", "kv-attempt"]),
 } as const satisfies Readonly<Record<string, ReadonlySet<string>>>;
-/** For the switches that people mistake for durations. */
+/** For the booleans that people mistake for durations. */
 const DURATION_ADVICE: ReadonlyMap<string, string> = new Map([
   ["wait", ": use timeout to set how long to wait"],
   ["lease", ": use ttl to set its length, as in ?lease&ttl=10"],

@@ -52,10 +52,10 @@ import type { RouteModules } from "./route.ts";
 
 const DEFAULT_CONTENT_TYPE = "application/octet-stream";
 /**
- * Because of Last-Modified, browsers and proxies would otherwise serve an old value from their
- * caches for a while, even after a write.
+ * Makes browsers and proxies revalidate. With only Last-Modified, they would serve a cached value for a while, even
+ * after a write.
  */
-const REVALIDATED = ["Cache-Control", "no-cache"];
+const NO_CACHE_HEADER = ["Cache-Control", "no-cache"];
 
 /** A PUT sets these two fields once its body has arrived, which is cheaper than copying the request. */
 interface ParsedWrite extends WriteRequest {
@@ -96,10 +96,10 @@ export function handleKey(exchange: Exchange, modules: RouteModules): Promise<vo
 
 /**
  * Which of the user's rate limits the request counts against. Requests that look like the renewal or release of a lease
- * have their own, so that a burst of other requests does not cost a client its locks. They share it by priority, the
- * highest first:
+ * share a separate one, so that a burst of other requests does not cost a client its locks. Within it, there are three
+ * priorities, the highest first:
  *
- * - `renewal`: a conditional write that has a TTL and is marked as a lease.
+ * - `renewal`: a conditional write that has a TTL and is marked as a lease, by `?lease` or its Content-Type.
  * - `release-or-ttl`: a conditional delete with that mark, or any other conditional write with a TTL.
  * - `conditional-delete`: any other conditional delete, which may still release a lock.
  */
@@ -164,18 +164,20 @@ async function getKey(exchange: Exchange, target: KeyTarget, modules: RouteModul
 
 /** Whether the result differs from the version that the client has. If the client names none, any value counts. */
 function hasChanged(request: RequestHead, found: ReadResult): boolean {
-  const hasNone = !namesVersion(request);
+  const namesNoVersion = !namesVersion(request);
   const { version, expired } = found;
-  if (isConflict(found)) return hasNone || !clientHasVersion(request, siblingsEtag(found));
-  if (version?.content === undefined || expired) return !hasNone;
-  return hasNone || !clientHasVersion(request, etagOf(version), msOfTimestamp(version.timestamp));
+  if (isConflict(found)) return namesNoVersion || !clientHasVersion(request, siblingsEtag(found));
+  if (version?.content === undefined || expired) return !namesNoVersion;
+  return (
+    namesNoVersion || !clientHasVersion(request, etagOf(version), msOfTimestamp(version.timestamp))
+  );
 }
 
 /** Responds with all siblings. The client merges them and writes the result with their context. */
 function respondWithSiblings(exchange: Exchange, result: ReadResult): void {
   const { request } = exchange;
   const etag = siblingsEtag(result);
-  const headers = ["ETag", etag, ...REVALIDATED, ...tokenHeaders(result)];
+  const headers = ["ETag", etag, ...NO_CACHE_HEADER, ...tokenHeaders(result)];
   headers.push("KV-Quorum", quorumText(result.quorum));
   headers.push("Vary", "Accept");
   if (clientHasVersion(request, etag)) return exchange.respond(304, headers);
@@ -194,7 +196,7 @@ function respondWithVersion(
   if (version?.content === undefined || expired) throw keyNotFound(result);
   const etag = etagOf(version);
   const headers = ["ETag", etag, "KV-Write-Id", version.writeId, "KV-Quorum", quorumText(quorum)];
-  headers.push(...REVALIDATED, ...tokenHeaders(result));
+  headers.push(...NO_CACHE_HEADER, ...tokenHeaders(result));
   const { content, timestamp, expiresAt } = version;
   const modifiedMs = msOfTimestamp(timestamp);
   if (clientHasVersion(request, etag, modifiedMs)) return exchange.respond(304, headers);
@@ -325,7 +327,7 @@ function writeRequestOf(
     ttlSeconds,
     writeId: writeIdOf(request),
     attempt: attemptOf(request),
-    // These two tell the coordinator how old the request may be, for example if it waited in a paused node.
+    // The earliest time at which the client may have sent the request, and whether its arrival shows signs of a delay.
     sentAfter: exchange.sentAfter,
     arrival: exchange,
     context: contextOf(request),
