@@ -24,7 +24,7 @@ import type { Intent } from "../version/strong/intent.ts";
 import type { Step, StepResult } from "./transaction-step.ts";
 
 // The `forward` request and its response. A write to a `siblings` or `strong` key must run on one replica of the key,
-// its sequencer, which orders that key's writes. A coordinator forwards the whole write to it, and gets the result back.
+// its sequencer, which orders that key's writes. A coordinator forwards the whole write to it, and gets the result.
 // A "feature" below is enabled only once the upgrade to its release is finalised, so that every node can decode it.
 
 /**

@@ -63,12 +63,16 @@ export class PeerConnections {
         this.#disconnectFormerPeers();
       });
       this.#disconnectTimers.add(timer);
+    } else {
+      // An earlier timer would otherwise disconnect the next node that leaves too soon.
+      this.close();
     }
     return this.#connectTo([...members, ...lingering]);
   }
 
   close(): void {
     for (const timer of this.#disconnectTimers) timer.cancel();
+    this.#disconnectTimers.clear();
   }
 
   #disconnectFormerPeers(): void {
