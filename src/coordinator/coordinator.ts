@@ -96,6 +96,7 @@ export class Coordinator implements Operations {
   readonly #admission: Admission;
   readonly #batches: Batches;
   readonly #changeFeed: ChangeFeed;
+  /** Warns of keys like `/a/1` in a bucket that is partitioned by its first segment: they all share a partition. */
   readonly #leadingSlashes: LeadingSlashLog;
   readonly #listings: Listings;
   readonly #quotas: Quotas;
@@ -174,8 +175,8 @@ export class Coordinator implements Operations {
   async #write(request: WriteRequest): Promise<WriteResult> {
     const { content, user, wait } = request;
     const quota = this.#quotas.appliesTo(request) ? await this.#quotas.acquire(request) : undefined;
-    const admitted = quota?.request ?? request;
-    let { timeoutMs } = admitted;
+    const withQuota = quota?.request ?? request;
+    let { timeoutMs } = withQuota;
     let budget: BudgetReservation | undefined;
     let hasSucceeded = false;
     try {
@@ -186,7 +187,7 @@ export class Coordinator implements Operations {
         budget = await this.#writeBudget.acquire({ size, timeoutMs, refused, user });
         ({ timeoutMs } = budget);
       }
-      const result = await this.#coordinate(keyWriteOf(admitted, timeoutMs));
+      const result = await this.#coordinate(keyWriteOf(withQuota, timeoutMs));
       hasSucceeded = true;
       return result;
     } catch (error) {
@@ -215,8 +216,8 @@ export class Coordinator implements Operations {
     // 1. Wait for a newer cluster configuration, if this node knows of one.
     const configWait = admission.caughtUp(refused, until, operation);
     if (configWait !== undefined) await configWait;
-    // If the bucket was just removed and created again, a delayed write may be meant for the old one. A closed
-    // connection reveals that its client has given up, so wait briefly for such a close to be read.
+    // If the bucket was just removed and created again, a delayed write may be meant for the old one. The protocol
+    // refuses it in step 5 if its client has closed the connection, so wait briefly for such a close to be read.
     const closeWait = op === "read" ? undefined : reusedNames.settled(request);
     if (closeWait !== undefined) await closeWait;
 
@@ -240,7 +241,7 @@ export class Coordinator implements Operations {
       measureWrite(request.attempt, request.content, telemetry.metrics);
     }
 
-    // 4. Count the operation as in flight. Nothing may be awaited between step 2 and this: see `Admission.begin`.
+    // 4. Count the operation as in flight. An await since step 2 would let a rebalance miss this operation.
     const admitted = admission.begin({ op, mode, key, request, timeoutMs, begun, refused });
     try {
       // 5. Run the rounds against the replicas.
@@ -256,7 +257,7 @@ export class Coordinator implements Operations {
 
   /**
    * Runs the protocol of the bucket's mode. Its result counts only if the configuration lease is still valid
-   * afterwards.
+   * afterwards, because the node may have been suspended while the key moved to other replicas.
    */
   async #runProtocol(
     { op, request }: KeyRead | KeyWrite,
@@ -355,7 +356,7 @@ export class Coordinator implements Operations {
   }
 
   /**
-   * Guards an operator's change of a bucket against delay, as step 1 of `#coordinate` does for a write.
+   * Guards an operator's change of a bucket against delay, as `#coordinate` does for a write.
    *
    * @throws KvError if the request may have been meant for an earlier bucket of the same name
    */

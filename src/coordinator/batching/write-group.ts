@@ -33,8 +33,9 @@ interface KeyWrite extends TimestampQuery {
   /** The key's place in the batch, through which its result is reported. */
   readonly grouped: GroupedKey<WriteItem>;
   readonly plan: WritePlan;
-  /** The timestamp from this node's clock. The record gets a higher one if the query finds that necessary. */
+  /** This node's timestamp and writer identity. The record gets a higher timestamp if the query finds a newer one. */
   readonly assigned: AssignedTimestamp & Dot;
+  /** The responses to this key's timestamp query. `SubgroupQuery` counts whole messages instead. */
   readonly query: QueryQuorum;
 }
 
@@ -46,7 +47,7 @@ type KeyRecord = PlannedRecord & Pick<KeyWrite, "attempt" | "grouped">;
  */
 const QUERY_LINGER_MS = 500;
 
-/** Stands for a whole message in the quorum that counts messages. */
+/** The dummy response that `SubgroupQuery` counts for each successful message. */
 const RESPONDED: ReplicaResponse<TimestampQueryResponse> = {
   kind: "ok",
   value: { newest: NO_TIMESTAMP, known: undefined },
@@ -85,7 +86,8 @@ export async function writeGroup(
         );
         const assigning = assignPromptly(plan, modules.timestamps);
         const assigned = assigning instanceof Promise ? await assigning : assigning;
-        // Replicas note this, so that other attempts with the same write id learn of this one.
+        // This attempt's id (`tag`) and timestamp. Replicas note them, so that other attempts of the write
+        // learn of this one. Undefined if retries have no guarantee, as with R + W ≤ N.
         const attempt = announcedAttempt(plan, assigned.timestamp, modules);
         const {
           key,
@@ -116,24 +118,25 @@ export async function writeGroup(
       deadline,
       send: (replica, queries, onResponse, span) =>
         replica.queryTimestamps(queries, deadline.at, onResponse, span),
-      onEnded: (ended) => writeQueried(ended, run, modules),
+      onEnded: (ended) => runWritePhase(ended, run, modules),
     },
     modules,
   ).run();
 }
 
 /**
- * Runs the write phase. A retried write then checks that none of its other attempts has a higher timestamp. One that is
- * still in flight could otherwise arrive later, and overwrite the client's next write.
+ * Runs the write phase. A retry then checks that no other attempt has announced a higher timestamp, which could arrive
+ * late and overwrite the client's next write. If one has, the retry runs again as a single write, which makes the key's
+ * later writes exceed that timestamp.
  */
-async function writeQueried(
+async function runWritePhase(
   ended: readonly EndedSubgroup<SubgroupQuery>[],
   run: GroupRun,
   modules: ProtocolModules,
 ): Promise<void> {
   const quorums: SubgroupWrite<KeyRecord>[] = [];
   for (const each of ended) {
-    const queried = ifConnected(newWrites(each, run), run, modules);
+    const queried = failUnlessConnected(triageQueried(each, run), run, modules);
     const writes = queried.map(({ assigned, attempt, grouped, key, plan, query }) => ({
       attempt,
       grouped,
@@ -151,7 +154,7 @@ async function writeQueried(
     const version = { timestamp, writeId: plan.identity.writeId };
     const quorum = { needed: plan.w, acked, epoch: grouped.target.epoch };
     const written = { kind: "write", result: { version, context: undefined, quorum } } as const;
-    // A first attempt needs no check, and a write that announced no attempt in its query cannot be checked.
+    // A first attempt needs no check, and one that was not announced has no guarantee to check.
     if (attempt === undefined || plan.isRetry !== true) return run.settle(grouped, written);
     const onChecked = (isSafe: boolean): void =>
       isSafe ? run.settle(grouped, written) : run.runAsSingle(grouped);
@@ -164,27 +167,33 @@ async function writeQueried(
  * Returns the writes that go on to the write phase, and disposes of the others. If the subgroup's query has failed, all
  * of its writes fail. Otherwise, a write runs as a single operation in these cases:
  *
- * - A replica knows the write id (`witnesses`): the earlier attempt must be confirmed instead.
+ * - A replica has stored the write id (`witnesses`). That version must be replicated, instead of creating a second.
  * - A replica has seen the query of another attempt (`hasRival`), although the client calls this one the first.
  * - A replica has refused the key, so that the key's own quorum is not met.
- * - The replicas disagree on a timestamp above the assigned one, which needs a second query.
+ * - The replicas disagree on a timestamp above the assigned one. A retry may have been acknowledged between their
+ *   responses, so the write id must be looked up again.
  */
-function newWrites(
-  { quorum: { items, first: needed }, end, selector: round }: EndedSubgroup<SubgroupQuery>,
+function triageQueried(
+  { quorum: { items, first: needed }, end, selector }: EndedSubgroup<SubgroupQuery>,
   run: GroupRun,
 ): readonly KeyWrite[] {
   return items.filter(({ assigned, grouped, plan, query }) => {
     if (end !== "met") {
-      const error = queryFailure(plan, { end, needed, acked: query.acked, failed: round.requests });
+      const error = queryFailure(plan, {
+        end,
+        needed,
+        acked: query.acked,
+        failed: selector.requests,
+      });
       run.settle(grouped, { kind: "failed", error });
     } else if (query.witnesses.length > 0) {
       const { at, item } = grouped;
       const { contentHash } = plan.identity;
-      // After an earlier attempt, no failure may report that the write was not applied.
-      const isRetry = query.witnesses.some(({ write }) => write.contentHash === contentHash);
+      // Same id and content: count this as the client's second attempt, so that no failure reports "not applied".
+      const wasStored = query.witnesses.some(({ write }) => write.contentHash === contentHash);
       run.runAsSingle({
         at,
-        item: isRetry ? { ...item, attempt: Math.max(2, item.attempt) } : item,
+        item: wasStored ? { ...item, attempt: Math.max(2, item.attempt) } : item,
       });
     } else {
       const isUnmarkedRetry = query.hasRival && plan.isRetry !== true;
@@ -197,7 +206,7 @@ function newWrites(
 }
 
 /** Fails the writes of one subgroup unless W of its replicas are connected. */
-function ifConnected(
+function failUnlessConnected(
   writes: readonly KeyWrite[],
   run: GroupRun,
   modules: ProtocolModules,
@@ -243,6 +252,7 @@ class SubgroupQuery implements SubgroupQuorum<KeyWrite, TimestampQueryResponse> 
     );
   }
 
+  /** Responses are long overdue. With R + W ≤ N, the quorums now accept `size.least` instead of `size.needed`. */
   noteLongDelay(): void {
     this.#messages.noteLongDelay();
     for (const { query } of this.items) query.noteLongDelay();

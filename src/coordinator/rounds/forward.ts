@@ -24,7 +24,10 @@ export interface ForwardModules extends RoundModules {
   readonly sequencers: Sequencers;
 }
 
-/** Everything that a sequencer needs to run the operation. */
+/**
+ * Everything that a sequencer needs to run the operation. `intent` is `write`, `read` or `repair`, not a transaction's
+ * lock. `step` is one operation of a transaction on this key. `mustNotGrow` is set if the bucket is at its quota.
+ */
 export interface ForwardPlan
   extends
     WritePlan,
@@ -67,8 +70,8 @@ export async function forward(
     if (refusal !== undefined && plan.deadline.endsAt - now < (now - begun) / 2) break;
     let attempt = await forwardTo(plan, replica, modules);
     while (attempt.kind === "locked") {
-      // A step (one operation of a transaction on one key) is not retried here. Its transaction sends it again, with a
-      // new timeout.
+      // No backoff, because the replica has already waited. A step is not retried here: its transaction sends it again,
+      // with a new timeout.
       const { begunAt, endsAt } = plan.deadline;
       const isLate = endsAt - clock.now() < (endsAt - begunAt) * LOCKED_LEFT_SHARE_MIN;
       if (isLate || plan.step !== undefined) throw new KeyLockedError(plan);
@@ -90,18 +93,18 @@ export function afterRefusal(
 }
 
 /** The result of forwarding to one replica. */
-type Attempt =
+type ReplicaResult =
   | ForwardResult
-  /** The replica has waited a while for a transaction to release the key or a pause to end, and applied nothing. */
+  /** The replica has waited a while for a transaction to release the key, or for a backup. It applied nothing. */
   | { readonly kind: "locked" }
-  /** The replica provably applied nothing. */
+  /** The replica provably applied nothing. `refusal` is its error, if it sent more than a reason code. */
   | { readonly kind: "refused"; readonly refusal: KvError | undefined };
 
 async function forwardTo(
   plan: ForwardPlan,
   replica: NodeId,
   modules: ForwardModules,
-): Promise<Attempt> {
+): Promise<ReplicaResult> {
   const { deadline } = plan;
   const request = sequencerRequestOf(plan);
   const sequencer = modules.sequencers.of(replica);
@@ -159,7 +162,7 @@ export function attemptOf(
   quorum: SequencerQuorum,
   end: RoundEnd,
   round: { readonly failures: string },
-): Attempt {
+): ReplicaResult {
   const { identity, intent } = plan;
   // `quorum.end` is the sequencer's response. `unmet`, `step` and `locked` pass through unchanged. Without a response,
   // the sequencer has either refused the operation or stayed silent.

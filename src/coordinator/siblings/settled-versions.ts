@@ -19,7 +19,8 @@ const BUSY_GAP = 1_000 * TIMESTAMPS_PER_MS;
 /** The limit on remembered keys. All are then forgotten at once, which only costs some repairs. */
 const KEYS_MAX = 1_024;
 
-interface StoredVersion {
+interface AcknowledgedWrite {
+  /** The key's record before the write. */
   readonly before: SiblingsRecord | undefined;
   readonly record: SiblingsRecord;
   /** Whether the write had to call `settle`. */
@@ -39,21 +40,22 @@ interface StoredVersion {
  * 1. An attempt of X, a blind overwrite, reaches only n1. A client reads that version, and supersedes it with C on n2
  *    and n3, which never learn X's write id.
  * 2. A second attempt of X misses the write id on n2 and n3, and creates a version that supersedes C.
- * 3. A third attempt finds the first version, and marks it as the one that counts (`RetriedWrites`). That version is
- *    superseded, so the second attempt's version is discarded as its duplicate, and nothing is left.
+ * 3. A third attempt finds the first version, and marks it as X's only real one (`RetriedWrites`). Replicas then
+ *    discard the second version as a duplicate. But C superseded the first, and the second C, so nothing is left.
  */
 export class SettledVersions {
-  /** By key, this sequencer's last acknowledged record. It saves a repair when a queried replica merely lags. */
+  /** By key, the versions in this sequencer's last acknowledged record. Saves a repair when a replica merely lags. */
   readonly #acknowledged = new Map<string, CausalContext>();
 
   /**
-   * Whether the versions in the context must be settled with `settle` before the write may supersede them. A version is
-   * known to be settled if every replica that responded to the timestamp query has it, or if this sequencer has had it
-   * acknowledged. With R + W ≤ N, retries have no guarantee, so nothing is settled.
+   * Whether the write must call `settle` first, because a version in the context is not known to be settled. It is
+   * known if the whole quorum of the timestamp query has it, or if `#acknowledged` does. With R + W ≤ N, a retry may be
+   * applied twice anyway, so the result is false. The caller passes only the context {@link above} the GC watermark.
    */
   lacks(plan: SequencerPlan, context: CausalContext, query: QueryQuorum): boolean {
     if (!hasOverlap(plan) || query.isSeenByAll(context)) return false;
     const acknowledged = this.#acknowledged.get(plan.keyId) ?? NOTHING_SEEN;
+    // `uncoveredBy(a, b)` is b without a.
     return !query.isSeenByAll(uncoveredBy(acknowledged, context));
   }
 
@@ -61,7 +63,7 @@ export class SettledVersions {
    * Called when W replicas have stored a version. It is remembered only if the key is busy or has just needed a repair,
    * because the next write is then likely to find a replica that lags.
    */
-  noteStored(plan: SequencerPlan, { before, record, wasRepaired }: StoredVersion): void {
+  noteStored(plan: SequencerPlan, { before, record, wasRepaired }: AcknowledgedWrite): void {
     const isBusy = before !== undefined && record.timestamp - before.timestamp <= BUSY_GAP;
     if (!isBusy && !wasRepaired) return;
     // An acknowledgement settles the record only if W is a majority.
@@ -94,19 +96,19 @@ export async function settle(
   const n = replicaCount(plan);
   // Read as many replicas as the timestamp query does, so that a blind write finds every acknowledged version.
   const r = queryQuorumSize({ n, r: plan.r, w: plan.w });
-  const found = await repaired(
+  const found = await readAndRepair(
     { ...plan, r },
     "could not read the versions that it replaces",
     modules,
   );
   if (plan.context === undefined) return found;
   // The client's context may name a version that this read did not find: a read without blocking repair can return one
-  // that only one replica has. So read all N, only for the repair. If none has the version, it is lost, and needs no
-  // settling.
+  // that only one replica has. So read all N, only for the repair, and fail if one is down. If none has the version,
+  // it is lost, and needs no settling.
   if (r < n && uncoveredBy(found, above(watermark, plan.context)).size > 0) {
     const failure =
       "could not find all versions of the causal context; retry, or read the key again for a new context";
-    await repaired({ ...plan, r: n }, failure, modules);
+    await readAndRepair({ ...plan, r: n }, failure, modules);
   }
   return plan.context;
 }
@@ -117,7 +119,7 @@ export async function settle(
  * @param failure what the error says if the read fails
  * @returns the context of the record that was found
  */
-async function repaired(
+async function readAndRepair(
   plan: SequencerPlan,
   failure: string,
   modules: WriteModules,
@@ -125,7 +127,8 @@ async function repaired(
   try {
     const { record } = await quorumRead(
       { ...plan, readRepair: "blocking" },
-      // Without GC watermarks, every difference is repaired. At worst, this writes a collected tombstone back.
+      // A read normally ignores differences below the GC watermarks. With both unset, it repairs every difference. At
+      // worst, this writes a collected tombstone back.
       { ...modules, clusterWatermark: () => NO_TIMESTAMP, highestWatermark: () => NO_TIMESTAMP },
     );
     return record?.mode === "siblings" ? record.context : NOTHING_SEEN;

@@ -30,7 +30,7 @@ export interface ScanRequest {
 
 /** What the requester has from other sources. A source that ignores it still returns a correct page. */
 export interface ScanHint {
-  /** The page should have no later key, unless it would then be empty. */
+  /** The page should stop at this key, so that the sources' pages line up, unless it would then be empty. */
   readonly through: RecordKey | undefined;
   /** The {@link pageDigest} of a page that need not be sent. */
   readonly digest: string | undefined;
@@ -45,7 +45,7 @@ export interface ScanResponse {
 }
 
 export interface ScanPage {
-  /** The next page begins after the last one. */
+  /** The next page begins after the last entry. */
   readonly entries: readonly { readonly key: RecordKey; readonly record: KvRecord }[];
   /** The partition ends here. If it does not, the page has at least one entry. */
   readonly ended: boolean;

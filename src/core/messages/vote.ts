@@ -19,13 +19,14 @@ import { decodeKey, encodeKey, ID_HASH_BYTES, receivedRecord } from "./key-group
 //
 //     promise   key | ballot | [write id hashes, 8 each | [0x01 if they are those of increments]]
 //     accept    key | record
-//     granted   [history] VOTE_GRANTED, or VOTE_GRANTED_WITH_LEASE and leaseLeftMs, 8 | [record]
+//     granted   [history] | VOTE_GRANTED | [record]
+//          or   [history] | VOTE_GRANTED_WITH_LEASE | leaseLeftMs, 8 | [record]
 //     outbid    VOTE_OUTBID | the promised ballot
 //     history   VOTE_WITH_HISTORY | knownMs, varint | count, varint | for each write id: state, 1 |
 //               [timestamp, 8 | content hash, 4 | [counter, varint]]
 //
 // A request's `purpose` (a client's write, or a repair) is encoded in the tag before it, which `request.ts` writes.
-// `knownMs` says how far back the replica's memory of write ids reaches, and so what an absent id proves.
+// `knownMs` is a duration: an absent id proves only that the replica has not stored the write for that long.
 
 export type VoteRequest =
   | ({ readonly kind: "promise" } & PromiseRequest)

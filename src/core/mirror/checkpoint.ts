@@ -7,7 +7,7 @@ import type { Handover, Mirror } from "./mirror.ts";
 //
 // 1. The target reads to the end of the source's logs, and sets `drainedRevision`.
 // 2. The source sees that, and becomes read-only.
-// 3. The target reads to the end again, and sets `drained`.
+// 3. The target reads to the end again, sets `drained`, and becomes the source. The old source becomes its target.
 //
 // Each site's `Mirror.revision` counts its changes of state, and so tells one attempt at a promotion from another.
 
@@ -21,8 +21,8 @@ import type { Handover, Mirror } from "./mirror.ts";
  * would resume after the page. The peer would see the watermark pass k's tombstone and collect it, and k would stay
  * here for ever.
  *
- * `ceiling` is the opposite: a majority stores it before the records that it covers. A forced promotion assigns
- * timestamps above it, so it must cover even a page that a crashed worker has stored only in part.
+ * `ceiling` is the opposite: a majority stores it before the records that it covers. A promotion's `timestampFloor` can
+ * depend on it, so it must cover even a page that a crashed worker has stored only in part.
  */
 export interface Checkpoint {
   readonly mirrorId: string;
@@ -34,48 +34,50 @@ export interface Checkpoint {
   readonly cursor?: string | undefined;
   /** No received record has a higher timestamp. */
   readonly ceiling: HlcTimestamp;
-  /** This site has everything that the peer's clients wrote up to this timestamp. */
+  /** This site has everything that the peer's clients wrote up to this timestamp. Tombstone GC relies on it. */
   readonly watermark: HlcTimestamp;
   /** The mirror's revision when this site last completed step 1 of a planned promotion. */
   readonly drainedRevision?: number | undefined;
   /** Set by step 3. */
   readonly drained?: Drained | undefined;
   readonly receivedRecords: number;
-  /** Up to when this site's copy is complete, and up to when the peer's is. */
+  /** Up to when this site's copy is complete, and the peer's. Unlike `watermark`, in wall time, to show the lag. */
   readonly complete?: CompletePoint | undefined;
   readonly peerComplete?: CompletePoint | undefined;
-  /** How far the peer's wall clock, and its timestamps, are ahead of this site's wall clock. */
+  /** How far the peer's wall clock is ahead of this site's. */
   readonly clockOffsetMs?: number | undefined;
+  /** How far its HLC timestamps are ahead. A forced promotion estimates the peer's last fencing token from this. */
   readonly timestampOffsetMs?: number | undefined;
   /** The true clock offset is within this of `clockOffsetMs`. */
   readonly clockOffsetErrorMs?: number | undefined;
   /**
-   * A counter that detects a restore from older disks (`node/mirror/restore-check.ts`). It grows with this site's
-   * progress, across epochs. A majority of the members has stored at least `storedMark`.
+   * A counter, unrelated to `watermark`, that grows with this site's progress, across epochs. The peer remembers it. If
+   * the peer has seen 7 and no member here has more than 3, this site was restored from older disks (`RestoreCheck`).
    */
   readonly mark?: number | undefined;
+  /** Set to `mark` once a majority has stored that. The peer remembers only this, so a crash is no false alarm. */
   readonly storedMark?: number | undefined;
   /** The highest `storedMark` that the peer has shown, and the id of its mirror. */
   readonly peerMark?: { readonly id: string; readonly mark: number } | undefined;
 }
 
-/** The source is read-only, and this site has all of its writes. */
+/** The source is read-only, and this site has all of its writes. The promotion copies these fields to `Mirror`. */
 export interface Drained {
-  /** The revisions of the promotion at both sites. */
+  /** The mirror's revision at this site, and at the peer, when step 3 ended. */
   readonly revision: number;
   readonly peerRevision: number;
-  /** Where the old source will start in this site's change feed. This field and those below are copied to `Mirror`. */
+  /** Where the old source, as the new target, will start to read this site's change feed. */
   readonly startCursor: string;
-  /** After the promotion, client writes get timestamps above this. */
+  /** Client writes here must get timestamps above this, or the new target would drop them as already received. */
   readonly timestampFloor: HlcTimestamp;
-  /** The old source's cluster identity and change feed. With them, that feed's subscribers can move to this site. */
+  /** These two identify the old source and its change feed, so that this site can accept that feed's cursors. */
   readonly peerIdentity?: string | undefined;
   readonly handover?: Handover | undefined;
 }
 
 /** A copy has every write that was acknowledged before this moment. */
 export interface CompletePoint {
-  /** By the sender's wall clock. */
+  /** By the wall clock of the site that sent the writes. */
   readonly senderMs: number;
   /** By this site's wall clock, so that the lag does not depend on the offset between the sites. */
   readonly localMs: number;
@@ -116,10 +118,7 @@ export function newestCheckpoint(
   return { ...newest, mark, storedMark, peerMark };
 }
 
-/**
- * Whether the site of the first checkpoint has lost a mark that the site of the second one has seen from it. A site
- * shows only marks that a majority has stored, so it must have been restored from older disks.
- */
+/** Whether a site (first checkpoint) has a lower mark than its peer (second checkpoint) has seen from it. */
 export function isRolledBack(
   { mirrorId, mark = -1 }: Checkpoint,
   { peerMark }: Checkpoint,

@@ -33,7 +33,7 @@ const HEAD_BYTES = 1 + 4 + CHECKSUM_BYTES;
 
 /**
  * A stored record without its values, for listings and other scans. A large record is stored apart from its key
- * (key-value separation), so that they need not read it. This entry is then stored under the key:
+ * (key-value separation), so that scans need not read it. This entry is then stored under the key:
  *
  *     mark 0xfe | size of the record, 4 | its checksum, 4 | its metadata, with recent writes
  *     | CRC-32 of record key and everything before, 4
@@ -74,7 +74,7 @@ export class MetadataRecord {
     return (this.#digest ??= this.#computeDigest());
   }
 
-  /** Whether this is the metadata of the full record with these bytes. Compares only size and checksum. */
+  /** Whether these bytes are the separately stored record, by size and checksum. Always false for a small record. */
   isOf(bytes: Uint8Array): boolean {
     if (this.#checksum === undefined || bytes.length !== this.recordBytes) return false;
     return equalBytes(checksumOf(bytes), this.#checksum);

@@ -84,15 +84,17 @@ export class Ballots {
       const clusterConfig = readClusterConfig(request.document, configManager.current.layout);
       await configManager.adopt(clusterConfig);
       const granted = configManager.current.version >= clusterConfig.version;
-      // The two quiet times say how long ago this voter last renewed a lease on the previous configuration, for each
-      // member and for the coordinator-only nodes. The proposer computes from them when those leases have expired.
-      const { quietMs } = coordinators;
+      // Nodes may use the previous configuration until their leases on it expire. So that the proposer can wait for
+      // that, report how long ago this voter last renewed each member's lease, and any coordinator-only node's. The
+      // latter is Infinity if none of them can still use it.
+      const coordinatorsQuietMs = coordinators.quietMs;
       return this.#response({
         granted,
         quietMs: membership.propagation.previousLeaseAgesMs(),
-        ...(Number.isFinite(quietMs) && { coordinatorsQuietMs: quietMs }),
+        ...(Number.isFinite(coordinatorsQuietMs) && { coordinatorsQuietMs }),
       });
     }
+    // `stored()` is `current`, once its pending writes are on disk.
     const { version } = await configManager.stored();
     if (version >= request.version) {
       return this.#response({ granted: false, decided: clusterConfigJson(configManager.current) });
@@ -133,7 +135,7 @@ export class Ballots {
 
   #response(fields: Omit<ConfigVote, "claims" | "directory" | "version">): ConfigVote {
     const { configManager, store } = this.#modules;
-    // `claims`: an operator has accepted a data loss, so this directory votes in place of the listed one.
+    // `claims` is true if an operator has accepted a data loss, so this directory votes in place of the listed one.
     const { claims, state } = store.directory;
     return {
       directory: state.directoryId,

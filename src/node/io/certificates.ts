@@ -63,7 +63,7 @@ export class Certificates {
 
   /** @throws KvError `option-invalid`, naming the file that cannot be used. */
   static async open(files: Files, modules: WatchedFilesModules): Promise<Certificates> {
-    // A worker starts with the credentials that its member has applied. Any other node reads the files.
+    // A worker process (--workers) starts with the credentials of its main process. Any other reads the files.
     const credentials = await firstContent(WHAT, () => readCredentials(files), modules);
     check(credentials, files);
     return new Certificates(files, credentials, modules);

@@ -21,6 +21,7 @@ import { enterPhase } from "../../core/mirror/transitions.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { MirrorModules } from "./modules.ts";
 
+/** The default limit on the tombstones that a member keeps for the peer. Beyond it, the site gives up (detaches). */
 const RETAINED_BYTES_MAX = 1024 ** 3;
 const PEER_URLS_MAX = 16;
 const URL_LENGTH_MAX = 300;
@@ -50,7 +51,8 @@ type Add = Extract<MirrorAction, { action: "add" }>;
  *     diverged   read-only, with keys that the peer may lack
  *
  * `localSite.change(bucket, expected, next)` is a compare-and-set of the state. `localSite.barrier` waits until every
- * member has the current configuration, and has finished the writes that it admitted under earlier ones.
+ * member has the current configuration, and has finished the writes that it admitted under earlier ones. With
+ * `"check"`, it also reports whether no member has any record of the bucket, not even a tombstone.
  *
  * Repeating the command changes nothing, except that it completes an interrupted one.
  */
@@ -61,10 +63,10 @@ export async function addMirror(
 ): Promise<void> {
   const { clusterConfig, localSite, rng } = modules;
   const config = clusterConfig();
-  // Unlike `existing` below, this includes a removed mirror. The new one inherits its `timestampFloor`, the lower limit
-  // for new writes, and its `inbound` fence, which keeps deleted values from coming back.
-  const before = config.mirrors?.get(bucket);
-  const mirror: Mirror = {
+  // Unlike `existing` below, this may be a removed mirror. The new one inherits its lower limits on the timestamps of
+  // client writes (`timestampFloor`) and of the peer's records (`inbound`, so that deleted values cannot come back).
+  const previous = config.mirrors?.get(bucket);
+  const added: Mirror = {
     id: hex(rng.bytes(8)),
     site: siteOf(config, bucket),
     role: action.twoWay === true ? "two-way" : action.direction === "to" ? "source" : "target",
@@ -75,8 +77,8 @@ export async function addMirror(
     peerFence: NO_TIMESTAMP,
     isPaused: false,
     isDetached: false,
-    timestampFloor: before?.timestampFloor ?? NO_TIMESTAMP,
-    inbound: before?.inbound,
+    timestampFloor: previous?.timestampFloor ?? NO_TIMESTAMP,
+    inbound: previous?.inbound,
     ...settingsOf(action, { peerUrls: [], retainedBytesMax: RETAINED_BYTES_MAX }),
   };
   const existing = mirrorOf(config, bucket);
@@ -85,14 +87,15 @@ export async function addMirror(
     const isOtherDirection = existing.phase === "waiting" && action.direction === "from";
     if (
       isOtherDirection ||
-      existing.role !== mirror.role ||
-      existing.peerUrls.join() !== mirror.peerUrls.join()
+      existing.role !== added.role ||
+      existing.peerUrls.join() !== added.peerUrls.join()
     )
       throw mirrorRefused(
         `bucket '${bucket}' already has a mirror (${existing.role}, with ${existing.peerUrls.join(", ")})`,
       );
     if (action.direction === "from") {
-      // The peer's mirror may have been removed and added again since the first run, and then has another id.
+      // A changed peer id fails either way. An unrelated peer gets the error of `checkOrigin`, with its own advice, and
+      // one whose mirror was only removed and added again gets the second.
       const { mirror: peer } = await modules.peerSite.request(bucket, existing);
       await checkOrigin(bucket, { local: existing, peer }, modules);
       if (peer.id !== existing.peerId) throw mirrorRefused(readdedText(bucket, existing, "here"));
@@ -102,24 +105,26 @@ export async function addMirror(
     return joinIfEmpty(bucket, modules);
   }
   if (action.direction === "to") {
-    if (propertiesOf(config, bucket).mode === "strong" && mirror.role === "two-way")
+    if (propertiesOf(config, bucket).mode === "strong" && added.role === "two-way")
       throw mirrorRefused(
         "a strong bucket cannot have a two-way mirror: both sites could grant the same lock or meet the same condition. Use a one-way mirror, and promote it to move the writes",
       );
-    return localSite.change(bucket, before, mirror);
+    return localSite.change(bucket, previous, added);
   }
-  const source = await availableSource(bucket, mirror, modules);
-  const paired = { ...mirror, peerId: source.mirror.id, peerSite: source.mirror.site };
+  const source = await availableSource(bucket, added, modules);
+  const paired = { ...added, peerId: source.mirror.id, peerSite: source.mirror.site };
   const properties = copiedProperties(source.properties);
   if (!config.buckets.has(bucket))
-    return localSite.change(bucket, before, enterPhase(paired, "joining"), { create: properties });
+    return localSite.change(bucket, previous, enterPhase(paired, "joining"), {
+      create: properties,
+    });
   if (action.replace !== true && (await hasKeys(bucket, modules)))
-    throw mirrorRefused(await hasKeysText(bucket, mirror, modules));
-  // Only a probe. `joinIfEmpty` needs every member, so a missing one should fail the command now, before the bucket
-  // becomes read-only.
-  await localSite.barrier(bucket, mirror);
+    throw mirrorRefused(await hasKeysText(bucket, added, modules));
+  // Even an empty bucket goes through `diverged`, so that `joinIfEmpty` can check it while it is read-only. That needs
+  // every member, so this barrier makes the command fail early if one is down.
+  await localSite.barrier(bucket, added);
   // `adopt` gives the existing bucket the source's properties in the same change.
-  await localSite.change(bucket, before, enterPhase(paired, "diverged"), { adopt: properties });
+  await localSite.change(bucket, previous, enterPhase(paired, "diverged"), { adopt: properties });
   await joinIfEmpty(bucket, modules);
 }
 
@@ -128,21 +133,15 @@ export async function addMirror(
  * is rebuilt and added again under the same URLs. Without this check, a reseed of the target would replace the only
  * copy with an empty bucket.
  *
- * Invariant: a site deletes its keys only in favour of the mirror that its `peerId` names. So a reseed makes this check
- * in its first step (`freeze` in `reseed.ts`), which then sets `peerId`. Its later steps require that same peer.
- *
- * A site that has keys accepts a new `peerId` in only three cases:
- *
- * - The peer is the same bucket of the same cluster, and only its mirror was removed and added again.
- * - The operator chooses the peer, with `add --replace`.
- * - The peer is copied from this site, which keeps its keys.
+ * Invariant: a site deletes its keys only in favour of its origin: the mirror that `peerId` names, or one that was
+ * added again to the same bucket of the same cluster. (This is not the origin of a URL, as in `originsOf`.) A reseed
+ * makes this check before it changes `peerId`. To choose another peer, an operator must use `add --replace`.
  */
 export async function checkOrigin(
   bucket: BucketName,
   { local, peer }: { readonly local: Mirror; readonly peer: Mirror },
   { localSite }: Pick<MirrorModules, "localSite">,
 ): Promise<void> {
-  // The origin is the mirror that `peerId` names, or one that was added again to the same bucket of its cluster.
   if (isOrigin(local, peer)) return;
   // An unrelated peer is harmless if no member has a record of the bucket.
   if ((await localSite.barrier(bucket, local, "check")).isEmpty !== true)
@@ -151,7 +150,8 @@ export async function checkOrigin(
 
 /**
  * The source's state, unless it still replicates to another target. It would never accept this site then, so the
- * command fails instead of waiting. A source that has lost its target may be joined by a replacement.
+ * command fails instead of waiting. If the source's last poll did not reach its old target (`reachesPeer`), this site
+ * may be that target's replacement, and may wait.
  */
 async function availableSource(
   bucket: BucketName,
@@ -229,18 +229,17 @@ export async function writablePeer(
   { clusterConfig, peerSite }: MirrorModules,
 ): Promise<SiteState> {
   const state = await peerSite.request(bucket, local);
-  const { mirror, properties } = state;
-  if (mirror.id === local.id) throw mirrorRefused("the peer's address is this cluster's own");
-  if (!isWritable(mirror)) {
+  const { mirror: peer, properties } = state;
+  if (peer.id === local.id) throw mirrorRefused("the peer's address is this cluster's own");
+  if (!isWritable(peer)) {
     const promote = `. If its source is lost, run 'kv mirror promote ${bucket} --force --yes' there first`;
-    // The peer is a complete copy of some third site, so a promotion would make it a usable source.
-    const isCopy =
-      mirror.role === "target" && mirror.phase === "active" && !isOrigin(local, mirror);
+    // Advise a promotion only if the peer is a complete copy of some third site, and not paired with this one.
+    const isCopy = peer.role === "target" && peer.phase === "active" && !isOrigin(local, peer);
     throw mirrorRefused(
-      `the peer is not a writable source (it is ${mirror.role}, ${mirror.phase}), so this site cannot be copied from it${isCopy ? promote : ""}`,
+      `the peer is not a writable source (it is ${peer.role}, ${peer.phase}), so this site cannot be copied from it${isCopy ? promote : ""}`,
     );
   }
-  if ((mirror.role === "two-way") !== (local.role === "two-way"))
+  if ((peer.role === "two-way") !== (local.role === "two-way"))
     throw mirrorRefused(
       "one site's mirror is two-way and the other's is not; use --two-way at both or at neither",
     );

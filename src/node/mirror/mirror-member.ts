@@ -29,8 +29,8 @@ const IDLE_STORE_MS = 30_000;
 const REPORT_MS_MAX = 60_000;
 /** Another member takes over when the worker has not reported success for this long. */
 export const TAKEOVER_MS = 3_000;
-/** A purge deletes this many keys per batch, and starts no further batch after this time in one request. */
-const PURGE_KEYS_MAX = 500;
+const PURGE_BATCH_KEYS = 500;
+/** A purge request starts no further batch once it has run for this long. */
 const PURGE_MS_MAX = 3_000;
 
 interface WorkerReport {
@@ -56,14 +56,13 @@ export interface MemberRequest {
    */
   readonly barrier?: number | undefined;
   /**
-   * With any value, the member refuses unless it is quiescent: it is not resyncing, no rebalance is in progress, and
-   * all other members respond promptly.
+   * An extra step after the barrier. With any value, the member refuses unless it is quiescent (`isQuiescent`), because
+   * a resync or a rebalance could still copy records to it.
    *
-   * - `settled` reads no records. While this site hands over to its peer (phase `demoting`), it also requires that
-   *   coordinator-only nodes have the configuration, and ends the bucket's transactions. (Release 0.7.0 does not know
-   *   this value, and treats it as `check`.)
-   * - `check` also sets `isEmpty` in the response, which takes a scan of every partition.
-   * - `purge` first deletes some of the bucket's records.
+   * - `settled` asks only for that. If this site is handing over to its peer (phase `demoting`), it also requires that
+   *   coordinator-only nodes have the configuration, and ends the bucket's transactions.
+   * - `check` also scans every partition, to set `isEmpty`. Release 0.7.0 treats `settled` as `check`.
+   * - `purge` is `check` after deleting some of the bucket's records.
    */
   readonly records?: "settled" | "check" | "purge" | undefined;
   /** To be stored. */
@@ -75,18 +74,22 @@ export interface MemberRequest {
 export interface MemberState {
   readonly checkpoint?: Checkpoint | undefined;
   readonly report?: WorkerReport | undefined;
+  /** The size of the tombstones and expired values that this member keeps only for the peer. */
   readonly retainedBytes: number;
-  /** The highest write fence that the member knows of. A replica rejects writes up to its fence, for tombstone GC. */
+  /**
+   * The highest write fence of tombstone GC that the member knows of. Once the GC watermark has passed it, the worker
+   * knows that the replicas have been compared since this response (`InboundFence.settlesAt`).
+   */
   readonly fence: HlcTimestamp;
-  /** At least `fence` and every timestamp that the member has assigned. */
+  /** At least `fence` and every timestamp that the member has assigned. A demotion's inbound fence starts here. */
   readonly timestamp: HlcTimestamp;
+  /** Meaningful only after `check` or `purge`; otherwise false. */
   readonly isEmpty?: boolean | undefined;
 }
 
 interface MirrorMemberModules {
   readonly clock: Clock;
   readonly clusterConfig: () => ClusterConfig;
-  /** As {@link MemberState.fence}. */
   readonly fence: () => HlcTimestamp;
   readonly timestamp: () => HlcTimestamp;
   /** This member is not resyncing, no rebalance is in progress, and all other members respond promptly. */
@@ -95,7 +98,6 @@ interface MirrorMemberModules {
   readonly areCoordinatorsLagging: () => boolean;
   /** Ends the transactions that have locked keys of the bucket. @returns false if some remain */
   readonly drainIntents: (bucket: BucketName) => Promise<boolean>;
-  /** The size of the tombstones and expired values that this member keeps only for the other site. */
   readonly retainedBytes: (bucket: BucketName) => number;
   readonly store: Pick<Store, "commits" | "put" | "renewActor" | "storage">;
   readonly telemetry: Telemetry;
@@ -159,7 +161,7 @@ export class MirrorMember {
     return this.#modules.clock.now() - last.at < TAKEOVER_MS;
   }
 
-  /** Merges a checkpoint into the one in memory. */
+  /** Merges a checkpoint into the one in memory, without writing to disk. Clears it if the bucket has no mirror. */
   remember(bucket: BucketName, checkpoint: Checkpoint | undefined): void {
     const mirror = this.#modules.clusterConfig().mirrors?.get(bucket);
     const state = this.#bucket(bucket);
@@ -204,7 +206,8 @@ export class MirrorMember {
     const { bucket, barrier, records, checkpoint, report } = parseJson(bytes) as MemberRequest;
     if (clusterConfig().version < (barrier ?? 0)) return OUTDATED;
     const isHandingOver = records === "settled" && this.#isDemoting(bucket);
-    // A coordinator-only node that still takes this site for the source would serve stale `strong` reads afterwards.
+    // Coordinator-only nodes (which store no data) get no barrier. One that still takes this site for the source would
+    // serve `strong` reads here after the peer has begun to write, and they would not be linearizable.
     if (isHandingOver && this.#modules.areCoordinatorsLagging()) return OUTDATED;
     if (barrier !== undefined) await this.#waitForCommitInProgress();
     if (isHandingOver && !(await this.#endTransactions(bucket))) return BUSY;
@@ -212,7 +215,8 @@ export class MirrorMember {
     const state = this.#bucket(bucket);
     if (report !== undefined) this.#noteReport(state, report);
     if (!state.isLoaded) await this.#loadCheckpoint(bucket, state);
-    if (checkpoint !== undefined && !(await this.#store(bucket, checkpoint))) return OUTDATED;
+    if (checkpoint !== undefined && !(await this.#storeCheckpoint(bucket, checkpoint)))
+      return OUTDATED;
     return this.#serveRecords(bucket, records);
   }
 
@@ -263,16 +267,16 @@ export class MirrorMember {
       records === "purge"
         ? await this.#purge(bucket)
         : records === "check" && (await this.#keys(bucket, 1)).length === 0;
-    // A resync or a rebalance could copy records back to this member, so its response proves nothing while one runs.
-    // Refusing before the purge would deadlock: replicas reject copies of a bucket that is being purged, so a resync or
-    // a rebalance cannot finish until its sources have deleted the bucket's records.
+    // Checked only after the purge, to avoid a deadlock. Say that a rebalance copies from n2 to n1. n1 rejects the
+    // records of a bucket that is being purged, so the rebalance cannot finish until n2 has deleted them. So n2 must
+    // not wait for the rebalance before it purges.
     if (records !== undefined && !(wasQuiescent && isQuiescent()))
       return { kind: "refused", reason: "resynchronising" };
     return { kind: "ok", value: encodeMeta(EMPTY_BYTES, { ...this.state(bucket), isEmpty }) };
   }
 
   /** @returns false if the checkpoint belongs to another mirror or epoch (a promotion or a new copy starts an epoch) */
-  async #store(bucket: BucketName, received: Checkpoint): Promise<boolean> {
+  async #storeCheckpoint(bucket: BucketName, received: Checkpoint): Promise<boolean> {
     const { clock, store } = this.#modules;
     this.remember(bucket, received);
     const state = this.#bucket(bucket);
@@ -286,8 +290,8 @@ export class MirrorMember {
     // - `mark` is a counter that this site stores before it shows it to the peer, which stores it as `peerMark` and
     //   echoes it. An echo above every member's `mark` proves that this site was restored from older disks.
     //
-    // The others, such as the lag and the clock offset, change even while the mirror is idle, and wait for
-    // `IDLE_STORE_MS`.
+    // The others can wait for `IDLE_STORE_MS`, because a worker may resume from an old checkpoint. Some, such as the
+    // lag and the clock offset, change even while the mirror is idle.
     const fields = ["mirrorId", "epoch", "cursor", "ceiling", "mark"] as const;
     const isSame =
       fields.every((name) => stored?.checkpoint[name] === checkpoint[name]) &&
@@ -300,8 +304,9 @@ export class MirrorMember {
   }
 
   /**
-   * Takes a new actor, this node's writer identity in version vectors, before a `siblings` bucket is purged. A node may
-   * write under an actor only while its disk has all versions that the actor has written, and the purge removes them.
+   * Takes a new actor, this node's writer identity in version vectors, before a `siblings` bucket is purged. An actor's
+   * entry in a vector covers all its earlier versions, so a node that has lost some must not write under it again.
+   * A purge takes many requests, and `renewedIn` makes only the first one renew.
    */
   async #renewActor(bucket: BucketName): Promise<void> {
     const { buckets, mirrors } = this.#modules.clusterConfig();
@@ -334,7 +339,7 @@ export class MirrorMember {
       // Resume after the last deleted key, because a scan from the start must skip all deleted entries until they are
       // compacted. Only a scan from the start that finds nothing proves that the bucket is empty.
       const after = state.purgedThrough;
-      const keys = await this.#keys(bucket, PURGE_KEYS_MAX, after);
+      const keys = await this.#keys(bucket, PURGE_BATCH_KEYS, after);
       if (keys.length === 0 && after === undefined) return true;
       state.purgedThrough = keys.at(-1);
       const responses = await Promise.all(
@@ -373,7 +378,7 @@ export class MirrorMember {
   }
 }
 
-/** The worker and this member, or a coordinator-only node, disagree about the configuration. */
+/** The worker and this member, or a coordinator-only node, disagree about the configuration or the mirror's epoch. */
 const OUTDATED = { kind: "refused", reason: "epoch-mismatch" } as const;
 const BUSY = { kind: "refused", reason: "overloaded" } as const;
 

@@ -62,9 +62,15 @@ const GROUP_RESPONSE_BYTES_MAX = 1024 * 1024;
  * is checked both before and after the storage is used. Plain writes are accepted regardless, because they only add
  * data.
  *
- * The write fence is the timestamp up to which this replica rejects client writes and ballots. Tombstone GC raises it,
- * and later collects tombstones up to the GC watermark, which follows the fence. A register is the Paxos state of a key
- * in a `strong` bucket, and a lease is the TTL of its value.
+ * The write fence is the timestamp up to which ballots are rejected here, and client writes in the commit queue.
+ * Tombstone GC raises it, and later collects tombstones up to the GC watermark, which follows the fence. A register is
+ * the Paxos state of a key in a `strong` bucket, and a lease is the TTL of its value.
+ *
+ * A replica recognises a retry by its write id (idempotency key), which it remembers in three places:
+ *
+ * - The record lists the key's latest writes in `recent`, and a counter's latest increments in `window`.
+ * - `history` has the ids that were evicted from those lists.
+ * - `#attempts` has the attempts that have only queried so far. Each announces the timestamp that it means to use.
  */
 export class Replica implements PeerHandler {
   readonly #modules: ReplicaModules;
@@ -129,8 +135,8 @@ export class Replica implements PeerHandler {
     this.#attempts.note(query);
     this.#read({ key: query.key, withValues: false, span }, deadline, (response) => {
       if (response.kind !== "ok") return onResponse(response);
-      const known = response.value;
-      const record = known.kind === "full" ? known.record : known.metadata.record;
+      const found = response.value;
+      const record = found.kind === "full" ? found.record : found.metadata.record;
       onResponse({ kind: "ok", value: this.#queryResponse(query, record) });
     });
   }
@@ -141,23 +147,32 @@ export class Replica implements PeerHandler {
     const fence = this.#modules.fence();
     // The highest timestamp that another attempt of the same write has announced. That attempt may still arrive.
     const rival = this.#attempts.rivalOf(query);
-    // A record lists its recent writes by write id. `history` has those that no longer fit.
     const recent = record?.recent;
-    const stored = Math.max(record?.timestamp ?? NO_TIMESTAMP, newestListed(recent ?? EMPTY_BYTES));
-    const newest = Math.max(stored, fence, rival) as HlcTimestamp;
-    // Set if this replica has already applied the write.
-    const known = recent && (findRecent(recent, idHash) ?? history.find(key, idHash));
-    if (known === undefined) this.#attempts.noteAbove(query, newest);
-    // For a coordinator that has announced its attempt: how far back this replica remembers write ids, and what it
-    // knows of other attempts. The coordinator needs both to rule out that an earlier attempt was applied.
+    // The list can be ahead of the record: a retry adds a placeholder at its rival's timestamp (`placeholderEntry`).
+    const inRecord = Math.max(
+      record?.timestamp ?? NO_TIMESTAMP,
+      newestListed(recent ?? EMPTY_BYTES),
+    );
+    const newest = Math.max(inRecord, fence, rival) as HlcTimestamp;
+    const applied = recent && (findRecent(recent, idHash) ?? history.find(key, idHash));
+    // An attempt that announced 100 will write at 151 if `newest` is 150. Its rivals must learn of that timestamp.
+    if (applied === undefined) this.#attempts.noteAbove(query, newest);
+    // "Write id not found" proves something only as far back as this replica remembers ids (`knownMs`). Likewise, "no
+    // rival" proves nothing if a restart or an overflow has just lost attempts (`hasAllAttempts`).
     const report = attempt && {
       knownMs: history.knownMs(key, record, fence),
       rival,
       hasAllAttempts: this.#attempts.isComplete,
     };
-    // A `siblings` write needs the versions that this replica has seen, and an `lww` write the recent writes.
+    // A `siblings` write needs the versions that this replica has seen. An `lww` write copies `recent` into its record.
     const seen = record?.mode === "siblings" ? record.context : undefined;
-    return { newest, known, seen, recent: seen === undefined ? recent : undefined, report };
+    return {
+      newest,
+      known: applied,
+      seen,
+      recent: seen === undefined ? recent : undefined,
+      report,
+    };
   }
 
   write(
@@ -168,12 +183,12 @@ export class Replica implements PeerHandler {
   ): void {
     // Counts the load, so that background work can yield to clients.
     this.#modules.onRequest();
-    // While partitions are copied here, the local `siblings` record may be from an old disk. Say that `staleUpTo` is
-    // 100, and the local record has a value from 90 that the incoming one lacks. The other replicas have deleted that
-    // value and collected its tombstone, so the commit drops it (`correctsUpTo`).
+    // During a resync or a rebalance, the local `siblings` record may be from an old disk. Say that the other replicas
+    // have had every version up to 100 (`staleUpTo`), and the incoming record lacks a local value from 90. They have
+    // deleted that value and collected its tombstone, so `correctsUpTo` tells the commit to drop it before the merge.
     //
-    // Two kinds of incoming record may lack a value that is still live, and so prove nothing: one from another cluster
-    // (`isMirrored`), and a repair by a coordinator-only node (the only write with `above`).
+    // This is not done for a record from another cluster (`isMirrored`), or for a repair that may itself be older than
+    // the GC watermark (`above`: it was pulled by anti-entropy, or sent by a node that stores no data).
     const canCorrect = write.isMirrored !== true && write.above === undefined;
     const correctsUpTo =
       write.record.mode === "siblings" && canCorrect
@@ -194,18 +209,18 @@ export class Replica implements PeerHandler {
     span?: Span,
   ): void {
     let bytesLeft = GROUP_RESPONSE_BYTES_MAX;
-    const respond = (key: RecordKey, known: KnownRecord): ReadResponse | DigestResponse => {
-      if (known.kind !== "full") return this.#digestOf(key, known);
-      const { record } = known;
+    const respond = (key: RecordKey, found: KnownRecord): ReadResponse | DigestResponse => {
+      if (found.kind !== "full") return this.#digestOf(key, found);
+      const { record } = found;
       const bytes = record?.bytes.length ?? 0;
-      if (bytes > Math.min(GROUPED_VALUE_BYTES_MAX, bytesLeft)) return this.#digestOf(key, known);
+      if (bytes > Math.min(GROUPED_VALUE_BYTES_MAX, bytesLeft)) return this.#digestOf(key, found);
       bytesLeft -= bytes;
       return { record, clock: this.#clockFor(key, record) };
     };
     gather<RecordKey, ReadResponse | DigestResponse>(
       keys,
       (key, onKey) =>
-        // `withValues: false` still returns a small record in full. Only a large one may come as metadata.
+        // `withValues: false` only permits metadata in place of a large record. A small one still comes in full.
         this.#read(
           { key, withValues: false, span: key === keys[0] ? span : undefined },
           deadline,
@@ -328,16 +343,16 @@ export class Replica implements PeerHandler {
 
   list(request: ListRequest, deadline: Instant, onResponse: OnResponse<ListResponse>): void {
     const { clockReading, isInSync, leases, soleCopies } = this.#modules;
-    // `soleCopies` refuses a bucket if this is its only replica, and has lost writes.
+    // No resync can bring back the lost writes of a bucket whose only copy was here.
     if (soleCopies.refuses(request.range.bucket)) return onResponse(DATA_LOST);
     const areInSync = (): boolean => request.partitions.every(isInSync);
     if (!areInSync()) return onResponse(RESYNCHRONISING);
     this.#lister.page(request, deadline, (response) => {
       if (!areInSync()) return onResponse(RESYNCHRONISING);
       if (response.kind !== "ok") return onResponse(response);
-      // A lease that the client requested as exclusive (a lock) is ended by a timer, not by the wall clock. Without a
-      // timer, it would stay in listings. After a restart, timers are restored from an index on disk, but that lacks
-      // the leases that release 0.6.0 stored, or that were salvaged from a corrupt database. So start theirs here.
+      // A lock that a client asked for (`requested`) ends by a timer, not by the wall clock, so without one it would
+      // stay in listings. A restart restores the timers from an index on disk. That index lacks the leases that release
+      // 0.6.0 stored, or that were salvaged from a corrupt database, so start their timers here.
       for (const { key, value } of response.value.entries) {
         const version = versionWithTtl(value);
         if (version === undefined || kindOfLease(version.lease) !== "requested") continue;
@@ -347,7 +362,7 @@ export class Replica implements PeerHandler {
         );
       }
       const { entries, ended, through } = response.value;
-      // The number of records that were read for the page. It is sent only on request (`withWork`).
+      // `through` is the last key examined, and `scanned` the number of records read. Both can include dead keys.
       const scanned = request.withWork ? (response.value.scanned ?? entries.length) : undefined;
       onResponse({
         kind: "ok",
@@ -382,7 +397,7 @@ export class Replica implements PeerHandler {
     const next = (stored: KvRecord | undefined): KvRecord | undefined => {
       const register = asRegister(stored);
       const granted = timestampOfBallot(ballot) > fence() ? decide(register) : undefined;
-      // Only phase 1, which proposes no `record`, returns the register.
+      // Only phase 1, which has no proposal (`record`), returns the register.
       vote =
         granted === undefined
           ? preemption(register, fence())
@@ -402,20 +417,20 @@ export class Replica implements PeerHandler {
     );
   }
 
-  /** @param record the stored register in phase 1; undefined in phase 2, whose response needs none */
+  /** @param register the stored one in phase 1; undefined in phase 2, whose response needs none */
   #granted(
     key: RecordKey,
-    record: StrongRecord | undefined,
+    register: StrongRecord | undefined,
     promiseRequest: VoteStep["promiseRequest"],
   ): Vote {
-    const leaseLeftMs = this.#modules.leases.leftMs(key, record?.version);
+    const leaseLeftMs = this.#modules.leases.leftMs(key, register?.version);
     const history =
-      record &&
+      register &&
       promiseRequest?.idHashes &&
       (promiseRequest.areIncrements === true
-        ? this.#incrementsOf(key, record, promiseRequest.idHashes)
-        : this.#historyOf(key, record, promiseRequest.idHashes));
-    return { kind: "granted", record, leaseLeftMs, history };
+        ? this.#incrementsOf(key, register, promiseRequest.idHashes)
+        : this.#historyOf(key, register, promiseRequest.idHashes));
+    return { kind: "granted", record: register, leaseLeftMs, history };
   }
 
   /** Which of the write ids this replica has seen for the key, and how far back its memory of write ids reaches. */
@@ -423,15 +438,15 @@ export class Replica implements PeerHandler {
     const { fence, history } = this.#modules;
     const writes = ids.map((idHash) => {
       const listed = findRecent(record.recent, idHash);
-      // The record may be a proposal that no majority accepted, so being listed in it does not prove a write decided.
+      // `history` comes first, because only it can show a write as decided. The record may be an abandoned proposal.
       return history.find(key, idHash) ?? (listed && { ...listed, isDecided: false });
     });
     return { knownMs: history.knownMs(key, record, fence()), writes };
   }
 
   /**
-   * As `#historyOf`, for a counter, whose record lists its last increments in a window. This replica may lag behind,
-   * and still list an increment that the others have evicted.
+   * As `#historyOf`, for a counter. Its window has its own `isDecided` flags, so it is searched first. The hash of an
+   * increment's operands serves as its content hash.
    */
   #incrementsOf(key: RecordKey, record: StrongRecord, ids: readonly WriteIdHash[]): HistoryReport {
     const { fence, history } = this.#modules;
@@ -447,9 +462,9 @@ export class Replica implements PeerHandler {
     return { knownMs: history.incrementsKnownMs(key, fence()), writes };
   }
 
-  #digestOf(key: RecordKey, known: KnownRecord): DigestResponse {
-    const digest = known.kind === "full" ? digestOf(known.record) : known.metadata.digest;
-    const record = known.kind === "full" ? known.record : known.metadata.record;
+  #digestOf(key: RecordKey, found: KnownRecord): DigestResponse {
+    const digest = found.kind === "full" ? digestOf(found.record) : found.metadata.digest;
+    const record = found.kind === "full" ? found.record : found.metadata.record;
     return { digest, clock: this.#clockFor(key, record) };
   }
 

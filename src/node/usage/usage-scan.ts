@@ -17,7 +17,7 @@ import type { MetadataStorage, ScanRange, StoragePage } from "../../ports/storag
 
 /** Pages are small because processing one blocks the event loop. */
 const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
-/** What it costs to start a page, and to read a byte, as a number of small records. */
+/** The cost of starting a page, and of reading a byte. Reading one small record costs 1. */
 const PAGE_COST = 8;
 const BYTE_COST = 1 / 2_048;
 
@@ -51,9 +51,11 @@ interface Tally {
   readonly bucket: Bucket;
   keys: number;
   bytes: number;
+  /** Includes expired values. */
   tombstones: number;
-  /** The partitions of which this member is an in-sync replica, and how many of them were read. */
+  /** The number of partitions of which this member is an in-sync replica. */
   owned: number;
+  /** How many of those were read. */
   counted: number;
 }
 

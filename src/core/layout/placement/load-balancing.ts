@@ -20,9 +20,9 @@ interface Step {
 }
 
 /**
- * Reassigns positions until every member's load is within its bounds, or no reassignment helps. Each one moves a unit
- * of load from a member above its bound to one below it, through as few others as possible (augmenting paths, as in
- * Hopcroft–Karp matching), so the total load limits the number of reassignments.
+ * Reassigns positions until each member's load is between `least[member]` and `most[member]`, or no reassignment helps.
+ * Each one moves a unit of load from a member with a surplus to one with a deficit, through as few others as possible
+ * (augmenting paths, as in Hopcroft–Karp matching), so the total load limits the number of reassignments.
  *
  * It changes `chosen` in the places, and updates `loads` to match.
  */
@@ -56,8 +56,8 @@ export function balanceLoad(
 }
 
 /**
- * The shortest augmenting paths from overloaded to underloaded members, cheapest first. Each path lists its last step
- * first.
+ * The shortest augmenting paths from overloaded to underloaded members, at most one to each, ordered by the cost of
+ * the last step. Each path lists its last step first.
  */
 function shortestPaths(
   places: readonly Place[],

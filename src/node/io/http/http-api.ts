@@ -42,8 +42,8 @@ const LATE_CHECK_MS = 500;
 /** Maximum pipelined requests per connection that wait for earlier responses. */
 const PIPELINED_MAX = 128;
 /**
- * Fits the longest prefix, fully percent-encoded, plus the longest `from` or cursor. The supplied proxy configurations
- * have the same limit.
+ * Fits a listing's longest prefix, fully percent-encoded, plus its longest `from` or cursor. The supplied proxy
+ * configurations have the same limit.
  */
 const TARGET_LENGTH_MAX = 8 * 1024;
 /**
@@ -111,7 +111,7 @@ export class HttpApi {
   readonly #audit: AuditLog;
   readonly #rates: UserRates;
   readonly #cors: Cors;
-  /** Gives the earliest time at which a request may have been sent, since it may have waited in a paused process. */
+  /** The earliest time at which a request may have been sent. A write that waited in a paused process may be stale. */
   readonly #sendTimes: SendTimes;
   readonly #originGuard: OriginGuard;
   readonly #parseErrors = new ParseErrors({ headerBytesMax: HEADER_BYTES_MAX });
@@ -214,6 +214,7 @@ export class HttpApi {
     // because it would otherwise stay open for as long as the client likes.
     if (this.#draining && relayed !== undefined) exchange.endStream();
     else if (this.#draining) this.#endAfter(exchange);
+    // Only pipelined reads may overlap. A write and the request after it must take effect in order.
     if (before === undefined || exchange.mayOverlap(before)) this.#begin(exchange);
     else {
       before.onceSent(() => {

@@ -37,8 +37,8 @@ export async function scanLevel(
     const { hasIteratorEnded, ...page } = await pageOf(db, range, bounds);
     const last = page.entries.at(-1)?.key;
     if (hasIteratorEnded || last === undefined) return page;
-    const read = reverse ? { gte: last, lt: before } : { gt: after, lte: last };
-    return { ...page, damaged: !(await isIntact(db, read)) };
+    const pageRange = reverse ? { gte: last, lt: before } : { gt: after, lte: last };
+    return { ...page, damaged: !(await isIntact(db, pageRange)) };
   } catch (error) {
     if (!isCorruption(error)) throw error;
     return pageOneByOne(db, range, bounds);
@@ -78,7 +78,7 @@ export async function scanLevelKeys(
   }
 }
 
-interface EndedPage extends StoragePage {
+interface IteratorPage extends StoragePage {
   /** The iterator has ended, so it would have reported a skipped block. `ended` is about the range instead. */
   readonly hasIteratorEnded: boolean;
 }
@@ -87,7 +87,7 @@ async function pageOf(
   db: Database,
   { gt, lt, reverse }: Range,
   { entriesMax, bytesMax }: ScanBounds,
-): Promise<EndedPage> {
+): Promise<IteratorPage> {
   const entries: Entry[] = [];
   // Two more than the page may have: see scanLevelKeys.
   const iterator = iteratorOf(db, {
