@@ -22,7 +22,7 @@ import {
 } from "../rounds/forward.ts";
 import { proposingOrder } from "../rounds/round.ts";
 
-/** The timeout of a step's first try. By then a frozen proposer is suspected, and the next try avoids it. */
+/** The timeout of a step's first try. By then the failure detector suspects a frozen proposer, so retries avoid it. */
 const FIRST_TRY_MS = 1_000;
 const FAILURES_MAX = 3;
 const PAUSE_MS = 10;
@@ -36,13 +36,14 @@ export interface StepModules
 export interface StepScope {
   /** All of the transaction's buckets exist in this version of the cluster configuration. */
   readonly configVersion: number;
+  /** When a running try times out. */
   readonly until: Instant;
-  /** No try begins after this, so that the last one is not cut short. Default: `until`. */
+  /** No retry begins after this. Locks set it before `until`, so that their last try is not cut short. */
   readonly triesUntil?: Instant | undefined;
   readonly span?: Span | undefined;
 }
 
-/** The write that a step stages or looks up. */
+/** The client's write that a `lock` stages, or whose id a `reject` looks up. It is passed to the proposer as it is. */
 export type StepWrite = Pick<
   ForwardPlan,
   "content" | "identity" | "isRetry" | "mustNotGrow" | "sentAfter" | "ttlSeconds" | "update"
@@ -58,7 +59,7 @@ const NO_WRITE: StepWrite = {
  * Runs one step of a transaction (a lock, a commit or a release, for example) on one key. The step is forwarded to the
  * key's proposer, which makes it one Paxos proposal. Steps are idempotent, so one without a response is sent again.
  *
- * @throws KvError of the last try; `bucket-not-found` for a lock or a lookup in a removed bucket
+ * @throws KvError of the last try; `bucket-not-found` for a `lock` or a `reject` in a removed bucket
  */
 export async function runStep(
   { key, step, write }: { key: RecordKey; step: Step; write?: StepWrite | undefined },
@@ -70,12 +71,12 @@ export async function runStep(
     const timeoutMs = Math.min(FIRST_TRY_MS * 2 ** failures, scope.until - clock.now());
     const span = scope.span?.child(`${step.kind} step`, { "db.namespace": bucketOfRecordKey(key) });
     const deadline = new Deadline(clock, timeoutMs, timeoutMs, span);
-    let failure: string | undefined;
+    let errorCode: string | undefined;
     let hasWaited: boolean;
     try {
       return await tryStep({ key, step, write: write ?? NO_WRITE, deadline }, scope, modules);
     } catch (error) {
-      failure = error instanceof KvError ? error.code : "internal";
+      errorCode = error instanceof KvError ? error.code : "internal";
       if (!(error instanceof KvError) || error.retry === "no") throw error;
       // The step has waited in the proposer's queue for another transaction's lock. That does not count as a failure,
       // so only the time limit ends such retries.
@@ -86,7 +87,7 @@ export async function runStep(
       if (failures >= FAILURES_MAX || isLate) throw error;
     } finally {
       deadline.cancel();
-      span?.end(failure);
+      span?.end(errorCode);
     }
     // A step that waits for a lock is sent again at once, or it could miss its turn in that queue.
     if (!hasWaited) await sleep(clock, PAUSE_MS);
@@ -111,7 +112,8 @@ async function tryStep(
     // With an older configuration than the transaction's, this node cannot conclude that the bucket was removed.
     if (version < configVersion)
       throw new KvError("write-unavailable", `this node does not know the bucket '${name}' yet`);
-    // `reject` is the lookup: it searches the key's history for earlier attempts of a transaction whose check failed.
+    // These two need the key's record: `lock` for its condition, and `reject`, which follows a failed one, to find
+    // out whether an earlier attempt of the same transaction has committed.
     if (step.kind === "lock" || step.kind === "reject") throw bucketNotFound(name);
     // The bucket was removed, and with it the transaction's locks, so the other steps have nothing left to do.
     return { isApplied: false };
@@ -130,8 +132,8 @@ async function tryStep(
     sentAfter,
     ttlSeconds,
     update,
-    // Not a transaction's intent: it tells `forward` whether a try without a response has an unknown outcome (`write`),
-    // or can safely be repeated on another replica (`read`).
+    // Not a transaction's intent. After a try without a response, `read` lets `forward` try the next replica, whereas
+    // `write` makes it report an unknown outcome, because the client's write may have been staged.
     intent: step.kind === "lock" && step.writes ? "write" : "read",
     attempt: 1,
     context: undefined,
@@ -141,12 +143,12 @@ async function tryStep(
     extra,
     r,
     w,
-    // The proposer takes the bucket's W from its own configuration.
+    // `w` is not sent: the proposer takes the bucket's W from its own configuration.
     usesBucketW: true,
   };
   const ended = await forward(plan, proposingOrder(modules.replicas, list), modules);
   assert(ended.kind === "step", "a proposer responds to a step with its result");
-  // The result counts only if this node's configuration is still confirmed as current: the node may have been paused.
+  // If this node was paused and lost its configuration lease, the key may have moved to other replicas meanwhile.
   await checkLease({ version, outcome: "unknown", until: deadline.endsAt }, modules);
   return ended.result;
 }

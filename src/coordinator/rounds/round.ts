@@ -19,8 +19,8 @@ import { RoundMonitor, type MonitorModules, type RoundName } from "./round-monit
 export type { RoundEnd };
 
 /**
- * The rounds that a write phase follows: the timestamp query, and the Paxos prepare. Their quorum counts only until the
- * deadline itself, because the next requests must not be sent after it.
+ * The rounds that a write phase follows: the timestamp query, and the Paxos prepare. A quorum that they meet after the
+ * deadline is useless, because no round starts then. Other rounds get a grace period: see {@link endOf}.
  */
 export const HAS_NEXT_ROUND: ReadonlySet<RoundName> = new Set<RoundName>(["timestamp", "promise"]);
 
@@ -33,7 +33,8 @@ export interface Quorum<T> {
   /** Returns false to stop sending to further replicas. */
   wantsMore?(): boolean;
   /**
-   * Called once responses are long overdue (the longest hedging delay). A quorum may then settle for fewer responses.
+   * Called once responses are long overdue (the longest hedging delay). A quorum may then stop waiting for
+   * responses that it wants but does not need.
    */
   noteLongDelay?(): void;
 }
@@ -103,7 +104,7 @@ export class Round<T> {
     return this.#selector.requests;
   }
 
-  /** See {@link ReplicaSelector.failures}. */
+  /** The failures as text for an error message; see {@link ReplicaSelector.failures}. */
   get failures(): string {
     return this.#selector.failures;
   }
@@ -179,7 +180,7 @@ export function endOf(
 ): RoundEnd | undefined {
   if (verdict === "pending") return undefined;
   const isResult = verdict === "met" && !HAS_NEXT_ROUND.has(name);
-  // `countsUntil` may be after `at`. A final result that was merely read late is more useful than a timeout.
+  // `at` is the deadline, and `countsUntil` ends a grace period: a result that was merely read late beats a timeout.
   const until = isResult ? deadline.countsUntil : deadline.at;
   return now > until ? "deadline" : verdict;
 }

@@ -24,25 +24,25 @@ const QUERIES_MAX = 2;
 /**
  * Coordinates a read of a `strong` key, which is a Paxos register.
  *
- * If a transaction has staged a write of the key, it may have committed already. The read then asks the transaction's
- * primary key, which records the outcome. If the transaction has ended, `isUndecided` applies or drops the staged
- * write, and the key is read once more.
+ * If a transaction has staged a write of the key (an intent), it may have committed already. The read then asks the
+ * transaction's primary key, which records the outcome. If the transaction has ended, `isUndecided` also applies or
+ * drops the staged write, and the key is read once more.
  */
 export async function read(
   { request, target, deadline }: ReadOperation,
   modules: ProtocolModules,
 ): Promise<ReadResult> {
+  // A strong read needs no session, but a client that sent a session token gets one back.
   const session = KeySession.of(request, target, modules);
   const { key, preferenceList, extra, replicas } = target;
   // Reads use W too, which is a majority here. `extra` counts the replicas beyond N while the partition moves. Each
   // raises the quorum by one, but is left out of the counts in the result.
   const plan = { key, preferenceList, extra, w: replicas.w, deadline };
   let found = await readRegister(plan, target, modules);
-  // An intent is a transaction's lock on the key, with the version that it has staged.
   const intent = asRegister(found.record)?.intent;
   const limits = { until: deadline.endsAt, span: deadline.span };
-  // Two reads are enough. An intent that the second one finds belongs to a later transaction, and was placed during
-  // this operation. The version under it was current at that moment, so returning it is linearizable.
+  // One re-read is enough: this intent is gone by then, so any other belongs to a later transaction, and was placed
+  // during this operation. The version under it was current at that moment, so returning it is linearizable.
   if (
     mayHideWrite(intent) &&
     !(await isUndecided(key, intent, limits, modules).catch(throwUnconfirmed))
@@ -88,7 +88,8 @@ function resultOf(
   timestamps: Timestamps,
 ): ReadResult {
   // `NO_TIMESTAMP` makes the view ignore expiry, because a proposal has already replaced an expired value with a
-  // tombstone. The read-only copy of a mirrored bucket cannot write one, so there the local clock decides.
+  // tombstone. A bucket that is a read-only mirror of another cluster's cannot write one, so there
+  // `hidesExpiredLease` judges any TTL by the local clock.
   const { version, siblings } = viewOf(record, NO_TIMESTAMP);
   const expired = !isWritable(mirror) && hidesExpiredLease(mirror, record, timestamps.reading());
   const quorum = { needed, acked, epoch };
@@ -139,10 +140,9 @@ function needsProposal(
 }
 
 /**
- * Whether the replicas have promised no other ballot since they accepted this value. (Accepting ballot b also promises
- * b + 1, the same proposer's next one, which does not count.) Any other promise may belong to a proposal in flight that
- * builds on an older value, and would undo the one that this read returns. Classic Paxos rules that out, but here a
- * resync merges registers, and can pair a promise with a value that its proposer never saw.
+ * Whether the replicas have promised no other proposal since they accepted this value. Otherwise the majority may be
+ * only apparent, and that proposal may still replace the value: `StrongRecord.isUncontested` has an example. An empty
+ * register has no value to lose.
  */
 function isUncontested({ decided }: RegisterQuorum): boolean {
   const register = asRegister(decided.record);
@@ -152,9 +152,10 @@ function isUncontested({ decided }: RegisterQuorum): boolean {
 /**
  * Whether some clock says that the value has expired. A proposal then has to decide, because others may say otherwise.
  *
- * `clock` is the reading that the replicas have reported, and `timestamps.latest` caps it at the allowed clock skew. A
- * value with a lease (as in etcd) expires by a timer on each replica instead. A replica whose timer has ended reports
- * the value's expiry time as its reading, however far ahead that is. So a lease is also checked without the cap.
+ * `clock` is the highest clock reading among the replicas' responses. `timestamps.latest` takes the later of that and
+ * the local clock, but at most the allowed skew ahead. A value with a lease (as in etcd) expires by a timer on each
+ * replica instead, and a replica signals that its timer has ended by reporting the expiry time as its reading. That may
+ * be further ahead than the allowed skew, so a lease is also checked against `clock` itself.
  */
 function mayHaveExpired({ decided, clock }: RegisterQuorum, timestamps: Timestamps): boolean {
   const version = asRegister(decided.record)?.version;

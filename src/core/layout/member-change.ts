@@ -8,10 +8,11 @@ import { isSameMember, type Member } from "./member.ts";
 
 // Membership changes in a cluster that does not yet decide its configuration by majority (it has no `voters`), because
 // release 0.2.0 may still be running. One member joins or leaves at a time. With voters, `plan.ts` handles these
-// changes instead. It shares `withLayout` and the errors at the end of this file.
+// changes instead. It shares the types, `MEMBERS_MAX`, `withLayout` and the errors of this file.
 //
 // A change starts a rebalance, the layout's `transfer`, from the current members (`fullMembers`) to `transfer.to`. It
 // advances from the stage `planned` to `moving`, and then ends. `withLayout` without a transfer ends or cancels it.
+// Meanwhile `layout.members` has both sets. Each change of the layout starts a new epoch.
 
 /** Members are limited because each keeps a connection to every other one, with several heartbeats a second. */
 export const MEMBERS_MAX = 64;
@@ -28,7 +29,7 @@ export interface AdvanceChange {
   readonly epoch: number;
   /**
    * The data directory ids of the leaving members, as far as their peers know them. Only `plan.ts` uses them, to keep
-   * those directories from rejoining. The name is that of the serialised field.
+   * those directories from rejoining.
    */
   readonly gone?: readonly string[] | undefined;
 }
@@ -54,7 +55,7 @@ export function changedMembers(config: ClusterConfig, change: MemberChange): Clu
 function withMember(config: ClusterConfig, member: Member): ClusterConfig {
   if ((member.weight ?? 1) !== 1) {
     // Release 0.2.0 does not support weights, and would place keys on different members.
-    // `majority-decides` is the feature whose release the error message names.
+    // The message reads "weights are available once the upgrade to <the release of that feature> … is final".
     throw notFinal("weights are available", "majority-decides");
   }
   const { fullMembers, transfer } = config.layout;
@@ -107,8 +108,8 @@ function advanced(config: ClusterConfig, epoch: number): ClusterConfig {
 }
 
 /**
- * The configuration with a new layout in the next epoch. `kept` has the partitions that a rebalance left in place,
- * because they would have moved to a member that was down.
+ * The configuration with a new layout in the next epoch. `kept` overrides the computed placement of the partitions that
+ * the last rebalance left in place, because they would have moved to a member that was down.
  */
 export function withLayout(
   config: ClusterConfig,

@@ -11,7 +11,7 @@ import { recordKeyIn, type PlacedBucket } from "../record-key.ts";
 
 // The keys that a listing covers, in three forms: as the client selects them (`KeySelection`), as what remains for the
 // next page (`KeyRange`), and as the storage keys between which a replica scans one partition (`boundsIn`).
-// A storage key, or address, consists of the partition, the bucket and the client's key, in that order.
+// A storage key (`recordKeyIn`) consists of the partition, the bucket and the client's key, in that order.
 
 /** Keys of one bucket. "After", "before" and "through" always refer to the order in which they are listed. */
 export interface KeyRange extends PlacedBucket {
@@ -115,9 +115,10 @@ export function beginsWith(key: Uint8Array, prefix: Uint8Array): boolean {
 }
 
 /**
- * The exclusive lower and upper storage key of the range within a partition.
+ * The exclusive storage keys around the range within a partition. Unlike in a `KeyRange`, `after` is always the lower
+ * one and `before` the upper one, whatever the direction.
  *
- * @param through the last key requested; undefined for the entire range
+ * @param through the last key requested, which replaces the range's own end; undefined for the entire range
  */
 export function boundsIn(
   range: KeyRange,
@@ -138,7 +139,7 @@ export function boundsIn(
 }
 
 /**
- * An exclusive lower bound for all addresses that begin with `begin`: no address lies between the two.
+ * An exclusive lower bound for all storage keys that begin with `begin`: no storage key lies between the two.
  *
  * - Without a prefix, `begin` itself is the bound, because no key is empty.
  * - If `begin` is some bytes x and then 00, the bound is x: nothing lies between them.
@@ -155,7 +156,7 @@ export function justBelow(begin: Uint8Array, prefixBytes: number = begin.length)
   return concatBytes([head, Uint8Array.of(last - 1), HIGHEST_KEY]);
 }
 
-/** Above every address that begins with `begin`, and below whatever comes after them. */
+/** Above every storage key that begins with `begin`, and below whatever comes after them. */
 function justAbove(begin: Uint8Array): Uint8Array {
   let length = begin.length;
   // Drop trailing 0xff bytes, and increment the last byte. The byte that ends the bucket name is never 0xff.

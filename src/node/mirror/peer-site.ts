@@ -36,6 +36,7 @@ const PAGE_TIMEOUT_MS = 10_000;
 interface PeerSiteModules {
   readonly clock: Clock;
   readonly clusterConfig: () => ClusterConfig;
+  /** Reads this site's records. */
   readonly feed: RecordFeed;
   readonly mirrorLink: MirrorLink | undefined;
 }
@@ -49,10 +50,14 @@ interface ComparedPage {
   readonly differences: readonly RecordPair[];
   /** The number of keys with a live value at either site. */
   readonly compared: number;
-  /** The number of keys with a value that was not compared, because it has expired by only one site's clock. */
+  /**
+   * The number of keys with a value that was not compared, because it has expired by only one site's clock. It is 0
+   * while the clocks are within the allowed offset. Any other number fails `kv mirror verify`.
+   */
   readonly hidden: number;
   /** The key after which the next page starts; undefined at the end. */
   readonly next: Key | undefined;
+  /** The other site's state of the mirror. */
   readonly peer: Mirror;
 }
 
@@ -81,7 +86,7 @@ export class PeerSite {
       // clock measures this, so that a jump of it during the request shows up in `errorMs`.
       const halfMs = (clock.wallMs() - sentMs) / 2;
       const response = decodeSiteResponse(bytes);
-      // The bucket does not exist here yet while `kv mirror add` is about to create it.
+      // `kv mirror add` contacts the peer before it creates the bucket here.
       const properties = clusterConfig().buckets.get(bucket) ?? response.properties;
       checkSameKind(bucket, properties, response.properties);
       for (const { key, record } of response.records) {
@@ -114,7 +119,7 @@ export class PeerSite {
     if (mirrorLink === undefined)
       throw new KvError("mirror-peer-failed", "this node cannot connect to other sites");
     const timeoutMs = request.kind === "state" ? STATE_TIMEOUT_MS : PAGE_TIMEOUT_MS;
-    // Tells the peer that this site can store `siblings` records in the format that their garbage collection needs.
+    // Tells the peer whether this site has finalised the upgrade to `siblings` records that can be pruned.
     const prunes = isFinal(clusterConfig(), FEATURES["siblings-gc"].since);
     const body = encodeSiteRequest({ ...request, prunes });
     const bytes = await mirrorLink.request(peer, body, timeoutMs);
@@ -153,7 +158,7 @@ export class PeerSite {
     // 103. Normally the comparison uses 105 and ignores the value, because the faster site may have dropped it. For a
     // reseed it uses 100, so that the saved file omits no value that is still live at one site.
     const clocks = [clock.wallMs(), theirs.wallMs];
-    // A reseed is due or under way: this site is read-only until it gets one, or the peer has asked for a new copy.
+    // A reseed is due or under way: this site needs one (`diverged`), or the peer has asked for one (`joining`).
     const isForReseed = mirror.phase === "diverged" || theirs.mirror.phase === "joining";
     const now = timestampOfMs(isForReseed ? Math.min(...clocks) : Math.max(...clocks));
     const pairs = pairRecords(ours.records, theirs.records, next);

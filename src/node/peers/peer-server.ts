@@ -38,8 +38,8 @@ interface PeerServerModules {
   readonly clusterConfig: () => ClusterConfig;
   readonly handlers: RequestHandlers;
   /**
-   * Whether a majority of the members has reported what it remembers of this node's data directory. Until then this
-   * node cannot know whether the directory is an old copy that lacks acknowledged writes.
+   * Whether a majority of the members has reported the latest state that it has seen of this node's data directory.
+   * Only by comparing with those can this node tell that the directory was wiped, or replaced with an old copy.
    */
   readonly isDirectoryVerified: () => boolean;
   readonly telemetry: Telemetry;
@@ -98,20 +98,20 @@ export class PeerServer {
   ): Refusal | undefined {
     const config = this.#modules.clusterConfig();
     const { layout, voters } = config;
-    // An epoch numbers a layout of the partitions. The quorums of two layouts need not overlap if the nodes were
-    // started with different peer lists (`areCompatible`), or if one node has missed several changes of the layout
-    // (`isFar`). The latter is possible only once changes are decided by a majority of `voters` instead of by all
-    // members. The requests with which such a node catches up are served in any epoch.
+    // An epoch is the number and hash of a partition layout. The two nodes' quorums need not overlap in two cases:
+    // - Not compatible: equal numbers with different hashes, because they were started with different peer lists.
+    // - Far: the numbers differ by more than 1. Only a majority of `voters` can leave a node that far behind, and the
+    //   requests with which it catches up (`isServedInAnyEpoch`) are exempt.
     const isFar = voters !== undefined && isFarFrom(epoch, layout.epoch);
     if (!areCompatible(epoch, layout.epoch) || (isFar && !isServedInAnyEpoch)) {
       return "epoch-mismatch";
     }
     // The two nodes may mean different buckets by one name, because the bucket was removed and created again.
-    // `stamp` says which removals the sender knows of.
+    // `stamp` says which removals the sender knows of. The refusal is shared: here too, one node is out of date.
     if (isFencedByRemoval(config, stamp, request)) return "epoch-mismatch";
-    // A query is a request whose response counts as evidence of what this replica stores. A member reports what it
-    // remembers of this directory before it sends one, and so reveals a loss in time. A coordinator-only node remembers
-    // nothing, and would take a lost record for an absent one.
+    // A query is a request whose response counts as evidence of what this replica stores. A member queries only after
+    // its heartbeat, which reveals if this node has lost data that the member has seen. A coordinator-only node keeps
+    // no such history, and would take a lost record for an absent one, so it must wait for the members' reports.
     if (sender?.role === "coordinator" && isQuery && !this.#modules.isDirectoryVerified()) {
       return "resynchronising";
     }
@@ -135,8 +135,9 @@ export class PeerServer {
 }
 
 /**
- * Replaces the refusal `data-lost` for a sender that does not know it. That sender would treat it as a corrupt
- * response, with an unknown outcome.
+ * The response in a form that the sender's release can decode. One without the feature `loss-refusals` would treat
+ * `data-lost` (the only replica was salvaged from a corrupt database) as a corrupt response, with an unknown outcome.
+ * It gets `resynchronising` (this replica may lack acknowledged writes) instead.
  */
 export function decodableBy<T>(
   sender: NodeInfo | undefined,

@@ -53,7 +53,7 @@ const TRANSIENT_REFUSALS: ReadonlySet<Refusal> = new Set<Refusal>(["not-sent", "
 export class RemoteReplica implements PeerHandler, Sequencer {
   readonly #node: NodeId;
   readonly #modules: RemoteReplicaModules;
-  /** Called with the key of a client write that did not reach the peer, or got no response. */
+  /** Called with the key of a client write or Paxos accept that did not reach the peer, or got no response. */
   readonly #onMissed: (key: RecordKey) => void;
 
   constructor(node: NodeId, modules: RemoteReplicaModules, onMissed: (key: RecordKey) => void) {
@@ -63,7 +63,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
   }
 
   read(key: RecordKey, deadline: Instant, onResponse: OnResponse<ReadResponse>, span?: Span): void {
-    this.#query({ kind: "read", key }, deadline, onResponse, span);
+    this.#sendIfMet({ kind: "read", key }, deadline, onResponse, span);
   }
 
   digest(
@@ -72,7 +72,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnResponse<DigestResponse>,
     span?: Span,
   ): void {
-    this.#query({ kind: "digest", key }, deadline, onResponse, span);
+    this.#sendIfMet({ kind: "digest", key }, deadline, onResponse, span);
   }
 
   queryTimestamp(
@@ -81,10 +81,10 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnResponse<TimestampQueryResponse>,
     span?: Span,
   ): void {
-    this.#query({ kind: "timestamp", key, idHash, attempt }, deadline, onResponse, span);
+    this.#sendIfMet({ kind: "timestamp", key, idHash, attempt }, deadline, onResponse, span);
   }
 
-  /** A repair has no `durability`. It always uses fsync, because its data was already acknowledged or read. */
+  /** A repair ignores `durability` and always uses fsync, because its data was already acknowledged or read. */
   write(
     { key, record, durability, purpose }: ReplicaWrite,
     deadline: Instant,
@@ -104,7 +104,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnGroupResponse<ReadResponse | DigestResponse>,
     span?: Span,
   ): void {
-    this.#query({ kind: "read-many", keys }, deadline, onResponse, span);
+    this.#sendIfMet({ kind: "read-many", keys }, deadline, onResponse, span);
   }
 
   digestMany(
@@ -113,7 +113,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnGroupResponse<DigestResponse>,
     span?: Span,
   ): void {
-    this.#query({ kind: "digest-many", keys }, deadline, onResponse, span);
+    this.#sendIfMet({ kind: "digest-many", keys }, deadline, onResponse, span);
   }
 
   queryTimestamps(
@@ -122,7 +122,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnGroupResponse<TimestampQueryResponse>,
     span?: Span,
   ): void {
-    this.#query({ kind: "timestamp-many", queries }, deadline, onResponse, span);
+    this.#sendIfMet({ kind: "timestamp-many", queries }, deadline, onResponse, span);
   }
 
   writeMany(
@@ -153,7 +153,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     span?: Span,
   ): void {
     const forward = this.#onPeerClock(request);
-    this.#query(
+    this.#sendIfMet(
       { kind: "forward", forward },
       deadline,
       this.#watchingForShutdown(onResponse),
@@ -167,7 +167,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnGroupResponse<SequencerResponse>,
     span?: Span,
   ): void {
-    this.#query(
+    this.#sendIfMet(
       { kind: "forward-many", requests: requests.map((request) => this.#onPeerClock(request)) },
       deadline,
       this.#watchingForShutdown(onResponse),
@@ -176,9 +176,9 @@ export class RemoteReplica implements PeerHandler, Sequencer {
   }
 
   /**
-   * Translates `sentAfter`, an instant at which the client had not yet sent this attempt, to the monotonic clock of the
-   * sequencer, the peer that will run the write. Unlike an age, a reading of that clock lets the sequencer see how long
-   * the request has waited in the network or in its socket.
+   * Translates `sentAfter`, a lower bound on when the client sent the write, to the sequencer's monotonic clock. Write
+   * ids are remembered for a limited time, so the sequencer must know a write's age to rule out a duplicate. An age
+   * computed here would omit the time that the request then waits in the network.
    */
   #onPeerClock(request: SequencerRequest): SequencerRequest {
     if (request.sentAfter === undefined) return request;
@@ -198,7 +198,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
       });
       onResponse(response);
     };
-    this.#query({ kind: "vote-many", requests }, deadline, reportingMisses, span);
+    this.#sendIfMet({ kind: "vote-many", requests }, deadline, reportingMisses, span);
   }
 
   /** Tells the membership if the sequencer is shutting down, so that the next writes go to another one. */
@@ -211,9 +211,9 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     };
   }
 
-  /** Joins or polls the wait queue of a `strong` key, in which the clients that want a lock wait for their turn. */
+  /** Joins or polls the wait queue of a `strong` key, in which clients wait for a distributed lock (`kv lock`). */
   turn(turn: TurnRequest, deadline: Instant, onResponse: OnResponse<"applied">): void {
-    this.#query({ kind: "turn", turn }, deadline, onResponse);
+    this.#sendIfMet({ kind: "turn", turn }, deadline, onResponse);
   }
 
   promise(
@@ -222,7 +222,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     onResponse: OnResponse<Vote>,
     span?: Span,
   ): void {
-    this.#query({ kind: "promise", ...request }, deadline, onResponse, span);
+    this.#sendIfMet({ kind: "promise", ...request }, deadline, onResponse, span);
   }
 
   accept(
@@ -232,7 +232,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     span?: Span,
   ): void {
     const reportingMisses = this.#reportingMisses(request.key, onResponse);
-    this.#query({ kind: "accept", ...request }, deadline, reportingMisses, span);
+    this.#sendIfMet({ kind: "accept", ...request }, deadline, reportingMisses, span);
   }
 
   list(
@@ -245,17 +245,14 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     // `withWork` asks for the number of records scanned, which a peer of an earlier release would not understand.
     const withWork = request.withWork && isKnownTo(peer, "list-work");
     const list = { ...request, withWork };
-    this.#query({ kind: "list", list }, deadline, onResponse, span);
+    this.#sendIfMet({ kind: "list", list }, deadline, onResponse, span);
   }
 
+  /** Reads one page of the peer's change log. */
   log(log: LogRequest, deadline: Instant, onResponse: OnResponse<LogResponse>): void {
-    this.#query({ kind: "log", log }, deadline, onResponse);
+    this.#sendIfMet({ kind: "log", log }, deadline, onResponse);
   }
 
-  /**
-   * Wraps the callback so that a missed write is reported to `onMissed`. A write that was rejected for lack of disk
-   * space is not: its repair would need that space too.
-   */
   #reportingMisses<T>(key: RecordKey, onResponse: OnResponse<T>): OnResponse<T> {
     return (response) => {
       if (isMissed(response)) this.#onMissed(key);
@@ -264,11 +261,11 @@ export class RemoteReplica implements PeerHandler, Sequencer {
   }
 
   /**
-   * Sends a query, but only to a peer that has exchanged heartbeats on this connection. Any other peer may be a new
-   * process whose data directory is missing acknowledged writes, so its response cannot be trusted. Writes to such a
-   * peer are harmless, and use `#send`.
+   * Sends the request only if heartbeats have been exchanged on this connection (the liveness level `met`). Until then
+   * the peer may be a new process whose data directory is missing acknowledged writes, so nothing that depends on its
+   * stored state can be trusted, including a Paxos vote. Plain writes use `#send`: they only need it to store a record.
    */
-  #query<Q extends PeerRequest>(
+  #sendIfMet<Q extends PeerRequest>(
     request: Q,
     deadline: Instant,
     onResponse: OnResponse<ResponseTo<Q["kind"]>>,
@@ -288,10 +285,10 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     const { clock, clusterConfig, membership, running } = this.#modules;
     const remainingMs = deadline - clock.now();
     if (remainingMs <= 0) return onResponse({ kind: "refused", reason: "expired" });
-    // `drainedRemovals` is the last bucket removal that all of this node's running operations know of. It lets the peer
-    // refuse a request that may be meant for an earlier bucket with the same name.
+    // Bucket removals are numbered, and all of this node's running operations began after number `drainedRemovals`. So
+    // the peer can refuse a request from an older operation, which may mean a removed bucket whose name was reused.
     const envelope = envelopeOf(clusterConfig(), remainingMs, span, running.drainedRemovals);
-    // Some requests take long even on a healthy peer. These fields tell the failure detector which, and why.
+    // Tells the failure detector if a healthy peer may be slow: it holds a long poll, or queues for a key or the disk.
     const { isLongPoll, waitsFor } = specOf(request);
     membership.transport.send(this.#node, {
       deadline,
@@ -303,7 +300,10 @@ export class RemoteReplica implements PeerHandler, Sequencer {
   }
 }
 
-/** Whether the peer may lack the write: its outcome is unknown, or it was refused for a transient reason. */
+/**
+ * Whether the write needs a repair: its outcome is unknown, or it was refused for a transient reason. After another
+ * refusal, such as a full disk, a repair would fail too.
+ */
 function isMissed(response: ReplicaResponse<unknown>): boolean {
   return (
     response.kind === "unknown" ||

@@ -16,7 +16,7 @@ const ADVANCE_MS_MAX = 10_000;
 const RETRY_MS = 1_000;
 /** The polling interval. A member that waits only for itself or for dead members gets no heartbeats to wake it. */
 const POLL_MS = 1_000;
-/** After this time another member starts the next stage, because the sequencer may not reach all participants. */
+/** After this time any member starts the next stage, in case the usual one cannot reach all participants. */
 const TAKEOVER_AFTER_MS = 15_000;
 
 interface TransfersModules {
@@ -25,11 +25,11 @@ interface TransfersModules {
   readonly configManager: Pick<ConfigManager, "current">;
   /** Whether the member is responding, or is this node. */
   readonly isUp: (member: NodeId) => boolean;
-  /** What this node knows of a member's current and earlier data directories. */
+  /** The ids of a member's current and earlier data directories, as far as it has reported them to this node. */
   readonly remembered: (member: NodeId) => RememberedDirectory | undefined;
   readonly stage: Pick<Stage, "checkDone">;
   readonly telemetry: Telemetry;
-  /** Makes this node check what it has to copy or to delete. */
+  /** Makes this node check which partitions it has to copy or to delete: its own part of the stage. */
   readonly wakeOwnership: () => void;
 }
 
@@ -39,12 +39,15 @@ interface TransfersModules {
  *
  * 1. `planned`: n1, n2 and n3 still serve it. n4 must be up, and must have deleted any old records of the partition.
  * 2. `moving`: all four serve it, and a quorum is three of them. n4 copies the partition (`InboundTransfers`).
- * 3. No transfer: n2, n3 and n4 serve it. n1 deletes its records (`HandoffCleanup`).
+ * 3. Finished (`layout.transfer` is undefined): n2, n3 and n4 serve it. n1 deletes its records (`HandoffCleanup`).
  *
- * Invariant: a stage starts only when the previous one is in effect on all nodes, and every participant has done its
- * part (`Stage.checkDone`). The quorums of adjacent stages intersect, but those of stages 1 and 3 do not. If a node
- * still used stage 1, n1 and n2 could acknowledge its write, and a read of n3 and n4 would miss it. The same would
- * happen to earlier writes if stage 3 began before n4 had finished its copy. See docs/design/006-members.md.
+ * Invariant: a stage starts only when every node uses the previous one or has lost its configuration lease, and the
+ * participants (the members that join or gain partitions) have done their part (`Stage.checkDone`). The quorums of
+ * adjacent stages intersect, but those of stages 1 and 3 do not. If a node still used stage 1, n1 and n2 could
+ * acknowledge its write, and a read of n3 and n4 would miss it. The same would happen to earlier writes if stage 3
+ * began before n4 had finished its copy. See docs/design/006-members.md.
+ *
+ * `voters` are the members whose majority decides a configuration change. Clusters that predate voting have none.
  */
 export class Transfers extends Worker {
   readonly #modules: TransfersModules;
@@ -66,7 +69,6 @@ export class Transfers extends Worker {
     this.#modules = modules;
   }
 
-  /** Runs whenever a stage may have finished. */
   async #advance(): Promise<void> {
     const { changes, clock, configManager, stage, wakeOwnership } = this.#modules;
     wakeOwnership();
@@ -80,9 +82,8 @@ export class Transfers extends Worker {
   }
 
   /**
-   * Whether this member proposes the next stage: the sequencer (the member that drives automatic configuration changes)
-   * at once, and any other member after a delay. That needs `voters`, the members whose majority decides a change,
-   * which make it harmless if two members propose the same stage. Clusters that predate majority voting have none.
+   * Whether this member proposes the next stage. The one that drives automatic configuration changes (`isSequencer`)
+   * does so at once. Others take over after a delay, but only with `voters`, which make two such proposals harmless.
    */
   get #isDriving(): boolean {
     const { changes, clock, configManager } = this.#modules;
@@ -94,18 +95,18 @@ export class Transfers extends Worker {
   }
 
   /**
-   * The next change to propose. Before the last stage, the leaving members lose their votes one by one, because an
-   * operator may stop them once they have left. The last stage records their directory ids, so that they are never
-   * readmitted: tombstones that they miss will be collected, and their old values would return.
+   * The next change to propose. Before stage 3, each leaving member loses its vote (`retire`), because an operator may
+   * stop it once it has left. Stage 3 records their data directories as `gone`, so that no node rejoins with one: it
+   * would have missed tombstones that were collected since, and the deleted values would return.
    *
-   * @returns undefined if no majority of the remaining members is up
+   * @returns undefined if `nextToRetire` finds that too few voters are up to spare one
    */
   #nextChange(): AdvanceChange | RetireChange | undefined {
     const { configManager, isUp, remembered } = this.#modules;
     const { layout, voters } = configManager.current;
     const { epoch, fullMembers, transfer } = layout;
     const advance = { kind: "advance", epoch: epoch.number } as const;
-    // Only the step from `moving` to the last stage removes members, and only with voters is there more to do.
+    // Members leave only in the step from `moving` to stage 3.
     if (voters === undefined || transfer?.stage !== "moving") return advance;
     if ([...voters.keys()].some((id) => !remainsMember(configManager.current.layout, id))) {
       const id = nextToRetire(configManager.current, isUp);

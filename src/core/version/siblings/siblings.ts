@@ -31,12 +31,14 @@ import {
 //     n1: discarded 10, no versions
 //     n2: B at 20
 //
-// The entry of n1 keeps a stale replica from bringing A back. It can be pruned once the GC watermark (`prunedUpTo`) has
-// reached its `supersededAt`, the time at which it lost its last version: here 20. A record stores these two fields
-// only in the prunable format.
+// The entry of n1 keeps a stale replica from bringing A back. Its `supersededAt` is when it lost its last version: 20.
+// The cluster's GC watermark is the time up to which every replica has every write. Once that reaches 20, no stale
+// replica is left, and `encodeSiblings` prunes (omits) the entry. Only the newer, "prunable" record format stores
+// `supersededAt`, and the watermark that was applied as `prunedUpTo`.
 //
-// A record also has two lists that make retries idempotent. `recent` has the ids of its latest writes. `retried` has
-// marks: if the attempts of one write may have created several versions, a mark names the one that counts.
+// Two lists make retries idempotent. `recent` has the ids of the latest writes. But a retry may miss an attempt that
+// reached only a failed replica, and create a second version. It then marks its own, in `retried`, as the one that
+// counts (see `retried-writes.ts`).
 
 /**
  * For each actor, the merge keeps the higher `discarded` timestamp and all versions of both sides above it. Taking only
@@ -95,7 +97,7 @@ function covers(superset: SiblingsRecord, part: SiblingsRecord): boolean {
   let at = 0;
   return (
     entriesOf(part, prunedUpTo).every((entry) => {
-      // Both lists are ordered by actor.
+      // `encodeSiblings` has ordered both lists by actor.
       let existing = entries[at];
       while (existing !== undefined && existing.actor < entry.actor) existing = entries[++at];
       if (existing?.actor === entry.actor) return coversEntry(existing, entry);
@@ -131,11 +133,11 @@ export interface SupersedingWrite {
   readonly recent: RecentWrites;
   /** Versions that have expired by then are dropped, so it must not be ahead of a correct clock. */
   readonly clock: HlcTimestamp;
-  /** The GC watermark of any one member, for `retried`: marks up to it are dropped. */
+  /** Marks up to this time are dropped. It is the highest local GC watermark: that of the most advanced member. */
   readonly watermark?: HlcTimestamp | undefined;
   /**
-   * The bucket's GC watermark, for the entries: those without versions are pruned up to it. undefined until the cluster
-   * has finalised the upgrade to the prunable format.
+   * Entries superseded up to this time are pruned. It is the cluster's GC watermark: that of the least advanced member.
+   * undefined until the cluster has finalised the upgrade to the prunable format.
    */
   readonly pruneUpTo?: HlcTimestamp | undefined;
 }
@@ -145,8 +147,8 @@ export interface SupersedingWrite {
  * those that are deleted or expired at `clock`. Its timestamp must be above everything that the record and the context
  * know of its actor, so that a dot (actor and timestamp) is never reused.
  *
- * A delete that leaves other values only removes what its writer has seen, and is not stored. A tombstone is kept only
- * for a key with no values left, so that reads can report the delete.
+ * A delete that leaves other values only removes what its writer has seen, and adds no version. A tombstone is kept
+ * only for a key with no values left, so that reads can report the delete.
  */
 export function supersede(
   key: RecordKey,
@@ -218,20 +220,20 @@ function entriesOf(
 
 /**
  * A client's context without the actors whose entries this record has pruned. The clients of a busy key would otherwise
- * put each entry back for ever. Dropping them is safe: this replica has had every version up to the watermark, so if it
+ * put each entry back for ever. Dropping them is safe: this replica has had every version up to `prunedUpTo`, so if it
  * has no entry for an actor, that actor's versions up to then are superseded on all replicas.
  */
 function withoutPruned(
   context: CausalContext,
   entries: readonly ActorEntry[],
-  watermark: HlcTimestamp | undefined,
+  prunedUpTo: HlcTimestamp | undefined,
 ): CausalContext {
-  if (watermark === undefined) return context;
+  if (prunedUpTo === undefined) return context;
   let actors: ReadonlySet<ActorId> | undefined;
   return filterContext(
     context,
     (actor, seen) =>
-      seen > watermark || (actors ??= new Set(entries.map((it) => it.actor))).has(actor),
+      seen > prunedUpTo || (actors ??= new Set(entries.map((it) => it.actor))).has(actor),
   );
 }
 
@@ -266,8 +268,8 @@ export function mergeEntries(
 function mergeEntry(a: ActorEntry, b: ActorEntry): ActorEntry {
   const discarded = a.discarded > b.discarded ? a.discarded : b.discarded;
   const siblings = union(a.siblings, b.siblings).filter(({ timestamp }) => timestamp > discarded);
-  // A context that discards further versions has no `supersededAt`. The entry is then left without one, and
-  // `encodeSiblings` gives it the timestamp of the record's last write.
+  // If a client's context raises `discarded`, the old `supersededAt` is too early, and the entry would be pruned too
+  // soon. A context has none of its own, so it is cleared, and `encodeSiblings` sets it to the record's last write.
   const isNewlyDiscarded =
     a.discarded !== b.discarded && (a.discarded > b.discarded ? a : b).supersededAt === undefined;
   return {
@@ -285,8 +287,8 @@ function union(a: readonly Sibling[], b: readonly Sibling[]): readonly Sibling[]
   const byTimestamp = new Map<HlcTimestamp, Sibling>();
   for (const sibling of [...a, ...b]) {
     const other = byTimestamp.get(sibling.timestamp);
-    // A dead version that has lost its value has the greater bytes, and wins. Any other difference under one dot means
-    // a bug elsewhere, but replicas must still converge.
+    // One replica may have replaced an expired version with a tombstone, whose flag makes its bytes greater: it wins.
+    // Any other difference under one dot means a bug elsewhere, but replicas must still converge.
     if (other === undefined || compareBytes(sibling.bytes, other.bytes) > 0) {
       byTimestamp.set(sibling.timestamp, sibling);
     }

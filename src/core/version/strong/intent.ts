@@ -6,14 +6,14 @@ import type { LwwRecord } from "../lww/lww-record.ts";
 
 // What a transaction leaves in the registers (the records of `strong` keys) that it uses, and its encoding. As in
 // Percolator, a transaction locks each key with an intent, which also stages the key's next version. One key is the
-// primary: replacing its intent with a commit record commits the transaction. The other keys are secondaries.
+// primary: turning its pending intent into a commit record commits the transaction. The other keys are secondaries.
 
 /** The most keys of one transaction or atomic read. */
 export const TRANSACTION_KEYS_MAX = 100;
 /** The most bytes in the values that one transaction writes. */
 export const TRANSACTION_BYTES_MAX = 1024 * 1024;
 
-/** The longest that a transaction can make others wait for a key. */
+/** The longest that a transaction can make others wait for a key: the limit on how far ahead `overdueAtMs` is. */
 export const PATIENCE_MS_MAX = 3_000;
 /** An intent of this age has outlasted several attempts to end it, so `kv status` reports it. */
 export const STUCK_INTENT_MS = 10_000;
@@ -57,10 +57,10 @@ export interface PendingIntent extends IntentBase {
   readonly staged?: LwwRecord | undefined;
 }
 
-/** Replaces the primary's intent at the commit, and stays until every other key has its new version. */
+/** The primary's intent after the commit. It stays until every other key has its new version. */
 export interface CommitRecord extends IntentBase {
   readonly kind: "committed";
-  /** That of all versions that the transaction writes. */
+  /** The timestamp of all versions that the transaction writes. */
   readonly timestamp: HlcTimestamp;
   /** The other keys that it writes. */
   readonly secondaries: readonly KeyText[];
@@ -74,14 +74,14 @@ export function keyOfText(text: KeyText): RecordKey {
   return latin1(text) as RecordKey;
 }
 
-/** Whether writes and the expiry must wait. A commit record delays only other transactions. */
+/** Whether writes, including a value's expiry, must wait. A commit record delays only other transactions. */
 export function locksKey(intent: Intent | undefined): intent is PendingIntent {
   return intent?.kind === "pending";
 }
 
 /**
  * Whether the transaction may have committed already, so that the register's version may be outdated. That is possible
- * only on a secondary, because the commit replaces the primary's intent.
+ * only on a secondary, because the commit replaces the primary's pending intent.
  */
 export function mayHideWrite(intent: Intent | undefined): intent is PendingIntent {
   return intent?.kind === "pending" && intent.writes && intent.primary !== undefined;

@@ -26,8 +26,8 @@ export const STRONG_OVERHEAD_BYTES =
 
 /**
  * What a replica keeps for a key of a `strong` bucket: the state of a CASPaxos acceptor (Rystsov, "CASPaxos:
- * Replicated State Machines without logs", 2018, section 2.2). All replicas that accepted a proposal store
- * exactly the bytes that its proposer made:
+ * Replicated State Machines without logs", 2018, section 2.2). A replica that accepts a proposal stores
+ * exactly the bytes that its proposer made, until a later promise changes `promised`:
  *
  *     format    1 byte, always 2
  *     mode      1 byte: 3 (`MODE_STRONG`), 4 with a window (`MODE_COUNTER`), 8 with an intent (`MODE_INTENT`)
@@ -66,7 +66,7 @@ export class StrongRecord {
     this.intent = state.intent;
   }
 
-  /** An empty register counts as no record. One with an intent is not empty, even if its key was never written. */
+  /** To a read, an empty register is no record. One with an intent is not empty, even if its key was never written. */
   get isEmpty(): boolean {
     return this.registerValue === undefined && this.intent === undefined;
   }
@@ -96,8 +96,9 @@ export class StrongRecord {
    * Whether nothing else has been promised since the accepted proposal. Accepting ballot b also promises b + 1,
    * the same proposer's next ballot, so that promise does not count.
    *
-   * Any other promise may belong to a proposal in flight that builds on an older value than this one. That is possible
-   * because a resync merges registers, and can pair a promise with a value that its proposer never saw.
+   * After any other promise, a majority may be only apparent. Say only n3 has accepted ballot 5, and n1 and n2 have
+   * promised 9. n1 loses its disk and merges the others' registers into "accepted 5, promised 9". n1 and n3 now look
+   * like a majority for 5, but the proposer of 9 never saw that value, and may still replace it.
    */
   get isUncontested(): boolean {
     return this.promised === ballotAfter(this.accepted);

@@ -13,7 +13,7 @@ import { TableFile, type BlockEntries } from "./format/table-file.ts";
  */
 const OPEN_TABLES_MAX = 64;
 
-/** A table, and limits on its keys. Keys are Latin-1 strings here, which compare as their bytes do. */
+/** A table, and the range of its keys. Keys are Latin-1 strings here, which compare as their bytes do. */
 interface Table {
   readonly path: string;
   readonly first: string;
@@ -21,11 +21,11 @@ interface Table {
 }
 
 /** An entry of a damaged block is suspect: its key, its sequence number or its type may be wrong. */
-type Version = Entry & { readonly isSuspect?: true };
+type SalvagedEntry = Entry & { readonly isSuspect?: true };
 
 /** A position in a sorted run of entries. */
 interface Cursor {
-  entries: readonly Version[];
+  entries: readonly SalvagedEntry[];
   at: number;
   /** The entries that follow; undefined at the end. */
   readonly more: () => Promise<readonly Entry[] | undefined>;
@@ -43,12 +43,12 @@ export class SalvageReader implements StorageReader {
   readonly isIncomplete: boolean;
   /**
    * One cause of `isIncomplete`: some table or log could not be opened or read to its end. A log with a torn tail does
-   * not count.
+   * not count. It is reported separately because a later check may find the file readable, and so miss the loss.
    */
   readonly hasUnreadableFile: boolean;
   /**
-   * The greatest key read so far whose newest version is suspect, and so may hide an intact one. The caller must not
-   * drop a table that may hold the intact one ({@link dropTablesWithin}).
+   * The greatest key read so far whose newest version is suspect, and so may hide an intact one. To keep the table with
+   * the intact one, pass {@link dropTablesWithin} an `after` of at least this key.
    */
   lastSuspectKey = "";
   #tables: readonly Table[];
@@ -157,7 +157,7 @@ export class SalvageReader implements StorageReader {
         continue;
       }
       if (key === end) return;
-      let newest: Version | undefined;
+      let newest: SalvagedEntry | undefined;
       for (const cursor of cursors) {
         for (
           let entry = cursor.entries[cursor.at];
@@ -182,7 +182,7 @@ export class SalvageReader implements StorageReader {
       // The block is intact, or the table has ended.
       if (read?.isIntact !== false) return entries;
       this.#damagedBlocks += 1;
-      return entries?.map((entry): Version => ({ ...entry, isSuspect: true }));
+      return entries?.map((entry): SalvagedEntry => ({ ...entry, isSuspect: true }));
     };
     const cursor = { entries: [], at: 0, more };
     await refill(cursor);
@@ -231,7 +231,7 @@ async function describeTable(path: string): Promise<Table> {
   try {
     const read = await readSorted(file, 0);
     const first = read?.isIntact === true ? read.entries[0]?.key : undefined;
-    // The limit of the last block is far above its keys: LevelDB rounds it up to one byte.
+    // Prefer the real last key: LevelDB shortens the last block's limit to a successor far above it (`b` for `abc`).
     const end = await readSorted(file, file.blocks.length - 1);
     const last = end?.isIntact === true ? end.entries.at(-1)?.key : file.blocks.at(-1)?.limit;
     // If the first block is damaged, "" is a safe lower limit.

@@ -7,9 +7,9 @@ import type { SharedArrival } from "../http/request/send-times.ts";
 import type { ProcessUsage, SeriesValues, SystemTelemetry } from "../telemetry.ts";
 import type { FromWorker, WorkerRequest, WorkerResponse, WorkerStart } from "./messages.ts";
 
-/** A worker whose response is this late gets no new connections, and nothing waits for it. */
+/** A worker that takes longer to respond gets no new connections, and `request` stops waiting for it. */
 const RESPONSE_MS_MAX = 250;
-/** The other gauges describe the member's state, and are not sums. */
+/** The gauges to which a worker's values are added. All others describe the member's own state. */
 const SUMMED_GAUGES: ReadonlySet<MetricName> = new Set([
   "clientConnections",
   "inflightRequests",
@@ -39,11 +39,11 @@ export class WorkerProcess {
   /** Resolves when the process no longer exists, with the reason in words. */
   readonly ended: Promise<string>;
   isReady = false;
-  /** It has reported a SIGTERM. It keeps serving until `WorkerPool` stops it. */
+  /** It has received a SIGTERM but is still running: it keeps serving until `WorkerPool` stops it. */
   isTerminated = false;
   /** The client connections that were handed over, and have not been closed or lost since. */
   connections = 0;
-  /** The seconds since its last response, as `WorkerPool` counts them. */
+  /** `WorkerPool`'s ticks, one a second, since its last response. The pool detects a hung worker by them. */
   silentTicks = 0;
   readonly #child: ChildProcess;
   readonly #modules: WorkerProcessModules;

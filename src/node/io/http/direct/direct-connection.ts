@@ -56,7 +56,7 @@ class DirectConnection {
   readonly #opts: DirectOptions;
   readonly #modules: ConnectionModules;
   readonly #reader: RequestReader;
-  readonly #responses: ConstructorParameters<typeof BufferedResponse>[0];
+  readonly #responseOptions: ConstructorParameters<typeof BufferedResponse>[0];
   readonly #listeners = {
     data: (bytes: Uint8Array): void => this.#onData(bytes),
     end: (): void => this.#onEnd(),
@@ -80,7 +80,7 @@ class DirectConnection {
     const { heads, socket } = modules;
     this.#reader = new RequestReader(socket);
     const seconds = Math.floor(opts.clientIdleTimeoutMs / 1_000);
-    this.#responses = {
+    this.#responseOptions = {
       heads,
       socket,
       keepAlive: `\r\nConnection: keep-alive\r\nKeep-Alive: timeout=${seconds}\r\n\r\n`,
@@ -128,7 +128,7 @@ class DirectConnection {
     this.#isBusy = true;
     this.#hasRequested = true;
     this.#resetInactivity();
-    serve(request, new BufferedResponse(this.#responses));
+    serve(request, new BufferedResponse(this.#responseOptions));
   }
 
   /**

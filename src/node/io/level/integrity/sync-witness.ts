@@ -5,7 +5,7 @@ import { DecodeError } from "../../../../core/encoding/codec.ts";
 import { maskedCrc32c } from "../format/crc32c.ts";
 import { filesIn, orDamage } from "../format/files.ts";
 
-/** LevelDB ignores files with names that it does not know, and so do earlier releases. */
+/** LevelDB ignores files with names that it does not know, and so do earlier releases of Quorate. */
 const NAME = "SYNCED";
 /**
  * The file has two slots, because at most two logs are live: the current one, and the one whose memtable is being
@@ -19,19 +19,19 @@ const CHECKSUM_AT = 2 * SLOT_BYTES;
 const FILE_BYTES = CHECKSUM_AT + 4;
 
 /**
- * Records how much of each write-ahead log has been fsynced. A log that has lost its end looks exactly like one whose
- * last write was interrupted, and only the first has lost acknowledged writes.
+ * Records how much of each write-ahead log has been fsynced. Without that, a truncated log, which has lost
+ * acknowledged writes, would look exactly like one whose last write was merely interrupted.
  *
  * Invariant: the file never claims a byte whose fsync has not returned. So no crash or power cut can leave a log that is
  * shorter than its claim, and a shorter one is damaged. The claim is written after the fsync and before the batch is
- * acknowledged. It is not fsynced itself: after a crash of the process it is exact, and after a power cut it may be too
- * low, which is never mistaken for damage. For the same reason a failure to write it is ignored.
+ * acknowledged. It is fsynced only on `close`: after a crash of the process it is exact, and after a power cut it may
+ * be too low. A low claim is never mistaken for damage, so a failure to write one is ignored too.
  */
 export class SyncWitness {
   readonly #database: string;
   readonly #file: FileHandle | undefined;
   readonly #content = Buffer.alloc(FILE_BYTES);
-  /** The log that received the last batch, and its size after that. */
+  /** The log that received the last batch, and its size after that: Infinity if unknown (see `written`). */
   #log = { number: 0, path: "", bytes: 0 };
 
   private constructor(database: string, file: FileHandle | undefined) {
@@ -54,7 +54,7 @@ export class SyncWitness {
    * Call this after every successful batch, and before the next one begins. A log grows only by batches, so the one that
    * has grown is the one that received this batch, and that its fsync covered.
    *
-   * The two system calls are synchronous, because they touch only cached data and the thread pool costs more than they.
+   * The usual `stat` and `write` are synchronous: they touch only cached data, so the thread pool would cost more.
    */
   async written({ sync }: { readonly sync: boolean }): Promise<void> {
     try {
