@@ -57,10 +57,15 @@ interface OwnershipParts {
  * - `inboundTransfers`: the partitions that a rebalance moves to this node
  * - `copiers`: copy both kinds of missing partition from the peers
  * - `handoffCleanup`: deletes the partitions that a rebalance has moved away
- * - `epochDrain`: makes the rebalance wait for operations that still use the previous layout
+ * - `epochDrain`: makes the rebalance wait for operations that still use the previous layout (epoch)
  * - `tombstoneGc`: agrees with the peers on the watermark below which tombstones may be removed
  * - `logKeeper`: maintains the change log
  * - `clientLoad`: tells background work when to yield to clients
+ *
+ * GC uses two timestamps. A member rejects client writes and Paxos ballots up to its write fence. Its watermark follows
+ * the fence, once a scrub has shown that it has every version up to there. `watermarkOfOthers` is the peers' lowest.
+ *
+ * `resync.isFullyInSync` means that no lost partition is left to copy; that of `inboundTransfers`, no moved one.
  */
 export class Ownership {
   readonly clientLoad: ClientLoad;
@@ -94,9 +99,8 @@ export class Ownership {
   staleUpTo(key: RecordKey): HlcTimestamp | undefined {
     if (this.resync.isFullyInSync && this.inboundTransfers.isFullyInSync) return undefined;
     const { siblingsLimit, watermarkOfOthers } = this.tombstoneGc;
-    // Two things can lower the watermark. `siblingsLimit` ignores one from before the upgrade that began to collect
-    // `siblings` records. `keyWatermark` caps it if the bucket is mirrored from another cluster, which may still send
-    // older records.
+    // A watermark reached under release 0.7.0 or earlier proves nothing about `siblings` records, so `siblingsLimit`
+    // turns it into 0. `keyWatermark` caps it if the bucket is mirrored from a cluster that may send older records.
     return keyWatermark(this.#clusterConfig(), key, siblingsLimit.applied(watermarkOfOthers));
   }
 
@@ -113,7 +117,6 @@ export class Ownership {
       put,
       storage,
       telemetry,
-      // Whether this node's cluster configuration may be out of date.
       isBehind: () => configManager.isBehind,
       onDamaged: (key, reason) => quarantine.add(key, reason),
     });
@@ -152,8 +155,8 @@ export class Ownership {
       beforeInSync: async (partition) => {
         // The write history recognises retries by their write ids. It is not copied, so it has a gap in this partition.
         modules.store.history.noteGap(partition);
-        // The copy lacks the Paxos promises of garbage-collected keys. Replicas keep those promises by rejecting every
-        // ballot up to a timestamp, the write fence. So this node must store the highest fence that it knows.
+        // The copy lacks the Paxos promises of garbage-collected keys, which the peers keep through their write fences.
+        // So adopt the highest fence. Then record that the change log may lack entries for the copied records.
         await tombstoneGc.adoptFence();
         return logKeeper.onCopied(partition);
       },
@@ -164,6 +167,7 @@ export class Ownership {
       // "late" is the lowest liveness level at which a peer still responds, if not always in time.
       isResponding: (peer) => membership.isAtLeast(peer, "late"),
       isResyncing: (peer) => membership.responseOf(peer)?.resynchronising === true,
+      // This node now has all that its peers had, so it adopts their lowest watermark.
       onCopied: () => tombstoneGc.onCopied(),
       resync,
       transport: membership.transport,
@@ -203,8 +207,8 @@ export class Ownership {
   /** The nodes whose earlier operations the rebalance waits for; undefined if there are none. */
   get drainProgress(): DrainProgress | undefined {
     const stage = this.#clusterConfig().layout.transfer?.stage;
-    // Partitions move only in the stage `moving`. In `planned`, the stage before it, the wait matters only if the
-    // cleanup after the previous rebalance is still due.
+    // Partitions move only in the stage `moving`. In `planned`, the stage before it, only an overdue cleanup
+    // from the previous rebalance waits for operations.
     const isNeeded = stage === "moving" || (stage === "planned" && this.handoffCleanup.needsDrain);
     return isNeeded ? this.epochDrain.progress : undefined;
   }
@@ -215,7 +219,6 @@ export class Ownership {
     this.tombstoneGc.onHeartbeatResponse(peer, response);
   }
 
-  /** Called when the cluster configuration has changed. */
   onConfig(): void {
     this.logKeeper.onConfig();
     this.inboundTransfers.onConfig();
@@ -238,14 +241,15 @@ export class Ownership {
  * count. It is undefined, so that they do not, until both of these hold:
  *
  * - Every peer has reported what it knows of the directory, which would have exposed a restored old copy.
- * - The upgrade that added `sync-barriers` is finalised. Only then does a scrub make all members flush what it has
- *   compared.
+ * - The upgrade that added `sync-barriers` is finalised. Only then do all members fsync the records that a scrub has
+ *   compared, so that a crash cannot undo its result.
  */
 function confirmedDirectory(
   { clusterConfig, store }: OwnershipModules,
   resync: Resync,
 ): string | undefined {
   const hasBarriers = isFinal(clusterConfig(), FEATURES["sync-barriers"].since);
+  // `voter.directory` is the id, or undefined if the directory is known to have lost data.
   return hasBarriers && resync.hasAllPeerReports ? store.directory.voter.directory : undefined;
 }
 

@@ -35,6 +35,7 @@ export interface PeeringOptions extends IdleModeOptions {
 
 interface PeeringModules {
   readonly ballots: Ballots;
+  /** Changes of the cluster configuration, not the change feed. */
   readonly changes: ConfigChanges;
   readonly clock: Clock;
   readonly coordinators: Coordinators;
@@ -47,6 +48,7 @@ interface PeeringModules {
   readonly pauseMember: Pick<PauseMember, "respond">;
   readonly sequencer: Sequencer;
   readonly replica: PeerHandler;
+  /** The nodes' status reports, which are separate from heartbeats. */
   readonly reports: Reports;
   readonly quotaCounter: Pick<QuotaCounter, "respond">;
   readonly usage: Pick<UsageReports, "respond">;
@@ -63,6 +65,8 @@ interface PeeringModules {
  *
  * Much of the wiring guards against a data directory that was lost or restored from an old copy. A node cannot detect
  * that alone: after it starts, its peers report what they remember of its directory, and `resync` compares.
+ * `hasWaitedForPeers` means that all have reported, or that a timeout has passed, so that a peer that is down does not
+ * block a restart. `isFullyInSync` means that no data is known to be missing.
  *
  * A node may coordinate requests only while it holds a configuration lease, the proof that its cluster configuration is
  * current (`membership/config-lease.ts`). Heartbeat responses extend that lease by confirming the configuration's
@@ -78,16 +82,16 @@ export class Peering {
     const { membership, telemetry, maintenance } = modules;
     const { resync } = ownership;
     this.#modules = modules;
-    // `Coordinators` stores which coordinator-only nodes hold a lease from this node. A data directory that was
-    // restored from an old copy may lack some of them.
+    // `Coordinators` stores which coordinator-only nodes hold a lease from this node. An old copy of the data directory
+    // may lack some, so while this is false, it assumes that there are unknown holders.
     coordinators.isDirectoryCurrent = () => resync.hasWaitedForPeers && resync.isFullyInSync;
     this.#heartbeats = this.#createHeartbeats(options);
     this.#server = new PeerServer({
       clock,
       clusterConfig,
       handlers: this.#createHandlers(options),
-      // Coordinator-only nodes remember nothing of this data directory, and would take a lost record for an absent one.
-      // So they may read here only once a majority of the members has reported what it remembers.
+      // A member reports what it remembers before it reads here, which can reveal a loss. Coordinator-only nodes
+      // remember nothing, so their reads need the reports of a majority, and no timeout replaces those.
       isDirectoryVerified: () => resync.hasMajorityOfReports,
       telemetry,
     });
@@ -157,14 +161,13 @@ export class Peering {
     const wantsReport = reports.wants(heartbeat.from);
     const state = { ...this.#heartbeats.ownState(), wantsReport };
     // A node that is leaving is recorded even while there is no version to report, so that its lease is dropped.
-    const mayReportVersion =
+    const isRecorded =
       (state.configVersion > 0 || heartbeat.isLeaving) && coordinators.recordRequest(heartbeat);
-    return mayReportVersion ? state : { ...state, configVersion: 0 };
+    return isRecorded ? state : { ...state, configVersion: 0 };
   }
 
   /**
-   * `report` builds this node's heartbeat response; `HeartbeatResponse` describes each field. The `on…` callbacks pass
-   * what peers report to the parts that wait for it.
+   * `report` builds this node's heartbeat response; `HeartbeatResponse` describes each field.
    *
    * The configuration's `voters` are the members whose majority decides a configuration change. They are unset until
    * the cluster uses majority voting, and `isConfigInEffect` and `claims` are false until then.
@@ -202,11 +205,11 @@ export class Peering {
       remembered: (peer) => resync.remembered(peer),
       onHeartbeatResponse: (peer, response) => {
         ownership.onHeartbeatResponse(peer, response);
-        // A withheld version arrives as 0, which says nothing about the configuration that the peer has.
+        // Normally 0 means that the peer has no newer configuration to offer. A peer that withholds it may have one.
         if (response.isVersionWithheld !== true)
           configManager.onHeartbeatResponse(peer, response.configVersion);
       },
-      // `membership` has recorded a response. These tasks wait for the state of other members.
+      // Runs after `onHeartbeatResponse`, once `membership` has the peer's new state, which these tasks read.
       onRecorded: () => {
         ownership.wake();
         maintenance.transfers.wake();
@@ -227,7 +230,7 @@ export class Peering {
    * with 7. If n1 reported that, n3 would have a majority for its outdated version.
    *
    * So a starting node withholds the version until its peers have had time to reveal a data loss. After a loss, it
-   * withholds it until its data directory has a new id, which peers can tell from the one that had the vote.
+   * first stores a new directory id. `voters` lists the old id, so peers then no longer count it as a voter.
    */
   get #mayReportVersion(): boolean {
     const { clusterConfig, ownership, store } = this.#modules;
@@ -244,7 +247,7 @@ export class Peering {
       layout: () => clusterConfig().layout,
       nodeInfo: (peer) => handshakes.nodeInfoFor(peer),
       refusalOfPeer: (peer, reported) => handshakes.refusalOf(peer, reported),
-      // An unknown node has a later layout, so this node may have been started with an outdated list of peers.
+      // An unknown node has a later layout (epoch), so this node may have started with an outdated list of peers.
       onLaterEpoch: () => configManager.onLaterEpoch(),
       onConnected: (peer) => {
         membership.connected(peer);
@@ -273,7 +276,7 @@ export class Peering {
   }
 }
 
-/** Release 0.7.0 cannot decode a heartbeat response that has a reading of the monotonic clock. */
+/** Omits `now`, this node's monotonic clock, for a sender such as release 0.7.0 that cannot decode it. */
 function respondWithState(
   { respond, sender }: Call<HeartbeatResponse>,
   state: HeartbeatResponse,

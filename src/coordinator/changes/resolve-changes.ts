@@ -26,7 +26,7 @@ const READS_MAX = 16;
  */
 const READS_MS_MIN = 300;
 
-/** When the reads of a request with this deadline must end. */
+/** When the reads of a request must end, which may be after its deadline. */
 export function readsUntil({ endsAt }: { readonly endsAt: Instant }, clock: Clock): Instant {
   return Math.max(endsAt, clock.now() + READS_MS_MIN);
 }
@@ -76,8 +76,8 @@ export async function resolveChanges(
     return {
       key: keyOfRecordKey(key),
       version: version && withoutValue(version),
-      // A lease, the value of a lock, normally stays visible after its TTL until its tombstone is written. A read-only
-      // mirror cannot write that, so there the clock ends it.
+      // A `strong` value with a TTL (a lease) expires only when its tombstone is written. A read-only mirror cannot
+      // write that, so there the clock ends it.
       expired: expired || hidesExpiredLease(mirror, record, now),
       siblings: siblings.map(withoutValue),
     };
@@ -87,7 +87,7 @@ export async function resolveChanges(
     const holders = holdersNeeded(replicasOf(partitionOfRecordKey(versions.key)));
     const merged = mergedOf(versions);
     // The reported metadata suffices if `holders` replicas agree on it, unless two siblings have the same write id:
-    // only their values tell whether they are attempts of one write.
+    // only their values tell a retry from a client that reused the id for another write.
     const isKnown = isStable(versions, holders, now) && !needsValues(merged, now);
     if (isKnown) changes.set(versions.key, changeOf(versions, merged));
     else toRead.push({ ...versions, holders });

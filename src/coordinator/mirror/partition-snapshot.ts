@@ -31,9 +31,9 @@ export type ScanMember = (
  *
  * `cursor.members` has the position at which each member's change log ended when the snapshot began. The mirror
  * continues from there afterwards. A position claims that the other site has everything that the member stored before
- * it, so a member that misses a page is dropped from the cursor (`changes/snapshot.ts` has an example).
+ * it, so a member that misses a page is dropped from the cursor: it may have a write that the others lack.
  *
- * @returns no page if too few replicas respond, or if the cursor cannot do without one that did not
+ * @returns no page if too few replicas respond, or if dropping the others leaves any partition without a quorum
  * @throws KvError the error of a key that could not be read
  */
 export async function partitionSnapshotPage(
@@ -78,7 +78,7 @@ export async function partitionSnapshotPage(
     const key = values[0]?.key;
     // Skip the records of an earlier bucket of this name that partitioned its keys differently.
     if (key === undefined || !isPlacedBy(key, feed)) return [];
-    // One element per response; undefined for the replicas that lack the key.
+    // The records found, padded with undefined for each response that lacks the key. The order has no meaning.
     return { key, records: Array.from(responses, (_, at) => values[at]?.record) };
   });
   records.push(...(await resolveRecords(versions, plan, modules)));
@@ -90,5 +90,6 @@ export async function partitionSnapshotPage(
     next === PARTITION_COUNT
       ? { since: cursor.since, fence, members }
       : { ...cursor, members, snapshot: { ...cursor.snapshot, partition: next, after: through } };
+  // The page carries only the cursor, because a mirror needs whole records, not a feed's `changes`.
   return { queried, unresponsive, page: { changes: [], cursor: nextCursor, isCurrent: false } };
 }

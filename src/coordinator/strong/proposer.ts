@@ -19,7 +19,7 @@ import { NOTHING_EVICTED, localHistory, localIncrementHistory } from "./register
 import { PrePromisedBallots, type PrePromised } from "./pre-promised.ts";
 
 /** Limit on proposals per operation. A preempted operation retries on top of what the other proposer wrote. */
-const ROUNDS_MAX = 16;
+const PROPOSALS_MAX = 16;
 /** Base of the exponential backoff, with full jitter, that lets one of two competing proposers win. */
 const PAUSE_MS = 4;
 const PAUSE_MS_MAX = 256;
@@ -47,7 +47,8 @@ export class Proposer {
   }
 
   /**
-   * Runs a batch of operations on one key, and returns a response for each. The caller must hold the key's lock.
+   * Runs a batch of operations on one key, and returns a response for each. The caller must hold this node's mutex
+   * for the key.
    *
    * @param plan the key, replicas and deadline, from the operation whose deadline applies to the batch
    */
@@ -59,8 +60,8 @@ export class Proposer {
       // cache, because a ballot must never be sent with two different values.
       const last = this.#prePromised.take(plan);
       const proposal = new Proposal(plan, modules, last?.preemptedBy ?? NO_BALLOT, batch);
-      // If a replica rejected that proposal for another proposer's higher ballot (`preemptedBy`), it would reject the
-      // pre-promised one too. In that case, start with a prepare phase above the higher ballot.
+      // A majority accepted that proposal, but one replica may have rejected it for a higher ballot (`preemptedBy`).
+      // It would reject the pre-promised one too, so then start with a prepare phase above the higher ballot.
       let prepared = last?.preemptedBy === NO_BALLOT ? this.#preparedOf(last, batch) : undefined;
       // A batch that writes nothing, such as a read or a failed condition, needs no proposal if a majority still has
       // the last one. The ballot then stays unused, and can serve the next batch.
@@ -70,8 +71,9 @@ export class Proposer {
           return batch.responses(last.record, plan.w);
         }
       }
-      for (let round = 0; round < ROUNDS_MAX; round++) {
-        // Either phase returns undefined if it is preempted, and throws if no majority responds.
+      for (let retries = 0; retries < PROPOSALS_MAX; retries++) {
+        // Either phase returns undefined if it is preempted, and throws if no majority responds. `prepare` picks a
+        // ballot above that of `last`.
         prepared ??= await proposal.prepare(last);
         const decided = prepared && (await proposal.decide(prepared));
         if (decided !== undefined) {
@@ -80,10 +82,10 @@ export class Proposer {
           return batch.responses(decided.record, decided.votes.acked - plan.extra);
         }
         prepared = undefined;
-        const pauseMs = Math.min(PAUSE_MS * 2 ** round, PAUSE_MS_MAX);
+        const pauseMs = Math.min(PAUSE_MS * 2 ** retries, PAUSE_MS_MAX);
         await sleep(modules.clock, pauseMs * modules.rng.fraction());
       }
-      throw proposal.preemptedAgain(ROUNDS_MAX);
+      throw proposal.preemptedAgain(PROPOSALS_MAX);
     } catch (error) {
       if (error instanceof KvError) return batch.failures(error);
       throw error;
@@ -93,7 +95,11 @@ export class Proposer {
   /**
    * What a prepare phase would find, taken from this node's last proposal for the key.
    *
-   * @returns undefined if only the acceptors can tell whether the batch's writes were applied before
+   * A prepare phase also finds out whether a write is a retry that was already applied. The register lists only the
+   * latest write ids: in `recent`, or in `window` for increments. Each replica keeps the evicted ids locally. This node
+   * has made every proposal since `proposerSince`, so its own `evictedWrites` has all ids evicted since then.
+   *
+   * @returns undefined if an earlier attempt may be older than that, for example, so that the acceptors must be asked
    */
   #preparedOf(
     last: PrePromised,
@@ -101,20 +107,16 @@ export class Proposer {
   ): Prepared | undefined {
     const { clock, evictedWrites, windowLimits } = this.#modules;
     const { record, leaseEndsAt, proposerSince } = last;
-    // `history` says whether a write is a retry that was applied before. A register lists only its latest write ids.
-    // Once that list is full, a retry's id may have been evicted, and without a prepare phase only this node's own
-    // write history can say so. Increments have a separate list, `window`, whose evictions `localIncrementHistory`
-    // checks itself.
     const [operations, historyOf] = increments
       ? [increments, localIncrementHistory]
       : [writes, localHistory];
-    // `agedUpTo` is the write fence: replicas reject client writes up to that timestamp.
+    // `history` is a function that says whether an unlisted write was applied. A batch has only increments or none.
+    // Ids up to the timestamp `agedUpTo` may have been garbage-collected, so `evictedWrites` reaches no further back.
     const history =
       increments !== undefined || isFull(record.recent)
         ? historyOf(operations, last, { evictedWrites, clock, fence: windowLimits().agedUpTo })
         : NOTHING_EVICTED;
-    // The rest carries over: `intent` is a transaction's lock on the key, `leaseEndsAt` the end of the value's TTL, and
-    // `proposerSince` the instant since which this node has made every proposal for the key.
+    // The rest carries over: `intent` is a transaction's lock on the key, and `leaseEndsAt` the end of the value's TTL.
     const { promised: ballot, registerValue, window, intent } = record;
     return (
       history && {
@@ -133,7 +135,7 @@ export class Proposer {
 
 /**
  * Whether a majority still has the record and has promised nothing since, so that it can be returned without a
- * proposal.
+ * proposal. The digest consists of the accepted and the promised ballot, so a new promise changes it.
  */
 async function isStillDecided(
   { digest }: StrongRecord,
@@ -141,6 +143,5 @@ async function isStillDecided(
   modules: WriteModules,
 ): Promise<boolean> {
   const { quorum, end } = await queryRegister(plan, modules);
-  // `met`: the quorum was reached.
   return end === "met" && digestOf(quorum.decided.record) === digest;
 }

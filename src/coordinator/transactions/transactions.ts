@@ -68,7 +68,7 @@ export class Transactions {
   constructor(options: AdmissionOptions, modules: TransactionsModules) {
     this.#modules = modules;
     const keysMax = Math.max(TRANSACTION_KEYS_MAX, options.operationsMax * OPERATIONS_SHARE);
-    // `bound` and `what` name the limit when a request is refused. The budget counts keys, not bytes.
+    // `bound` and `what` name the limit when a request is refused. The budget counts the keys of all transactions.
     const queueOptions = { ...options, bound: "transactionKeysMax", what: "transactions" };
     this.#queue = new AdmissionQueue(queueOptions, new ByteBudget(keysMax), modules);
   }
@@ -86,12 +86,15 @@ export class Transactions {
     await this.#awaitConfig(operations, refused, until);
     const size = checkWrites(place(operations, clusterConfig()), clusterConfig(), refused);
     const writes = operations.flatMap((one) => writeRequestOf(one, request) ?? []);
-    // A delayed request may be meant for a removed bucket of the same name. If it could be that old, wait until
-    // `checkNotDelayed` below can tell.
+    // A delayed request may be meant for a removed bucket of the same name. If it could be that old, wait briefly, so
+    // that `checkNotDelayed` below sees whether the client has closed the connection.
     for (const write of writes) await this.#modules.reusedNames.settled(write);
     // `admitted` is `writes`, in the same order, after the quota check. That sets `mustNotGrow` on a write to a full
     // bucket.
-    const run = async (admitted: readonly WriteRequest[], timeoutMs: number | undefined) => {
+    const runAdmitted = async (
+      admitted: readonly WriteRequest[],
+      timeoutMs: number | undefined,
+    ) => {
       // Again, because the configuration may have changed while the request was queued.
       const placed = place(operations, clusterConfig());
       // An operation that only checks its key has no entry in `admitted`, so only one that writes takes the next.
@@ -111,10 +114,12 @@ export class Transactions {
     // transactions, and the memory for values being written.
     const { timestamp, isRepeated } = await quotas
       .transaction(writes, Math.max(1, until - clock.now()), (admitted, afterQuotaMs) =>
-        this.#queue.run({ size: operations.length, timeoutMs: afterQuotaMs, refused, user }, (ms) =>
-          writeBudget.run({ size, timeoutMs: ms, refused, user }, (leftMs) =>
-            run(admitted, leftMs),
-          ),
+        this.#queue.run(
+          { size: operations.length, timeoutMs: afterQuotaMs, refused, user },
+          (afterQueueMs) =>
+            writeBudget.run({ size, timeoutMs: afterQueueMs, refused, user }, (leftMs) =>
+              runAdmitted(admitted, leftMs),
+            ),
         ),
       )
       .catch((error: unknown) => {
@@ -132,8 +137,8 @@ export class Transactions {
     const { keys, user } = request;
     const until = admission.endOf(clock.now(), request.timeoutMs);
     await this.#awaitConfig(keys, "not-applied", until);
-    // Keys in a mirror's target, the read-only copy of another cluster's bucket, are read but not compared or locked.
-    // The target receives each key separately, so no order of reads could make it show whole transactions.
+    // Keys in a read-only mirror of another cluster's bucket are read, but not compared or locked. Such a mirror
+    // receives each key separately, so no order of reads could make it show whole transactions.
     const checkedKeys = place(keys, clusterConfig()).filter(
       ({ target: { mirror } }) => mirror?.role !== "target" || isWritable(mirror),
     );
@@ -167,16 +172,16 @@ export class Transactions {
     const items = request.keys.map(
       ({ bucket, key }) => ({ kind: "read", bucket, key, r: undefined, ...traced }) as const,
     );
-    const run = (some: typeof items): ReturnType<Batches["run"]> =>
+    const readBatch = (some: typeof items): ReturnType<Batches["run"]> =>
       batches.run({ items: some, timeoutMs: Math.max(1, until - clock.now()) });
     const results: ReadResult[] = [];
     let bytes = 0;
-    for (const [at, first] of (await run(items)).entries()) {
+    for (const [at, first] of (await readBatch(items)).entries()) {
       // A busy replica may refuse some of many keys. Repeating them all together would meet the same limit.
       const shouldRetry =
         first.kind === "failed" && first.error.retry !== "no" && clock.now() < until;
       // Without a retry the array is empty, so `result` is `first`.
-      const [result = first] = shouldRetry ? await run(items.slice(at, at + 1)) : [];
+      const [result = first] = shouldRetry ? await readBatch(items.slice(at, at + 1)) : [];
       if (result.kind === "failed" && result.error.code !== "batch-too-large") throw result.error;
       // The only failure left is `batch-too-large`: the value did not fit into the batch's response.
       bytes += result.kind === "read" ? sizeOf(result.result) : Infinity;
@@ -199,7 +204,7 @@ export class Transactions {
     }
   }
 
-  /** @param writes by the index of their operation */
+  /** Runs the transaction as one operation of the node. @param writes by operation; undefined for a mere check */
   #run(
     placed: readonly Placed<Pick<TransactionOperation, "bucket" | "condition">>[],
     writes: readonly (StepWrite | undefined)[],

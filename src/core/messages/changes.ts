@@ -12,7 +12,7 @@ import { readPartitionSegments } from "./list.ts";
 // docs/design/009-changes.md.
 //
 // A mirror replicates a bucket to another cluster (site), and reads the log too. "Requires the feature" means that
-// earlier releases do not understand the field.
+// earlier releases do not understand the field. `partitionSegments` is how many parts of a key decide its partition.
 //
 // The layouts, with sizes in bytes. Texts (bucket, directory) and other variable fields follow their length.
 //
@@ -23,6 +23,7 @@ import { readPartitionSegments } from "./list.ts";
 
 /** A position in the change log of one data directory. */
 export interface LogPosition {
+  /** The id of the data directory. */
   readonly directory: string;
   /** The number of the last entry before this position. */
   readonly number: number;
@@ -30,18 +31,19 @@ export interface LogPosition {
 
 /** Requests a page of a member's change log for a bucket. */
 export interface LogRequest extends PlacedBucket {
+  /** Only keys that begin with this are returned. */
   readonly prefix: Uint8Array;
-  /** The configuration version that enabled the bucket's change feed. A member whose log has another one refuses. */
+  /** Identifies the feed: the configuration version that enabled it. A member whose log has another one refuses. */
   readonly since: number;
-  /** The requester already has all changes up to this timestamp. */
+  /** The requester has all changes up to this timestamp. Unlike a position, it is valid on every member. */
   readonly fence: HlcTimestamp;
-  /** `end`: only report where the log ends. undefined: the member derives the position from the fence. */
+  /** `end`: only report where the log ends. If undefined or no longer valid, the member derives it from `fence`. */
   readonly position: LogPosition | "end" | undefined;
-  /** At most {@link LOG_ENTRIES_MAX} or {@link LOG_NAMES_MAX}. */
+  /** At most {@link LOG_ENTRIES_MAX} with metadata, and {@link LOG_NAMES_MAX} without. */
   readonly entriesMax: number;
-  /** Whether to include each key's record metadata. */
+  /** Whether to include each key's metadata: its record without the values. */
   readonly withMetadata: boolean;
-  /** Skips the changes that the other site of a mirror already has. Requires the feature `mirrors`. */
+  /** Skips the entries that the log flags as not to be sent to the other site. Requires the feature `mirrors`. */
   readonly withoutMirrored?: boolean | undefined;
 }
 
@@ -59,14 +61,17 @@ export interface LogEntry {
 export interface LogResponse {
   /** The member's clock, for checking expiry. */
   readonly clock: HlcTimestamp;
-  /** The member's cluster GC watermark: all replicas agree up to this timestamp. */
+  /** All replicas have the same writes up to this timestamp. A new subscriber takes its `fence` from it. */
   readonly clusterWatermark: HlcTimestamp;
   readonly directory: string;
   /** The position after these entries; undefined if the log does not reach back to the requested position. */
   readonly through: number | undefined;
   /** The log currently has no further entries. */
   readonly ended: boolean;
-  /** The partitions for which this response counts towards a quorum: the member is in sync, and the page complete. */
+  /**
+   * The partitions for which this response counts towards a quorum: the member is in sync, and its log lacks no change
+   * after `fence`. It can lack some if a resync or a rebalance has copied the partition there.
+   */
   readonly counts: ReadonlySet<number>;
   /** In the order of their numbers, each key once. */
   readonly entries: readonly LogEntry[];

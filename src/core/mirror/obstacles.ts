@@ -10,24 +10,25 @@ import { restoreProblem } from "./restore.ts";
 // - `joining`: the site is asking the other one for a new copy.
 // - `diverged`: the site may have writes that the other one lacks, and is read-only until it is reseeded.
 //
-// A reseed deletes keys, so it is advised only if the peer is the site that they were copied from or to (`isOrigin`),
-// and never if the peer may be a rebuilt, empty cluster.
+// A reseed deletes keys, so it is not advised if neither site recognises the other (`isOrigin`): the peer may be a
+// rebuilt, empty cluster.
 
 export const LOST_SITE_DOC = "'Replace a lost site' in docs/operate/failover.md";
-/** Begins the problem of a site that waits for a source which does not poll it. */
+/** The start of the message for a joining site whose source is paired with a third site. */
 export const SOURCE_IS_TAKEN = "the peer's mirror already follows another site";
 
 /**
- * Whether `peer` is the mirror with which `local` was paired, or one that was added again to the same bucket of the
- * same cluster.
+ * Whether `local` recognises `peer` as its partner, whichever way the data flows. The reverse need not hold. A state's
+ * `id` is random, and changes if the mirror is removed and added again. Its `site` names the cluster's bucket, and
+ * stays. `peerId` and `peerSite` are those of the partner when they were paired.
  */
 export function isOrigin(local: Mirror, peer: Mirror): boolean {
   return local.peerId === peer.id || (local.peerSite !== undefined && local.peerSite === peer.site);
 }
 
 /**
- * Why the two states keep records from flowing until an operator acts. Each site's state has a random `id`, and names
- * the one that it is paired with in `peerId`. The first obstacle that applies is reported.
+ * Why the two states keep records from flowing until an operator acts. The first obstacle that applies is reported,
+ * in this order: a restore, a wrong peer, the phases, discarded tombstones, an outdated pairing, two sources.
  *
  * @param peer undefined if the peer's state is not known
  * @returns undefined if no operator is needed
@@ -41,7 +42,8 @@ export function obstacleOf(
   const restore = restoreProblem(bucket, local, peer);
   if (restore !== undefined) return restore;
   if (peer?.id === local.id) return "the peer's address is this cluster's own";
-  // Neither state names the other. If the peer knows this site, the mirror was added again here.
+  // No `id` matches, and this site does not recognise the peer. If the peer recognises this `site`, the mirror was
+  // added again here.
   if (peer !== undefined && peer.peerId !== local.id && !isOrigin(local, peer))
     return isOrigin(peer, local)
       ? readdedText(bucket, peer, "there")
@@ -57,7 +59,7 @@ export function obstacleOf(
   // If the peer's join is blocked, the branch above reports that at the peer.
   if (peer?.phase === "joining") return undefined;
   if (peer?.phase === "diverged") return `the peer has diverged; ${reseed} there`;
-  // A site detaches when the tombstones that it keeps for the other one take too much space.
+  // A site keeps tombstones until the other one has them. If they take too much space, it discards them (detaches).
   if (local.isDetached || peer?.isDetached === true) {
     const site = local.isDetached ? "this site" : "the peer";
     const where = local.role === "two-way" ? "at one of the sites" : "at the target";
@@ -93,25 +95,24 @@ export function unrelatedPeerText(bucket: string, local: Mirror): string {
   // A read-only site must first become writable: by a promotion if it is a one-way site with a complete copy, and
   // otherwise by adding the mirror again. `completeUpToMs` is set once a copy has been complete.
   const hasCopy = local.role === "source" || local.completeUpToMs !== undefined;
-  const here =
+  const makeWritable =
     local.role !== "two-way" && local.phase !== "joining" && hasCopy
       ? `'kv mirror promote ${bucket} --force --yes'`
       : `${rm} and '${add} --to ${local.peerUrls.join(",")}${twoWay}'`;
-  const first = isWritable(local) ? "" : `${here} here, and then `;
-  return `the peer is not the site that this copy came from, so this may be the only copy. Check the address. If the peer was rebuilt, run ${first}${rm} and '${add} --from URLS${twoWay}' there (${LOST_SITE_DOC})`;
+  const stepsHere = isWritable(local) ? "" : `${makeWritable} here, and then `;
+  return `the peer is not the site that this copy came from, so this may be the only copy. Check the address. If the peer was rebuilt, run ${stepsHere}${rm} and '${add} --from URLS${twoWay}' there (${LOST_SITE_DOC})`;
 }
 
 /**
  * For a mirror that was removed and added again at one site.
  *
- * @param kept the state at the other site
- * @param where which site that is
+ * @param kept the state at the other site, which kept its mirror
  */
-export function readdedText(bucket: string, kept: Mirror, where: "here" | "there"): string {
-  const cause = `the mirror was removed and added again ${where === "here" ? "at the peer" : "here"}`;
+export function readdedText(bucket: string, kept: Mirror, keptAt: "here" | "there"): string {
+  const cause = `the mirror was removed and added again ${keptAt === "here" ? "at the peer" : "here"}`;
   return kept.role === "source" && isWritable(kept)
     ? `${cause}, and both sites accept writes; run 'kv mirror rm ${bucket} --yes' and 'kv mirror add ${bucket} --from URLS' at the one that should follow`
-    : `${cause}; ${reseedAdvice(bucket)} ${where}`;
+    : `${cause}; ${reseedAdvice(bucket)} ${keptAt}`;
 }
 
 export function reseedAdvice(bucket: string): string {

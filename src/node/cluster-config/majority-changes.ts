@@ -84,7 +84,7 @@ interface Votes {
 export class MajorityChanges {
   readonly #modules: MajorityChangesModules;
   #round = 0;
-  /** The newest version that is known to be in effect. */
+  /** The newest version that this proposer has found in effect. It can be ahead of this node's own configuration. */
   #versionInEffect = 0;
 
   constructor(modules: MajorityChangesModules) {
@@ -156,12 +156,12 @@ export class MajorityChanges {
     { ballot, attempt }: { readonly ballot: ConfigBallot; readonly attempt: Attempt },
   ): Promise<boolean> {
     assert(next.version === base.version + 1, "the voters of a version decide only the next one");
-    const clusterConfig = clusterConfigJson(next);
+    const configJson = clusterConfigJson(next);
     const request = {
       ask: "accept",
       version: next.version,
       ballot,
-      document: clusterConfig,
+      document: configJson,
     } as const;
     const votes = await this.#requestVotes(base, request, attempt.deadline);
     return this.#checkQuorum(votes, base, attempt);
@@ -218,9 +218,10 @@ export class MajorityChanges {
   }
 
   /**
-   * Waits until no node can coordinate with an earlier configuration.
+   * Waits until no node can coordinate with an earlier configuration. `checkInEffect` finds that out by itself, also if
+   * a member is down. The `responses` can only shorten the wait.
    *
-   * @param responses the responses of the members that stored it, which say how long ago each last renewed an earlier lease
+   * @param responses from the members that stored it, with the time since each last renewed an earlier lease
    */
   async #untilInEffect(
     clusterConfig: ClusterConfig,
@@ -261,7 +262,7 @@ export class MajorityChanges {
       : "the previous change (or an earlier attempt of this one)";
     const within = `within ${LEASE_EXPIRY_MS / 1_000} s`;
     const when =
-      // `votedSince` is the version that introduced voters and leases, which no lease expiry can put into effect.
+      // `votedSince` is the version that introduced voters and leases, at the end (finalisation) of an upgrade.
       version === votedSince
         ? "only when every member has it, because it is the cluster's first finalisation"
         : `${within} if a majority of the members is up`;
@@ -296,6 +297,7 @@ export class MajorityChanges {
       const quiet = votes.map(([, vote]) => quietOf(vote)).toSorted((a, b) => b - a);
       return LEASE_EXPIRY_MS - (quiet[needed - 1] ?? 0);
     };
+    // A missing `quietMs` proves nothing, so it counts as 0. A missing `coordinatorsQuietMs` means no such lease.
     const ofMembers = absent.map(({ id }) => leaseLeftMs(({ quietMs }) => quietMs?.[id] ?? 0));
     return Math.max(
       0,
@@ -313,24 +315,23 @@ export class MajorityChanges {
   #nextBallot(): ConfigBallot {
     const { self, store } = this.#modules;
     this.#round += 1;
-    // `#round` restarts with the process. The start epoch grows with each start, so no ballot is used twice.
+    // `#round` restarts with the process, but `run` grows with each start of the node, so no ballot is used twice.
     return { round: this.#round, run: store.directory.state.startEpoch, by: self };
   }
 
-  /** Sends the request to the voters of the configuration. */
   async #requestVotes(
     clusterConfig: ClusterConfig,
     request: VoteRequest,
     deadline: Instant,
   ): Promise<Votes> {
     const { layout, voters = new Map<NodeId, string>() } = clusterConfig;
-    // A sole member always has a vote, whatever `voters` lists.
+    // A sole member always has a vote, even with a data directory that `voters` does not list.
     const requested =
       layout.members.length === 1 ? layout.members.map(({ id }) => id) : [...voters.keys()];
     return this.#queryMembers(requested, clusterConfig, { request, deadline });
   }
 
-  /** Sends the request to the members, and returns once enough voters have granted it, or all have responded. */
+  /** Sends the request, and polls until enough voters have granted it, all members have responded, or time is up. */
   async #queryMembers(
     members: readonly NodeId[],
     clusterConfig: ClusterConfig,
@@ -388,7 +389,7 @@ export class MajorityChanges {
   }
 }
 
-/** The state of one change in progress. */
+/** The state of one call of `change`, across all its ballots. */
 interface Attempt {
   readonly begun: Instant;
   readonly deadline: Instant;
@@ -413,9 +414,13 @@ function failureOf({ mayBeDecided, failures }: Attempt): KvError {
 }
 
 /**
- * The number of voters that responded with a different data directory than the one registered for their vote. Such a
- * voter never votes with the old one again, so fewer votes may be needed. A directory that `claims` the vote, because
- * an operator has accepted the data loss, still votes.
+ * The number of voters that responded with a different data directory than the one registered for their vote. Those
+ * votes can never be cast again, so `votesNeeded` lowers the quorum. With 4 voters and 1 lost, 2 of the other 3 are
+ * enough, because they intersect every earlier majority. If too few are left for that, all of them must agree. That
+ * cannot split the cluster, but it loses a change that only the lost directories had accepted.
+ *
+ * A new directory that `claims` the vote is not lost. It votes without the old one's promises, a risk that the operator
+ * took with `--accept-data-loss`.
  */
 function lostVoterCount(
   voters: ReadonlyMap<NodeId, string>,

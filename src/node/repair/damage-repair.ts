@@ -15,8 +15,8 @@ const REPAIR_TIMEOUT_MS = 2_000;
 /** The pause after a failed attempt. It doubles with each failure. */
 const RETRY_MS = 500;
 const RETRY_MS_MAX = 60_000;
-/** The rate limit of `#renewActor`: this many renewals per process without delay, then one per `RENEWAL_EVERY_MS`. */
-const RENEWALS_AT_ONCE = 8;
+/** The rate limit on new actors: this many renewals per process without delay, then one per `RENEWAL_EVERY_MS`. */
+const UNDELAYED_RENEWALS = 8;
 const RENEWAL_EVERY_MS = 1_200_000;
 
 interface DamageRepairModules {
@@ -57,7 +57,8 @@ export class DamageRepair extends Worker {
   #due: Task[] = [];
   /** The tasks that pause after a failed attempt. */
   readonly #backingOff = new Set<Task>();
-  #connections = 0;
+  /** Counts the calls of `onPeerConnected`. */
+  #connectCount = 0;
   /** The renewal in progress, which concurrent repairs share. */
   #renewal: Promise<void> | undefined;
   #renewals = 0;
@@ -85,7 +86,7 @@ export class DamageRepair extends Worker {
    * not shorten the delay before a first attempt, on which the invariant depends.
    */
   onPeerConnected(): void {
-    this.#connections += 1;
+    this.#connectCount += 1;
     if (this.#backingOff.size === 0) return;
     for (const task of this.#backingOff) this.#due.push({ ...task, retryMs: RETRY_MS });
     this.#backingOff.clear();
@@ -103,21 +104,20 @@ export class DamageRepair extends Worker {
 
   async #run(task: Task): Promise<void> {
     const { running } = this.#modules;
-    // Counts as a running operation, so that a rebalance waits for it before it deletes the partition here. `cohort` is
-    // only the handle that `end` needs.
-    const cohort = running.begin();
-    const connections = this.#connections;
+    // Counts as a running operation, so that a rebalance waits for it before it deletes the partition here.
+    const operation = running.begin();
+    const connectCount = this.#connectCount;
     const result = await this.#repair(task);
-    running.end(cohort);
+    running.end(operation);
     this.#modules.telemetry.metrics.recordRepairs.with(result).add();
     this.#inFlight -= 1;
     // A peer that connected during the attempt restarts the backoff too.
-    const retryMs = connections === this.#connections ? task.retryMs : RETRY_MS;
+    const retryMs = connectCount === this.#connectCount ? task.retryMs : RETRY_MS;
     if (result !== "repaired") void this.#backOff({ ...task, retryMs });
     this.#runDue();
   }
 
-  /** @returns `unproven` if too few other replicas responded, `refused` if the result could not be stored */
+  /** @returns `unproven` if too few replicas responded, `refused` if the actor's renewal or the write failed */
   async #repair(task: Task): Promise<"repaired" | "unproven" | "refused"> {
     const { key } = task;
     const { clock, commits, clusterConfig, replicas } = this.#modules;
@@ -129,7 +129,7 @@ export class DamageRepair extends Worker {
       deadline,
     });
     if (repairRead === undefined) return "unproven";
-    if (!(await this.#renewActor(task))) return "refused";
+    if (!(await this.#renewActorIfNeeded(task))) return "refused";
     const response = await commits.maintain({
       kind: "restore",
       key,
@@ -147,14 +147,14 @@ export class DamageRepair extends Worker {
    *
    * @returns false if it is too soon for a new actor, or it could not be stored.
    */
-  async #renewActor({ key, actor }: Task): Promise<boolean> {
+  async #renewActorIfNeeded({ key, actor }: Task): Promise<boolean> {
     const { clock, clusterConfig, renewActor } = this.#modules;
     if (clusterConfig().buckets.get(bucketOfRecordKey(key))?.mode !== "siblings") return true;
     // The actor has already been renewed since this corruption was found.
     if (this.#modules.actor() !== actor) return true;
     const now = clock.now();
     const isTooSoon =
-      now - this.#renewedAt < RENEWAL_EVERY_MS && this.#renewals >= RENEWALS_AT_ONCE;
+      now - this.#renewedAt < RENEWAL_EVERY_MS && this.#renewals >= UNDELAYED_RENEWALS;
     if (this.#renewal === undefined && isTooSoon) return false;
     this.#renewal ??= renewActor()
       .then(() => {

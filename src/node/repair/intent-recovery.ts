@@ -47,9 +47,8 @@ export class IntentRecovery extends Worker {
     const { intents } = store;
     if (!intents.isComplete) await this.#loadIndex();
     const begun = clock.now();
-    // `keysUpTo` lists the keys whose intent was stored by an instant. During the grace period, the loop ends only if
-    // no intent at all is left. After it, only the intents from before the call count. Their recovery is started once
-    // and not awaited, so that the time limit holds.
+    // The grace period waits for all intents, even new ones. After it, only those stored before `begun` count. Their
+    // recovery is started once and not awaited, so that the time limit holds.
     let recovery: Promise<void> | undefined;
     while (intents.isComplete && !this.isStopped && clock.now() < begun + DRAIN_MS_MAX) {
       const isInGracePeriod = clock.now() < begun + DRAIN_GRACE_MS;
@@ -81,7 +80,7 @@ export class IntentRecovery extends Worker {
     });
   }
 
-  /** Loads the keys with an intent from their index on disk. If that fails, `intents.isComplete` stays false. */
+  /** Loads the index on disk into `intents`, the keys in memory. `isComplete` says that this has succeeded. */
   async #loadIndex(): Promise<void> {
     const { intents, storage } = this.#modules.store;
     try {
@@ -100,7 +99,7 @@ export class IntentRecovery extends Worker {
     const { clock, resolve, store } = this.#modules;
     const readAt = clock.now();
     const [found] = await store.stored.getMany([key]);
-    // The record cannot be read now. The key stays in the index for the next sweep.
+    // The whole record cannot be read now. The key stays in the index for the next sweep.
     if (found?.kind !== "full") return 0;
     const { record } = found;
     if (record?.mode !== "strong" || record.intent === undefined) {

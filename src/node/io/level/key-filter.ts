@@ -28,9 +28,8 @@ export class KeyBits {
   /** All bits of a key are in one word, so that it costs one cache miss. */
   readonly #words: Int32Array;
 
-  /** @param bytes the size of the words, without the flags */
-  constructor(bytes: number) {
-    const words = Math.ceil(bytes / Int32Array.BYTES_PER_ELEMENT);
+  constructor(filterBytes: number) {
+    const words = Math.ceil(filterBytes / Int32Array.BYTES_PER_ELEMENT);
     this.bytes = new Uint8Array(PARTITION_COUNT + words * Int32Array.BYTES_PER_ELEMENT);
     this.isComplete = this.bytes.subarray(0, PARTITION_COUNT);
     this.#words = new Int32Array(this.bytes.buffer, PARTITION_COUNT);
@@ -63,9 +62,9 @@ export class KeyBits {
  * A Bloom filter of the record keys, which saves the read before the first write of a key. LevelDB has filters of its
  * own, but counts a lookup that they reject as a wasted seek, and so compacts without pause while keys are inserted.
  *
- * The filter holds every key written since the start. It is used for a partition once it has the older keys too. They
- * come from the previous run (`key-filter-file.ts`), or else from a scan, which happens when lookups of absent keys have
- * cost more than the scan. An overfull filter only saves fewer reads.
+ * The filter holds every key written since the process started. It is used for a partition once it has the older keys
+ * too. They come from the saved filter (`key-filter-file.ts`), or else from a scan, which happens when lookups of
+ * absent keys have cost more than the scan. An overfull filter only saves fewer reads, and the next start discards it.
  */
 export class KeyFilter {
   readonly #db: Database;

@@ -38,9 +38,9 @@ export interface SpanSource {
 }
 
 /**
- * A span in the form that the SDK's batch processor and exporters read. At low sampling rates, code on the request
- * path runs with cold CPU caches, where the SDK's own spans are expensive. This one only stores its facts; its getters
- * convert them during the export, for a whole batch at once.
+ * A span in the form that the SDK's batch processor and exporters read. At low sampling rates, tracing code runs
+ * rarely and so with cold CPU caches, which makes the SDK's own spans expensive. This one only stores raw data; its
+ * getters convert that during the export, for a whole batch at once.
  */
 export class RecordedSpan implements Span, ReadableSpan {
   readonly traceId: string;

@@ -33,20 +33,23 @@ import { Forest, type TreeUpdate } from "./partition-trees.ts";
  *
  * A name starts with its length. In a journal entry, an empty name repeats the previous one.
  */
-const KIND_TREES = 0x68;
+const TREES_PREFIX = 0x68;
 const CHECKPOINT = 0x63;
 const JOURNAL = 0x6a;
 const STALE = 0x73;
-/** Partitions take turns, so each has had a checkpoint before the ring overwrites an entry that it needs. */
 const BATCHES_PER_CHECKPOINT = 16;
+/** Partitions take turns, so each changed one has a checkpoint before the ring overwrites an entry that it needs. */
 const RING_ENTRIES = BATCHES_PER_CHECKPOINT * PARTITION_COUNT;
 const PAGE = { entriesMax: 1_000, bytesMax: 4 * 1024 * 1024 };
-/** An update with an empty bucket name. Only for a buffer's initial size. */
+/** The size of an update with an empty bucket name. Only for a buffer's initial size. */
 const UPDATE_BYTES = 9;
 
 type Entries = StoragePage["entries"];
 
-/** Marks all stored trees as stale: this entry has no valid checksum, so the next `loadForest` discards them all. */
+/**
+ * Marks all stored trees as stale, after a salvage or a release that did not maintain them. Its value has no valid
+ * checksum, so the next `loadForest` discards them all.
+ */
 export const STALE_TREES: StorageWrite = { key: keyOf(STALE, 0), value: EMPTY_BYTES };
 
 export function journalWrite(sequence: number, updates: readonly TreeUpdate[]): StorageWrite {
@@ -95,8 +98,8 @@ export async function loadForest(storage: Pick<Storage, "batch" | "scan">): Prom
   const entries: Entries[number][] = [];
   let isIntact = true;
   for (let ended = false; !ended;) {
-    const after = entries.at(-1)?.key ?? Uint8Array.of(KIND_TREES);
-    const page = await storage.scan({ after, before: Uint8Array.of(KIND_TREES + 1) }, PAGE);
+    const after = entries.at(-1)?.key ?? Uint8Array.of(TREES_PREFIX);
+    const page = await storage.scan({ after, before: Uint8Array.of(TREES_PREFIX + 1) }, PAGE);
     entries.push(...page.entries);
     isIntact &&= !page.damaged;
     ended = page.ended || page.entries.length === 0;
@@ -167,7 +170,7 @@ function updatesIn(reader: ByteReader): readonly TreeUpdate[] {
 
 function keyOf(kind: number, number: number): Uint8Array {
   const key = allocateBytes(4);
-  key[0] = KIND_TREES;
+  key[0] = TREES_PREFIX;
   key[1] = kind;
   key[2] = number >> 8;
   key[3] = number & 0xff;

@@ -44,9 +44,9 @@ const NO_TREES: Trees = new Map();
 
 /**
  * This node's Merkle trees, one per partition and bucket, which the tree exchange compares with those of other
- * replicas. They are kept in memory. The commit queue calls `stage` for each batch, which updates them and adds the
- * updates to that batch (`tree-journal.ts`), so that trees and records agree after a crash. Memory is ahead of the disk
- * by the batch in progress.
+ * replicas. They are kept in memory. The commit queue calls `stage` for each batch, which updates them and adds a
+ * journal entry to the batch (`tree-journal.ts`), so that trees and records agree after a crash. Memory is ahead of the
+ * disk by the batch in progress.
  *
  * A hash of each key gives its slot in the tree, and each leaf covers a range of slots, a segment. A large tree has
  * several segments, and a segment index on disk that lists the keys of each.
@@ -61,7 +61,7 @@ export class TreeStore {
   /** The updates of the batch in progress. */
   #staged: readonly KeyUpdate[] = [];
   /** The partitions whose checkpoint goes into the next batch. */
-  readonly #unsaved = new Set<number>();
+  readonly #toCheckpoint = new Set<number>();
   readonly #observers = new Set<Observer>();
   #onBuildNeeded: () => void = () => {};
 
@@ -70,7 +70,7 @@ export class TreeStore {
     this.#forest = await loadForest(storage);
     for (const observer of this.#observers) observer.onInvalidated();
     this.#staged = [];
-    this.#unsaved.clear();
+    this.#toCheckpoint.clear();
     this.#isSuspended = false;
     this.#onBuildNeeded();
   }
@@ -122,7 +122,7 @@ export class TreeStore {
     const state = this.#forest.of(partition);
     state.isStale = true;
     state.trees.clear();
-    this.#unsaved.add(partition);
+    this.#toCheckpoint.add(partition);
     for (const it of this.#observers) if (it.partition === partition) it.onInvalidated();
     this.#onBuildNeeded();
   }
@@ -133,11 +133,11 @@ export class TreeStore {
     state.isStale = false;
     state.trees.clear();
     for (const [bucket, tree] of trees) if (tree.keys > 0) state.trees.set(bucket, tree);
-    this.#unsaved.add(partition);
+    this.#toCheckpoint.add(partition);
   }
 
   get hasUnsaved(): boolean {
-    return this.#unsaved.size > 0;
+    return this.#toCheckpoint.size > 0;
   }
 
   /** Applies the changes of a batch that is about to be written, and appends the trees' own writes to it. */
@@ -157,13 +157,14 @@ export class TreeStore {
     writes.push(journalWrite(forest.sequence, updates));
     const due = checkpointDueAt(forest.sequence);
     // A partition is dirty if it has changed since its last checkpoint.
-    if (due !== undefined && forest.partitions.get(due)?.isDirty === true) this.#unsaved.add(due);
+    if (due !== undefined && forest.partitions.get(due)?.isDirty === true)
+      this.#toCheckpoint.add(due);
     if (!this.hasUnsaved) return;
-    for (const partition of this.#unsaved) {
+    for (const partition of this.#toCheckpoint) {
       writes.push(checkpointWrite(forest, partition));
       forest.of(partition).isDirty = false;
     }
-    this.#unsaved.clear();
+    this.#toCheckpoint.clear();
   }
 
   /** Call this when the staged batch has been written. */

@@ -52,7 +52,7 @@ async function changeMirrors(exchange: Exchange, modules: RouteModules): Promise
   const { access, request, sentAfter } = exchange;
   access.authorize({ role: "operator" });
   checkKvHeaders(request);
-  // Only validates. `document` is the set of parameters for requests about the cluster configuration.
+  // These two reject unsupported parameters and conditional headers. `document` means a configuration request.
   parseQuery(splitTarget(request.url ?? "").query, "document");
   checkConditionals(request, "write");
   const action = await readJson(exchange, "request-invalid");
@@ -60,7 +60,7 @@ async function changeMirrors(exchange: Exchange, modules: RouteModules): Promise
   if (action.action === "list-peer")
     return respondJson(exchange, { buckets: await mirrors.peerBuckets(action.peerUrls) });
   const buckets = [...new Set(action.buckets)].map(parseBucketName);
-  // Refuse a request that waited in a paused node, and may have been meant for an earlier bucket of the same name.
+  // Refuse a request that waited in a stalled process, and may have been meant for an earlier bucket of the same name.
   await Promise.all(
     buckets.map((bucket) => operations.checkNotDelayed({ bucket, sentAfter, arrival: exchange })),
   );
@@ -123,14 +123,16 @@ export async function handleReplication(
   const { bucket, query } = authorizedTarget(exchange, "reader", "/replication");
   parseQuery(query, "plain");
   if (exchange.request.method === "GET") {
-    // Wait for the newest configuration, which may contain a failover. An error reports the given outcome.
+    // Wait for the newest configuration, which may contain a failover. `not-applied` is a timeout's outcome.
     await operations.caughtUp("not-applied");
     return respondJson(exchange, siteReport(view.clusterConfig, bucket, view.clusterId));
   }
   const request = await readBody(exchange, { bytesMax: MIRROR_REQUEST_BYTES_MAX });
   checkDigests(exchange.request, request);
+  // One operation of the user's rate limit.
   exchange.access.charge(1);
   exchange.checkCapacity();
+  // One kind of request lists all buckets, so it needs the filter.
   const body = await mirrors.serve(bucket, request, (name) => mayUse(exchange.access.user, name));
   // Access and the byte budget may have changed during the read. `respond` checks them again only for a GET, but this
   // POST only reads too.
