@@ -28,6 +28,7 @@ const RANGE_READS_MAX = 256;
 
 interface ListingsModules extends ListModules {
   readonly admission: Admission;
+  /** For `checkLease`. */
   readonly awaitLease: AdmissionModules["awaitLease"];
   readonly cursors: CursorTokens;
   readonly clusterConfig: () => ClusterConfig;
@@ -45,7 +46,7 @@ interface ListingClass {
 }
 
 export interface Listed extends ListResult {
-  /** With `withValues`, for each key: its value if the replicas listed it, or undefined if it must still be read. */
+  /** With `withValues`, for each key: its value if the replicas listed it, or undefined if it needs a quorum read. */
   readonly listedValues?: readonly (ReadResult | undefined)[] | undefined;
 }
 
@@ -81,11 +82,19 @@ export class Listings {
     return this.#list(request, this.#modules.clock.now());
   }
 
+  /**
+   * 1. Waits for any newer configuration that this node has heard of (`caughtUp`).
+   * 2. Finds the key range and R, and waits for the configuration lease if R needs it.
+   * 3. Builds the page, within the limit of its class and the limit on all operations (`admission.run`).
+   *
+   * A wait is undefined if there is nothing to wait for. Every error reports the outcome `not-applied`, since a listing
+   * writes nothing.
+   */
   async #list(request: ListRequest, begun: Instant): Promise<Listed> {
     const { admission, cursors, sessions } = this.#modules;
     const until = admission.endOf(begun, request.timeoutMs);
-    const wanted = { op: "list", bucket: request.bucket } as const;
-    const configWait = admission.caughtUp("not-applied", until, wanted);
+    const waiter = { op: "list", bucket: request.bucket } as const;
+    const configWait = admission.caughtUp("not-applied", until, waiter);
     if (configWait !== undefined) await configWait;
     const { limit, timeoutMs } = request;
     const config = this.#modules.clusterConfig();
@@ -99,26 +108,26 @@ export class Listings {
     const session =
       request.session === undefined ? undefined : sessions.parse(request.session, mirror);
     const rOf = (replicas: ReplicaSet): number => {
-      // A session may require more replicas than R, so that the listing includes its own writes.
+      // To include its own writes, a session needs as many replicas as the least replicated of them requires.
       const requested = quorumOf("r", request.r, { properties, replicas });
       return Math.max(requested, Math.min(session?.replicasToReadMax ?? 1, replicas.n));
     };
     const replicasOf = (one: number): ReplicaSet => layout.replicaSet(one, properties);
     // For a scan, partition 0 stands for all in the lease check and the reported R. `list` computes each one's own.
     const r = rOf(replicasOf(partition ?? 0));
-    // A quorum that must overlap others needs the configuration lease: proof that this node's layout is current.
+    // R=2 of 3 overlaps W=2 only if this node's layout is current, which the lease proves. R=1 has no overlap to lose.
     const needsLease = dependsOnConfig(r, replicasOf(partition ?? 0));
-    const leaseWait = needsLease ? admission.awaitLease("not-applied", until, wanted) : undefined;
+    const leaseWait = needsLease ? admission.awaitLease("not-applied", until, waiter) : undefined;
     if (leaseWait !== undefined) {
       await leaseWait;
       // The configuration may have changed during the wait, so start again.
       return this.#list(request, begun);
     }
-    const about = { op: "list", mode: properties.mode, key: undefined } as const;
-    const facts = { ...about, request, timeoutMs, begun, refused: "not-applied" } as const;
-    const page = async (deadline: Deadline): Promise<Listed> => {
+    const labels = { op: "list", mode: properties.mode, key: undefined } as const;
+    const operation = { ...labels, request, timeoutMs, begun, refused: "not-applied" } as const;
+    const buildPage = async (deadline: Deadline): Promise<Listed> => {
       // A value that the session has seen expire must not reappear because a replica's clock is behind.
-      const aliveAt = session?.state.clock ?? NO_TIMESTAMP;
+      const sessionClock = session?.state.clock ?? NO_TIMESTAMP;
       const sizes = request.withMetadata === true ? new ListedSizes() : undefined;
       // A session must check each value against what it has seen, which only a read does.
       const withValues = request.withValues === true && session === undefined;
@@ -133,11 +142,11 @@ export class Listings {
         deadline,
         sizes,
         withValues,
-        clock: aliveAt,
+        clock: sessionClock,
         mirror,
       };
       const { keys, metadata, views, last, acked, work } = await list(plan, modules);
-      // Listed values stand in for reads, so they get a read's final check that the lease is still valid.
+      // Listed values stand in for reads, so they get a read's final check: the lease may have expired in a pause.
       if (withValues && needsLease) {
         const { version } = config;
         await checkLease(
@@ -156,7 +165,7 @@ export class Listings {
         listedValues: withValues ? views.map((view) => view && resultOf(view, quorum)) : undefined,
       };
     };
-    return concurrency.run(request.user, () => admission.run(facts, page));
+    return concurrency.run(request.user, () => admission.run(operation, buildPage));
   }
 
   /** @throws KvError `cursor-invalid`, `upgrade-incomplete` */

@@ -8,9 +8,6 @@ import { ReplicaSelector, type ReplicaOrder, type SentRequest } from "./replica-
 import { endOf, type Quorum, type RoundEnd, type RoundModules } from "./round.ts";
 import { RoundMonitor } from "./round-monitor.ts";
 
-// A round sends one request to the replicas of a key, and waits for a quorum. This file does that for many keys at
-// once. Keys with the same replicas form a subgroup, which has one quorum.
-
 /** Subgroups that have ended wait for the others for at most this share of the remaining time. */
 const LINGER_SHARE = 0.25;
 
@@ -63,9 +60,10 @@ interface Message<Q> {
 }
 
 /**
- * Like `Round`, for many keys at once, as in a batch. The keys that have the same replicas form a subgroup. Each
- * subgroup selects its replicas and ends by itself, but the requests of all subgroups for one node travel in one
- * message. `I` is what is sent for a key, `T` a replica's response for it, and `Q` the quorum of a subgroup.
+ * Sends a request to the replicas of many keys, as in a batch, and waits for their quorums. The keys that have the same
+ * replicas form a subgroup. Each subgroup has a selector, which decides whom to contact, and a quorum, which judges the
+ * responses. But the requests of all subgroups for one node travel in one message. `I` is what is sent for a key, `T` a
+ * replica's response for it, and `Q` the quorum of a subgroup.
  *
  * Subgroups put their requests into an outbox per node (`#enqueue`), and `#flush` sends each outbox as one message.
  * `#receive` splits the response among the subgroups. `#finish` collects those that have ended, and `run` passes them
@@ -83,7 +81,7 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
   /** The number of subgroups that have not ended. */
   #pending: number;
   /** The round's outcome for `RoundMonitor`: `met`, or else that of the last subgroup that failed. */
-  #end: RoundEnd = "met";
+  #outcome: RoundEnd = "met";
   /** Not yet passed to `onEnded`. */
   #ended: EndedSubgroup<Q>[] = [];
   #lingerTimer: Timer | undefined;
@@ -115,7 +113,7 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
         errors.push(error);
       }
     };
-    // If this process was stalled, let this iteration of the event loop read the responses that arrived in time.
+    // Expire `soon`, not at once: after a stall of this process, responses that arrived in time may still be unread.
     const unsubscribe = deadline.subscribe(() => clock.soon(() => this.#expire()));
     this.#start(clock.now());
     const handlers: Promise<void>[] = [];
@@ -136,13 +134,13 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
     this.#monitor.begin(now);
     if (deadline.passed) return this.#expire();
     for (const subgroup of this.#subgroups) this.#queryEnough(subgroup, now);
-    // These two have no replica left to hedge with: a write goes to all of them, and a forward to its one sequencer.
+    // These two have no replica left to hedge with: a write goes to all, and a forwarded write to one chosen node.
     if (name !== "write" && name !== "forward") {
-      // Each round adds to the budget for hedged requests, and more messages mean more slow ones. If a single key
-      // starts with 2 requests (`first`), a round of 6 messages adds as much as 3 single-key rounds.
+      // Hedged requests are limited by a budget, to which each round adds. More messages mean more slow ones, so if one
+      // key starts with 2 requests (`first`), a round of 6 messages adds as much as 3 single-key rounds.
       const messages = this.#outbox.size + this.#digestOutbox.size;
       this.#modules.hedging.begun(messages / (quorums[0]?.first ?? 1));
-      this.#monitor.watch((at, isLong) => this.#onOverdue(at, isLong));
+      this.#monitor.watch((at, isLongOverdue) => this.#onOverdue(at, isLongOverdue));
     }
     this.#flush();
   }
@@ -157,16 +155,16 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
   /**
    * Sends hedged requests. Those of one moment count as one in the budget, because they usually replace one message.
    *
-   * @param isLong whether the longest hedging delay has passed
+   * @param isLongOverdue whether the longest hedging delay has passed
    * @returns whether a replica is left for a later hedged request
    */
-  #onOverdue(now: Instant, isLong: boolean): boolean {
+  #onOverdue(now: Instant, isLongOverdue: boolean): boolean {
     const { hedging, replicas } = this.#modules;
     let isAllowed: boolean | undefined;
     const takeHedge = (): boolean => (isAllowed ??= this.#monitor.takeHedge());
     for (const subgroup of this.#subgroups) {
-      if (isLong && !subgroup.hasEnded) {
-        // The quorum may now stop waiting for slow replicas, which can change its verdict.
+      if (isLongOverdue && !subgroup.hasEnded) {
+        // Some quorums prefer more responses than they need, such as a timestamp query. They now settle for fewer.
         subgroup.quorum.noteLongDelay?.();
         this.#decide(subgroup, now);
       }
@@ -198,7 +196,8 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
     let message = outbox.get(request.node);
     if (message === undefined) outbox.set(request.node, (message = { request, subgroups: [] }));
     message.subgroups.push(subgroup);
-    // The subgroups of a message share one request object, so each selector sees its response or failure.
+    // A selector moves on to its next replica only once the request is appended here. All subgroups of a message get
+    // the first one's request object, so that each selector sees the response or failure.
     requests.push(message.request);
   }
 
@@ -219,14 +218,14 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
   }
 
   #send({ request, subgroups: queued }: Message<Q>, send: Send<I, T>): void {
-    // A subgroup may have ended since it was queued, or its quorum may have given up (`wantsMore`). A write that was
-    // reported as not applied must reach no further replica.
+    // An earlier message of this flush may have failed synchronously, so that a subgroup has ended or its quorum has
+    // given up (`wantsMore`). It must then send no more: the client may be told that its write was not applied.
     const subgroups = queued.filter(
       ({ hasEnded, quorum }) => !hasEnded && quorum.wantsMore?.() !== false,
     );
     const items: I[] = [];
-    const ends = subgroups.map(({ quorum }) => {
-      // Sends nothing: it only notifies the quorum that a request is about to go out.
+    const endOffsets = subgroups.map(({ quorum }) => {
+      // Despite their names, `quorum.send` is only a notification, and `sendTo` only returns the items.
       quorum.send?.();
       for (const item of quorum.sendTo?.(request.node) ?? quorum.items) items.push(item);
       return items.length;
@@ -238,16 +237,16 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
     send(
       replica,
       items,
-      (response) => this.#receive({ request, subgroups }, ends, response),
+      (response) => this.#receive({ request, subgroups }, endOffsets, response),
       request.span,
       request.node,
     );
   }
 
-  /** @param ends where each subgroup's items end in the message */
+  /** @param endOffsets where each subgroup's items end in the message */
   #receive(
     { request, subgroups }: Message<Q>,
-    ends: readonly number[],
+    endOffsets: readonly number[],
     response: GroupResponse<T>,
   ): void {
     const now = this.#modules.clock.now();
@@ -256,7 +255,7 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
       if (subgroup.hasEnded) continue;
       const subgroupResponse: GroupResponse<T> =
         response.kind === "ok"
-          ? { kind: "ok", value: response.value.slice(ends[at - 1] ?? 0, ends[at]) }
+          ? { kind: "ok", value: response.value.slice(endOffsets[at - 1] ?? 0, endOffsets[at]) }
           : response;
       subgroup.quorum.add(request.node, subgroupResponse, now);
       this.#decide(subgroup, now);
@@ -275,10 +274,10 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
     const { quorum, selector } = subgroup;
     subgroup.hasEnded = true;
     this.#ended.push({ quorum, end, selector });
-    if (end !== "met") this.#end = end;
+    if (end !== "met") this.#outcome = end;
     this.#pending -= 1;
     if (this.#pending === 0) {
-      this.#monitor.end(this.#end, this.#sent, now);
+      this.#monitor.end(this.#outcome, this.#sent, now);
       this.#wake?.();
     } else if (this.#lingerTimer === undefined) {
       const shareMs = Math.max(0, this.#plan.deadline.at - now) * LINGER_SHARE;

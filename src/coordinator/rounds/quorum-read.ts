@@ -22,7 +22,7 @@ export interface ReadModules extends RoundModules {
    * for a key whose bucket is mirrored from another cluster, which may yet send older versions.
    */
   readonly clusterWatermark: (key?: RecordKey, mode?: Mode) => HlcTimestamp;
-  /** An upper bound on every cluster GC watermark that any replica has used. */
+  /** For reads in a session: an upper bound on every cluster GC watermark that any replica has used. */
   readonly highestWatermark: (key: RecordKey) => HlcTimestamp;
   readonly backgroundRepairs: BackgroundRepairs;
 }
@@ -59,7 +59,7 @@ export async function read(plan: ReadPlan, modules: QuorumReadModules): Promise<
     action = quorum.finalAction();
   }
   const { clock } = quorum;
-  // While a partition moves, it has `extra` replicas beyond N. Quorums include them, but the reported counts do not.
+  // While a partition moves, it has `extra` replicas beyond N. Quorums include them, but the result's counts do not.
   const acked = quorum.acked - plan.extra;
   let holders = acked;
   assert(action.kind !== "fetch", "a quorum of records leaves none to fetch");
@@ -81,7 +81,7 @@ async function requestDigests(
 ): Promise<ReadQuorum> {
   const { key, deadline } = plan;
   const r = plan.r + plan.extra;
-  // The quorum gets both watermarks, and applies the second one to `siblings` records.
+  // The quorum applies the second watermark to `siblings` records, and the first to the others.
   const quorum = new ReadQuorum(
     key,
     { replicas: order, needed: r },

@@ -18,20 +18,23 @@ import type { BatchModules } from "./operation-batch.ts";
 /** Memory limit. Above it the oldest are evicted, which costs the next operation on their keys one more round. */
 const BYTES_MAX = 16 * 1024 * 1024;
 /**
- * The age limit of a ballot whose proposal may store a version with an old timestamp: an expiry's tombstone, a mirrored
- * version, or the write of an overdue transaction. A register, the key's Paxos state, is garbage-collected once its
- * version and its ballot are both old. So with an old ballot, the change could be collected before the subscribers of
- * the bucket's change feed have seen it.
+ * A ballot is a timestamp and a proposer. "b + 1" adds one tick, so a chain of pre-promised ballots stays about as old
+ * as the prepare phase that began it.
+ *
+ * A register, the key's Paxos state, is garbage-collected once its version and its ballot are both old. A client's
+ * write has a new timestamp, so its ballot's age does not matter. But the tombstone of an expired value, for example,
+ * has an old one. With an old ballot too, it could be collected before the bucket's change feed has delivered it. So
+ * where a proposal may store an old version, its ballot must be younger than this.
  */
 const AGE_MS_MAX = 60_000;
 
 /**
  * This node's last decided proposal for a key, whose acceptors also promised its next ballot, `record.promised`.
  * `leaseEndsAt` is when the value's TTL ends. `proposerSince` is the instant since which this node has made all
- * of the key's proposals.
+ * of the key's proposals, so that its own write history can recognise retries.
  */
 export interface PrePromised extends Omit<Decided, "votes"> {
-  /** The highest ballot for which a replica rejected the proposal; `NO_BALLOT` if none did. */
+  /** The highest ballot for which a replica rejected it, or `NO_BALLOT`. The proposer must then prepare above it. */
   readonly preemptedBy: Ballot;
 }
 
@@ -63,9 +66,9 @@ export class PrePromisedBallots {
   }
 
   /**
-   * Removes and returns the key's ballot. The caller must hold the key's lock.
+   * Removes and returns the key's ballot. The caller must hold the key's mutex.
    *
-   * @returns undefined if there is none or it is unsafe to use, so that the proposal needs a prepare phase
+   * @returns undefined if there is none, or it is outdated, so that the proposal needs a prepare phase
    */
   take({ configVersion, keyId, mirror }: KeyPlan): PrePromised | undefined {
     if (configVersion !== this.#configVersion) this.#cache.clear();
@@ -73,21 +76,21 @@ export class PrePromisedBallots {
     const last = this.#cache.take(keyId);
     if (last === undefined) return undefined;
     const { clock, timestamps, windowLimits } = this.#modules;
-    // Replicas measure a value's TTL (its lease) with timers, and report the time left when they promise a ballot. So
-    // the cached `leaseEndsAt` is late by the delay of those responses. That is safe for a lock. But a lease of the
-    // kind `inferred`, the TTL of a conditional write that did not ask for a lock, may guard a one-time token, which
-    // must not be prolonged. Once the wall clock is past its expiry, a prepare phase asks the replicas' timers again.
+    // The cached `leaseEndsAt` may be late: if a replica reports "10 s left" and its response takes 2 s, the value
+    // lives 2 s too long. That is safe for a lock, which only must not end early. But an ordinary conditional write
+    // with a TTL (`inferred`) may be a one-time token, which must not be prolonged. So once the wall clock says that it
+    // has expired, a prepare phase asks the replicas' timers again.
     const expiring = versionWithTtl(last.record);
     const isPastExpiry = expiring?.expiresAt !== undefined && expiring.expiresAt <= clock.wallMs();
     if (isPastExpiry && kindOfLease(expiring.lease) === "inferred") return undefined;
     const promisedAt = timestampOfBallot(last.record.promised);
-    // A ballot contains a timestamp, and acceptors reject it if that is at or below their write fence, which tombstone
-    // GC raises over time. Some member's fence has reached `agedUpTo`, so a ballot that old is not worth trying.
+    // Acceptors reject timestamps up to their write fence, which tombstone GC raises. Some member's fence has reached
+    // `agedUpTo` (which is not only for counters' windows), so a ballot that old is not worth trying.
     if (promisedAt <= windowLimits().agedUpTo) return undefined;
     const isOld = (timestamp: HlcTimestamp): boolean =>
       msOfTimestamp(timestamps.reading()) - msOfTimestamp(timestamp) > AGE_MS_MAX;
     const { intent } = last.record;
-    // The three cases of `AGE_MS_MAX`: a value with a TTL, a mirrored bucket, and a transaction's old lock (intent).
+    // Old versions (see `AGE_MS_MAX`) come from an expiry, from a mirrored cluster, or from an overdue transaction.
     const mayStoreOldVersion =
       (expiring ?? mirror) !== undefined || (intent && isOld(intent.timestamp));
     return mayStoreOldVersion === true && isOld(promisedAt) ? undefined : last;
@@ -98,11 +101,10 @@ export class PrePromisedBallots {
     if (configVersion === this.#configVersion) this.#cache.set(keyId, last);
   }
 
-  /** Remembers the ballot that was promised with a decided proposal. */
+  /** Remembers the next, still unused ballot, which was promised with a decided proposal. */
   keep(plan: KeyPlan, { record, votes, leaseEndsAt, proposerSince }: Decided): void {
     this.putBack(plan, { record, leaseEndsAt, proposerSince, preemptedBy: votes.preemptedBy });
-    // A replica's rejection may arrive after the majority has decided. It has promised a higher ballot, and would
-    // reject every pre-promised one from now on, so the next proposal must prepare above that ballot.
+    // A replica's rejection may arrive after the majority has decided. It would reject every later pre-promised ballot.
     votes.onPreempted = (preemptedBy) => {
       const kept = this.#cache.get(plan.keyId);
       // The entry may have been taken since, or may belong to a later proposal.

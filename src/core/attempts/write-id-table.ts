@@ -11,10 +11,9 @@ export interface KeyedId {
 
 interface TableEntry {
   readonly timestamp: HlcTimestamp;
-  /**
-   * `tag` has 32 bits. The write history stores the content hash in it, and in `flag` whether the write was decided.
-   */
+  /** 32 bits for the caller's use. The write history stores the content hash. */
   readonly tag: number;
+  /** One bit for the caller's use. The write history stores whether the write was decided. */
   readonly flag: boolean;
   /** The result of an increment. */
   readonly counter?: number | undefined;
@@ -73,7 +72,7 @@ export class WriteIdTable {
     return this.#end;
   }
 
-  /** Every entry that was added after this time is still in the table. */
+  /** Every entry that was added after this time, on the clock of `add`'s `now`, is still in the table. */
   get droppedUpTo(): number {
     return this.#droppedUpTo;
   }
@@ -188,7 +187,7 @@ export class WriteIdTable {
     return flags & HAS_COUNTER ? { ...entry, counter: this.#double(number, COUNTER) } : entry;
   }
 
-  /** The mask keeps the low bits of any safe integer. */
+  /** Entry numbers may exceed 32 bits, but `&` still yields their low bits. */
   #slotOf(number: number): number {
     return number & (this.#heads.length - 1);
   }

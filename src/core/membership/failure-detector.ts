@@ -46,12 +46,12 @@ interface Request {
 
 /**
  * The failure detector for one peer on one connection. It watches the pending requests, both heartbeats and
- * operations, so a peer with none is never suspected. There are two verdicts against a peer:
+ * operations, so a peer that is sent none is not suspected. There are two verdicts against a peer:
  *
  * - `silent`: no response at all has arrived for `overdueAfterMs`, which adapts to the recent response times. The next
  *   response ends it.
- * - `late`: responses arrive, but one request took longer than `peerSuspectAfterMaxMs`, or timed out. This lasts for
- *   {@link LATE_MS}.
+ * - `late`: responses arrive, but one request took longer than `peerSuspectAfterMaxMs`, or was abandoned when
+ *   already overdue. This lasts for {@link LATE_MS}.
  *
  * Times are the caller's monotonic milliseconds. Suspecting a healthy peer only costs time. But failing to suspect one
  * is unsafe: a repair that is stuck in a stalled connection could bring back a deleted value once its tombstone is
@@ -69,7 +69,7 @@ export class FailureDetector {
   #silentSince: number | undefined;
   #silent = false;
   #lateUntil = Number.NEGATIVE_INFINITY;
-  /** Requests sent before this moment were delayed by a stall that has ended, and are ignored. */
+  /** When the last stall of the peer, or of this node, ended. Requests sent before that are ignored. */
   #assessedSince = Number.NEGATIVE_INFINITY;
 
   constructor(options: FailureDetectorOptions) {
@@ -114,7 +114,7 @@ export class FailureDetector {
   /** The request was never sent, so no response is due. */
   recordNotSent(id: number): void {
     const sentAt = this.#pending.take(id)?.sentAt;
-    // Undo the silence only if this request began it. One that an abandoned request began still counts.
+    // If an earlier request began the silence, it goes on, even if the caller has abandoned that request.
     if (this.#pending.size === 0 && this.#silentSince === sentAt) this.#silentSince = undefined;
   }
 

@@ -83,7 +83,7 @@ export class SessionTokens {
   /**
    * The session of a token from a mirror's peer (the other cluster that replicates a bucket), so that a session
    * survives a failover. This cluster cannot verify that signature, so `Session.handedOver` drops the token's
-   * timestamps.
+   * timestamps. A forged token can then only make its own reads query more replicas.
    *
    * @returns undefined if the token must be verified as one of this cluster
    * @throws DecodeError

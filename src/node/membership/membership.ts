@@ -42,7 +42,7 @@ interface MembershipModules {
 }
 
 /**
- * What this node knows about its peers. It keeps one `KnownMember` for each peer, updates it from heartbeats, and leaves
+ * What this node knows about its peers. It keeps one `KnownMember` per peer, updates it from heartbeats, and leaves
  * the decisions to these parts:
  *
  * - {@link PeerConnections}: which peers to stay connected to
@@ -58,7 +58,7 @@ export class Membership {
   readonly propagation: ConfigurationPropagation;
   /** All requests to peers must use this transport, because the failure detector depends on seeing them. */
   readonly transport: WatchedTransport;
-  /** Set by the caller while this node has long sent nothing but heartbeats, which are then sent less often. */
+  /** Set by `IdleMode` while this node has long sent nothing but heartbeats, which are then sent less often. */
   isIdle = false;
   readonly #self: NodeId;
   readonly #modules: MembershipModules;
@@ -136,7 +136,7 @@ export class Membership {
   }
 
   /**
-   * Whether evaluating this response can wait: it repeats the peer's previous one, and this node has its lease and a safe
+   * Whether evaluating this response can wait: it repeats the peer's previous one, and this node has a lease and a safe
    * clock, so no request is waiting for a heartbeat. Call this before `recordResponse`.
    */
   isRoutine(peer: NodeId, response: HeartbeatResponse): boolean {
@@ -158,7 +158,7 @@ export class Membership {
     if (member !== undefined) member.isStopping = true;
   }
 
-  /** The members that this node keeps connections to. */
+  /** The other members, to which this node keeps connections. */
   get peers(): readonly NodeId[] {
     return [...this.#members.keys()];
   }

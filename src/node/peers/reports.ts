@@ -60,7 +60,7 @@ export class Reports {
     return this.#inFlight;
   }
 
-  /** Whether this member awaits the coordinator-only node's report. Its heartbeat response then requests it. */
+  /** Whether this member's response to the coordinator-only node's heartbeat should request that node's report. */
   wants(coordinator: NodeId): boolean {
     return this.#awaited.has(coordinator);
   }
@@ -69,7 +69,7 @@ export class Reports {
     this.#awaited.get(from)?.(report);
   }
 
-  /** Sends this node's report to a member that has requested it. */
+  /** On a coordinator-only node: sends its report to a member that has requested it. */
   async sendReport(member: NodeId): Promise<void> {
     const { clock, clusterConfig, membership, self } = this.#modules;
     const own = this.own();

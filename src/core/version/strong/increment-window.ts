@@ -15,13 +15,18 @@ import type { WriteIdentity, WriteIdHash } from "../write-identity.ts";
 // Release 0.7.0 keeps no histories, so the window has two modes:
 //
 // - Without histories, until the upgrade from that release is finalised: an evicted entry is forgotten. So an entry
-//   that a retry applied is "pinned": it stays until it ages out, because its delayed first attempt may still arrive.
+//   that a retry applied is "pinned": it stays until it ages out, because its delayed first attempt may still arrive,
+//   and first attempts are applied on a miss. Other entries need no pin, because a doubtful retry is refused.
 // - With histories: nothing is pinned, and every entry has `FLAG_HISTORY`. If entries were forgotten before the switch,
 //   the window begins with a "gap" entry, which has the timestamp of the newest of them.
 //
-// `lookUp` in `counter.ts` uses the window to decide whether an increment may be applied.
+// Three timestamps tell `lookUp` in `counter.ts` whether a miss proves that an increment is new:
+//
+//     above `evictedUpTo`   every increment is in the window                (`isCompleteAfter`)
+//     above `gapUpTo`       every one is in the window or in the histories  (`isRememberedAfter`)
+//     up to `agedUpTo`      no attempt is expected, so a loss does not matter
 
-/** The number of a counter's latest increments that are remembered. They usually take 12 to 15 KiB. */
+/** The number of a counter's latest increments that the window lists. They usually take 12 to 15 KiB. */
 export const INCREMENT_WINDOW_MAX = 1_024;
 
 const VARINT_BYTES_MAX = 8;
@@ -35,7 +40,7 @@ const FLAG_RETRY = 1;
 /** The result is the previous entry's plus 1, and is not stored. */
 const FLAG_NEXT_VALUE = 2;
 const FLAG_NEGATIVE = 4;
-// Release 0.7.0 ignores the flags below and drops them, so a mirror may send any window to a cluster that runs it.
+// Release 0.7.0 ignores and drops the flags below, so a bucket can be mirrored to a cluster that still runs it.
 /** On all entries of a window, or on none: replicas move the entries that it evicts into their write history. */
 const FLAG_HISTORY = 8;
 /** See {@link Entry.isDecided}. */
@@ -59,8 +64,8 @@ export interface Entry extends Counted {
   /** A retry applied it, so its first attempt may still arrive. */
   readonly isRetry: boolean;
   /**
-   * It was in a register that a majority had accepted. A replica may also store an entry whose proposal was abandoned,
-   * so only an entry with this mark proves, once it is in a history, that the increment took effect.
+   * A majority has accepted it; the next proposal that adds increments sets this. An unmarked entry in a history may be
+   * from an abandoned proposal, so a retry that finds only that gets `increment-unknown`.
    */
   readonly isDecided: boolean;
   readonly isGap: boolean;
@@ -81,7 +86,7 @@ export interface WindowLimits {
   readonly entriesMax: number;
   /** No attempt of an increment with this timestamp or an earlier one is expected any more. */
   readonly agedUpTo: HlcTimestamp;
-  /** The mode: true once the upgrade is finalised, so that all replicas keep evicted increments in their history. */
+  /** The cluster's mode: true once the upgrade is finalised (cannot be rolled back), so that all keep histories. */
   readonly hasHistory?: boolean | undefined;
 }
 
@@ -98,10 +103,10 @@ export class IncrementWindow {
   readonly #limits: WindowLimits;
   readonly #entries: Entry[] = [];
   /** The number of entries at the end that this proposal has added. */
-  #added = 0;
-  /** The stored window had `FLAG_HISTORY`. Its last proposer set that, so it may differ from `limits.hasHistory`. */
-  #hadHistory = false;
-  /** The write histories have every evicted increment with a later timestamp. */
+  #addedCount = 0;
+  /** The stored window's mode. It differs from `limits.hasHistory` around the finalisation of the upgrade. */
+  #wasStoredWithHistory = false;
+  /** Each evicted increment with a later timestamp is in the write histories of a majority. */
   #gapUpTo = NO_TIMESTAMP;
   /** Every increment with a later timestamp is listed. */
   #evictedUpTo = NO_TIMESTAMP;
@@ -109,7 +114,7 @@ export class IncrementWindow {
   #retries = 0;
   /** An upper bound on the encoded size of the entries that retries applied. */
   #retryBytes = 0;
-  /** Once the entries between them are evicted, a pinned entry's timestamp is encoded relative to this. */
+  /** For `#retryBytes`: at worst, a pinned entry's timestamp is encoded relative to the previous pinned one. */
   #lastRetryAt = NO_TIMESTAMP;
 
   /** @throws DecodeError */
@@ -118,14 +123,14 @@ export class IncrementWindow {
     if (bytes.length === 0) return;
     const reader = new ByteReader(bytes);
     this.#evictedUpTo = reader.u64() as HlcTimestamp;
-    this.#hadHistory = hasHistoryFlag(bytes);
+    this.#wasStoredWithHistory = hasHistoryFlag(bytes);
     // What a window without `FLAG_HISTORY` has evicted is in no history.
-    if (!this.#hadHistory) this.#gapUpTo = this.#evictedUpTo;
+    if (!this.#wasStoredWithHistory) this.#gapUpTo = this.#evictedUpTo;
     let entry: Entry | undefined;
     while (!reader.ended) {
       entry = readEntry(reader, entry);
       if (entry.isGap) this.#gapUpTo = entry.timestamp;
-      else if (entry.timestamp <= limits.agedUpTo) this.#evict(entry);
+      else if (entry.timestamp <= limits.agedUpTo) this.#raiseEvictedUpTo(entry);
       else this.#append(entry);
     }
   }
@@ -156,9 +161,9 @@ export class IncrementWindow {
     return this.isCompleteAfter(this.#limits.agedUpTo);
   }
 
-  /** Whether an increment that a retry applied may be in the write histories only. */
+  /** Whether it has evicted unaged entries without pinning, so that a retry's entry may be in the histories only. */
   get reliesOnHistory(): boolean {
-    return this.#hadHistory && !this.isComplete;
+    return this.#wasStoredWithHistory && !this.isComplete;
   }
 
   /** Without histories: whether there is room to pin the entry of one more retry. */
@@ -167,8 +172,8 @@ export class IncrementWindow {
   }
 
   /**
-   * A higher limit than `acceptsRetries`, for retries that send `after`. It counts the real bytes of the pinned entries
-   * instead of their number. Most are well below `ENTRY_BYTES_MAX`, so more than `entriesMax` of them fit.
+   * A higher limit than `acceptsRetries`, reserved for retries with the `KV-After` header, such as the client library's
+   * own. It counts the pinned entries' bytes. Most are well below `ENTRY_BYTES_MAX`, so more than `entriesMax` fit.
    */
   get hasRetryReserve(): boolean {
     return this.#retryBytes + ENTRY_BYTES_MAX <= this.#limits.entriesMax * ENTRY_BYTES_MAX;
@@ -189,20 +194,21 @@ export class IncrementWindow {
       isDecided: false,
       isGap: false,
     });
-    this.#added += 1;
+    this.#addedCount += 1;
   }
 
   /**
    * Encodes the window without the entries that exceed its limit. It is empty if all of them have aged out.
    *
-   * With `limits.hasHistory`, the caller may add increments only to a window that a majority has accepted, because this
-   * marks the earlier entries as decided.
+   * For example, with 1,024 entries and 3 added, the oldest 3 are left out unless they are pinned, and `evictedUpTo`
+   * rises to the third's timestamp. With histories, the remaining 1,021 are marked as decided. So the caller may then
+   * add increments only to a window that a majority has accepted.
    */
   encode(): Uint8Array {
     if (this.#entries.length === 0 && this.isComplete) return EMPTY_BYTES;
-    const [entries, added] = [this.#entries, this.#added];
+    const [entries, added] = [this.#entries, this.#addedCount];
     // Only a proposal that adds increments changes the window's `FLAG_HISTORY`, or evicts entries for room.
-    const withHistory = added > 0 ? this.#limits.hasHistory === true : this.#hadHistory;
+    const withHistory = added > 0 ? this.#limits.hasHistory === true : this.#wasStoredWithHistory;
     const excess = added > 0 ? entries.length - this.#limits.entriesMax : 0;
     // A replica fills its history from the window that it had stored before (`evictedEntries`). So a proposal must not
     // evict the entries that it adds itself: they would reach no history.
@@ -216,7 +222,7 @@ export class IncrementWindow {
     const writer = new ByteWriter(8 + (entries.length + 1) * ENTRY_BYTES_MAX);
     writer.u64(evictedUpTo);
     let previous: Entry | undefined;
-    // Some entries were evicted before the histories were kept. A gap entry says so until those have aged out.
+    // A gap entry is needed while `gapUpTo` is above `agedUpTo`: a forgotten increment may still be retried.
     if (withHistory && !this.isRememberedAfter(NO_TIMESTAMP)) {
       previous = { ...GAP, timestamp: this.#gapUpTo };
       writeEntry(writer, previous, undefined, FLAG_HISTORY | FLAG_GAP);
@@ -241,7 +247,7 @@ export class IncrementWindow {
     this.#lastRetryAt = entry.timestamp;
   }
 
-  #evict({ timestamp }: Entry): void {
+  #raiseEvictedUpTo({ timestamp }: Entry): void {
     if (timestamp > this.#evictedUpTo) this.#evictedUpTo = timestamp;
   }
 }
@@ -254,7 +260,7 @@ export function withoutAged(
   return window && new IncrementWindow(window, limits()).encode();
 }
 
-/** Strips the history flags and gaps from a mirrored window, for a cluster that does not use write histories yet. */
+/** Strips the history flags and gaps from a window received by a mirror, if this cluster keeps no histories yet. */
 export function withoutHistory(window: Uint8Array): Uint8Array {
   if (!hasHistoryFlag(window)) return window;
   const reader = new ByteReader(window);
@@ -276,7 +282,7 @@ export function evictedUpToOf(window: Uint8Array | undefined): HlcTimestamp {
   return window === undefined ? NO_TIMESTAMP : (new ByteReader(window).u64() as HlcTimestamp);
 }
 
-/** The entries of `before` that a replica must move into its write history when it stores `after`. */
+/** The entries that a replica must move into its write history when the window `after` replaces `before`. */
 export function* evictedEntries(
   before: Uint8Array,
   after: Uint8Array,

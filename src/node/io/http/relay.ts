@@ -21,7 +21,7 @@ import type { HttpResponder } from "./response/http-responder.ts";
 
 // With --workers, a node's main process (the member) hands its client connections to worker processes. A worker relays
 // the requests that only its member can answer, over HTTP on loopback. Bodies and streamed responses keep their
-// backpressure that way. The client's request line and headers travel in the target, so that the member sees them
+// backpressure that way. The client's request line and headers travel in the URL path, so that the member sees them
 // exactly as they were sent:  METHOD /TOKEN/BASE64URL(JSON)
 
 const HOST = "127.0.0.1";
@@ -29,11 +29,10 @@ const TOKEN_BYTES = 32;
 /** Fits the largest head that the client port accepts twice (`headers` and `rawHeaders`), as JSON in base64url. */
 const HEADER_BYTES_MAX = 256 * 1024;
 const HEADERS_TIMEOUT_MS = 10_000;
-/** Only the worker closes an idle connection, so that it never sends a request on one that is closing. */
+/** The worker closes an idle connection after this. The member never does, or it could race with a new request. */
 const IDLE_MS = 5_000;
 const IDLE_SOCKETS_MAX = 64;
-/** How often node:http checks for `HEADERS_TIMEOUT_MS`. */
-const LATE_CHECK_MS = 500;
+const HEADERS_TIMEOUT_CHECK_MS = 500;
 const HOP_BY_HOP: ReadonlySet<string> = new Set(["connection", "keep-alive", "transfer-encoding"]);
 
 export interface RelayAddress {
@@ -57,7 +56,7 @@ export async function openRelayServer(
   const limits = {
     maxHeaderSize: HEADER_BYTES_MAX,
     headersTimeout: HEADERS_TIMEOUT_MS,
-    connectionsCheckingInterval: LATE_CHECK_MS,
+    connectionsCheckingInterval: HEADERS_TIMEOUT_CHECK_MS,
     requestTimeout: 0,
     keepAliveTimeout: 0,
   };
@@ -76,7 +75,7 @@ export async function openRelayServer(
   // The limit keeps file descriptors free for the storage. Each client connection needs at most one relay connection,
   // and each worker also keeps some idle ones.
   server.maxConnections = options.clientConnectionsMax + options.workers * IDLE_SOCKETS_MAX;
-  // Otherwise node:http drops the response in progress when `linkClosing` passes on a client's half-close.
+  // Without this undocumented option, node:http drops the response when `linkClosing` passes on a half-close.
   Object.assign(server, { httpAllowHalfOpen: true });
   await listen(server, { host: HOST, port: 0 });
   return { server, address: { port: (server.address() as AddressInfo).port, token } };
@@ -92,7 +91,7 @@ export class RelayClient {
     maxFreeSockets: IDLE_SOCKETS_MAX,
   });
   /** For each client connection: resolves when its latest relayed request has ended. */
-  readonly #latest = new WeakMap<Socket, Promise<void>>();
+  readonly #lastRequestEnded = new WeakMap<Socket, Promise<void>>();
   readonly #certificateNames = new WeakMap<Socket, string>();
 
   constructor(address: RelayAddress, sendTimes: SendTimes) {
@@ -108,19 +107,19 @@ export class RelayClient {
    */
   async relay(exchange: Exchange, certificateRejection: string | undefined): Promise<void> {
     const { socket, url = "" } = exchange.request;
-    // These may have large responses. If this worker's byte budget is full, refuse them before any work is done.
+    // These may have large responses. If this worker has no memory budget left for those, refuse before any work.
     if (url.startsWith("/v1/batch") || url.startsWith("/v1/transaction/read"))
       exchange.checkCapacity();
     // A debug request, such as a CPU profile, may send nothing for a long time, so extend the idle timeout. node:http
     // resets it after the response.
     if (url.startsWith("/v1/debug/"))
       socket.setTimeout((socket.timeout ?? 0) + DEBUG_SECONDS_MAX * 1_000);
-    // One at a time, because each takes a descriptor of the member, and a client may pipeline over a hundred.
-    const previous = this.#latest.get(socket) ?? Promise.resolve();
+    // Wait for this connection's previous request: each takes a socket of the member, and a client may pipeline 100.
+    const previous = this.#lastRequestEnded.get(socket) ?? Promise.resolve();
     const sent = previous.then(() =>
       socket.destroyed ? undefined : this.#send(exchange, certificateRejection),
     );
-    this.#latest.set(
+    this.#lastRequestEnded.set(
       socket,
       sent.then(closeOf, () => {}),
     );
@@ -132,12 +131,12 @@ export class RelayClient {
     let body: Uint8Array | undefined;
     try {
       [response] = (await once(outgoing, "response")) as [IncomingMessage];
-      // A request that the fast path (`direct/`) has parsed without node:http cannot have a streamed response.
+      // Any other request was parsed by our own faster parser (`direct/`), which cannot stream a response.
       if (!(exchange.request instanceof IncomingMessage)) body = await buffer(response);
     } catch {
       return void socket.destroy();
     }
-    // The member's connection may serve another client from here on.
+    // After the response, the relay connection returns to the pool. This client's close must not end it any more.
     if (response.complete) unlink();
     else response.once("end", unlink);
     const { rawHeaders, statusCode = 500 } = response;
@@ -154,7 +153,7 @@ export class RelayClient {
     const { headers, httpVersion, method, rawHeaders, socket, url } = request;
     const certificateName = this.#certificateNames.get(socket) ?? certificateNameOf(socket) ?? "";
     this.#certificateNames.set(socket, certificateName);
-    // When the request arrived, converted to a clock that all processes share.
+    // The member needs the request's age, since write ids are kept for a limited time. Convert it to a shared clock.
     const arrival = sharedArrival({ receivedAt, sentAfter, showsDelay }, this.#sendTimes.now());
     const address = socket.remoteAddress;
     const client = { address, arrival, certificateName, certificateRejection, requestId };
@@ -165,12 +164,13 @@ export class RelayClient {
     // After the response, an error only means that the member did not want the rest of the body.
     outgoing.on("error", () => {});
     if (!hasBody(request)) return outgoing.end();
-    // A request from the fast path has its whole body, and `takeBody` ignores the length for it.
+    // A request from `direct/` already has its whole body, so `takeBody` ignores the length.
     if (!(request instanceof IncomingMessage)) return outgoing.end(exchange.takeBody(0));
     const length = headers["content-length"];
     if (length === undefined) outgoing.setHeader("Transfer-Encoding", "chunked");
     else outgoing.setHeader("Content-Length", length);
-    // A client that sent `Expect: 100-continue` is asked for its body only once the member wants it.
+    // The member's handler sees the client's `Expect` header in the relayed head, and sends `100 Continue` when it
+    // wants the body. Such a client sends nothing into the pipe until that is passed on.
     outgoing.once("continue", () => exchange.requestBody()).flushHeaders();
     return request.pipe(outgoing);
   }
@@ -181,8 +181,9 @@ function closeOf(outgoing: ClientRequest | undefined): Promise<void> | undefined
 }
 
 /**
- * Passes on that the client has half-closed or closed its connection, which ends a wait in the member.
- * @returns a function that ends this
+ * Passes on that the client has half-closed or closed its connection, so that the member stops, for example, a write
+ * that waits for a lock. A half-close is passed on only after the whole request, which it would otherwise truncate.
+ * @returns a function that removes the listeners; it may be called twice
  */
 function linkClosing(client: Socket, outgoing: ClientRequest): () => void {
   const onEnd = (): void => {

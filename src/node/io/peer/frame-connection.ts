@@ -134,7 +134,7 @@ export class FrameConnection {
     this.#largeBytes -= next.bytes.length;
     this.#largeInFlight = true;
     this.#socket.write(next.bytes, (error) => {
-      // The connection is closing. The queued frames were never sent, so they can still be withdrawn.
+      // If the connection is closing, start no further frame. The queued ones can then be withdrawn as never sent.
       if (error || this.#socket.destroyed) return;
       this.#largeInFlight = false;
       this.#resume();

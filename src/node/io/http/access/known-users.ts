@@ -18,7 +18,6 @@ import { RELAYED_CLIENTS } from "../request/relayed-client.ts";
 import type { RequestHead } from "../request/request-head.ts";
 
 interface KnownUsersModules extends WatchedFilesModules {
-  /** The cluster secret. */
   readonly secret: ClusterSecret;
 }
 
