@@ -22,7 +22,7 @@ export interface Target {
   /** The replicas with their N, R and W. `preferenceList` and `extra` are shortcuts to its `list` and `extra`. */
   readonly replicas: ReplicaSet;
   readonly preferenceList: readonly NodeId[];
-  /** Replicas beyond N while the partition is moving. R, W and other quorum sizes exclude them. */
+  /** How many replicas the list has beyond N while the partition is moving. Add this to R, W or any other quorum. */
   readonly extra: number;
   /** The number of the layout from which the replicas were taken. */
   readonly epoch: number;
@@ -49,7 +49,11 @@ export function targetOf(
   return { properties, key: address, replicas, preferenceList, extra, epoch, mirror };
 }
 
-/** @throws KvError `bucket-not-found` */
+/**
+ * Where the key is stored, with each replica as a full member instead of an id.
+ *
+ * @throws KvError `bucket-not-found`, `bucket-not-ready`
+ */
 export function placementOf(config: ClusterConfig, bucket: BucketName, key: Key): Placement {
   const { layout } = config;
   const { properties, key: address, preferenceList } = targetOf(config, { bucket, key });
@@ -62,16 +66,17 @@ export function placementOf(config: ClusterConfig, bucket: BucketName, key: Key)
 }
 
 /**
- * Looks up the request's bucket and checks that its mode supports the request.
+ * Like {@link propertiesOf}, but also checks that the bucket and the cluster's release can serve the request.
  *
- * @throws KvError `bucket-not-found`, `bucket-mode-unfit`, `conditional-needs-strong-bucket`, `upgrade-incomplete`
+ * @throws KvError `bucket-not-found`, `bucket-not-ready`, `bucket-mode-unfit`, `conditional-needs-strong-bucket`,
+ *   `upgrade-incomplete`
  */
 export function bucketFor(config: ClusterConfig, request: BucketRequest): Bucket {
   const properties = propertiesOf(config, request.bucket);
   // Rejects a bucket that is still being copied from another cluster, with `bucket-not-ready`.
   checkReadable(config, request.bucket);
   checkModeCompatibility(request.bucket, properties.mode, request);
-  // Touches and increments (`update`), and writes that wait for their condition, were added in later releases.
+  // TTL renewals and increments (`update`), and writes that wait for their condition, came in later releases.
   // They are refused until the upgrade that brought them is finalised, when no older node can be left.
   const feature = request.update && KEY_OPERATIONS[request.update.kind].update.feature;
   if (feature !== undefined && !isFinal(config, FEATURES[feature].since)) {

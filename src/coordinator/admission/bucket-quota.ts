@@ -3,12 +3,13 @@ import type { BucketSize } from "../../core/usage/quota.ts";
 
 /** Writes wait for a new measurement once the last is this old. From half this age it is renewed in the background. */
 const AGE_MS_MAX = 1_000;
-/** The minimum time between measurements. The longer one applies while the bucket is full or cannot be measured. */
+/** The minimum time between measurements. */
 const INTERVAL_MS = 5;
+/** The same while the bucket is full or cannot be measured. */
 const BLOCKED_INTERVAL_MS = 50;
-/** How long the first writes wait for members that are still counting, before an estimate must do. */
+/** How long the first writes wait for the members' initial scans of the bucket, before an estimate must do. */
 const FIRST_COUNT_MS_MAX = 1_000;
-/** The allowance is the free part of the quota, within these fractions of it. */
+/** The allowance is the number of free bytes, clamped between these fractions of the quota. */
 const ALLOWANCE_MIN = 1 / 64;
 const ALLOWANCE_MAX = 1 / 16;
 
@@ -31,7 +32,7 @@ export class BucketQuota {
   readonly #processes: number;
   readonly #modules: BucketQuotaModules;
   /** Before this instant, a measurement that had to estimate some partitions is discarded. */
-  readonly #estimatesFrom: Instant;
+  readonly #acceptsEstimatesAt: Instant;
   #usedBytes = 0;
   /** The bytes of writes in flight, and of those that ended after the last successful measurement began. */
   #runningBytes = 0;
@@ -47,14 +48,14 @@ export class BucketQuota {
   constructor(processes: number, modules: BucketQuotaModules) {
     this.#processes = processes;
     this.#modules = modules;
-    this.#estimatesFrom = modules.clock.now() + FIRST_COUNT_MS_MAX;
+    this.#acceptsEstimatesAt = modules.clock.now() + FIRST_COUNT_MS_MAX;
   }
 
   get usedBytes(): number {
     return this.#usedBytes;
   }
 
-  /** Whether a recent measurement found the quota used up. */
+  /** Whether the last known size uses up the quota, and a measurement was tried recently. */
   isFull(quotaBytes: number): boolean {
     const ageMs = this.#modules.clock.now() - this.#measuredAt;
     return ageMs <= AGE_MS_MAX && this.#usedBytes >= quotaBytes;
@@ -73,8 +74,8 @@ export class BucketQuota {
   }
 
   /**
-   * Waits for measurements until the bytes can be reserved. `full` comes only from a measurement that began after this
-   * call, so that the client's earlier deletes count.
+   * Waits for measurements until the bytes can be reserved. `full` comes only after a measurement that began after this
+   * call, so that the client's earlier deletes count. If that measurement fails, the last known size decides.
    */
   wait(
     bytes: number,
@@ -98,7 +99,7 @@ export class BucketQuota {
     });
   }
 
-  /** Call this when a write has ended. Its bytes count against the allowance until a measurement includes them. */
+  /** Ends a reservation of `enter` or `wait`. The bytes count against the allowance until a measurement has them. */
   leave(bytes: number): void {
     this.#runningBytes -= bytes;
     this.#endedBytes += bytes;
@@ -129,7 +130,7 @@ export class BucketQuota {
       const [begunAt, includedBytes] = [clock.now(), this.#endedBytes];
       const { bytes: usedBytes, isComplete } = await measure();
       this.#nextAt = begunAt + BLOCKED_INTERVAL_MS;
-      if (!isComplete && clock.now() < this.#estimatesFrom) continue;
+      if (!isComplete && clock.now() < this.#acceptsEstimatesAt) continue;
       // undefined: too few members reported. The old size stays, and no allowance is freed.
       if (usedBytes !== undefined) {
         this.#usedBytes = usedBytes;

@@ -18,6 +18,7 @@ export interface Indexed<I extends BatchItem = BatchItem> {
   readonly item: I;
 }
 
+/** An item with its replicas. Groups call their items keys. */
 export interface GroupedKey<I extends BatchItem = BatchItem> extends Indexed<I> {
   readonly target: Target;
 }
@@ -38,8 +39,8 @@ export interface Group<I extends BatchItem = BatchItem> {
   /** The same keys by replica set. */
   readonly subgroups: Map<string, Subgroup<I>>;
   /**
-   * Whether its quorums must overlap those of other operations. That holds only under the current cluster
-   * configuration, so the coordinator needs a valid configuration lease.
+   * Whether its quorums must overlap those of other operations. An outdated layout would break that, so the coordinator
+   * needs the configuration lease, its proof that its cluster configuration is current.
    */
   readonly needsLease: boolean;
   /** R or W. */

@@ -14,7 +14,7 @@ export interface SentRequest {
   span: Span | undefined;
   /** The response time, if the request succeeded. */
   tookMs: number | undefined;
-  /** The reason, if the request failed. */
+  /** The error, if the request failed. */
   failure: string | undefined;
 }
 
@@ -55,8 +55,8 @@ export class ReplicaSelector {
   }
 
   /**
-   * The next initial or fallback request. undefined if `first` requests are pending or have succeeded, or if no replica
-   * is left.
+   * Creates the next initial or fallback request. undefined if enough requests (`order.first`) are pending or have
+   * succeeded, or if no replica is left.
    */
   required(now: Instant): SentRequest | undefined {
     const { next, requests } = this;
@@ -68,9 +68,9 @@ export class ReplicaSelector {
   }
 
   /**
-   * One hedged request per unresponsive replica, first for those that the failure detector suspects (not `isPrompt`).
-   * Hedging for a suspect replica is not charged to the budget, unless the target is suspect too: if all replicas are
-   * slow from overload, free requests would keep them overloaded.
+   * Call this when the hedging delay has passed. It yields one hedged request per replica that has not responded.
+   * For each of those that the failure detector suspects (not `isPrompt`), one is free of the budget, unless its
+   * recipient is suspect too: if all replicas are slow from overload, free requests would keep them overloaded.
    *
    * The caller must append each yielded request to `requests` before it takes the next, because that advances `next`.
    *
@@ -113,7 +113,7 @@ export class ReplicaSelector {
 interface QuorumCounts {
   readonly acked: number;
   readonly needed: number;
-  /** What the replicas that succeeded have done. */
+  /** The verb for "2 of 3 required replicas ...". */
   readonly did: string;
 }
 

@@ -12,13 +12,13 @@ import { StepBatch } from "./step-batch.ts";
  * Limit on the operations in one proposal. A counter remembers the write ids of its last 1,024 increments. This is well
  * below that, so that retries are still recognised.
  */
-const COMBINED_MAX = 256;
+const GROUP_OPERATIONS_MAX = 256;
 /**
  * Limit on the puts, deletes and touches in one proposal. A key's Paxos state, its register, lists the ids of its last
  * 16 writes. With 8, a preempted proposal still finds its ids there after a full proposal of another node.
  */
 const COMBINED_WRITES_MAX = RECENT_MAX / 2;
-/** A write joins a leader only if their deadlines differ by at most this share of its remaining time. */
+/** Except for increments, a joiner's deadline may differ from its leader's by this share of its remaining time. */
 const DEADLINE_SPREAD_MAX = 0.25;
 
 interface CombinerModules extends BatchModules {
@@ -28,34 +28,37 @@ interface CombinerModules extends BatchModules {
 }
 
 /** An operation that leaves the wait for the key's lock to an earlier one, the leader of its group. */
-interface Joined {
+interface Joiner {
   readonly plan: SequencerPlan;
   readonly resolve: (response: SequencerResponse | Promise<SequencerResponse>) => void;
 }
 
 interface Group {
   readonly leader: SequencerPlan;
-  readonly joined: Joined[];
+  readonly joined: Joiner[];
   /** How many operations of the group, including the leader, are not reads. */
   writes: number;
 }
 
 /**
  * Combines the operations that wait for a `strong` key's lock at its proposer into one Paxos proposal, as group commit
- * does for a log. The first to arrive leads a group and waits for the lock, and later ones join it until it has the
- * lock. Nothing waits for a group to fill: a lone operation is proposed at once.
+ * does for a log. The proposer, or sequencer, is the replica to which a coordinator has forwarded the operation.
  *
- * Only the leader responds to those that joined it, even if their deadline passes. An operation that timed out by
- * itself could be reported as not applied, and be proposed all the same.
+ * The first operation to arrive is the leader of a group (no Paxos role) and waits for the lock. Later ones join it
+ * until it has the lock. One that does not fit leads a new group, which takes the joiners from then on. Nothing waits
+ * for a group to fill. A joiner never times out by itself, or it could report "not applied" and still be proposed.
  *
- * A plan describes one operation. Its deadline has a fixed `endsAt`, the end of the full timeout, but may count as
- * `passed` earlier: an operation arrives with its deadline halved (`Deadline.halve`), so that the coordinator has time
- * to try another replica if this one is stuck. One that joins a group gets its full time back (`extend`), and is halved
- * again whenever it has to wait or propose by itself.
+ * A plan describes one operation. Its `intent` is `write`, `read`, or `repair` (propose the current value again to all
+ * replicas), and is unrelated to a transaction's intents.
+ *
+ * Deadlines: a wait for the lock, or a proposal before its accept phase, gives up after half of the remaining time, so
+ * that the coordinator can still try another replica. With 2 s left, `halve` makes a deadline pass in 1 s and `extend`
+ * undoes that; `endsAt` never moves. A plan arrives halved. A joiner is extended, because its leader's deadline limits
+ * the wait. It is halved again when its own deadline is to limit a wait or a proposal.
  */
 export class Combiner {
   readonly #modules: CombinerModules;
-  /** The groups that can still be joined: per key, one of increments and one of other operations. */
+  /** The groups that can still be joined: per key, one for an `IncrementBatch` and one for a `WriteBatch`. */
   readonly #openIncrements = new Map<string, Group>();
   readonly #openOthers = new Map<string, Group>();
 
@@ -87,7 +90,7 @@ export class Combiner {
   #canJoin({ leader, joined, writes }: Group, plan: SequencerPlan): boolean {
     // One proposal has one set of replicas and one write quorum.
     if (plan.configVersion !== leader.configVersion || plan.w !== leader.w) return false;
-    if (joined.length + 1 >= COMBINED_MAX) return false;
+    if (joined.length + 1 >= GROUP_OPERATIONS_MAX) return false;
     // Increments have their own, longer list of write ids, so `COMBINED_WRITES_MAX` does not apply to them.
     if (isIncrement(plan)) return true;
     if (plan.intent === "write" && writes >= COMBINED_WRITES_MAX) return false;
@@ -159,7 +162,7 @@ export class Combiner {
   }
 
   /** Rejects the operations whose deadline has passed, and returns the others. */
-  #inTime(joined: readonly Joined[]): readonly Joined[] {
+  #inTime(joined: readonly Joiner[]): readonly Joiner[] {
     if (joined.length === 0) return joined;
     const now = this.#modules.clock.now();
     return joined.filter(({ plan, resolve }) => {
@@ -172,8 +175,8 @@ export class Combiner {
   }
 
   #propose(plans: readonly SequencerPlan[]): Promise<readonly SequencerResponse[]> {
-    // The latest deadline applies, so that one client's short timeout does not fail the others. The first plan's is
-    // already halved.
+    // The proposal runs on the latest deadline, so that one client's short timeout does not fail the others. A joiner's
+    // was extended, so it must be halved again.
     const plan = plans.reduce((a, b) => (b.deadline.endsAt > a.deadline.endsAt ? b : a));
     if (plan !== plans[0]) plan.deadline.halve();
     const { proposer, telemetry } = this.#modules;

@@ -13,13 +13,13 @@ import { runStep, type StepModules, type StepScope, type StepWrite } from "../in
 // with an intent, which also stages the key's next version. It starts with the primary key, whose register decides the
 // transaction: one proposal there replaces the intent with a commit record. The other keys, the secondaries, get their
 // versions afterwards. If the coordinator is slow or dead, any node may abort the transaction by removing the primary's
-// intent (`intents/resolve.ts`).
+// intent (`intents/resolve.ts`). Each lock, commit or release of one key is a step, which is one Paxos proposal.
 //
 // Invariant: a transaction has committed exactly if its commit step found its intent on the primary key, and then all
 // of its writes take effect. Three rules keep the secondaries in agreement with the primary:
 //
-// 1. The primary's intent is decided before any other is placed, and its id is never placed again. So a primary that
-//    has neither the intent nor the commit record proves that the transaction cannot commit any more.
+// 1. The primary's intent is chosen by Paxos before any other is placed, and its id is never placed again. So a primary
+//    that has neither the intent nor the commit record proves that the transaction cannot commit any more.
 // 2. Until the commit, a secondary's intent is dropped only with that proof, or by a coordinator that has sent no
 //    commit step. So at the commit, all keys are locked and all checks still hold. The transaction takes effect at that
 //    moment.
@@ -42,12 +42,12 @@ export interface Participant {
 }
 
 export interface TransactionPlan extends StepScope {
-  /** In the order of locking, which is the same for all transactions. The first is the primary. */
+  /** In the order of locking: highest N first, then by key. The first is the primary, so it has the most replicas. */
   readonly participants: readonly Participant[];
   /**
-   * One of the written keys, whose replicas look up the transaction's write id (its idempotency key) to recognise a
-   * retry; undefined if nothing is written. It need not be the primary: every retry must choose the same anchor, while
-   * the primary depends on the buckets' N, which may change, and may be a key that is only checked.
+   * The lowest written key; undefined if nothing is written. It remembers the transaction's write id (the idempotency
+   * key, in `write.identity`), and locking it looks that id up, so a retry cannot commit a second time. The primary
+   * cannot do this: it may be only checked, and a change of N between two retries can make another key the primary.
    */
   readonly anchor: Participant | undefined;
   /** The hash of all operations, which tells a retry from another use of the write id. */
@@ -64,20 +64,23 @@ export type AttemptEnd =
       readonly kind: "rejected";
       readonly index: number;
       readonly rejection: Rejection;
-      /** The anchor knew of no earlier attempt. If false, that attempt's own writes may have made the check fail. */
+      /**
+       * The anchor has ruled out an earlier commit. If false, it has not been asked, so the caller must ask it: the
+       * check may have failed only because of that commit's writes.
+       */
       readonly isFirst: boolean;
     }
   /** The anchor knows the write id, or cannot rule it out. */
   | { readonly kind: "repeated"; readonly earlier: Exclude<Earlier, "absent"> }
-  /** It met another intent while it held later keys, so waiting could have been a deadlock. */
+  /** A key was busy. `run` returns this only if the attempt held later keys, so that waiting could have deadlocked. */
   | { readonly kind: "conflict" }
   /**
    * The commit step found neither its intent nor its commit record. Another node has aborted the attempt, or has
-   * already completed its commit. The next attempt learns from the anchor which it was.
+   * already completed its commit. Either way no lock is needed any more. The next attempt asks the anchor which it was.
    */
   | { readonly kind: "lost" };
 
-/** What the anchor knows of the write id: the earlier write, `absent`, or why it cannot tell. */
+/** The anchor's record of the write id: the earlier write or `absent`; `in-doubt` or `forgotten` if it cannot tell. */
 export type Earlier = NonNullable<StepResult["earlier"]>;
 
 /**
@@ -93,16 +96,16 @@ export class Attempt {
   readonly #patienceMs: number;
   readonly #primary: Participant;
   /**
-   * The id of its intents. Until the primary is locked this is only a prefix, which the primary's proposer completes
-   * with its ballot, so that the same id is never placed twice.
+   * The id of its intents. It starts as `name/`, and the primary's proposer appends a hash of its ballot. So if a
+   * delayed copy of the lock step arrives after an abort, it places another id, which the commit step does not match.
+   * A release matches by prefix, so it works even if the full id never came back.
    */
   #id: string;
   /** The keys that may have an intent of this attempt. */
   readonly #possiblyLocked = new Set<Participant>();
-  /** The highest timestamp of its staged writes, at which it commits. */
+  /** All writes commit at one timestamp. It is the highest staged one, so it is above each written key's version. */
   #timestamp = NO_TIMESTAMP;
-  /** The anchor has ruled out that an earlier attempt has committed. */
-  #isFirstAttempt = false;
+  #hasNoEarlierCommit = false;
 
   /** @param name unique among all attempts of all nodes */
   constructor(
@@ -121,7 +124,7 @@ export class Attempt {
 
   /**
    * @param order `sequential` waits for each key in turn, which is slower but cannot end in a conflict
-   * @param whileLocked runs when all keys are locked. A commit proves that they stayed locked meanwhile.
+   * @param whileLocked runs when all keys are locked, for an atomic read. A commit proves that they stayed locked.
    * @throws KvError if a key is unavailable, or stays locked for too long
    */
   async run(
@@ -161,7 +164,7 @@ export class Attempt {
       // again, because the anchor may have responded last.
       const end = ends.find((one) => one?.kind === "repeated") ?? firstRejection(ends);
       if (end !== undefined)
-        return end.kind === "rejected" ? { ...end, isFirst: this.#isFirstAttempt } : end;
+        return end.kind === "rejected" ? { ...end, isFirst: this.#hasNoEarlierCommit } : end;
       const busyAt = ends.findIndex((one) => one !== undefined);
       if (busyAt < 0) return undefined;
       // If it has locked a key that comes after a busy one, it must not wait. Otherwise it waits for the rest in order.
@@ -176,7 +179,8 @@ export class Attempt {
   }
 
   /**
-   * @param mode what to do if another transaction holds the key: `wait` for it, or end in a `conflict` at once (`try`)
+   * @param mode what to do if another transaction holds the key: `try` ends in a `conflict` at once, and `wait` goes on
+   *   until the key is free, or throws when time runs out
    * @returns undefined if the key is locked now
    */
   async #lock(participant: Participant, mode: "try" | "wait"): Promise<AttemptEnd | undefined> {
@@ -204,15 +208,15 @@ export class Attempt {
     if (intent?.kind === "pending" && intent.id.startsWith(this.#id)) {
       this.#id = intent.id;
       // The anchor places an intent only if it knows of no earlier attempt.
-      this.#isFirstAttempt ||= step.isAnchor;
+      this.#hasNoEarlierCommit ||= step.isAnchor;
       if (intent.writes && intent.timestamp > this.#timestamp) this.#timestamp = intent.timestamp;
       return undefined;
     }
     this.#possiblyLocked.delete(participant);
     if (earlier !== undefined && earlier !== "absent") return { kind: "repeated", earlier };
-    this.#isFirstAttempt ||= earlier === "absent";
+    this.#hasNoEarlierCommit ||= earlier === "absent";
     if (rejection === undefined) return { kind: "conflict" };
-    return { kind: "rejected", index, rejection, isFirst: this.#isFirstAttempt };
+    return { kind: "rejected", index, rejection, isFirst: this.#hasNoEarlierCommit };
   }
 
   async #commit(): Promise<AttemptEnd> {
@@ -225,7 +229,7 @@ export class Attempt {
     const step = { kind: "commit", id, timestamp, secondaries } as const;
     const { intent, isApplied } = await runStep({ key, step }, plan, this.#modules);
     const record = commitRecordOf(id, intent);
-    // A commit without written secondaries leaves no commit record, so `isApplied` is then the only proof of it.
+    // Only written secondaries need a commit record. Without any, none is stored, and `isApplied` is the only proof.
     if (record === undefined && !isApplied) {
       await this.#release(others);
       return { kind: "lost" };

@@ -10,7 +10,7 @@ import type { Watches } from "./watches.ts";
 import { KvError } from "../../core/errors.ts";
 import { Deadline } from "../rounds/deadline.ts";
 
-/** Polling interval. A node is not notified of a change if it is not a replica of the key, or missed the write. */
+/** Polling finds the changes that this node is not notified of: it is no replica of the key, or missed the write. */
 const READ_EVERY_MS = 1_000;
 /**
  * Initial delay before re-reading after a change that the read did not show yet; it doubles each time. In a `strong`
@@ -101,7 +101,7 @@ export class Watcher {
         // `isEnded`: the node is stopping.
         if (isChanged(found) || leftMs <= 0 || watches.isEnded) return found;
         const isNotified = await notifications.wait(clock, Math.min(leftMs, pauseMs));
-        // The next read follows at once. This is the pause after it, in case it does not show the change yet.
+        // The read after a notification may not show the change yet, so poll quickly at first, and then back off.
         pauseMs = isNotified ? READ_AGAIN_MS : Math.min(2 * pauseMs, READ_EVERY_MS);
       }
     } finally {
@@ -125,8 +125,8 @@ class SharedReads<T> {
   }
 
   async #afterCurrent(id: string, begin: () => Promise<T>): Promise<T> {
-    // The running read may have begun before the caller's change. Even without one, this `await` lets `read` register
-    // the promise before it is deleted here.
+    // The running read cannot be shared: it may have begun before the change that woke the caller. If none is running,
+    // this `await` still lets `read` register the promise before it is deleted here.
     await this.#inFlight.get(id);
     this.#next.delete(id);
     const reading = begin();

@@ -4,10 +4,10 @@ import { hash as cryptoHash, crc32 as zlibCrc32, timingSafeEqual } from "./nativ
 // The hash functions: CRC-32 for checksums and key placement, SHA-256 for digests, and HMAC for the tokens of clients.
 
 /**
- * Up to this length the table is faster than a call of zlib and the view that it needs: eight times for 16
+ * Up to this input length, `CRC_TABLE` is faster than a call of zlib on a `subarray`: eight times for 16
  * bytes, twice for 100 (Node 20). Most messages and keys are that short.
  */
-const TABLE_BYTES_MAX = 256;
+const SHORT_INPUT_BYTES_MAX = 256;
 const ASCII_MAX = 0x7f;
 /** `crc32OfText` encodes characters up to this code itself. That covers Paxos ballots, which are Latin-1 strings. */
 const LATIN1_MAX = 0xff;
@@ -25,7 +25,7 @@ const CRC_TABLE = crcTable();
  * single bit flip.
  */
 export function crc32(bytes: Uint8Array, seed = 0, start = 0, end: number = bytes.length): number {
-  if (end - start > TABLE_BYTES_MAX && zlibCrc32 !== undefined) {
+  if (end - start > SHORT_INPUT_BYTES_MAX && zlibCrc32 !== undefined) {
     return zlibCrc32(bytes.subarray(start, end), seed);
   }
   let crc = ~seed;
@@ -43,13 +43,13 @@ export function crc32(bytes: Uint8Array, seed = 0, start = 0, end: number = byte
   return ~crc >>> 0;
 }
 
-/** CRC-32 of the text's UTF-8 bytes, without creating them. */
+/** CRC-32 of the text's UTF-8 bytes. For short Latin-1 text, it allocates nothing. */
 export function crc32OfText(text: string): number {
-  if (text.length > TABLE_BYTES_MAX) return crc32OfAnyText(text);
+  if (text.length > SHORT_INPUT_BYTES_MAX) return crc32OfTextFallback(text);
   let crc = ~0;
   for (let at = 0; at < text.length; at++) {
     const code = text.charCodeAt(at);
-    if (code > LATIN1_MAX) return crc32OfAnyText(text);
+    if (code > LATIN1_MAX) return crc32OfTextFallback(text);
     // In UTF-8, a code from 0x80 to 0xff is two bytes: 110000xx 10xxxxxx.
     if (code > ASCII_MAX) crc = crcEntry((crc ^ (0xc0 | (code >> 6))) & 0xff) ^ (crc >>> 8);
     const last = code > ASCII_MAX ? 0x80 | (code & 0x3f) : code;
@@ -59,7 +59,7 @@ export function crc32OfText(text: string): number {
 }
 
 /** `zlibCrc32` is undefined where the runtime lacks it, as Node.js 21 does. */
-function crc32OfAnyText(text: string): number {
+function crc32OfTextFallback(text: string): number {
   return zlibCrc32 === undefined ? crc32(utf8(text)) : zlibCrc32(text);
 }
 
@@ -111,7 +111,7 @@ export function hash64(text: string): string {
   return cryptoHash("sha256", text, "hex").slice(0, 16);
 }
 
-/** SHA-256, one character a byte: different bytes have different digests. */
+/** SHA-256 as a Latin-1 string of 32 characters. */
 export function digestOfBytes(bytes: Uint8Array): string {
   return cryptoHash("sha256", bytes, "binary");
 }

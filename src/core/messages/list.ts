@@ -15,12 +15,14 @@ import { recordOf, type KvRecord } from "../version/record.ts";
 // The layouts, with sizes in bytes. Variable fields follow their length, and an empty `after` means none.
 //
 //     request   bucket | prefix | after | entriesMax, 2 | flags, 1 | [before] | [partitionSegments, 1] |
-//               bitmap of partitions | [aliveAt, 8, or the keys, as the request's tag says]
+//               bitmap of partitions | [aliveAt, 8, or the keys, depending on the `ListSelection`]
 //     response  clock, 8 | [scanned, 4] | page kind, 1 | [through] | each entry: key, record, [valueBytes, 4]
 //
 // The response does not mark `scanned` and `valueBytes`. The decoder knows from the request whether to expect them.
 //
-// A "feature" below is a protocol extension that older releases do not understand.
+// If a bucket has `partitionSegments`, only that many leading `/`-separated segments of a key decide its partition.
+//
+// A "feature" below is a protocol extension that older releases do not understand. The sender must check for it.
 
 /** Requests a replica's records for a key range in some of its partitions. */
 export interface ListRequest {
@@ -29,23 +31,29 @@ export interface ListRequest {
   readonly partitions: readonly number[];
   /** At most {@link LIST_ENTRIES_MAX}. */
   readonly entriesMax: number;
-  /** Includes each record's recent writes (the write ids that detect retries), for a caller that compares replicas. */
+  /** Includes each record's recent write ids, which detect retries. The scrub checks that replicas agree on them. */
   readonly withRecent: boolean;
-  /** Includes the size of each record's values. */
+  /** Adds `valueBytes` to each entry: the size of the client's values, which a listed record usually omits. */
   readonly withSizes?: boolean | undefined;
-  /** With `aliveAt`: includes small records in full; see `listing/listed-values.ts`. */
+  /** With `aliveAt`: `lww` records of up to 1 KiB keep their values, which saves the coordinator a read per key. */
   readonly withValues?: boolean | undefined;
-  /** Reports the number of records that were read. Requires the feature `list-work`. */
+  /** Asks for `scanned` in the response. Requires the feature `list-work`. */
   readonly withWork?: boolean | undefined;
-  /** With `aliveAt`: the listed keys will be used next, so their records are cached. Requires the feature `list-segments`. */
+  /**
+   * With `aliveAt`: the replica adds small records to its record cache, because the client is about to work on each
+   * key, as in a delete by prefix. Requires the feature `list-segments` (listings that a client splits into parts).
+   */
   readonly warmsCache?: boolean | undefined;
   /** Omits keys that are deleted or expired at this timestamp, so the page may extend far beyond its last entry. */
   readonly aliveAt?: HlcTimestamp | undefined;
-  /** Requests only these keys, whether live or not; in the range's order, exactly `entriesMax` of them. */
+  /**
+   * Instead of `aliveAt`: requests only these keys, even if deleted or expired. If only some replicas have listed a
+   * key, this shows whether the others missed it or deleted it. In the range's order; `entriesMax` is their number.
+   */
   readonly keys?: readonly Key[] | undefined;
 }
 
-/** Record metadata, including deleted and expired records unless `aliveAt` was set. */
+/** Each entry's `value` is a record, usually without the client's value. Dead means deleted or expired. */
 export interface ListPage extends OrderedPage<KvRecord> {
   /** The number of records that were read for the page, including dead ones. A response has it only `withWork`. */
   readonly scanned?: number | undefined;
@@ -56,19 +64,20 @@ export interface ListResponse extends ListPage {
   readonly clock: HlcTimestamp;
 }
 
-// The page kinds. The values are arbitrary, but any two differ in four bits. After `PAGE_CONTINUES`, the listing
-// resumes after the page's last entry. After `PAGE_ENDS`, the range has no more keys.
+// The page kinds. Any two differ in four bits, so a flipped bit gives an invalid kind.
+/** The listing resumes after the page's last entry. */
 const PAGE_CONTINUES = 0x33;
+/** The range has no more keys. */
 const PAGE_ENDS = 0x55;
 /** Followed by `through`: the last key that the replica examined, after which the listing resumes. */
-const PAGE_CONTINUES_AFTER = 0x66;
+const PAGE_HAS_THROUGH = 0x66;
 // The request's flags. All eight bits are taken.
 const WITH_RECENT = 1;
 const WITH_SIZES = 2;
 const WITH_VALUES = 4;
-// `REVERSE`, `HAS_END` (`before` follows) and `HAS_SEGMENTS` require the feature `partition-keys`.
+// `REVERSE`, `HAS_BEFORE` and `HAS_SEGMENTS` require the feature `partition-keys`.
 const REVERSE = 8;
-const HAS_END = 16;
+const HAS_BEFORE = 16;
 const HAS_SEGMENTS = 32;
 const WITH_WORK = 64;
 const WARMS_CACHE = 128;
@@ -93,7 +102,7 @@ export function encodeList(writer: ByteWriter, request: ListRequest): void {
       (withWork === true ? WITH_WORK : 0) |
       (warmsCache === true ? WARMS_CACHE : 0) |
       (reverse === true ? REVERSE : 0) |
-      (before === undefined ? 0 : HAS_END) |
+      (before === undefined ? 0 : HAS_BEFORE) |
       (partitionSegments === undefined ? 0 : HAS_SEGMENTS),
   );
   if (before !== undefined) writeKey(writer, before);
@@ -107,7 +116,7 @@ export function encodeList(writer: ByteWriter, request: ListRequest): void {
   for (const key of keys ?? []) writeKey(writer, key);
 }
 
-/** Which records a listing includes. Each has its own request kind. */
+/** Which records a listing includes. The message's tag, which precedes the bytes encoded here, says which. */
 export type ListSelection = "all" | "alive" | "keys";
 
 export function selectionOf({ aliveAt, keys }: ListRequest): ListSelection {
@@ -164,7 +173,7 @@ function decodeRangeExtensions(
 ): Pick<KeyRange, "reverse" | "before" | "partitionSegments"> {
   return {
     ...((flags & REVERSE) !== 0 && { reverse: true }),
-    ...((flags & HAS_END) !== 0 && { before: readKey(reader) }),
+    ...((flags & HAS_BEFORE) !== 0 && { before: readKey(reader) }),
     ...((flags & HAS_SEGMENTS) !== 0 && { partitionSegments: readPartitionSegments(reader) }),
   };
 }
@@ -197,7 +206,7 @@ export function encodeListPage(
   writer.u64(clock);
   if (scanned !== undefined) writer.u32(scanned);
   if (ended) writer.u8(PAGE_ENDS);
-  else writer.u8(through === undefined ? PAGE_CONTINUES : PAGE_CONTINUES_AFTER);
+  else writer.u8(through === undefined ? PAGE_CONTINUES : PAGE_HAS_THROUGH);
   if (!ended && through !== undefined) writeKey(writer, through);
   for (const { key, value, valueBytes } of entries) {
     writeKey(writer, key);
@@ -211,14 +220,14 @@ export function encodeListPage(
  * Decodes the response to this request. A key that is out of order or was not requested is rejected, because it would
  * make the listing skip other keys.
  *
- * @throws DecodeError; the request's outcome then counts as unknown
+ * @throws DecodeError
  */
 export function decodeListPage(reader: ByteReader, request: ListRequest): ListResponse {
   const clock = reader.u64() as HlcTimestamp;
   const work = request.withWork === true && { scanned: reader.u32() };
   const kind = reader.u8();
   // Only a listing that omits dead keys can have examined keys beyond its last entry.
-  const hasThrough = kind === PAGE_CONTINUES_AFTER && request.aliveAt !== undefined;
+  const hasThrough = kind === PAGE_HAS_THROUGH && request.aliveAt !== undefined;
   if (kind !== PAGE_ENDS && kind !== PAGE_CONTINUES && !hasThrough)
     throw new DecodeError("invalid page");
   const requested = { range: request.range, partitions: new Set(request.partitions) };

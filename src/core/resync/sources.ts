@@ -19,6 +19,10 @@ import type { KvRecord } from "../version/record.ts";
 // writes that only the lost disk had are gone, and the N − 1 others must do.
 //
 // N and W are properties of a bucket, and a partition has keys of all buckets. So the rule must hold for each bucket.
+//
+// Below, a replica is "copied" once the node has copied from it. `layout.sources` are the replicas from before any
+// rebalance, except those that an operator declared dead, and may include the node itself. The functions from
+// `partitionsOf` on tell resync and repair which nodes should have which data.
 
 /** A partition that a node copies. */
 export interface Copy {
@@ -56,8 +60,8 @@ export function areEnough(
 }
 
 /**
- * Whether a copy made under the configuration `before` is also sufficient under `after`. A copy omits buckets that the
- * node did not know at the time.
+ * Whether a resync under the configuration `before` used the sources that `after` requires. The caller must check for
+ * new buckets itself, because a copy omits those that the node did not know.
  */
 export function coversCopy(
   { partition, node }: Pick<Copy, "node" | "partition">,
@@ -65,19 +69,20 @@ export function coversCopy(
   after: ClusterConfig,
 ): boolean {
   // Each requirement as text, such as "2 of n2 n3", so that a Set can compare them.
-  const sourcesBy = (clusterConfig: ClusterConfig): readonly string[] =>
+  const requirementsUnder = (clusterConfig: ClusterConfig): readonly string[] =>
     sourcesPerBucket({ clusterConfig, partition, node, isInbound: false }).map(
       ({ others, needed }) => `${needed} of ${others.join(" ")}`,
     );
-  const known = new Set(sourcesBy(before));
-  return sourcesBy(after).every((sources) => known.has(sources));
+  const known = new Set(requirementsUnder(before));
+  return requirementsUnder(after).every((sources) => known.has(sources));
 }
 
 const NOBODY: ReadonlySet<NodeId> = new Set();
 
 /**
  * For each bucket that the node must copy: the other replicas that have it, and how many of them together have every
- * acknowledged write. While the partition is moving, these are its previous replicas.
+ * acknowledged write. While the partition is moving, these are its previous replicas, and N and W are the old ones.
+ * Buckets with equal properties share one object, and so one result.
  */
 function sourcesPerBucket({
   clusterConfig: { layout, buckets },
@@ -91,15 +96,15 @@ function sourcesPerBucket({
       ? layout.gaining(partition, bucket)
       : layout.replicaSet(partition, bucket).list;
     if (!replicas.includes(node)) return [];
-    // The replicas from before the rebalance, if any, without those that were declared dead.
     const sources = layout.sources(partition, bucket);
     const others = sources.filter((other) => other !== node);
     // N − W + 1: any this many replicas include one that has each acknowledged write.
     const coveringCount = recoveryQuorum(bucket);
     // So many replicas were declared dead that the rest cannot cover every write. The operator has accepted that.
     if (sources.length < coveringCount) return [{ others, needed: others.length }];
-    // When N is lowered from 5 to 3 with W = 3, a remaining replica is one of the 3 sources that it needs, and so
-    // copies from 2 others. In a resync its own data does not count, and it can copy from at most N − 1 others.
+    // Inbound: the node is its own source only if N is being lowered, when all remaining replicas must copy. From
+    // N = 5 with W = 3, it needs 5 − 3 + 1 = 3 sources: itself and 2 others.
+    // Resync: its own data is incomplete, so `selfCount` only caps the count at the N − 1 others, for W = 1.
     const selfCount = sources.includes(node) ? 1 : 0;
     return [
       {
@@ -135,12 +140,14 @@ export function isSourceOf(
 }
 
 /**
- * Whether a record from a replica that is out of sync must be ignored, because its key may have been deleted and the
- * tombstone collected. Say n2 is in sync and was copied, its local GC watermark is 30, and n3 offers a record from 10.
- * Either n2 had that record or a newer one, so it adds nothing, or n2 has collected the key's tombstone, and the record
- * would resurrect the key.
+ * If too few sources are in sync, a node also copies from those that have lost data themselves. This tells whether a
+ * record from such a source must be ignored, because its key may have been deleted and the tombstone collected.
  *
- * @param watermarks the local GC watermarks of the in-sync replicas that were copied, as they apply to the record's mode
+ * Say n2 is in sync and was copied. Its local GC watermark is 30, so it has had every write up to that timestamp. n3
+ * offers a record from 10. Either n2 has that record or a newer one, so it adds nothing, or n2 has collected the key's
+ * tombstone, and the record would resurrect the key.
+ *
+ * @param watermarks those of the in-sync sources that were copied. `siblings` records have a separate set.
  */
 export function mayBeCollected(
   clusterConfig: ClusterConfig,
@@ -159,7 +166,7 @@ export function mayBeCollected(
   );
 }
 
-/** @returns undefined unless both nodes are replicas of the key; otherwise a difference between them means nothing */
+/** The key's bucket, if both nodes are replicas of the key. Only then may repair compare their records of it. */
 export function sharedBucket(
   { buckets, layout }: ClusterConfig,
   key: RecordKey,

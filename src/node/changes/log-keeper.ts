@@ -20,11 +20,11 @@ import { hasOnlyKeys, type BucketLog } from "../store/change-log.ts";
 const POLL_MS = 1_000;
 /** Pages are small because processing one blocks the event loop. */
 const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
-/** A subscriber that is further behind restarts from a snapshot, which costs no more than reading this many entries. */
+/** The entries kept, for all buckets together. A subscriber that is further behind restarts from a snapshot. */
 const ENTRIES_MAX = 5_000_000;
 /** The log is checked for trimming after this many new entries. */
 const TRIM_EVERY = 100_000;
-/** How many log entries are read to check whether a bucket was empty. A bucket with more is assumed to be in use. */
+/** How many log entries are read to check whether a bucket was empty. With more, it is assumed not to have been. */
 const EMPTY_CHECK_ENTRIES_MAX = 1_000;
 
 interface LogKeeperModules extends Omit<ExpiriesModules, "isEnding"> {
@@ -36,12 +36,16 @@ interface LogKeeperModules extends Omit<ExpiriesModules, "isEnding"> {
  * The background work for this node's change log, the numbered list of changed keys from which change feeds are served.
  * Commits append to the log (`ChangeLog`). This class starts and stops the logging of buckets as the configuration
  * changes, logs expired values, and trims old entries.
+ *
+ * All buckets share one sequence of numbers, whose last stored one is `changeLog.end`. Each bucket has its own entries,
+ * and a `BucketLog` that says where they start. The log's state, which includes every `BucketLog`, is one storage
+ * entry. `ChangeLog` changes it in memory and returns a `write`, which this class stores (`local`: not replicated).
  */
 export class LogKeeper extends Worker {
   readonly #modules: LogKeeperModules;
   readonly #expiries: Expiries;
   /** Chains the work of `onConfig`, so that the log's states are stored in order. */
-  #pendingStart: Promise<void> = Promise.resolve();
+  #configWrites: Promise<void> = Promise.resolve();
   /** The entry number at which the log is next trimmed. */
   #trimAt = 0;
 
@@ -56,7 +60,7 @@ export class LogKeeper extends Worker {
     this.onConfig();
   }
 
-  /** Starts logging the buckets that have a change feed in the current cluster configuration. */
+  /** Starts and stops logging, so that exactly the buckets with a change feed are logged. */
   onConfig(): void {
     const { changeLog, commits, clusterConfig } = this.#modules;
     // Compared by identity: a bucket whose feed was disabled and enabled again gets a new `BucketLog`.
@@ -66,9 +70,9 @@ export class LogKeeper extends Worker {
     // Trim soon, because a bucket may have lost its feed.
     this.#trimAt = 0;
     const newlyLogged = [...changeLog.buckets].filter(([, logged]) => !before.has(logged));
-    // A bucket is ready, meaning that its log misses no further write, once this state is stored: commits that began
-    // without logging are done by then. A `local` write is not replicated.
-    this.#pendingStart = this.#pendingStart
+    // Subscribers are refused until the bucket is ready, because commits in progress may have no entries for it.
+    // Commits are stored in order, so those are done once this write is.
+    this.#configWrites = this.#configWrites
       .then(() => commits.put({ kind: "local", writes: [write] }))
       .then(() => changeLog.onReady(newlyLogged.map(([name]) => name)))
       .then(() => this.#detectEmptyBuckets(newlyLogged))
@@ -76,8 +80,8 @@ export class LogKeeper extends Worker {
   }
 
   /**
-   * Records that a partition was copied here. Copied records may have no log entries, so the log must know up to which
-   * timestamp it is incomplete. The copy must not be used before this resolves.
+   * Records that a partition was copied here. Old copied records get no log entries, so `ChangeLog` notes the
+   * timestamp up to which it has skipped them. The copy must not be used before this resolves.
    * @throws StorageError
    */
   async onCopied(partition: number): Promise<void> {
@@ -88,17 +92,17 @@ export class LogKeeper extends Worker {
 
   override async close(): Promise<void> {
     await super.close();
-    await this.#pendingStart;
+    await this.#configWrites;
   }
 
   async #run(): Promise<void> {
-    await this.#makeReady();
+    await this.#retryUnready();
     await this.#expiries.logDue();
     await this.#trim();
   }
 
   /** Retries storing the state of buckets for which that failed when their feed was enabled, such as on a full disk. */
-  async #makeReady(): Promise<void> {
+  async #retryUnready(): Promise<void> {
     const { changeLog, commits } = this.#modules;
     for (const name of changeLog.buckets.keys()) {
       // An empty update returns the log's current state, to be stored.
@@ -114,8 +118,10 @@ export class LogKeeper extends Worker {
   }
 
   /**
-   * Detects buckets that were empty when logging began: every key that they store has a log entry. Their log covers all
-   * that this data directory ever stored of them, so it can serve a subscriber from any timestamp, without a snapshot.
+   * Spares the subscribers of a new bucket a snapshot. A subscriber may resume by timestamp, but not from below the
+   * bucket's `stamp`, an upper bound on the changes that its log lacks. If every stored key has an entry, the bucket
+   * counts as empty when logging began, so `stamp` can be reset. Nor are there older values whose TTLs must still be
+   * added to the index of expiry times (`knowsExpiries`).
    */
   async #detectEmptyBuckets(
     newlyLogged: readonly (readonly [BucketName, BucketLog])[],
@@ -130,8 +136,8 @@ export class LogKeeper extends Worker {
         ...PAGE,
         entriesMax: EMPTY_CHECK_ENTRIES_MAX,
       });
-      // Entries that must not be sent to another cluster (a mirror) are marked by a checksum over `mirroredName(key)`
-      // instead of `key`, so both are tried.
+      // An entry's value is the client's key, with a checksum that also covers the entry's own `key`. For a change that
+      // came from another cluster, it covers `mirroredName(key)` instead: a flag that takes no space. So try both.
       const loggedKeys = entries.flatMap(
         ({ key, value }) =>
           parseChangeValue(key, value) ?? parseChangeValue(mirroredName(key), value) ?? [],
@@ -139,8 +145,6 @@ export class LogKeeper extends Worker {
       const isFullyLogged =
         ended && (await hasOnlyKeys(storage, bucket, new Set(loggedKeys.map(latin1Text))));
       if (!isFullyLogged) continue;
-      // `stamp` is the highest timestamp of any change before the log began. Here there was none, and so no earlier
-      // value can be missing from the expiry index either (`knowsExpiries`).
       const write = changeLog.update(bucket, { stamp: NO_TIMESTAMP, knowsExpiries: true });
       if (write !== undefined) await commits.put({ kind: "local", writes: [write] });
     }

@@ -18,7 +18,7 @@ export interface LivenessMonitorOptions {
   readonly heartbeatEveryMs: number;
 }
 
-/** What the parts of `Membership` take that decide from the liveness of peers. */
+/** The dependencies of those parts of `Membership` that use this monitor. */
 export interface MonitoredModules extends PeerTableModules {
   readonly monitor: LivenessMonitor;
 }
@@ -88,7 +88,7 @@ export class LivenessMonitor {
     return isAtLeast(livenessOf({ ...this.#signals(peer), hasSentHeartbeat: true }), "late");
   }
 
-  /** The peer's latest heartbeat response; undefined while the peer is unresponsive. */
+  /** The peer's latest heartbeat response; undefined while its level is below `late`. */
   lastResponse(peer: NodeId): HeartbeatResponse | undefined {
     return this.isAtLeast(peer, "late") ? this.#modules.members.get(peer)?.response : undefined;
   }
@@ -149,14 +149,14 @@ export class LivenessMonitor {
     });
   }
 
-  /** @param pausedMs how long this process was stalled. Responses may be unread, so this time counts against no peer. */
+  /** @param pausedMs how long this process was stalled. Responses may be unread, so it counts against no peer. */
   #check(pausedMs: number): void {
     const { clock, members, onChecked, telemetry } = this.#modules;
     const now = clock.now();
     for (const [peer, member] of members) {
       const { roundTripMs, detector } = member;
       if (pausedMs > 0) detector.discountStall(pausedMs, now);
-      // `status` only reads. `evaluate` is what marks an overdue peer as silent, so the two differ once per suspicion.
+      // Only `evaluate` marks an overdue peer as silent, so comparing with the status before it finds new suspicions.
       const before = detector.status(now);
       const status = member.evaluate(now);
       if (status === "silent" && before !== status) {

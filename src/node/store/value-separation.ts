@@ -58,6 +58,7 @@ export class ValueSeparatingStorage implements MetadataStorage {
     return this.#reading(() => this.#values.read(keys));
   }
 
+  /** @param keysWithValues those of `keys` (the same objects) for which the full record is wanted */
   async getMetadata(
     keys: readonly Uint8Array[],
     keysWithValues?: ReadonlySet<Uint8Array>,
@@ -135,7 +136,7 @@ export class ValueSeparatingStorage implements MetadataStorage {
     let damaged = false;
     for (;;) {
       const page = await this.#storage.scan(rest, bounds);
-      const taken = firstPage(page.entries, bounds.bytesMax);
+      const taken = entriesThatFit(page.entries, bounds.bytesMax);
       const ended = page.ended && taken.length === page.entries.length;
       const areAllInline = !taken.some(({ value }) => isMetadataEntry(value));
       if (areAllInline) return { entries: taken, ended, damaged: damaged || page.damaged };
@@ -174,10 +175,10 @@ export class ValueSeparatingStorage implements MetadataStorage {
       value !== undefined && value.length >= this.#bytesMin && this.#isFinal()
         ? decodeRecord(key, value)
         : undefined;
-    // Stored inline: a removal, a small record, any record before finalisation, and one of another kind than `record`,
-    // such as one that is marked as written over a corrupt record.
+    // Stored inline: a removal, a small record, any record before finalisation, and one that does not decode as valid.
+    // That includes an unconfirmed record: it has replaced a corrupt one, which may have been newer.
     if (record?.kind !== "record" || this.#staysInline(record)) {
-      // The replaced bytes may be under either key.
+      // `replacedBytes` estimates the garbage to compact. It is on both writes, since either key may have held it.
       return [write, { key: valueKey(key), value: undefined, replacedBytes }];
     }
     return [
@@ -202,7 +203,7 @@ export class ValueSeparatingStorage implements MetadataStorage {
 }
 
 /** The first entries whose full records fill a page. As in any scan, the last one may exceed `bytesMax`. */
-function firstPage(entries: StoragePage["entries"], bytesMax: number): StoragePage["entries"] {
+function entriesThatFit(entries: StoragePage["entries"], bytesMax: number): StoragePage["entries"] {
   let bytes = 0;
   const end = entries.findIndex(({ key, value }) => {
     if (bytes > bytesMax) return true;

@@ -8,8 +8,8 @@ import type { ActorId } from "../../ids.ts";
 import type { Dot } from "../dot.ts";
 
 /**
- * The version under which a retry was acknowledged, while another attempt may have created a second one. A dot names a
- * version by its timestamp and its actor, the writer that created it.
+ * Says which version of a retried write counts; see {@link RetriedWrites}. A dot names a version by its timestamp and
+ * its actor, the writer that created it.
  */
 interface Mark extends Dot {
   readonly idHash: WriteIdHash;
@@ -22,9 +22,9 @@ interface Mark extends Dot {
  * then fails, and the retry stores A on n2 and n3. A client reads A and deletes it. Its causal context does not cover
  * n1's version, so A would return with n1. The retry therefore marks its version as the one that counts.
  *
- * Invariant: all versions with a marked write id are one write. A record that has a mark has, or has discarded, the
- * marked version. Once that version is no longer live, a client has seen the write and superseded it, or it has
- * expired. So the versions of its other attempts may be discarded although no causal context covers them.
+ * Invariant: all versions with a marked write id are one write. A mark never reaches a record before its version does.
+ * So if that version is not live there, a client has seen the write and superseded it, or it has expired. The versions
+ * of its other attempts may then be discarded although no causal context covers them.
  *
  * The encoding, with sizes in bytes:
  *
@@ -44,7 +44,7 @@ export const NO_RETRIES: RetriedWrites = { collectedUpTo: NO_TIMESTAMP, marks: [
  */
 const MARKS_MAX = 255;
 const ID_HASH_BYTES = 8;
-/** Stands for the actor of a version that was already superseded when it was marked. */
+/** The actor of a version that was already superseded when it was marked. It matches no live sibling. */
 const NO_ACTOR = "0".repeat(2 * ACTOR_BYTES) as ActorId;
 
 /**
@@ -56,9 +56,9 @@ export function withMark(
   siblings: readonly Sibling[],
   { timestamp, idHash, actor }: Omit<Mark, "actor"> & { readonly actor?: ActorId | undefined },
 ): RetriedWrites {
-  const isMarked = (sibling: Sibling): boolean =>
+  const isToMark = (sibling: Sibling): boolean =>
     sibling.timestamp === timestamp && hash64(sibling.version.writeId) === idHash;
-  const mark = { timestamp, idHash, actor: actor ?? siblings.find(isMarked)?.actor ?? NO_ACTOR };
+  const mark = { timestamp, idHash, actor: actor ?? siblings.find(isToMark)?.actor ?? NO_ACTOR };
   return mergeRetried(retried, { collectedUpTo: NO_TIMESTAMP, marks: [mark] });
 }
 

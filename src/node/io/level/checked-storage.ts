@@ -31,9 +31,9 @@ import type { StorageLimits } from "./level-options.ts";
 import type { LevelStats } from "./level-stats.ts";
 import { LevelStorage } from "./level-storage.ts";
 
-/** How soon after a write the node checks whether the database needs larger tables, at the earliest. */
+/** The minimum delay from a write to the check of whether the database needs larger tables. */
 export const GROWTH_CHECK_MS = 60_000;
-/** Replicas grow alike. Each adds a random part of this, so that they do not pause for the reopen together. */
+/** Replicas reach a size at about the same time. Each adds a random part of this, to spread their reopens. */
 export const GROWTH_JITTER_MS = 240_000;
 
 export interface CheckedStorageModules {
@@ -58,7 +58,7 @@ interface Parts {
  * The storage of a running node: `LevelStorage` plus the integrity checks that LevelDB lacks, for a database that has
  * passed `checkAtStartup`. LevelDB silently skips damaged log records, and does not verify the tables that it reads, so
  * damage could drop an acknowledged write unnoticed. `SyncWitness` records how much of the log was fsynced, and
- * `TableVerifier` checks the tables in the background. Once damage is found, every read and write fails.
+ * `TableVerifier` checks the tables in the background. Once a check finds damage, every read and write fails.
  *
  * It also reopens a database that has grown, because only that lets LevelDB switch to larger tables.
  */

@@ -14,7 +14,7 @@ import { ExpiringSums, type SavedSums } from "./expiring-sums.ts";
 /** If the wall clock steps back by more than this, all counts start again, because expired values may be live again. */
 const CLOCK_STEP_MS_MAX = 1_000;
 
-/** The records of a partition that are counted. A key means those up to and including it. */
+/** Which records of a partition are counted: none, those up to and including a key, or all. */
 type Coverage = "none" | Uint8Array | "all";
 
 /** Identifies the records that a bucket has in a partition now; undefined if they are unknown. */
@@ -41,7 +41,7 @@ export class BucketCount {
   /** By partition: how far the scan has got, and so which records are in the sums. */
   readonly covers: Coverage[] = Array.from({ length: PARTITION_COUNT }, () => "none");
   readonly all: ExpiringSums;
-  /** The part of `all` that is taken by leases: values, such as locks, that a timer ends. */
+  /** The part of `all` taken by leases, such as locks. A full bucket still accepts those, up to a separate limit. */
   readonly leases: ExpiringSums;
 
   constructor(saved?: SavedCount) {
@@ -93,7 +93,7 @@ export class StoredSizes {
       if (!this.#buckets.has(name)) this.#buckets.set(name, new BucketCount());
   }
 
-  /** The bucket's count without what has expired by now; undefined if it has no quota. */
+  /** Drops the expired charges, and returns the bucket's count; undefined if it has no quota. */
   of(name: BucketName): BucketCount | undefined {
     if (!this.#buckets.has(name)) return undefined;
     const nowMs = this.#clock.wallMs();

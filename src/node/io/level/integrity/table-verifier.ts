@@ -16,7 +16,7 @@ const MiB = 1024 * 1024;
 const POLL_MS = 1_000;
 /**
  * A table is held (hard-linked, so that it can be verified after its deletion) from this age on. A younger one is still
- * in the page cache. Most compactions read only those, and need no verification.
+ * in the page cache, out of the reach of disk faults. Most compactions read only those, and need no verification.
  */
 export const HOLD_AFTER_MS = 60_000;
 export const PASS_EVERY_MS = 3_600_000;
@@ -95,7 +95,7 @@ export class TableVerifier {
     return verifier;
   }
 
-  /** A pass needs no stored cursor: the startup check and the first pass, over the rest, together verify all tables. */
+  /** Starts both jobs, with an immediate pass over the tables that the startup check had no time for. */
   start({ unverified }: CheckedTables): void {
     this.#poller.start();
     this.#passes.start();
@@ -133,14 +133,14 @@ export class TableVerifier {
     });
   }
 
-  /** Call this after LevelDB has closed the database. The links are removed, so that a copy does not double in size. */
+  /** Call this after LevelDB has closed. Removes the links, or a copy of the directory would have each table twice. */
   async close(): Promise<void> {
     await Promise.all([this.#poller.close(), this.#passes.close()]);
     try {
       await this.#polls.run(() => this.#releaseDeleted());
       if (this.#isDamaged) return;
       await this.#held.releaseAll();
-      // The startup check counts each run as a crash in advance, to detect a crash loop. This one has stopped cleanly.
+      // To detect a crash loop, the startup check counts each start of the node as a crash, until this resets it.
       await resetUnverifiedRuns(this.#database);
     } catch (error) {
       this.#warn(error);
