@@ -102,7 +102,7 @@ export interface ProtocolModules extends ReadModules, WriteModules, StepModules 
   readonly reusedNames: Pick<ReusedNames, "isDelayed" | "settled">;
   /** Encodes and parses the tokens of client sessions, which give guarantees such as read-your-writes. */
   readonly sessions: SessionTokens;
-  /** The same for the causal contexts of `siblings` keys. */
+  /** Encodes and parses the causal context tokens of `siblings` keys. */
   readonly tokens: ContextTokens;
 }
 
@@ -110,7 +110,7 @@ export interface ProtocolModules extends ReadModules, WriteModules, StepModules 
  * Refuses a write that was held up, for example in the socket of a paused node, while its bucket was removed and
  * created again. It would put an old value into the new bucket.
  *
- * @throws KvError `starting-or-draining`, which makes the client try another node
+ * @throws KvError `starting-or-draining`, only because that code makes the client try another node
  */
 export function checkNotDelayed(
   request: WriteOperation["request"],
@@ -123,7 +123,8 @@ export function checkNotDelayed(
 }
 
 /**
- * Fills in a write's defaults and its write id, which is the first step of `write` in every mode.
+ * Fills in a write's defaults and its write id (the idempotency key): the first step of `write` in every mode. `extra`
+ * counts the replicas beyond N while a rebalance moves the partition.
  *
  * @throws KvError as {@link checkNotDelayed}
  */
@@ -135,9 +136,9 @@ export function writePlanOf(
   checkNotDelayed(request, modules);
   const { properties, key, preferenceList, extra, replicas } = target;
   const writeId = request.writeId ?? modules.generateWriteId();
-  // `sentAfter` is a lower bound on when the client sent this attempt. It tells replicas whether they remember write
-  // ids for long enough to rule out another attempt. Older releases do not understand it, so it is left out until the
-  // upgrade is finalised, which rules out a rollback.
+  // `sentAfter` is a lower bound on when the client sent this attempt; a request without one is being sent right now.
+  // Replicas remember write ids for a limited time, so they need its age to detect a duplicate. Older releases do not
+  // understand it, so it is left out until the upgrade is finalised.
   const checksAttemptAge = isFinal(modules.clusterConfig(), FEATURES.attempts.since);
   return {
     key,

@@ -14,6 +14,7 @@ interface LiveViewModules {
 /**
  * Implements `NodeView`, from which the HTTP layer renders the node's status. Whatever can change is a getter, so
  * one view always shows current values. A coordinator-only node has no `memberStatus`, and gets the defaults.
+ * `NodeView` documents the fields.
  */
 export function liveView(config: Config, modules: LiveViewModules): NodeView {
   const { access, isDamaged, isDraining, node } = modules;

@@ -23,13 +23,14 @@ const STRAGGLER_MS = 1_000;
  * names at a time, so that a key is sent once although the replicas have logged it at different positions.
  *
  * The cursor is the other site's progress: a position in each member's log. If the logs do not reach back to it, the
- * site needs a snapshot, a scan of the whole bucket. A partition is covered if a quorum of its logs are usable.
+ * site needs a snapshot, a scan of the whole bucket. A partition is covered if a quorum of its replicas respond with a
+ * log that is complete for it since the cursor.
  *
- * Two quorums apply. The smaller one, in `plan`, suffices to send changes. But the page claims to be current only if it
- * has reached the end of enough logs to include every acknowledged write. For example, with N=3, W=1 and n3 down, the
- * changes in the logs of n1 and n2 are still sent. No page is current, because n3 alone may have acknowledged a write.
+ * Two quorums apply. `plan.replicasOf`, normally a majority, suffices to send changes. But the page is current only if
+ * it has reached the end of the logs of `completeQuorums`, which include every acknowledged write. For example, with
+ * N=3, W=1 and n3 down, the changes in the logs of n1 and n2 are still sent. No page is current, because n3 alone may
+ * have acknowledged a write.
  *
- * @param completeQuorums the quorums of logs that include every acknowledged write
  * @returns no page if the cursor needs a snapshot, or too few members respond
  * @throws KvError as a read does
  */
@@ -51,27 +52,28 @@ export async function readLogRecords(
   const haveEnoughResponded = uncovered
     .map(completeQuorums)
     .every((set) => set.list.filter((node) => responses.has(node)).length >= membersNeeded(set));
-  // Enough members are up and in sync, but some of their logs do not reach back to the cursor. No page would ever be
-  // current, so return none. The caller then starts a snapshot, which gives those members new positions.
+  // Enough members respond, but their logs do not cover every partition. If they can start a snapshot, the cursor is to
+  // blame, and no page from it would ever be current. So return none: the caller's snapshot gives new positions.
   if (
     uncovered.length > 0 &&
     haveEnoughResponded &&
-    (await areInSync(plan, completeQuorums, modules))
+    (await canStartSnapshot(plan, completeQuorums, modules))
   )
     return { page: undefined, queried, unresponsive };
 
   const { consumed, unreadable } = await readEntries(cursor, responses, plan, records, modules);
-  // `isAtEnd`: the smaller quorum of logs has been read to the end. `isCurrent`: so has the complete one.
+  // `isAtEnd`: the logs of `replicasOf` have been read to the end. `isCurrent`: so have those of `completeQuorums`.
   const ended = new Map([...coverage].filter(([node]) => consumed.get(node)?.ended === true));
   const isAtEnd = uncoveredPartitions(replicasOf, ended).length === 0;
   const isCurrent = isAtEnd && uncoveredPartitions(completeQuorums, ended).length === 0;
-  // If the page is at the end but not current, it names the members that it lacks, so that the caller stops asking.
+  // At the end but not current: `missingMembers` tells the other site that no more is available for now, and why.
   const missing = uncovered.flatMap((partition) =>
     completeQuorums(partition).list.filter((node) => coverage.get(node)?.has(partition) !== true),
   );
   if (!isCurrent) missing.push(...unreadable);
   const missingMembers = isAtEnd && missing.length > 0 ? [...new Set(missing)] : undefined;
-  // The fence is the timestamp up to which everything has been delivered. `watermark` was read before the logs.
+  // The fence is the timestamp up to which everything has been delivered. All replicas had every write up to
+  // `watermark` before the logs were read, so a current page has delivered those.
   const fence = isCurrent && watermark > cursor.fence ? watermark : cursor.fence;
   const next = { since: plan.since, fence, members: positionsAfter(cursor, responses, consumed) };
   // `changes` is for clients. A mirror gets `records` instead.
@@ -95,7 +97,7 @@ export async function readAvailableLogs(
 ): Promise<ChangeCursor> {
   const logs = new Map(await requestNames(cursor, plan, modules, hasAnyLog));
   for (const [node, log] of logs) {
-    // The cursor has no position for this data directory. Treat its log as unusable, so that it gets none.
+    // The cursor has no position for this data directory. Without `through`, the log's last position, it gets none.
     if (log.directory !== cursor.members.get(node)?.directory)
       logs.set(node, { ...log, through: undefined, entries: [] });
   }
@@ -121,7 +123,7 @@ function requestNames(
     // If both sites accept writes, do not send the peer's own changes back to it.
     withoutMirrored: mirror?.role === "two-way",
     isEnough,
-    // The long wait is not spent on a member that is already known to be slow or down.
+    // Wait `STRAGGLER_MS` only if no member is already known to be slow or down.
     ...(members.every((node) => modules.replicas.isPrompt(node)) && { stragglerMs: STRAGGLER_MS }),
   });
 }
@@ -130,15 +132,18 @@ function hasAnyLog({ size }: Logs): boolean {
   return size > 0;
 }
 
-/** Whether enough members are in sync to start a snapshot. */
-async function areInSync(
+/** Whether a quorum of each partition's replicas has a complete log from now on, as a snapshot needs. */
+async function canStartSnapshot(
   plan: ChangesPlan,
-  replicasOf: ChangesPlan["replicasOf"],
+  completeQuorums: ChangesPlan["replicasOf"],
   modules: ChangesModules,
 ): Promise<boolean> {
   try {
-    // Only a probe, whose cursor is discarded. It requests no log entries, and throws if it finds no quorum.
-    await snapshotStart({ plan: { ...plan, replicasOf }, hasCopy: true, isNow: true }, modules);
+    // Only a probe, which throws if it finds no quorum. `hasCopy` and `isNow` shape only the discarded cursor.
+    await snapshotStart(
+      { plan: { ...plan, replicasOf: completeQuorums }, hasCopy: true, isNow: true },
+      modules,
+    );
     return true;
   } catch (error) {
     if (hasCode(error, "read-unavailable")) return false;
@@ -179,8 +184,8 @@ async function readEntries(
   }
 
   const first = records.length;
-  // What each replica has for each key. `deliveredRecords` infers from that, and from a further look at the logs, which
-  // records an earlier page has already carried.
+  // Each replica's record of each key. If a majority store it and have not logged it since the cursor, it is unchanged
+  // and was logged only by a rebalance or a resync. `deliveredRecords` finds those.
   const stored = new Map<RecordKey, ReplicaRecords>();
   const count = await readRecords(
     keys(),
@@ -206,7 +211,7 @@ async function readEntries(
     records.push(...records.splice(first).filter(({ key }) => consumedKeys.has(idOf(key))));
   }
   // Take this page's records out again, and put back only those that the peer does not have.
-  const page = records.splice(first);
+  const candidates = records.splice(first);
   const readLogs = (members: ChangeCursor["members"]): Promise<Logs> =>
     requestNames(
       { ...cursor, members },
@@ -214,12 +219,12 @@ async function readEntries(
       modules,
       hasAnyLog,
     );
-  const delivered = await deliveredRecords(
-    { logs: responses, records: page, stored, readLogs },
+  const alreadySent = await deliveredRecords(
+    { logs: responses, records: candidates, stored, readLogs },
     plan,
     modules.clock,
   );
-  for (const each of page) if (!delivered.has(each)) records.push(each);
+  for (const each of candidates) if (!alreadySent.has(each)) records.push(each);
   return { consumed, unreadable: unreadable.keys() };
 }
 

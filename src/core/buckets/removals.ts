@@ -17,9 +17,9 @@ export interface Removals {
   readonly released: number;
   /** The number of each removal whose name is still reserved. */
   readonly reserved: ReadonlyMap<BucketName, number>;
-  /** For each bucket, `released` at its creation, unless that was 0. Two buckets of one name never have the same. */
+  /** For each bucket, `released` at its creation, unless that was 0. It grows with each reuse of a name. */
   readonly generations: ReadonlyMap<BucketName, number>;
-  /** For the same buckets, the wall clock time just before the creation. */
+  /** For the same buckets, the wall clock time just before the creation. A resync tells old records by it. */
   readonly createdAtMs: ReadonlyMap<BucketName, number>;
   /** The last names that were released, oldest first, so that a retry of their removal still succeeds. */
   readonly recent: readonly BucketName[];
@@ -33,7 +33,7 @@ export interface BucketNames {
   readonly buckets: ReadonlyMap<BucketName, unknown>;
   /** Names of removed buckets, reserved as long as a member may still store their data. */
   readonly removed: ReadonlySet<BucketName>;
-  /** undefined until a bucket has been removed and the upgrade to 0.8.0 is finalised. */
+  /** Numbers the names in `removed`. Set once both hold: a bucket was removed, and 0.8.0 or later is finalised. */
   readonly removals?: Removals | undefined;
 }
 
@@ -77,8 +77,10 @@ export function numberedRemovals(
   wallMs = 0,
 ): Removals | undefined {
   if (after.removals === undefined && after.removed.size === 0) return undefined;
-  const { last = 0, released = 0, reserved: known, recent = [] } = after.removals ?? {};
-  const reserved = new Map([...after.removed].map((name) => [name, known?.get(name) ?? last + 1]));
+  const { last = 0, released = 0, reserved: numbered, recent = [] } = after.removals ?? {};
+  const reserved = new Map(
+    [...after.removed].map((name) => [name, numbered?.get(name) ?? last + 1]),
+  );
   // An existing bucket keeps its generation, and a new one gets `released`. Generation 0 is not stored.
   const generations = [...after.buckets.keys()]
     .map((name) => [name, generationOf(before, name) ?? released] as const)

@@ -32,8 +32,8 @@ export class PreferenceLists {
   }
 
   /**
-   * The text that is hashed into the layout's epoch, by which nodes check that they place keys alike. Nodes store that
-   * hash, so the format must not change. For the same reason, weights are included only if they differ.
+   * The lines that are hashed into the layout's epoch, by which nodes check that they place keys alike. Nodes store
+   * that hash, so the format must not change. For the same reason, weights are left out if all are equal.
    */
   get identity(): readonly string[] {
     const isWeighted = hasWeights(this.members);
@@ -45,7 +45,7 @@ export class PreferenceLists {
     ];
   }
 
-  /** All members, in order. */
+  /** All members in order of preference, of which `list` returns the first N. */
   order(partition: number): readonly NodeId[] {
     return this.list(partition, this.members.length);
   }
@@ -88,7 +88,7 @@ export function keptOrders(
 ): KeptOrders {
   if (unreachable.length === 0) return NOTHING_KEPT;
   const next = new PreferenceLists(to);
-  const zones = new Map(to.map(({ id, zone }) => [id, zone]));
+  const zoneOfMember = new Map(to.map(({ id, zone }) => [id, zone]));
   const kept = new Map<number, readonly NodeId[]>();
   const partitions = Array.from({ length: PARTITION_COUNT }, (_, partition) => partition);
   for (const partition of partitions) {
@@ -101,16 +101,17 @@ export function keptOrders(
       });
     const zoneSpread = (order: readonly NodeId[]): number =>
       sizes.reduce(
-        (sum, [, after]) => sum + new Set(order.slice(0, after).map((id) => zones.get(id))).size,
+        (sum, [, after]) =>
+          sum + new Set(order.slice(0, after).map((id) => zoneOfMember.get(id))).size,
         0,
       );
-    const placed = next.order(partition);
-    if (!movesToUnreachable(placed)) continue;
+    const fairOrder = next.order(partition);
+    if (!movesToUnreachable(fairOrder)) continue;
     // The alternative order: the members that are still in the cluster as they stand now, and then the new ones. It may
     // not help either, if a replica leaves and the next in line is down.
-    const staying = current.order(partition).filter((id) => zones.has(id));
-    const order = [...staying, ...placed.filter((id) => !staying.includes(id))];
-    if (!movesToUnreachable(order) && zoneSpread(order) >= zoneSpread(placed))
+    const staying = current.order(partition).filter((id) => zoneOfMember.has(id));
+    const order = [...staying, ...fairOrder.filter((id) => !staying.includes(id))];
+    if (!movesToUnreachable(order) && zoneSpread(order) >= zoneSpread(fairOrder))
       kept.set(partition, order);
   }
   return kept;

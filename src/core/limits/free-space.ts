@@ -1,8 +1,7 @@
 // The limits on writes to a nearly full disk; `FreeSpace` below has the overview. They use two units:
-//
-// - The watermark: the free space below which client writes stop. `WATERMARK_FRACTION*` are fractions of the disk, and
-//   the other fractions are of the watermark.
-// - A compaction: the free space that one compaction needs. Its multiples, `*_COMPACTIONS`, must keep the order
+// - The (disk) watermark: the free space below which client writes stop. The space below it is the reserve.
+//   `WATERMARK_FRACTION*` are fractions of the disk, and the other `*_FRACTION` are of the watermark.
+// - `compactionBytes`: the free space that one compaction needs. Its multiples, `*_COMPACTIONS`, must keep the order
 //   WATERMARK > REPAIR > DELETE > LARGE > 1 + OVERDRAFT, so that a compaction still fits after each stage.
 
 const MiB = 1024 * 1024;
@@ -25,19 +24,19 @@ const REPAIR_FRACTION = { min: 1 / 4, max: 7 / 8 };
 /** Below this fraction of the watermark, the node rejects deletes. */
 const DELETE_FRACTION = 1 / 8;
 /**
- * The floor for deletes: they leave this multiple of a compaction free, if the watermark has room for it. Without it,
- * their tombstones could take the space without which nothing is ever freed.
+ * The floor for deletes. Below it, they may write only the overdraft, or their tombstones could take the space of the
+ * compaction that frees their values.
  */
 const DELETE_COMPACTIONS = 9 / 8;
 /**
- * The overdraft. If another program has filled the disk below the floor for deletes, they may still write this fraction
- * of a compaction, so that there is some garbage to free.
+ * The overdraft. It lets deletes create some garbage to free even if the disk is already below their floor, as when
+ * another program has filled it.
  */
 const OVERDRAFT_COMPACTIONS = 1 / 32;
-/** Large records leave this multiple of a compaction free, so that the overdraft still fits after them. */
+/** Records above 1 KiB (`BatchBudget`) leave room for a compaction and the overdraft, with a margin. */
 const LARGE_COMPACTIONS = 1 + 2 * OVERDRAFT_COMPACTIONS;
 /** Below this fraction of the watermark, the node writes nothing at all. */
-const LAST_FRACTION = 1 / 16;
+const UPKEEP_FRACTION = 1 / 16;
 /** A read-only node accepts client writes again only when this multiple of the watermark is free. */
 const RESUME_FACTOR = 5 / 4;
 /** Each byte of a batch is written to the log and, before the log is dropped, to a table as well. */
@@ -47,8 +46,8 @@ const BYTES_ON_DISK = 2;
 export type WritePurpose = "client" | "repair";
 
 /**
- * Record deletions and the node's own metadata. They take little space, and without them no node could join and take
- * over partitions from a disk that repairs have filled.
+ * Purges, which leave no tombstone, and the node's own metadata. They take little space, and without them no node could
+ * join and take over partitions from a disk that repairs have filled.
  */
 export type MaintenanceWrite = "upkeep";
 
@@ -75,9 +74,9 @@ export interface DiskShortfall {
 interface DiskMeasurement {
   readonly freeBytes: number;
   readonly totalBytes: number;
-  /** The free space that the storage needs for its compactions, with a margin. */
+  /** The free space that the storage would like for its compactions, with a margin. Raises the default watermark. */
   readonly headroomBytes?: number;
-  /** The free space without which the storage cannot reclaim deleted data: "a compaction" in the constants above. */
+  /** The minimum without which the storage cannot reclaim deleted data. */
   readonly compactionBytes?: number;
   /** Inodes. */
   readonly freeFiles: number;
@@ -93,11 +92,11 @@ interface DiskMeasurement {
  *     256 MiB (1)           client writes, other than deletes and leases
  *     64 MiB (1/4)          also repairs and leases
  *     32 MiB (1/8)          also deletes
- *     16 MiB (1/16)         everything
+ *     16 MiB (1/16)         also upkeep, and so everything
  *
- * If a compaction is large compared with the watermark, repairs and deletes stop earlier, so that one still fits. If it
- * needs 96 MiB, repairs stop at 128 MiB. Deletes have a floor at 108 MiB, below which they may use only 3 MiB more, the
- * overdraft. Free inodes have a watermark with the stages of the table.
+ * Repairs and deletes also have a limit in compactions, and the higher limit applies. If a compaction needs 96 MiB,
+ * repairs stop at 128 MiB (4/3). Deletes have a floor at 108 MiB (9/8), below which they may write only the overdraft
+ * of 3 MiB (1/32). Free inodes have their own watermark, with the stages of the table.
  *
  * Between measurements, the bytes written are subtracted. Only a measurement can show that space was freed, and client
  * writes resume only well above the watermark, so that the node does not flap.
@@ -107,7 +106,7 @@ interface DiskMeasurement {
  */
 export class FreeSpace {
   /** The watermark that the operator has set; undefined: it is derived from the disk. */
-  readonly #bytesMin: number | undefined;
+  readonly #configuredWatermark: number | undefined;
   #disk: DiskMeasurement = {
     freeBytes: Infinity,
     totalBytes: 0,
@@ -118,16 +117,16 @@ export class FreeSpace {
   /** What was written since the free space fell below the floor for deletes. */
   #overdraftBytes = 0;
   /** The free space at the last reopening of the storage; 0 if the disk has had enough since. */
-  #reopenedAtBytes = 0;
+  #freeAtLastReopen = 0;
 
   constructor({ diskFreeBytesMin }: { diskFreeBytesMin: number | undefined }) {
-    this.#bytesMin = diskFreeBytesMin;
+    this.#configuredWatermark = diskFreeBytesMin;
   }
 
   measured(disk: DiskMeasurement): void {
     this.#disk = disk;
     if (!this.#isBelowDeleteFloor) this.#overdraftBytes = 0;
-    if (this.hasFreeSpace) [this.#readOnly, this.#reopenedAtBytes] = [false, 0];
+    if (this.hasFreeSpace) [this.#readOnly, this.#freeAtLastReopen] = [false, 0];
     this.#updateReadOnly();
   }
 
@@ -148,20 +147,21 @@ export class FreeSpace {
 
   admits(write: WriteClass): boolean {
     if (write === "client") return !this.#readOnly;
-    if (write === "upkeep") return this.#freeRatio >= LAST_FRACTION;
+    if (write === "upkeep") return this.#freeRatio >= UPKEEP_FRACTION;
     if (write === "delete")
       return this.#freeRatio >= DELETE_FRACTION && this.#overdraftBytes <= this.#overdraftBytesMax;
     // The write is a repair or a lease.
     const { min, max } = REPAIR_FRACTION;
     const { compactionBytes = 0, freeBytes } = this.#disk;
     const keptBytes = Math.min(compactionBytes * REPAIR_COMPACTIONS, this.#watermarkBytes * max);
-    // With nothing to keep, even an estimate of `freeBytes` that has fallen below 0 passes.
+    // `spent` can take `freeBytes` below 0. That must not refuse writes if a watermark of 0 has disabled the limits.
     return this.#freeRatio >= min && (keptBytes === 0 || freeBytes >= keptBytes);
   }
 
   /**
    * The most that the next batch may write in large records, whatever their class. `admits` ignores the size of a
-   * write, which suffices only for small records such as tombstones.
+   * write, which suffices only for small records such as tombstones. Large records leave free the delete stage of the
+   * table and, if deletes have a floor, `LARGE_COMPACTIONS`. Negative if less than that is free.
    */
   get largeBytesMax(): number {
     if (this.#watermarkBytes === 0) return Infinity;
@@ -180,7 +180,7 @@ export class FreeSpace {
 
   /** Records that the storage was reopened after it had run out of space. */
   reopened(): void {
-    this.#reopenedAtBytes = this.hasFreeSpace ? 0 : this.#disk.freeBytes;
+    this.#freeAtLastReopen = this.hasFreeSpace ? 0 : this.#disk.freeBytes;
   }
 
   shortfall({ mustReopen }: { readonly mustReopen: boolean }): DiskShortfall {
@@ -201,9 +201,8 @@ export class FreeSpace {
   }
 
   /**
-   * The amount of garbage that is worth a compaction even if it frees little, because deletes are about to stop;
-   * Infinity if they are not. It is half of the batch bytes that the overdraft allows, which is low enough that deletes
-   * reach it before they have used the overdraft up.
+   * Below the floor for deletes, this much garbage should start a compaction; otherwise Infinity. It is half of what
+   * the overdraft lets deletes write, so that the compaction starts before they stop.
    */
   get urgentGarbageBytes(): number {
     return this.#isBelowDeleteFloor ? this.#overdraftBytesMax / (2 * BYTES_ON_DISK) : Infinity;
@@ -228,7 +227,7 @@ export class FreeSpace {
     const neededBytes = Math.max(
       this.#watermarkBytes * DELETE_FRACTION,
       this.#disk.compactionBytes ?? 0,
-      this.#reopenedAtBytes * RESUME_FACTOR,
+      this.#freeAtLastReopen * RESUME_FACTOR,
     );
     return Math.min(neededBytes, this.#watermarkBytes * RESUME_FACTOR);
   }
@@ -237,7 +236,7 @@ export class FreeSpace {
     return this.#deleteFloorBytes > 0 && this.#disk.freeBytes < this.#deleteFloorBytes;
   }
 
-  /** The free space that deletes leave for a compaction; 0 if the watermark has no room for one. */
+  /** The free space that deletes leave for a compaction. 0 if the capped floor would not fit one, and so is useless. */
   get #deleteFloorBytes(): number {
     const { compactionBytes = 0 } = this.#disk;
     // The cap is that of repairs, so that this floor is never above theirs.
@@ -262,7 +261,7 @@ export class FreeSpace {
   }
 
   get #watermarkBytes(): number {
-    if (this.#bytesMin !== undefined) return this.#bytesMin;
+    if (this.#configuredWatermark !== undefined) return this.#configuredWatermark;
     const { totalBytes, headroomBytes = 0, compactionBytes = 0 } = this.#disk;
     return Math.max(
       Math.min(Math.max(WATERMARK_BYTES, headroomBytes), totalBytes * WATERMARK_FRACTION),

@@ -92,11 +92,12 @@ export class Session {
     const seen = this.#find(key);
     if (seen === undefined || record?.mode !== "lww" || record.timestamp !== seen.timestamp)
       return false;
-    return writerOf(record.version.writeId) === seen.writer;
+    return writeIdHashOf(record.version.writeId) === seen.writer;
   }
 
   /**
-   * Whether the session has seen something newer than this record. If enough replicas were read, it was lost from disk.
+   * Whether the session has seen a newer version than this record. If so, and `replicasToRead` replicas were read, they
+   * have lost that version.
    *
    * @param clusterWatermark the cluster's GC watermark. A missing record may be a collected tombstone up to this
    * timestamp, so it counts as that new.
@@ -118,7 +119,7 @@ export class Session {
     const { timestamp, version } = record;
     // A `strong` record can exist, for a Paxos promise, before the key has any version.
     if (version === undefined) return this;
-    const writer = writerOf(version.writeId);
+    const writer = writeIdHashOf(version.writeId);
     const known = this.#find(key);
     if (known !== undefined && known.timestamp > timestamp) return this;
     const isSame = known?.timestamp === timestamp && known.writer === writer;
@@ -136,10 +137,10 @@ export class Session {
     { timestamp, writeId }: VersionIdentity,
     staleReplicas: number,
   ): Session {
-    // An earlier attempt wrote this version: what the session has seen since may be newer.
+    // A new write is above `timestampOf`, so this is a retry's earlier version. The session may have seen newer ones.
     if (timestamp <= this.timestampOf(key))
       return this.afterNonSupersedingWrite(key, staleReplicas);
-    return this.#withSeen({ key, staleReplicas, timestamp, writer: writerOf(writeId) });
+    return this.#withSeen({ key, staleReplicas, timestamp, writer: writeIdHashOf(writeId) });
   }
 
   /**
@@ -163,8 +164,8 @@ export class Session {
 
   /**
    * The session after a failover to another cluster, to which a mirror has replicated the bucket. That cluster cannot
-   * verify the token, so it keeps only how many replicas to read, and no timestamp. The failover puts its writes above
-   * those of the old cluster anyway.
+   * verify the token, so the session keeps only how many replicas to read. It needs no timestamps: after a failover,
+   * new writes get higher ones than those of the old cluster.
    *
    * @param staleReplicas the maximum number of replicas that may be missing a mirrored write
    */
@@ -183,8 +184,8 @@ export class Session {
   #withSeen(seen: Seen): Session {
     const others = this.state.seen.filter(({ key }) => key !== seen.key);
     if (others.length < SEEN_MAX) return new Session({ ...this.state, seen: [...others, seen] });
-    // Evict the oldest of the most widely replicated keys, because its `staleReplicas` then applies to every untracked
-    // key. Values up to the session's current `staleReplicas` add no cost.
+    // An evicted key's `staleReplicas` applies to every untracked key, and makes their reads ask more replicas. So
+    // evict the key that raises the session's count least, and the oldest of those.
     const costOf = ({ staleReplicas }: Seen): number =>
       Math.max(staleReplicas, this.state.staleReplicas);
     const evicted = others.reduce((least, it) => (costOf(it) < costOf(least) ? it : least));
@@ -205,6 +206,6 @@ export const FRESH_SESSION = new Session({ clock: NO_TIMESTAMP, staleReplicas: 0
 
 const NO_SINGLE_VERSION = { timestamp: NO_TIMESTAMP, writer: 0 } as const;
 
-function writerOf(writeId: WriteId): number {
+function writeIdHashOf(writeId: WriteId): number {
   return hash32(utf8(writeId));
 }

@@ -15,7 +15,7 @@ import { decodeMeta, encodeMeta, metaKey } from "../store/meta.ts";
 import type { StoredRecords } from "../store/stored-records.ts";
 
 /** The wall clock time at which expired values were last logged, in milliseconds since 1970. */
-const EXPIRED_KEY = metaKey("expired");
+const LOGGED_UP_TO_KEY = metaKey("expired");
 /** Pages are small because processing one blocks the event loop. */
 const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
 
@@ -32,7 +32,7 @@ export interface ExpiriesModules {
 /**
  * Adds a change log entry when a value expires in a bucket that has a change feed. An expiry writes nothing, so
  * subscribers would otherwise never learn of it. Each write of a value with a TTL also adds an entry to the expiry
- * index, which is sorted by time. `LogKeeper` calls this class every second to turn the entries that are due into log
+ * index, which is sorted by time. `LogKeeper` calls this class every second to turn the due index entries into log
  * entries.
  */
 export class Expiries {
@@ -63,7 +63,7 @@ export class Expiries {
   /** If the clock was set back, expired values become visible again and will expire a second time, so reindex them. */
   async #reindexIfClockWentBack(): Promise<void> {
     const { changeLog, clock, commits } = this.#modules;
-    this.#loggedUpToMs ??= await this.#storedMs();
+    this.#loggedUpToMs ??= await this.#readLoggedUpToMs();
     const nowMs = clock.wallMs();
     if (nowMs >= this.#loggedUpToMs) return;
     for (const bucket of changeLog.buckets.keys()) {
@@ -73,9 +73,9 @@ export class Expiries {
     this.#loggedUpToMs = nowMs;
   }
 
-  async #storedMs(): Promise<number> {
-    const [bytes] = await this.#modules.storage.getMany([EXPIRED_KEY]);
-    const stored = bytes && decodeMeta(EXPIRED_KEY, bytes);
+  async #readLoggedUpToMs(): Promise<number> {
+    const [bytes] = await this.#modules.storage.getMany([LOGGED_UP_TO_KEY]);
+    const stored = bytes && decodeMeta(LOGGED_UP_TO_KEY, bytes);
     return typeof stored === "number" ? stored : 0;
   }
 
@@ -89,8 +89,8 @@ export class Expiries {
       const keys = [
         ...new Map(
           entries.flatMap(({ key }) => {
-            const record = recordOfExpiry(key);
-            return record === undefined ? [] : [[latin1Text(record), record] as const];
+            const recordKey = recordOfExpiry(key);
+            return recordKey === undefined ? [] : [[latin1Text(recordKey), recordKey] as const];
           }),
         ).values(),
       ];
@@ -128,8 +128,8 @@ export class Expiries {
           key: expiryKey(expiresAt, key),
           value: NO_VALUE,
         }));
-        const again = reported.map(({ key }) => key);
-        if (writes.length > 0) await commits.put({ kind: "expiry", expired: again, writes });
+        const loggedAgain = reported.map(({ key }) => key);
+        if (writes.length > 0) await commits.put({ kind: "expiry", expired: loggedAgain, writes });
         if (isEnding()) return false;
       }
     }
@@ -138,7 +138,7 @@ export class Expiries {
 }
 
 function loggedUpToWrite(nowMs: number): StorageWrite {
-  return { key: EXPIRED_KEY, value: encodeMeta(EXPIRED_KEY, nowMs) };
+  return { key: LOGGED_UP_TO_KEY, value: encodeMeta(LOGGED_UP_TO_KEY, nowMs) };
 }
 
 const NO_VALUE = new Uint8Array();
@@ -149,10 +149,10 @@ interface Expiry {
 }
 
 function expiriesOf(key: Uint8Array, value: Uint8Array): readonly Expiry[] {
-  const address = parseRecordKey(key);
-  const decoded = address && decodeMetadataRecord(address, value);
-  if (address === undefined || decoded?.kind !== "metadata") return [];
+  const recordKey = parseRecordKey(key);
+  const decoded = recordKey && decodeMetadataRecord(recordKey, value);
+  if (recordKey === undefined || decoded?.kind !== "metadata") return [];
   return decoded.record.versions.flatMap(({ content, expiresAt }) =>
-    content === undefined || expiresAt === undefined ? [] : [{ key: address, expiresAt }],
+    content === undefined || expiresAt === undefined ? [] : [{ key: recordKey, expiresAt }],
   );
 }

@@ -21,10 +21,6 @@ import { Worker } from "../background/worker.ts";
 import type { Store } from "../store/store.ts";
 import { assert } from "../../core/assert.ts";
 
-// The cluster configuration numbers the removals of buckets. A removed bucket's name is reserved until every member has
-// purged its records. It is then released, and can be reused. A salvage copies what is intact out of a corrupt
-// database, and may end up with an outdated configuration, or none.
-
 /** At most `PARTITIONS_AT_ONCE` × `PAGE_KEYS_MAX` deletions are in the commit queue, which clients' writes share. */
 const PARTITIONS_AT_ONCE = 8;
 const PAGE_KEYS_MAX = 64;
@@ -44,13 +40,13 @@ interface BucketPurgerModules {
   readonly clock: Clock;
   readonly clusterConfig: () => ClusterConfig;
   /**
-   * False until this node has learned the cluster's current configuration. A salvaged one may still list a name as
-   * removed that a new bucket has since reused, so nothing is purged until then.
+   * False while `clusterConfig` is not yet confirmed as the cluster's. An outdated one may list a name as removed that
+   * a new bucket has since reused, so nothing is purged until then.
    */
   readonly hasClusterConfig: () => boolean;
-  /** A salvage has kept the only copy of this bucket's records, but not its definition. An operator must decide. */
+  /** A salvage kept the only copy of this bucket's records, but lost its definition. An operator may recreate it. */
   readonly awaitsOperator: (name: BucketName) => boolean;
-  /** A salvage may have kept records of this bucket while it lost the configuration that describes them. */
+  /** Wider than `awaitsOperator`: also true from a start without a stored configuration until the node is in sync. */
   readonly isSalvaged: (name: BucketName) => boolean;
   readonly running: Pick<RunningOperations, "drainedRemovals">;
   readonly store: Pick<Store, "commits" | "storage">;
@@ -58,7 +54,8 @@ interface BucketPurgerModules {
 }
 
 /**
- * Deletes this member's records of removed buckets, and keeps new ones from being stored.
+ * Deletes this member's records of removed buckets, and keeps new ones from being stored. Removals are numbered, and a
+ * removed name stays reserved until every member has purged it.
  *
  * A record's key contains only its bucket's name, and a name can be reused. So each bucket also has a generation, which
  * is higher than that of any earlier bucket with its name (`core/buckets/removals.ts`).
@@ -75,17 +72,18 @@ interface BucketPurgerModules {
  *    released the name. Once it knows of the removal, `admits` refuses records of buckets that are not in its
  *    configuration. And each deletion checks at its commit that the name has not been reused meanwhile.
  *
- * A salvage can keep new records while it loses the configuration that describes them. They would look old, so it
- * suspends both the purge after a removal and the one before a new generation. See docs/design/002-buckets.md.
+ * A salvage (the recovery of a corrupt database) can keep a new bucket's records but lose the configuration. They would
+ * then look old, so `hasClusterConfig` and `awaitsOperator` hold back the purge after a removal, and `isSalvaged` the
+ * one in `prepareFor`. The resync drops old records instead. See docs/design/002-buckets.md.
  */
 export class BucketPurger extends Worker {
   readonly #modules: BucketPurgerModules;
   readonly #pacer: Pacer;
-  /** Removals are numbered. The records of all up to this one are deleted. */
+  /** The removals up to this number are purged. A name that `awaitsOperator` counts, although its records stay. */
   #purgedUpTo = 0;
   #failure: string | undefined;
-  /** The buckets that the configuration of this version replaces. They accept no writes until it is adopted. */
-  #replacement: { readonly version: number; readonly names: ReadonlySet<BucketName> } | undefined;
+  /** The names to which this configuration version gives a new generation. No writes to them until it is adopted. */
+  #pendingReuse: { readonly version: number; readonly names: ReadonlySet<BucketName> } | undefined;
 
   constructor(modules: BucketPurgerModules) {
     super(modules.clock, {
@@ -102,7 +100,7 @@ export class BucketPurger extends Worker {
       },
     });
     this.#modules = modules;
-    // Urgent work pauses only while clients are busy. The name cannot be reused until the purge is done.
+    // Urgent, because the name cannot be reused until the purge is done. It yields only while clients are busy.
     this.#pacer = new Pacer(this, { isUrgent: () => true, clientLoad: modules.clientLoad });
   }
 
@@ -115,7 +113,7 @@ export class BucketPurger extends Worker {
     const last = clusterConfig().removals?.last ?? 0;
     if (this.#purgedUpTo < last)
       return { upTo, activity: "is still deleting the keys of removed buckets" };
-    // The activity is shown only for a removal above `upTo`. If this node knows of none, it has missed that removal.
+    // `activity` is shown only if the caller waits for a removal above `upTo`. If none is known here, it was missed.
     const activity =
       upTo < last ? "is finishing earlier requests" : "has not received the removal yet";
     return { upTo, activity };
@@ -126,15 +124,15 @@ export class BucketPurger extends Worker {
     return { kind: "ok", value: utf8(JSON.stringify(this.state)) };
   }
 
-  /** Whether a record may be stored under this key now. */
+  /** Whether a record may be stored under this key now. Without `removals`, no name has been reused yet. */
   admits(key: RecordKey): boolean {
     const { clusterConfig, running } = this.#modules;
     const config = clusterConfig();
-    if (config.removals === undefined && this.#replacement === undefined) return true;
+    if (config.removals === undefined && this.#pendingReuse === undefined) return true;
     const name = bucketOfRecordKey(key);
     // A new bucket admits no records while an operation runs that began before its predecessor's removal, because that
     // operation may carry a record of the predecessor.
-    return !this.#isReplaced(name) && isCurrentFor(config, name, running.drainedRemovals);
+    return !this.#awaitsNewGeneration(name) && isCurrentFor(config, name, running.drainedRemovals);
   }
 
   /**
@@ -147,19 +145,19 @@ export class BucketPurger extends Worker {
       .filter(([name, generation]) => generationOf(clusterConfig(), name) !== generation)
       .flatMap(([name]) => (isSalvaged(name) ? [] : [name]));
     if (names.length === 0) return;
-    this.#replacement = { version: next.version, names: new Set(names) };
+    this.#pendingReuse = { version: next.version, names: new Set(names) };
     // A write that is already queued could otherwise store an old record after the purge has passed its key.
     await store.commits.rejectUnadmitted();
-    for (const name of names) await this.#purge(name, () => this.#isReplaced(name));
+    for (const name of names) await this.#purge(name, () => this.#awaitsNewGeneration(name));
   }
 
   /** Whether `prepareFor` has seen a new generation of this name that this node has not adopted yet. */
-  #isReplaced(name: BucketName): boolean {
-    const replaced = this.#replacement;
+  #awaitsNewGeneration(name: BucketName): boolean {
+    const reuse = this.#pendingReuse;
     return (
-      replaced !== undefined &&
-      replaced.version > this.#modules.clusterConfig().version &&
-      replaced.names.has(name)
+      reuse !== undefined &&
+      reuse.version > this.#modules.clusterConfig().version &&
+      reuse.names.has(name)
     );
   }
 
@@ -233,7 +231,7 @@ export class BucketPurger extends Worker {
       return true;
     }
     if (response.reason === "damaged-record") {
-      // A quarantined record cannot be read, and so not purged. Restoring it to nothing deletes it.
+      // `purge` must read the record, which is damaged. A `restore` task without a record deletes it unread.
       if (canPurge())
         await store.commits.maintain({
           kind: "restore",

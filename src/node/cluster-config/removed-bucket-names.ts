@@ -15,7 +15,7 @@ import { CHANGE_MS_MAX, type ConfigChanges } from "./config-changes.ts";
 const POLL_MS_MIN = 50;
 const POLL_MS_MAX = 1_000;
 const RESPONSE_MS_MAX = 1_000;
-/** How long the creation of a bucket waits for its name, but at most half of its timeout. */
+/** How long the creation of a bucket waits for its name, but at most half of its timeout, to leave time to retry. */
 const WAIT_MS_MAX = 5_000;
 
 interface PurgeQueryModules extends PeerRequestModules {
@@ -30,8 +30,8 @@ interface RemovedBucketNamesModules extends PurgeQueryModules {
 }
 
 /**
- * Makes the names of removed buckets available again. One member, the sequencer, polls the `BucketPurger` of every
- * member, and releases a name when all have deleted its records.
+ * Makes the names of removed buckets available again. The member that sequences configuration changes polls the
+ * `BucketPurger` of every member, and releases a name when all have deleted its records.
  *
  * Releasing the name sooner would be safe, but slow: a member with records left would have to purge them before it
  * could adopt a configuration with the new bucket, and would serve nothing meanwhile.
@@ -88,21 +88,22 @@ export async function createWhenReleased(
 ): Promise<ClusterConfig> {
   const { clock, clusterConfig } = modules;
   const begun = clock.now();
-  const until = begun + Math.min(WAIT_MS_MAX, timeoutMs / 2);
+  const waitUntil = begun + Math.min(WAIT_MS_MAX, timeoutMs / 2);
   try {
     return await create(timeoutMs);
   } catch (error) {
     // Without `removals`, the cluster does not release names yet (that needs release 0.8.0), so waiting is useless.
     if (!hasCode(error, "bucket-removed") || clusterConfig().removals === undefined) throw error;
   }
-  while (clusterConfig().removed.has(name) && clock.now() < until) await sleep(clock, POLL_MS_MIN);
+  while (clusterConfig().removed.has(name) && clock.now() < waitUntil)
+    await sleep(clock, POLL_MS_MIN);
   // The number of the removal that still reserves the name; 0 if it has been released.
-  const number = clusterConfig().removals?.reserved.get(name) ?? 0;
-  const awaited =
-    number === 0 ? [] : (await queryMembers(modules)).filter(({ upTo }) => upTo < number);
+  const removal = clusterConfig().removals?.reserved.get(name) ?? 0;
+  const stillPurging =
+    removal === 0 ? [] : (await queryMembers(modules)).filter(({ upTo }) => upTo < removal);
   // The name is released, or every member has purged the bucket and the release is imminent: try once more.
-  if (awaited.length === 0) return create(Math.max(1, begun + timeoutMs - clock.now()));
-  const why = awaited.map(({ node, activity }) => `${node} ${activity}`).join(", ");
+  if (stillPurging.length === 0) return create(Math.max(1, begun + timeoutMs - clock.now()));
+  const why = stillPurging.map(({ node, activity }) => `${node} ${activity}`).join(", ");
   throw new KvError(
     "bucket-removed",
     `the name '${name}' is reserved until every member has deleted the removed bucket's keys: ${why}. ${EMPTY_INSTEAD_ADVICE}`,

@@ -20,7 +20,7 @@ type SelfReport = Omit<HeartbeatResponse, "now" | "wallMs" | "wantsReport">;
 interface HeartbeatsModules extends HeartbeatSenderModules {
   readonly report: () => SelfReport;
   readonly telemetry: Telemetry;
-  /** The newest directory state that the peer has ever reported to this node. */
+  /** The newest state of its data directory that the peer has ever reported to this node. */
   readonly remembered: (peer: NodeId) => RememberedDirectory | undefined;
   /** Called before this node responds to a heartbeat. */
   readonly onHeartbeatRequest: (heartbeat: Heartbeat) => void;
@@ -98,7 +98,7 @@ export class Heartbeats {
         resolve,
       };
     });
-    // Leaving idle mode sends the postponed heartbeats now, which prompts idle peers to send theirs.
+    // `close` ends idle mode. That sends the postponed heartbeats now, which prompts idle peers to send theirs.
     this.#idleMode.close();
     await Promise.race([allConfirmed, sleep(clock, STOP_MS_MAX)]);
   }

@@ -2,8 +2,8 @@ import { withId } from "../../core/resync/directory-history.ts";
 import type { AcceptedLoss, ResyncEntry } from "./resync-entry.ts";
 
 /**
- * The state machine that decides whether a data directory may serve reads. It is pure: `ResyncState` feeds it events and
- * does the I/O.
+ * The state machine that decides whether a data directory may serve reads. It is pure: `ResyncState` feeds it events
+ * and does the I/O.
  *
  * ```
  * unconfirmed ── confirmation-started ──▶ confirming ── confirmed ──▶ in-sync
@@ -13,8 +13,11 @@ import type { AcceptedLoss, ResyncEntry } from "./resync-entry.ts";
  *      └──────────────────────────────────────┴──────────────────────▶ copying
  * ```
  *
- * Peers remember the id and the progress of this node's data directory. They confirm a new directory if they remember
- * no other, and contradict one that lacks what they remember. The phase follows from `entry.cause`:
+ * `confirmation-ended` leads back only if the write failed. Events that keep the phase are not shown.
+ *
+ * Peers remember the id and the progress (committed batches) of this node's data directory. They confirm a new
+ * directory if they remember no other, and contradict one that lacks what they remember. The phase follows from
+ * `entry.cause`, the reason why partitions are missing:
  *
  * | `cause`   | Phase                                                               |
  * | --------- | ------------------------------------------------------------------- |
@@ -24,10 +27,10 @@ import type { AcceptedLoss, ResyncEntry } from "./resync-entry.ts";
  */
 export interface MachineState {
   readonly phase: ResyncPhase;
-  readonly identity: DirectoryIdentity;
+  readonly identity: IdOrigin;
   /**
-   * Increases whenever the partitions copied so far must be copied again. The copy of a partition counts only in the
-   * generation in which it started.
+   * Increases whenever finished or running copies may be incomplete. `ResyncState` ignores a partition's copy that
+   * started in an earlier generation.
    */
   readonly generation: number;
   /** The part of the state that survives a restart. */
@@ -44,10 +47,10 @@ type ResyncPhase =
   /** No partition is known to lack an acknowledged write. */
   | "in-sync";
 
-type DirectoryIdentity =
-  /** The directory id comes from an earlier run. If a peer contradicts it, the directory was rolled back or copied. */
+type IdOrigin =
+  /** The directory id comes from an earlier run. A contradiction then means a rollback or a clone of the directory. */
   | "inherited"
-  /** The id was generated in this run, which already accounts for everything that peers remember of earlier runs. */
+  /** This run generated the id, and marked all partitions as missing: the directory is new, or was contradicted. */
   | "fresh";
 
 export type ResyncEvent =
@@ -56,11 +59,11 @@ export type ResyncEvent =
   /** The write of the confirmation has finished, successfully or not. */
   | { readonly kind: "confirmation-ended" }
   | { readonly kind: "partition-copied"; readonly partition: number }
-  /** The cluster configuration has changed so that earlier copies of these partitions may be incomplete. */
+  /** New buckets or replicas may have made the copies of these partitions incomplete. Never sent in `in-sync`. */
   | { readonly kind: "copies-outdated"; readonly partitions: readonly number[] }
   /**
-   * A peer is up for the first time since the operator accepted the data loss (`--accept-data-loss`). The resync may
-   * then end without the peers that are lost, but no longer without this one.
+   * After `--accept-data-loss`, a resync may skip peers that are down. This peer has been up since, so it has survived,
+   * and the resync must copy from it.
    */
   | { readonly kind: "survivor-found"; readonly peer: string }
   | Contradiction;
@@ -76,7 +79,7 @@ interface Contradiction {
   readonly acceptedLoss?: AcceptedLoss | undefined;
 }
 
-export function initialState(entry: ResyncEntry, identity: DirectoryIdentity): MachineState {
+export function initialState(entry: ResyncEntry, identity: IdOrigin): MachineState {
   return { phase: phaseOf(entry), identity, generation: 0, entry };
 }
 
@@ -121,17 +124,17 @@ function afterContradiction(state: MachineState, event: Contradiction): MachineS
   // `predecessors` are the ids of the directories that this one replaces. Keep all of them: a peer whose own disk was
   // rolled back may report an older one later.
   const predecessors = event.rememberedIds.reduce(withId, entry.predecessors);
-  // The directory is either new, with all partitions missing already, or this run has handled its loss. So nothing that
-  // was copied must be copied again. A new directory only learns that it replaces a lost one.
+  // This run has already marked all partitions as missing once, so its copies stay valid. A new directory only learns
+  // that it replaces a lost one.
   if (identity === "fresh") {
     const cause = awaitsConfirmation(state) ? "lost" : entry.cause;
-    // `renamed` holds this directory's progress under the ids that `--accept-data-loss` replaced, to detect a rollback
-    // of the data from then. That data is no longer trusted, so there is nothing left to detect.
-    const { renamed: _distrusted, ...rest } = entry;
+    // `--accept-data-loss` keeps the data under a new id, and `renamed` serves to detect a later rollback of that data.
+    // With a fresh id, every partition is copied anyway, so there is nothing left to detect.
+    const { renamed: _obsolete, ...rest } = entry;
     return withEntry(state, { ...rest, cause, predecessors });
   }
   return {
-    // The directory was rolled back or copied. It gets a new id, and every partition is copied again.
+    // The directory was rolled back or cloned. The caller gives it a new id, and every partition is copied again.
     phase: "copying",
     identity: "fresh",
     generation: generation + 1,

@@ -13,8 +13,8 @@ import type { StorageWrite } from "../../ports/storage.ts";
 import type { Span } from "../../ports/tracing.ts";
 import { isWritable, mirrorOfKey, type MirrorConfig } from "../../core/mirror/mirror.ts";
 
-// What callers can submit to the `CommitQueue`. Every request for a record becomes a `QueuedWrite`, which either has a
-// record to merge, or a function that computes the new record at commit time.
+// What callers can submit to the `CommitQueue`. Every request for a record becomes a `QueuedWrite`, whose result is
+// `next(stored)` if it has `next`, and otherwise the merge of `record` with the stored one.
 //
 // A "copy" is the transfer of a partition to this node from other replicas ("sources"), in a resync or a rebalance.
 // An in-sync source has had every version up to its GC watermark. So a local version up to that watermark that the
@@ -33,18 +33,20 @@ export interface QueuedWrite {
   readonly durability: Durability;
   /** A client write, as opposed to a repair or a copy from other replicas. */
   readonly isClientWrite?: boolean;
-  /** A repair is refused at or below this timestamp, because a newer tombstone may have been collected. */
+  /**
+   * A repair is refused unless `record` is newer than this: its key may have been deleted, and the tombstone collected.
+   */
   readonly above?: HlcTimestamp | undefined;
   /**
-   * Before the merge, the stored `siblings` record loses its stale versions: those up to this watermark that `record`
-   * lacks.
+   * Does for an ordinary write during a copy what the `correct` task does: before the merge, the stored `siblings`
+   * record loses the versions up to this watermark that `record` lacks.
    */
   readonly correctsUpTo?: HlcTimestamp | undefined;
-  /** Part of the copy of a partition in a resync or a rebalance. */
+  /** Part of a copy. The change log skips its old `lww` versions, which other replicas have logged. */
   readonly isCopy?: boolean | undefined;
   /** A write from the other site of a mirror. */
   readonly isMirrored?: boolean | undefined;
-  /** One of several keys in a message. The `lww` tombstones of such writes are kept out of the record cache. */
+  /** One of several keys in a message. Its `lww` tombstone is not cached: a bulk delete would evict live records. */
   readonly isGrouped?: boolean | undefined;
   /** Made from a `MaintenanceTask`. */
   readonly isMaintenance?: true;
@@ -82,19 +84,22 @@ export type MaintenanceTask = { readonly key: RecordKey } & (
       readonly canDiscard: (stored: StrongRecord) => boolean;
     }
   | {
-      /** In a mirrored `lww` bucket: replaces a stale version with the older one that the sources of a copy have. */
+      /**
+       * Replaces a stale `lww` version, which no source ever had, with their older one. Only in a mirrored bucket: a
+       * stale tombstone could be collected before the other site has it.
+       */
       readonly kind: "revert";
       readonly record: KvRecord;
       readonly watermark: HlcTimestamp;
     }
   | {
-      /** Gives the local `siblings` record the values that the sources of a copy have up to the watermark. */
+      /** Removes stale `siblings` values, and brings back the sources' values that those had superseded. */
       readonly kind: "correct";
       readonly correction: Correction;
       readonly watermark: HlcTimestamp;
     }
   | {
-      /** Writes the stored record again, which removes an orphaned separate value or lease index entry. */
+      /** Writes the record unchanged, which deletes what it no longer needs: an index entry or a separate value. */
       readonly kind: "rewrite";
     }
   | {
@@ -112,7 +117,7 @@ export type MetadataWrite = { readonly writes: readonly StorageWrite[] } & (
       readonly kind: "local";
     }
   | {
-      /** Other members depend on it, so they must be able to detect its loss, as they do for records. */
+      /** Other members depend on it, so it advances the commit position, by which they detect lost writes. */
       readonly kind: "tracked";
     }
   | {
@@ -234,15 +239,15 @@ export function queuedMaintenanceOf(
 
 /**
  * Refuses the writes that the mirrors of their buckets do not allow, and returns the others. A mirror replicates a
- * bucket between two clusters. Client writes need a writable site. Repairs and copies are refused only while the site
- * deletes its old copy of the bucket (`clearing`), because they would bring that back.
+ * bucket between two clusters. Client writes need a writable site. Repairs, copies and mirrored writes are refused only
+ * while the site deletes its old copy of the bucket (`clearing`), because they would bring that back.
  */
 export function allowedByMirrors(
-  writers: readonly QueuedWrite[],
+  writes: readonly QueuedWrite[],
   config: MirrorConfig,
 ): readonly QueuedWrite[] {
-  if (config.mirrors === undefined) return writers;
-  return writers.filter(({ key, isClientWrite, isMaintenance, onResponse }) => {
+  if (config.mirrors === undefined) return writes;
+  return writes.filter(({ key, isClientWrite, isMaintenance, onResponse }) => {
     const mirror = mirrorOfKey(config, key);
     const isAllowed =
       isClientWrite === true

@@ -38,7 +38,7 @@ interface SweeperModules {
   /** The cluster GC watermark (see `TombstoneGc`): tombstones up to this timestamp can be garbage-collected. */
   readonly clusterWatermarkNow: () => HlcTimestamp;
   readonly clusterConfig: () => Pick<ClusterConfig, "buckets" | "mirrors" | "removed" | "version">;
-  /** There may be buckets that this node does not know yet. */
+  /** The configuration may be outdated, or lacks buckets whose definitions were lost from a corrupt database. */
   readonly isBehind: () => boolean;
   readonly storage: Pick<MetadataStorage, "getMany" | "scanMetadata">;
   readonly telemetry: Telemetry;
@@ -62,7 +62,7 @@ interface Cursor extends KeyCursor {
 export interface KeptRecord {
   readonly bucket: BucketName;
   readonly bytes: number;
-  /** The GC watermark that it needs. */
+  /** Its last write, promise or expiry. The GC watermark must reach this. */
   readonly deadSince: HlcTimestamp;
   /** Set if the GC watermark has passed it, but the change feed or the mirror of its bucket still needs it. */
   readonly heldBy: "changes" | "mirror" | undefined;
@@ -177,8 +177,8 @@ export class Sweeper extends Worker {
       // A sweep can take a day, during which the watermark rises.
       const watermark = Math.max(clusterWatermark, clusterWatermarkNow()) as HlcTimestamp;
       const retained: Retained = new Map(cursor.retained);
-      const { dropped, failures } = await this.#deleteCollectable(entries, watermark, retained);
-      telemetry.metrics.forgottenRecords.with().add(dropped);
+      const { collected, failures } = await this.#deleteCollectable(entries, watermark, retained);
+      telemetry.metrics.forgottenRecords.with().add(collected);
       // After a restart, the watermark may be lower than the one with which the resumed sweep began.
       cursor.hasGaps ||= failures > 0 || watermark < cursor.watermark;
       cursor.retained = [...retained];
@@ -201,21 +201,21 @@ export class Sweeper extends Worker {
     entries: readonly { readonly key: Uint8Array; readonly value: Uint8Array }[],
     clusterWatermark: HlcTimestamp,
     retained: Retained,
-  ): Promise<{ dropped: number; failures: number }> {
+  ): Promise<{ collected: number; failures: number }> {
     const purges = entries.flatMap(({ key: bytes, value }) => {
       const key = parseRecordKey(bytes);
       if (key === undefined) return [];
       const bucket = bucketOfRecordKey(key);
-      // `unmirrored` is the limit if the bucket had no mirror. A mirror can lower it twice: to what the other site has
-      // received (`peerFence`), and to below what may still arrive from there (`bucketWatermark`).
+      // Each step can only lower the limit: the cluster GC watermark, then the bucket's mode and change feed
+      // (`unmirrored`), then its mirror (`purgeUpTo`; see the class comment).
       const unmirrored = this.#collectableUpTo(bucket, clusterWatermark);
       const mirror = this.#modules.clusterConfig().mirrors?.get(bucket);
       const peerFence =
         mirror !== undefined && retainsTombstones(mirror) ? mirror.peerFence : unmirrored;
-      const until = Math.min(bucketWatermark(mirror, unmirrored), peerFence) as HlcTimestamp;
-      assert(until <= clusterWatermark, "no tombstone above the GC watermark is deleted");
+      const purgeUpTo = Math.min(bucketWatermark(mirror, unmirrored), peerFence) as HlcTimestamp;
+      assert(purgeUpTo <= clusterWatermark, "no tombstone above the GC watermark is deleted");
       const canPurge = (record: KvRecord): boolean =>
-        this.#isOrphan(key, { record, clusterWatermark }) || isCollectable(record, until);
+        this.#isOrphan(key, { record, clusterWatermark }) || isCollectable(record, purgeUpTo);
       const decoded = decodeMetadataRecord(key, value);
       if (decoded.kind !== "metadata") return [];
       if (canPurge(decoded.record)) return [{ key, canPurge }];
@@ -231,13 +231,13 @@ export class Sweeper extends Worker {
     const responses = await Promise.all(
       purges.map(({ key, canPurge }) => commits.maintain({ kind: "purge", key, canPurge })),
     );
-    const dropped = responses.filter(({ kind }) => kind === "ok").length;
+    const collected = responses.filter(({ kind }) => kind === "ok").length;
     if (this.#request !== undefined) {
-      this.#request.collected += dropped;
+      this.#request.collected += collected;
       const failed = responses.find((response) => response.kind !== "ok");
       if (failed !== undefined) this.#request.failure = `the member ${reasonText(failed.reason)}`;
     }
-    return { dropped, failures: purges.length - dropped };
+    return { collected, failures: purges.length - collected };
   }
 
   /** Tells the operator's request why a record without a live value is still there. */
@@ -250,8 +250,11 @@ export class Sweeper extends Worker {
     const now = Math.max(timestampOfMs(clock.wallMs()), record.timestamp) as HlcTimestamp;
     if (!hasNoValue(record, now)) return;
     const bucket = bucketOfRecordKey(key);
-    // If the watermark has passed the record, then a mirror or the change feed is what keeps it.
-    const isPassed = isCollectable(record, tombstoneGc.watermarkFor(record.mode, clusterWatermark));
+    // Past the watermark, the change feed or the mirror keeps the record. If both do, the change feed is named.
+    const isPastWatermark = isCollectable(
+      record,
+      tombstoneGc.watermarkFor(record.mode, clusterWatermark),
+    );
     const holder = isCollectable(record, unmirrored) ? "mirror" : "changes";
     const expiries = record.versions.map(({ expiresAt = 0 }) => timestampOfMs(expiresAt));
     const promised = record.mode === "strong" ? timestampOfBallot(record.promised) : NO_TIMESTAMP;
@@ -260,7 +263,7 @@ export class Sweeper extends Worker {
       bucket,
       bytes: key.length + recordBytes,
       deadSince: Math.max(writtenAt, promised, ...expiries) as HlcTimestamp,
-      heldBy: isPassed ? holder : undefined,
+      heldBy: isPastWatermark ? holder : undefined,
       heldForMs: 1_000 * (clusterConfig().buckets.get(bucket)?.deletesKeptSeconds ?? 0),
     });
   }
@@ -271,12 +274,14 @@ export class Sweeper extends Worker {
   #collectableUpTo(bucket: BucketName, clusterWatermark: HlcTimestamp): HlcTimestamp {
     const { clock, clusterConfig, tombstoneGc } = this.#modules;
     const properties = clusterConfig().buckets.get(bucket);
-    // A watermark applies to `strong` and `siblings` records only if it was prepared after their garbage collection was
-    // enabled; `watermarkFor` checks that. An unknown bucket may be `strong`, so it is treated as such.
+    // Earlier releases did not fence or compare `strong` and `siblings` records, so `watermarkFor` ignores a watermark
+    // from before the upgrade for those modes. An unknown bucket may be `strong`, so it is treated as such.
     const watermark = tombstoneGc.watermarkFor(properties?.mode ?? "strong", clusterWatermark);
     if (properties?.changesSince === undefined) return watermark;
-    const kept = timestampOfMs(Math.max(0, clock.wallMs() - 1_000 * properties.deletesKeptSeconds));
-    return Math.min(watermark, kept) as HlcTimestamp;
+    const feedLimit = timestampOfMs(
+      Math.max(0, clock.wallMs() - 1_000 * properties.deletesKeptSeconds),
+    );
+    return Math.min(watermark, feedLimit) as HlcTimestamp;
   }
 
   /**
@@ -285,10 +290,11 @@ export class Sweeper extends Worker {
    * that. They show in one of two ways:
    *
    * - No bucket has that name.
-   * - A new bucket has the name, but assigns its keys to partitions by another rule (`isPlacedBy`).
+   * - A new bucket has the name, but other `partitionSegments` than the record's key (`isPlacedBy`).
    *
-   * In these two cases, records are deleted only up to the cluster GC watermark. That protects a new bucket that this
-   * node does not know yet, because all of its records are above the watermark.
+   * In these two cases, records are deleted only up to the cluster GC watermark. That protects a bucket that was just
+   * created, whose records are all above it. A bucket whose definition was lost has older records, so `isBehind` stops
+   * the deletion altogether.
    */
   #isOrphan(
     key: RecordKey,
@@ -306,7 +312,7 @@ export class Sweeper extends Worker {
       return false;
     const intent = record.mode === "strong" ? record.intent : undefined;
     const timestamp = Math.max(record.timestamp, intent?.timestamp ?? NO_TIMESTAMP);
-    // A record without a timestamp, such as a register with only a promise, is not known to be old, so it stays.
+    // A transaction's lock (`intent`) counts as a write. A register with only a promise has no known age, so it stays.
     return timestamp > NO_TIMESTAMP && timestamp <= clusterWatermark;
   }
 }

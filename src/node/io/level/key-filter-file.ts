@@ -7,13 +7,13 @@
 // Invariant: a loaded filter has every stored key of the partitions that it calls complete. A missing key would be read
 // as absent, and then be overwritten without a merge.
 //
-// A save first notes the end of the newest write-ahead log, and then copies the filter, flags first. A key enters the
-// filter before it is written, and bits are never cleared. So the copy lacks only keys that come after the noted
-// position.
+// A save first notes the end of the newest write-ahead log, and then copies the filter. A key enters the filter before
+// it is written, and bits are never cleared. So the copy lacks only keys that come after the noted position. The flags
+// are copied first, so a partition that becomes complete during the copy is saved as incomplete.
 //
 // A load adds those keys from the logs. That works only until LevelDB flushes the noted log into a table, so the file
 // is void once the manifest no longer needs that log. Every open of LevelDB retires all logs, so this rule also voids
-// the file if another run has written to the database, as after a rollback. The header also has checksums of the ends
+// the file if another run has written to the database, as after a downgrade. The header also has checksums of the ends
 // of that log and of the manifest, which reject a file that was restored into another state of the database.
 //
 // The file is not fsynced. A torn one fails its checksum, and an old one fails the rule above.
@@ -142,13 +142,13 @@ export class KeyFilterSaver extends Worker {
   readonly #options: KeyFilterSaverOptions;
   readonly #modules: KeyFilterSaverModules;
   /** The newest log at the last attempt to save. */
-  #savedLog: string | undefined;
+  #attemptedLog: string | undefined;
 
   constructor(options: KeyFilterSaverOptions, modules: KeyFilterSaverModules) {
     super(modules.clock, {
-      run: () => this.#save({ exceptFor: this.#savedLog }),
+      run: () => this.#save({ exceptFor: this.#attemptedLog }),
       onError: modules.onError,
-      // Saving a larger filter once per log would add over 50 % to the log's bytes. It is saved only by `close`.
+      // A log is about one write buffer. A filter above half of that costs too much per log, so only `close` saves it.
       isDisabled: options.bits.bytes.length > options.writeBufferBytes / 2,
     });
     this.#options = options;
@@ -176,7 +176,7 @@ export class KeyFilterSaver extends Worker {
     const logName = [...(await filesIn(database, "log")).values()].at(-1);
     if (logName === undefined || logName === exceptFor) return;
     // After a failure, the next attempt waits for the next log too.
-    this.#savedLog = logName;
+    this.#attemptedLog = logName;
     const current = await readFile(join(database, "CURRENT"), "latin1");
     const header: Header = {
       format: FORMAT,
@@ -187,7 +187,7 @@ export class KeyFilterSaver extends Worker {
   }
 }
 
-/** Writes go on between the chunks, so each is copied before its checksum is taken. */
+/** The filter gains keys between the chunks, so each chunk is copied before its checksum is taken. */
 function* chunksOf({ bytes }: KeyBits, header: Header): Generator<Uint8Array> {
   let checksum = 0;
   for (let at = 0; at < bytes.length; at += CHUNK_BYTES) {

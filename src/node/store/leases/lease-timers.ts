@@ -19,7 +19,7 @@ interface LeaseTimer {
   readonly endsAt: number;
   /** The timer started well after the write, as after a restart or a repair, so it may outlast the lease by far. */
   readonly isLate: boolean;
-  /** The version's expiry by the wall clock; undefined once the version has been replaced. */
+  /** The version's expiry by the wall clock. undefined marks a replaced version, which needs no tombstone. */
   expiresAt: number | undefined;
 }
 
@@ -34,28 +34,29 @@ interface LeaseTimersModules {
  * Times the leases that this replica stores. A lease is the TTL of a key in a `strong` bucket, such as a lock. The
  * commit queue starts the timers, Paxos promises report the time left, and `LeaseRevoker` deletes ended leases.
  *
- * What must hold: a timer never ends before the client's lease does. The wall clock cannot ensure that. If client A
+ * Invariant: a timer never ends before the client's lease does. The wall clock cannot ensure that. If client A
  * takes a lock for 10 s and the clocks step forward by a minute, client B would get the lock while A still relies on
  * it. So each replica measures the lease on its monotonic clock, from the moment that it stores it. That is after the
  * client sent its request, so every replica's time left is an upper bound, and any one of them may end the lease.
  *
- * A timer is kept at least until its lease ends. So a stored lease without a timer has either ended, or was stored
- * before this process started, or lost its timer to the memory limit; see `leftMs`.
+ * A stored lease has no timer in three cases, which `leftMs` tells apart: the timer was evicted at the memory limit
+ * (`evictedUpTo`), the lease was stored before `#timingSince`, or it has ended.
  *
- * There are three kinds of lease (docs/design/012-leases.md):
+ * The kind of lease decides whether the wall clock may end it too (`expiresInMs`, docs/design/012-leases.md):
  *
- * - `requested`: the client asked for a lock. It ignores wall clocks, unless it has lost its timer to the memory limit.
+ * - `requested`: the client asked for a lock. The wall clock counts only if all responding replicas evicted its timer.
  * - `inferred`: a conditional write with a short TTL. It may be a lock, which must not end early, or a one-time token,
  *   which must not be prolonged. So only a timer that started with the write counts; without one, the wall clock does.
  * - `plain`: any other TTL. It ends by its timer or by the wall clock, whichever is first.
  *
- * All times except `expiresAt` are readings of {@link awakeNow}, a monotonic clock that stops during a suspend.
+ * All times except `expiresAt` and `wallMs` are readings of {@link awakeNow}, a monotonic clock that stops during a
+ * suspend.
  */
 export class LeaseTimers {
   /** Some requested leases may have no timer. `LeaseRevoker` clears this, and then calls {@link restore} for each. */
   needsRestore = true;
   readonly #modules: LeaseTimersModules;
-  /** Separate, so that a flood of sessions or one-time tokens cannot evict the timer of a requested lock. */
+  /** Separate, so that a flood of ordinary TTLs or one-time tokens cannot evict the timer of a requested lock. */
   readonly #tables: Readonly<Record<LeaseKind, TimerTable>> = {
     requested: new TimerTable(),
     inferred: new TimerTable(),
@@ -69,22 +70,22 @@ export class LeaseTimers {
     this.#timingSince = awakeNow(modules.clock);
   }
 
-  /** To be called for every change of a record, before it becomes visible. */
+  /** To be called for every change of a record before it is committed. Until then, readers still see `before`. */
   note(key: RecordKey, before: KvRecord | undefined, after: KvRecord | undefined): void {
     const [old, next] = [versionWithTtl(before), versionWithTtl(after)];
     // Repairs and failed conditions propose the same lease again, which must not renew it.
     if (old?.lease?.id === next?.lease?.id) return;
     const { clock, telemetry, bytesMax = BYTES_MAX } = this.#modules;
-    const id = latin1Text(key);
-    // The old timer keeps running, but `sweep` will drop it without asking for a tombstone.
-    const replaced = old?.lease && this.#tableOf(old.lease).timers.get(id);
+    const keyText = latin1Text(key);
+    // Keep the old timer for those readers: to `leftMs`, a missing timer can mean that the lease has ended.
+    const replaced = old?.lease && this.#tableOf(old.lease).timers.get(keyText);
     if (replaced !== undefined) replaced.expiresAt = undefined;
     if (next?.lease === undefined) return;
     const { lease, expiresAt = 0 } = next;
     const startedAt = awakeNow(clock);
     const table = this.#tableOf(lease);
     const isLate = isLateCopy(lease, expiresAt, clock.wallMs());
-    table.set(id, {
+    table.set(keyText, {
       leaseId: lease.id,
       startedAt,
       endsAt: startedAt + lease.ms,
@@ -103,12 +104,12 @@ export class LeaseTimers {
    * @returns false if the memory limit is reached
    */
   restore(key: RecordKey, { lease, expiresAt }: Version): boolean {
-    const [table, id] = [this.#tables.requested, latin1Text(key)];
-    if (lease === undefined || table.timers.has(id)) return true;
+    const [table, keyText] = [this.#tables.requested, latin1Text(key)];
+    if (lease === undefined || table.timers.has(keyText)) return true;
     if (!this.hasCapacity) return false;
     // The latest moment at which the lease can have begun: it predates `#timingSince`, or its timer was evicted.
     const startedAt = Math.max(this.#timingSince, table.evictedUpTo);
-    table.set(id, {
+    table.set(keyText, {
       leaseId: lease.id,
       startedAt,
       endsAt: startedAt + lease.ms,
@@ -119,8 +120,8 @@ export class LeaseTimers {
   }
 
   /**
-   * Whether timers can be restored without causing the next eviction. The limit is one share below the level that an
-   * eviction leaves, so that restored timers do not take the space that it has freed.
+   * Whether `restore` may add a timer. An eviction shrinks the table to 15/16 of the limit, and restoring stops at
+   * 14/16, so that it does not cause the next eviction.
    */
   get hasCapacity(): boolean {
     return (
@@ -128,7 +129,7 @@ export class LeaseTimers {
     );
   }
 
-  /** Starts all leases again. After a failed commit it is unknown which of them are stored. */
+  /** Drops all timers, as a restart does. After a failed commit it is unknown which of their leases are stored. */
   reset(): void {
     this.needsRestore = true;
     this.#timingSince = awakeNow(this.#modules.clock);
@@ -141,7 +142,7 @@ export class LeaseTimers {
   /**
    * An upper bound on the rest of the lease of a version that this replica stores.
    *
-   * @returns undefined if the version has no lease, or the wall clock has to decide
+   * @returns undefined if it has no lease, or another replica's timer or else the wall clock has to decide
    */
   leftMs(key: RecordKey, version: Pick<Version, "lease"> | undefined): number | undefined {
     const lease = version?.lease;
@@ -149,7 +150,7 @@ export class LeaseTimers {
     const now = awakeNow(this.#modules.clock);
     const table = this.#tableOf(lease);
     const timer = table.timers.get(latin1Text(key));
-    // The timer belongs to another lease of the key, so only the full length is a safe bound.
+    // `note` has seen a newer lease since the caller read `version`. Only the full length is a safe bound.
     if (timer !== undefined && timer.leaseId !== lease.id) return lease.ms;
     // The timer may have been evicted while it was still running.
     if (timer === undefined && table.evictedUpTo + lease.ms > now) return undefined;
@@ -166,7 +167,7 @@ export class LeaseTimers {
    * Any other needs one only if it still looks live by the wall clock: after the clock is set back by an hour, a 10 s
    * lease ends by its timer while its `expiresAt` is still an hour away.
    *
-   * @param slackMs the allowed offset between the nodes' wall clocks
+   * @param slackMs the allowed clock offset. A version that expires within it is left to the wall clock.
    * @returns the keys that need a tombstone
    */
   sweep(slackMs: number): readonly RecordKey[] {
@@ -174,14 +175,14 @@ export class LeaseTimers {
     const [now, wallMs] = [awakeNow(clock), clock.wallMs()];
     const ended: RecordKey[] = [];
     for (const table of Object.values(this.#tables)) {
-      // A version that expires by this wall-clock time needs no tombstone. A requested lease always does, hence 0.
-      const expiredUpTo = table === this.#tables.requested ? 0 : wallMs + slackMs;
-      for (const [id, { endsAt, expiresAt = 0 }] of table.timers) {
+      // A version that expires by this time needs no tombstone. A requested lease always does, hence 0.
+      const wallLimitMs = table === this.#tables.requested ? 0 : wallMs + slackMs;
+      for (const [keyText, { endsAt, expiresAt = 0 }] of table.timers) {
         if (endsAt > now) continue;
         // The timer of a replaced version has no `expiresAt`, so it is always dropped. A reported one stays until
         // `dismiss`.
-        if (expiresAt > expiredUpTo) ended.push(latin1(id) as RecordKey);
-        else table.delete(id);
+        if (expiresAt > wallLimitMs) ended.push(latin1(keyText) as RecordKey);
+        else table.delete(keyText);
       }
     }
     return ended;
@@ -197,12 +198,12 @@ export class LeaseTimers {
     return next;
   }
 
-  /** Stops reporting the key, if its lease had ended by this time. */
+  /** Stops `sweep` from reporting the key. A timer that ends after `endedBy`, as after a renewal, stays. */
   dismiss(key: RecordKey, endedBy: number): void {
-    const id = latin1Text(key);
+    const keyText = latin1Text(key);
     for (const table of Object.values(this.#tables)) {
-      const timer = table.timers.get(id);
-      if (timer !== undefined && timer.endsAt <= endedBy) table.delete(id);
+      const timer = table.timers.get(keyText);
+      if (timer !== undefined && timer.endsAt <= endedBy) table.delete(keyText);
     }
   }
 
@@ -218,20 +219,20 @@ class TimerTable {
   /** When the newest evicted timer started. */
   evictedUpTo: number = -Infinity;
 
-  set(id: string, timer: LeaseTimer): void {
-    this.delete(id);
-    this.timers.set(id, timer);
-    this.bytes += TIMER_BYTES + id.length;
+  set(keyText: string, timer: LeaseTimer): void {
+    this.delete(keyText);
+    this.timers.set(keyText, timer);
+    this.bytes += TIMER_BYTES + keyText.length;
   }
 
-  delete(id: string): void {
-    if (this.timers.delete(id)) this.bytes -= TIMER_BYTES + id.length;
+  delete(keyText: string): void {
+    if (this.timers.delete(keyText)) this.bytes -= TIMER_BYTES + keyText.length;
   }
 
   shrinkTo(bytes: number): void {
-    for (const [id, { startedAt }] of this.timers) {
+    for (const [keyText, { startedAt }] of this.timers) {
       if (this.bytes <= bytes) return;
-      this.delete(id);
+      this.delete(keyText);
       this.evictedUpTo = Math.max(this.evictedUpTo, startedAt);
     }
   }

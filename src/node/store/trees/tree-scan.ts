@@ -74,7 +74,7 @@ export function scanTrees(
   };
   return trees.observe({ partition, indexes, onUpdate, onInvalidated }, async () => {
     while (isValid && !scan.isEnded()) {
-      // The last page sets the cursor to this very object, so comparing references is enough.
+      // Checked here, so that `isValid` is tested after the last `onPage`. The last page assigns this very object.
       if (cursor === range.before) return scan.onDone(built);
       // The batch that is being committed has already announced its updates, but the read may or may not see them.
       concurrent = trees.inFlight(partition);
@@ -92,7 +92,7 @@ export function scanTrees(
   });
 }
 
-/** The entries that count in a tree. Unreadable records and empty registers do not. */
+/** The entries that count in a tree. Unreadable records and empty Paxos registers do not. */
 export function hashRecords(
   entries: readonly { readonly key: Uint8Array; readonly value: Uint8Array | undefined }[],
 ): readonly HashedRecord[] {
