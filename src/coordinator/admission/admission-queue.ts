@@ -13,6 +13,7 @@ interface AdmissionQueueOptions {
   readonly bound: string;
   /** What is queued here, as a plural noun for error messages. */
   readonly what: string;
+  /** The longest wait in the queue, even for a client that sets no timeout. */
   readonly requestTimeoutMaxMs: number;
 }
 

@@ -28,7 +28,7 @@ const HEDGE_DELAY_MIN_MS = 25;
 const PAGE_BYTES_MAX = 256 * 1024;
 /**
  * Limit on the request rounds of a page that has at least one key. A long run of tombstones can therefore leave a page
- * short. A page without keys continues for half of its timeout, because a consumer may take it for an empty queue.
+ * short. A page without keys has only the time limit in `list`, because a consumer may take it for an empty queue.
  */
 const ROUNDS_MAX = 16;
 /** Minimum entries per request, so that a few tombstones do not cost another round. */
@@ -41,7 +41,7 @@ interface ListPlan extends Omit<GroupPlan, "aliveAt" | "n" | "r" | "warmsCache">
    * key by the first parts of its path, its partition key, so keys that share those are in one partition.
    */
   readonly partition?: number | undefined;
-  /** Restricts the listing to a subset of the partitions, so that a client can list several subsets concurrently. */
+  /** A subset of the partitions, so that a client can list several concurrently. Unrelated to `partitionSegments`. */
   readonly segment?: ListSegment | undefined;
   readonly replicasOf: (partition: number) => ReplicaSet;
   readonly rOf: (replicas: ReplicaSet) => number;
@@ -62,7 +62,7 @@ interface ListedPage {
   readonly metadata: readonly ListedMetadata[];
   /** For each key, if the plan has `withValues`: what a read would return, or undefined if the key must be read. */
   readonly views: readonly (RecordView | undefined)[];
-  /** The last key examined, whether listed or not; undefined at the end of the range. */
+  /** The cursor: the last key examined, whether listed or not; undefined at the end of the range. */
   readonly last: Key | undefined;
   /** The minimum number of replicas that responded for each key. */
   readonly acked: number;
@@ -201,11 +201,11 @@ class Page implements ListedPage {
     );
     // `through` is the last key that all groups cover; undefined if all have reached the end of the range.
     const { entries, through } = mergePages(groups, orderOf(this.#plan.range));
-    for (const [at, { key, values }] of entries.entries()) {
+    for (const [at, { key, values: recordsByGroup }] of entries.entries()) {
       this.last = key;
       this.#examined += 1;
       // A key belongs to one partition, and so to one group.
-      const [records = []] = values;
+      const [records = []] = recordsByGroup;
       // Set if all replicas listed the same record with its value. Only then can the page supply the value without a
       // read.
       const agreed = agreedRecord(records);

@@ -16,12 +16,12 @@ import { quorumFailure } from "./replica-selector.ts";
 import { SharedRounds, type KeyResult, type KeyRound, type SharedPhase } from "./shared-rounds.ts";
 
 /**
- * The timestamp query phase, the first round of an `lww` or `siblings` write (as in ABD). It asks enough replicas to
- * overlap every read and write quorum for the key's highest timestamp, and whether they have seen this write id. The
- * write then goes above that timestamp, so it is ordered after all acknowledged writes whatever the clocks say.
+ * The timestamp query phase, the first round of an `lww` or `siblings` write (as in ABD). It asks replicas for the
+ * key's highest timestamp, and whether they have seen this write id. With R + W > N they overlap every write and read
+ * quorum. So the write goes above every version that was acknowledged or read, whatever the clocks say.
  *
  * @param order the key's replicas, in the order in which to query them
- * @param attempt from {@link announcedAttempt}
+ * @param attempt from {@link announcedAttempt}; not the counter `plan.attempt`
  * @throws KvError `write-unavailable`; `write-unknown` for a retry, because an earlier attempt may have been applied
  */
 export async function queryTimestamp(
@@ -116,7 +116,7 @@ export class SharedQueries {
       attempt,
       plan,
     });
-    // The key could not share a round, and needs one of its own.
+    // The key needs a round of its own, for example because no other key joined it, or a replica refused its query.
     if (result === undefined) return await queryTimestamp(plan, order, attempt, this.#modules);
     if (result.end === "met") return quorum;
     throw queryFailure(plan, { ...result, needed, acked: quorum.acked });
@@ -125,7 +125,8 @@ export class SharedQueries {
 
 /**
  * What a write announces in its timestamp queries. An attempt is one try of a write; all have the same write id.
- * Replicas note it, so that a retry can find the other attempts (`fence-attempts.ts`).
+ * Replicas note it, because a stalled attempt could otherwise overwrite a later write. Say an `lww` attempt announces
+ * timestamp 150 and stalls. Its retry finds the note, and makes later writes go above 150 (`fence-attempts.ts`).
  *
  * Nothing is announced in two cases:
  *
@@ -133,18 +134,18 @@ export class SharedQueries {
  * - The plan has no `sentAfter`, the earliest time at which the client can have sent the attempt. Internal writes have
  *   none, and no write has one until the upgrade that introduced attempts is finalised.
  *
- * @param reading of this node's clock. Mixed with the node's id, it makes the 32-bit `tag` that tells the attempts of
- * one write apart.
- * @param timestamp the one with which the attempt will write, unless it must go higher to supersede the key's newest
+ * @param localClock mixed with the node's id, it makes the 32-bit `tag` that tells the attempts of one write apart
+ * @param timestamp with which the attempt intends to write. An `lww` write may already know that it must exceed the
+ * local clock, and the query's result can raise it further.
  */
 export function announcedAttempt(
   plan: WritePlan,
-  reading: HlcTimestamp,
+  localClock: HlcTimestamp,
   { replicas }: Pick<RoundModules, "replicas">,
-  timestamp = reading,
+  timestamp = localClock,
 ): QueryingAttempt | undefined {
   if (plan.sentAfter === undefined || !hasOverlap(plan)) return undefined;
-  return { tag: (crc32OfText(replicas.self) ^ reading) >>> 0, timestamp };
+  return { tag: (crc32OfText(replicas.self) ^ localClock) >>> 0, timestamp };
 }
 
 /** Whether R + W > N. While a partition moves, its preference list has `extra` replicas beyond N. */
@@ -153,9 +154,9 @@ export function hasOverlap({ extra, preferenceList, r, w }: WritePlan): boolean 
 }
 
 /**
- * Turns "write id not found" into a refusal if the replica's memory of write ids is too short to prove it. Suppose that
- * another attempt may have been applied up to 60 s ago, and n2 remembers the key's write ids of the last 20 s only.
- * Then n2 may have stored that attempt and dropped its id, so it must not count towards the quorum.
+ * Turns "write id not found" into a refusal if the replica's memory of write ids is too short to prove it. For a first
+ * attempt, it must reach back to `plan.sentAfter`, and for a retry 60 s further (`earliestAttemptOf`). If n2 remembers
+ * only the last 20 s, it may have stored an earlier attempt and dropped its id, so it does not count for a retry.
  */
 export function ifConclusive(
   response: ReplicaResponse<TimestampQueryResponse>,
@@ -163,9 +164,9 @@ export function ifConclusive(
   now: Instant,
 ): ReplicaResponse<TimestampQueryResponse> {
   if (response.kind !== "ok") return response;
-  const { known, report } = response.value;
-  // The id was found, or the query announced no attempt and so got no report on the replica's memory.
-  if (known !== undefined || report === undefined) return response;
+  const { known: foundWrite, report } = response.value;
+  // Only a query that announces an attempt gets a report on the replica's memory.
+  if (foundWrite !== undefined || report === undefined) return response;
   // `knownMs` is how far back the replica remembers the key's write ids.
   return report.knownMs >= now - earliestAttemptOf(plan)
     ? response

@@ -21,7 +21,7 @@ import { SharedRounds, type KeyResult, type KeyRound } from "./shared-rounds.ts"
 // The write phase of `lww` and `siblings` writes, and the plan and the errors that the writes of all modes share.
 // A sequencer is the replica to which the coordinator forwards a `siblings` or `strong` write, and which then runs it.
 
-/** A `siblings` sequencer must learn whether its own disk has stored a version, however long that takes. */
+/** For the local write of a `siblings` sequencer: see `watchLocalWrite`. */
 const NO_DEADLINE = Number.POSITIVE_INFINITY;
 
 /** One attempt of a write, with the bucket's settings and the key's replicas filled in. */
@@ -29,11 +29,12 @@ export interface WritePlan {
   readonly key: RecordKey;
   /** undefined: a delete or an update. */
   readonly content: Content | undefined;
+  /** Derives the new value from the current one, as an increment does. */
   readonly update?: Update | undefined;
   /** The TTL set by the client; undefined: use the bucket's. */
   readonly ttlSeconds: number | undefined;
   readonly bucketTtlSeconds?: number | undefined;
-  /** Set if a TTL is also recorded as a lease, which a timer on the replicas can end, as for a lock. */
+  /** Set if replicas also time the TTL on their monotonic clocks, as a lease. Locks use this. */
   readonly leasing?: LeaseKind | undefined;
   readonly identity: WriteIdentity;
   /**
@@ -42,11 +43,11 @@ export interface WritePlan {
    */
   readonly attempt: number;
   /**
-   * The client sent the attempt after this instant. Replicas use it to tell whether they remember write ids for long
-   * enough to rule out another attempt. undefined for internal writes, and until an upgrade has enabled `attempts`.
+   * The client sent the attempt after this instant, so replicas must remember write ids at least that far back
+   * (`ifConclusive`). undefined for internal writes, and until an upgrade has enabled the feature `attempts`.
    */
   readonly sentAfter?: Instant | undefined;
-  /** An earlier attempt may have been applied. Unlike `attempt`, this is accurate on a sequencer too. */
+  /** An earlier attempt may have been applied, so look for it. Unlike `attempt`, it is accurate on a sequencer. */
   readonly isRetry?: boolean | undefined;
   readonly durability: Durability;
   readonly preferenceList: readonly NodeId[];
@@ -54,29 +55,32 @@ export interface WritePlan {
   readonly extra: number;
   readonly r: number;
   readonly w: number;
-  /** The client did not set W, so the bucket's applies. */
+  /** The client did not set W, so a sequencer takes the bucket's from its own configuration. */
   readonly usesBucketW?: boolean;
   readonly deadline: Deadline;
   /** Set if the bucket is replicated to or from another cluster (the other site). */
   readonly mirror?: Mirror | undefined;
-  /** The write comes from the other site of a mirror. */
+  /** This write was received from the other site, not from a client. */
   readonly isMirrored?: boolean;
 }
 
+/** The result of a successful write. */
 export interface Written {
   readonly version: VersionIdentity;
   readonly acked: number;
 }
 
+/** What {@link replicate} is to send. */
 export interface Replicated {
   readonly record: KvRecord;
   /** The timestamp of this write. The record may contain a newer version that superseded it. */
   readonly timestamp: HlcTimestamp;
-  /** A replica accepts a `repair` even while it rejects `client` writes. */
+  /** A `repair` carries data that other replicas already have, so some limits on `client` writes do not apply. */
   readonly purpose: ReplicaWrite["purpose"];
   /**
-   * Receives the local replica's response. If set, the local replica is sent the write first, because failures may end
-   * the round before later replicas are contacted.
+   * Receives the local replica's response, however late. A `siblings` sequencer keeps the key locked until then,
+   * because the key's next write must find this version on its disk. The local write is sent first: if sends to other
+   * replicas fail immediately, the round may end before the rest are sent.
    */
   readonly watchLocalWrite?: ((response: Promise<ReplicaResponse<"applied">>) => void) | undefined;
   /** Lets a client write share its messages with others. */
@@ -117,7 +121,7 @@ export function sharedWrites(modules: RoundModules): SharedWrites {
 }
 
 /**
- * Sends the record to all N replicas, in this order, and waits for W durable acknowledgements.
+ * Sends the record to all replicas in `order`, and waits for W + `extra` acknowledgements at the plan's durability.
  *
  * @returns the number of acknowledgements, not counting the extra replicas of a moving partition
  * @throws KvError `write-unavailable` or `no-space` if provably nothing was applied, otherwise `write-unknown`
@@ -133,7 +137,7 @@ export async function replicate(
   const quorum = new WriteQuorum({ replicas: order, needed: plan.w + extra });
   // `first` is how many replicas are contacted at once: for a write, all of them.
   const [first, bytes] = [order.length, record.bytes.length];
-  const sharing = shared?.[plan.durability].run({
+  const sharedResult = shared?.[plan.durability].run({
     preferenceList,
     first,
     quorum,
@@ -143,8 +147,8 @@ export async function replicate(
     record,
     watchLocalWrite,
   });
-  // undefined: the write could not share a round, and nothing has been sent yet.
-  let result = sharing && (await sharing);
+  // undefined: nothing has been sent, and the write needs its own round, as when it is large or no other has joined it.
+  let result = sharedResult && (await sharedResult);
   if (result === undefined) {
     const round = writeRound(plan, { order, quorum, replicated }, modules);
     result = { end: await round.run(), failed: round.requests };

@@ -53,7 +53,7 @@ import {
 //     plan, take-back            starts a rebalance that combines several changes; cancels a rebalance
 //     advance                    moves the rebalance to its next stage
 //     introduce, retire          records the data directory and address with which a member votes; removes a vote
-//     settle                     records that every member has the version that introduced `voters`
+//     settle                     records that every member knows of `voters`, so a majority may proceed alone
 //     finalise                   ends an upgrade, which enables the new release's features
 //     transfer-limit             limits the bandwidth of data transfers
 //
@@ -61,7 +61,7 @@ import {
 // majority voting: every member must store each change. It supports only the simple membership changes of
 // `member-change.ts`, and no plans.
 
-/** Changes that require majority voting, because release 0.2.0 does not support them. */
+/** Changes that are refused in a configuration without `voters`. */
 type VotedChange = PlanChange | CancelPlanChange | VoterChange;
 
 export type ConfigChange =
@@ -181,6 +181,7 @@ function putBucket(
   const { name, properties, expect } = change;
   const before = config.buckets.get(name);
   const { n, r, w, ...others } = properties;
+  // With `expect: "absent"`, the request may only create the bucket, never resize an existing one.
   const isResized =
     before !== undefined && expect !== "absent" && n !== undefined && n !== before.n;
   if (!isResized) return changedBuckets(config, change);

@@ -32,7 +32,7 @@ import { withRemovedDirectories } from "./voters.ts";
 // replicas and keep their data. So a rebalance can be cancelled, or restarted with another target, without copying
 // anything back.
 //
-// Only members that are declared dead can break this, and three checks guard against it. With N=3 and W=2:
+// Only members that are declared dead can break this, in three ways. With N=3 and W=2:
 // - If n1 and n2 are both declared dead, writes that only they acknowledged are lost. The operator must accept that
 //   (`checkDataAtRisk`).
 // - Once partitions move, n3 then acknowledges writes without them. If the plan were cancelled, a read of n1 and n2
@@ -91,13 +91,13 @@ export function planned(
   change: PlanChange,
   unreachable: readonly NodeId[] = [],
 ): ClusterConfig {
+  // `fullMembers` are those before the rebalance, `to` those after it, and `members` both.
   const { fullMembers, members, transfer } = config.layout;
   const leaving = new Set([...change.leave, ...change.dead]);
   for (const id of leaving) {
     if (!members.some((member) => member.id === id)) throw memberNotFound(config, id);
   }
-  // `fullMembers` are those before the rebalance, `to` those after it, and `members` both. A new plan amends the target
-  // of a rebalance in progress.
+  // A new plan amends the target of a rebalance in progress.
   const others = (transfer?.to ?? fullMembers).filter(({ id }) => !leaving.has(id));
   const joining = change.join.map((member) => withKnownWeight(member, fullMembers));
   const to = adjusted(joined(others, joining), change.adjust, config);
@@ -113,8 +113,9 @@ export function planned(
   checkMembers(fullMembers, to);
   checkDeadStayDead(config, dead);
   const buckets = resized(config, change.sizes, to.length);
-  const isMoving = !isSameList(to, fullMembers) || [...buckets.values()].some(({ next }) => next);
-  if (!isMoving) return planCancelled(config);
+  const needsRebalance =
+    !isSameList(to, fullMembers) || [...buckets.values()].some(({ next }) => next);
+  if (!needsRebalance) return planCancelled(config);
   // A repeated request must not restart the rebalance.
   const isUnchanged =
     transfer !== undefined &&
@@ -128,13 +129,13 @@ export function planned(
   const sizes = [...new Set(buckets.values())].map(({ n, next }): SizeChange => [n, next?.n ?? n]);
   const stayingUnreachable = unreachable.filter((id) => to.some((member) => member.id === id));
   const kept = config.layout.keptFor(to, { unreachable: stayingUnreachable, sizes });
-  const next: Transfer = {
+  const newTransfer: Transfer = {
     stage: "planned",
     to,
     ...(dead.length > 0 && { dead }),
     ...(kept.size > 0 && { kept }),
   };
-  return { ...withLayout(config, fullMembers, next), buckets };
+  return { ...withLayout(config, fullMembers, newTransfer), buckets };
 }
 
 /**
@@ -275,9 +276,9 @@ function resized(
     throw new KvError("bucket-not-found", `bucket '${name}' was never created, or was removed`);
   }
   return mapBuckets(config.buckets, (bucket, name) => {
-    const { next: before, ...current } = bucket;
-    // This plan's request takes precedence over that of the rebalance in progress (`before`), and then the default.
-    const sizes = wanted.get(name) ?? before ?? grownDefault(config, name, members);
+    const { next: pending, ...current } = bucket;
+    // This plan's request takes precedence over that of the rebalance in progress (`pending`), and then the default.
+    const sizes = wanted.get(name) ?? pending ?? grownDefault(config, name, members);
     const next =
       sizes === undefined || sizes.n === current.n ? undefined : sizesAfter(name, current, sizes);
     const n = next?.n ?? current.n;
@@ -288,8 +289,8 @@ function resized(
       );
     }
     // An unchanged bucket must stay the same object, because `planned` detects a retry by identity.
-    if (next === undefined) return before === undefined ? bucket : current;
-    const isSame = before?.n === next.n && before.r === next.r && before.w === next.w;
+    if (next === undefined) return pending === undefined ? bucket : current;
+    const isSame = pending?.n === next.n && pending.r === next.r && pending.w === next.w;
     return isSame ? bucket : { ...current, next };
   });
 }
@@ -316,7 +317,7 @@ function withFinalSizes(bucket: Bucket, sizes: ReplicaSizes | undefined): Bucket
   return bucket.next === undefined ? bucket : { ...bucket, ...sizes, next: undefined };
 }
 
-/** Maps the buckets, so that those with equal results still share one object. */
+/** Maps the buckets, so that equal ones still share one object. Callers skip duplicates with a `Set` of them. */
 function mapBuckets(
   buckets: ClusterConfig["buckets"],
   change: (bucket: Bucket, name: BucketName) => Bucket,

@@ -21,7 +21,7 @@ interface Segment extends Link {
   readonly kind: "segment";
   readonly number: number;
   readonly writer: ByteWriter;
-  /** How many entries it has, and to how many of them the index still points. */
+  /** How many entries it has, and to how many of them the index still points, even if they are `TAKEN`. */
   entries: number;
   live: number;
 }

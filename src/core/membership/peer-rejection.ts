@@ -4,25 +4,25 @@ import type { ClusterConfig, Finalisation } from "../layout/cluster-config.ts";
 import { isEarlier, PEER_RELEASE_MIN, SILENT_RELEASE } from "../releases/release.ts";
 import { refusalKindOf } from "./refusal-kind.ts";
 
-// Whether a node accepts a connection with an authenticated peer. It rejects a peer that was removed from the cluster,
-// belongs to another cluster, or runs too old a release. Each reason is a sentence for operators, which both sides log.
+// Whether a node accepts a connection with an authenticated peer. It refuses a peer that was removed from the cluster
+// (`removalOf`), or that belongs to another cluster or runs too old a release (`refusalOfPeer`). Each reason is a
+// sentence that both sides log. Peers and `kv` parse these sentences across releases, so their wording is fixed.
 //
-// Each side sends its node info in the handshake: its release, the id of its data directory, the directory ids that it
-// remembers for the other side, and its cluster identity. That is a random id, which a cluster gets when its first
-// upgrade is finalised.
+// Each side sends its node info in the handshake: its release, the id of its data directory, the directory ids with
+// which it has seen the other side (`remembered`), and its cluster identity. Unlike `--cluster-id`, that is random. A
+// cluster gets it when it first finalises a release, which a new cluster does once all its members are connected.
 
 /** What a node knows when it receives a peer's node info. */
 interface LocalNode extends Pick<NodeInfo, "directoryId" | "remembered"> {
   readonly id: NodeId;
   /** The last finalised upgrade, with its release and the cluster identity. Earlier releases can no longer join. */
   readonly finalisation: Finalisation | undefined;
-  /** The id of the data directory with which the peer has presented another cluster's configuration. */
+  /** The peer's directory id at the time when `ConfigManager` fetched another cluster's configuration from it. */
   readonly otherClusterDirectoryId?: string | undefined;
 }
 
 /**
- * The reason for rejecting a removed node, whose data may have since been deleted or is being copied from other
- * replicas. Peers and `kv` parse the sentences in this file across releases, so their wording is fixed.
+ * The reason for refusing a removed node. Its data is stale, and could bring back keys that were deleted since.
  *
  * @returns undefined if the node was not removed
  */
@@ -31,8 +31,8 @@ export function removalOf(
   { peer, nodeInfo }: { readonly peer: NodeId; readonly nodeInfo: NodeInfo | undefined },
 ): string | undefined {
   const directory = nodeInfo?.directoryId;
-  // A peer that an operator has declared dead is always rejected. One whose data directory is listed as removed is
-  // rejected only once it no longer counts as a member (`isFullMember`), that is, after its decommission has ended.
+  // Refused: a peer that is declared dead, and one that returns with a removed directory, even if it is joining again.
+  // A full member, one from before the current rebalance, is never refused for its directory.
   const isDirectoryRemoved = directory !== undefined && removedDirectories?.has(directory) === true;
   if (!layout.isDead(peer) && (!isDirectoryRemoved || layout.isFullMember(peer))) return undefined;
   return `'${peer}' was removed from the cluster: to add it again, start it with an empty directory`;
@@ -44,9 +44,9 @@ export function isRemovalOf(node: NodeId, reason: string): boolean {
 }
 
 /**
- * Whether an unknown peer counts this node as an established member of its cluster. If so, this node may have lost its
- * disk and restarted with a stale `--peers` list, and must stop serving. A mere invitation says nothing about this node:
- * `kv member add` accepts any address, including that of a node in another cluster.
+ * Whether an unknown peer says that this node stores data of its cluster (`established`). If that peer also has a later
+ * layout, this node may have lost its disk and restarted with a stale `--peers` list, and must stop serving. Being
+ * invited to join does not count: `kv member add` accepts any address, even that of a node in another cluster.
  */
 export function claimsAsMember(nodeInfo: NodeInfo | undefined): boolean {
   if (nodeInfo?.established !== undefined) return nodeInfo.established;
@@ -55,14 +55,13 @@ export function claimsAsMember(nodeInfo: NodeInfo | undefined): boolean {
   return nodeInfo?.identity === undefined || nodeInfo.remembered !== undefined;
 }
 
-/** Whether this reason is sent to a non-member, because it is more specific than "not a member". */
+/** Whether the handshake sends this reason to `node`, a non-member, in place of the general "not a member". */
 export function isSentToUnknownPeer(node: NodeId, reason: string): boolean {
   return isRemovalOf(node, reason) || refusalKindOf(reason) === "other-cluster";
 }
 
 /**
- * The reason for rejecting a peer with this node info, worded for the operators of both nodes; undefined to accept
- * it.
+ * The reason for refusing a peer for its cluster or release; undefined if there is none. See also {@link removalOf}.
  */
 export function refusalOfPeer(
   local: LocalNode,
@@ -78,11 +77,11 @@ export function refusalOfPeer(
   // `SILENT_RELEASE` is assumed for a peer that sends no node info. A peer needs the later of two releases: the oldest
   // that this build supports (`PEER_RELEASE_MIN`), and the finalised one.
   const running = nodeInfo?.release ?? SILENT_RELEASE;
-  const isFinalisationStricter =
+  const isSetByFinalisation =
     finalisation !== undefined && !isEarlier(finalisation.release, PEER_RELEASE_MIN);
-  const required = isFinalisationStricter ? finalisation.release : PEER_RELEASE_MIN;
+  const required = isSetByFinalisation ? finalisation.release : PEER_RELEASE_MIN;
   if (!isEarlier(running, required)) return undefined;
-  return isFinalisationStricter
+  return isSetByFinalisation
     ? `'${peer}' runs release ${running}, and this cluster's upgrade to ${required} is final: start '${peer}' with ${required} or a later release`
     : `'${peer}' runs release ${running}, and '${id}' needs peers on ${required} or later: upgrade the cluster one release at a time, or stop all nodes and start them on the new release`;
 }
@@ -95,6 +94,8 @@ function isOfOtherCluster(local: LocalNode, nodeInfo: NodeInfo): boolean {
   // One of the two has no cluster identity. It may have missed the finalisation, or have an empty disk.
   const isKnownToBeOfOtherCluster =
     nodeInfo.directoryId !== undefined && nodeInfo.directoryId === local.otherClusterDirectoryId;
+  // Each side must be a stranger to the other. If n1 has only lost its disk, n2 does not know n1's new directory, but
+  // n1 remembers none for n2. If both remember other directories, they have met other nodes with these ids.
   return (
     isKnownToBeOfOtherCluster ||
     (isUnknownDirectory(nodeInfo.directoryId, local) &&
@@ -102,11 +103,7 @@ function isOfOtherCluster(local: LocalNode, nodeInfo: NodeInfo): boolean {
   );
 }
 
-/**
- * Whether the other side remembers data directories for this node id, but not this one. If n1 has lost its disk, n2
- * does not know n1's new directory, but n1 then remembers nothing about n2. If each remembers other directories for the
- * other, the two have never met, and so belong to different clusters.
- */
+/** Whether a node remembers directories for its peer, and `directoryId`, the peer's present one, is not among them. */
 function isUnknownDirectory(
   directoryId: string | undefined,
   { remembered = [] }: Pick<NodeInfo, "remembered">,

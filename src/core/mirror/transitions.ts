@@ -20,8 +20,8 @@ import type { SiteState } from "./site-messages.ts";
 // - A site's clients write with timestamps above its `timestampFloor`, so that the peer's fence does not drop them.
 //
 // This is the state machine of a mirror, as pure functions from a site's state to its next one. `local` is this site's
-// state, and `peer` what it last polled from the other site. A site changes only its own state, in response to an
-// operator or to the peer. The two main sequences are:
+// state, and `peer` what it last polled from the other site: its `Mirror`, or a `SiteState`, which adds its clock and
+// bucket properties. A site changes only its own state, for an operator or in reaction to the peer. The main sequences:
 //
 //     a new copy            the new site                  the site with the data
 //                           joining               ──▶     active, in a new epoch (`acceptPeer`)
@@ -42,12 +42,12 @@ import type { SiteState } from "./site-messages.ts";
 /**
  * What a site must do about its peer's state:
  *
- * - `accept`: the peer is joining, so start a new epoch with it.
- * - `clear`: the peer has accepted this site, so delete the old copy.
- * - `demote`: the target is being promoted, so stop accepting writes.
+ * - `accept`: the peer is joining, so start a new epoch with it (`acceptPeer`).
+ * - `clear`: the peer has accepted this site, so delete the old copy (`startClearing`).
+ * - `demote`: the target is being promoted, so stop accepting writes (`startDemoting`).
  * - `cancel-demotion`: the target has left the promotion that this site responded to, so accept writes again.
- * - `follow`: the target has completed its promotion, so become its target.
- * - `diverge`: the peer began a later epoch without this site, so become read-only until a reseed.
+ * - `follow`: the target has completed its promotion, so become its target (`becomeTarget`).
+ * - `diverge`: the peer began a later epoch without this site, so become read-only until a reseed (`markDiverged`).
  */
 type Reaction = "accept" | "clear" | "demote" | "cancel-demotion" | "follow" | "diverge";
 
@@ -88,8 +88,8 @@ export function canReplicate(sender: Mirror, receiver: Mirror): boolean {
 }
 
 /**
- * Enters a phase, and raises the revision. It also restarts the wait for the inbound fence to settle, so that only a
- * scrub (a comparison of all replicas) that begins in the new phase counts.
+ * Enters a phase, and raises the revision. It clears `settlesAt`, so that the inbound fence settles only through a
+ * comparison of the replicas that begins in the new phase, and `promotion`, which groups buckets promoted together.
  */
 export function enterPhase(
   mirror: Mirror,
@@ -108,8 +108,13 @@ export function enterPhase(
 }
 
 /**
- * The fields with which a site begins to exchange records with its peer. It records who the peer is, and resets what
- * described the previous epoch, such as `peerFence`, up to which the peer had every tombstone.
+ * The fields with which a site begins to exchange records with its peer. `peerId` names the peer's mirror, and
+ * `peerSite` its bucket, which outlives a mirror that is added again. The rest described the previous epoch:
+ *
+ * - `peerFence`: the peer had every tombstone up to it. `isDetached`: this site had stopped keeping tombstones for it.
+ * - `isRestored`, `isPeerRestored`: a site had been restored from older data directories.
+ * - `startCursor`, `completeUpToMs`, `handoverMs`: where and when the last promotion or first copy ended.
+ * - `collected`, `seededUpTo`: with these, a two-way reseed tells keys that were deleted from keys that never arrived.
  */
 function newEpoch(
   epoch: number,
@@ -135,7 +140,8 @@ function newEpoch(
 /**
  * The inbound fence with which a site that already has data begins to receive. The site drops mirrored records up to
  * `start`, which could otherwise resurrect keys whose tombstones it has collected. `start` is the site's current
- * timestamp, which its GC watermark has not reached. The peer then writes only above that (`floorAbove`).
+ * timestamp, which its GC watermark has not reached. The peer then writes only above that (`floorAbove`). `fence`
+ * rises from there. `settled` caps the bucket's GC watermark, and only a comparison of replicas raises an existing one.
  */
 function inboundFrom({ inbound }: Mirror, timestamp: HlcTimestamp): InboundFence {
   const start = highest(timestamp, inbound?.fence);
@@ -155,22 +161,23 @@ export function highest(...timestamps: readonly (number | undefined)[]): HlcTime
  */
 function floorAbove(
   local: Mirror,
-  { mirror: peer, properties, timestamp }: SiteState,
+  { mirror: peer, properties, timestamp: peerTimestamp }: SiteState,
   ceiling?: HlcTimestamp,
 ): HlcTimestamp {
-  // A demoting peer is about to become this site's target.
-  const peerReceives = peer.role === "two-way" || peer.phase === "demoting";
-  const tokens = properties.mode === "strong" ? highest(timestamp, ceiling) : NO_TIMESTAMP;
+  // These peers receive on top of their own writes (`inboundFrom`). A new target's fence starts at 0 instead.
+  const peerMayDrop = peer.role === "two-way" || peer.phase === "demoting";
+  const highestToken =
+    properties.mode === "strong" ? highest(peerTimestamp, ceiling) : NO_TIMESTAMP;
   return highest(
     local.timestampFloor,
-    tokens,
-    ...(peerReceives ? [timestamp, peer.inbound?.start] : []),
+    highestToken,
+    ...(peerMayDrop ? [peerTimestamp, peer.inbound?.start] : []),
   );
 }
 
 /** Accepts a joining peer in a new epoch. From now on, this site keeps its tombstones until the peer has them. */
 export function acceptPeer(local: Mirror, peer: SiteState, timestamp: HlcTimestamp): Mirror {
-  // `collected` is set if the peer joins for a reseed. It had a copy before, and may have granted locks on it.
+  // Only a peer that joins for a reseed has `collected`. It had a copy before, and may have granted locks on it.
   const mayHaveIssuedTokens =
     peer.properties.mode === "strong" && peer.mirror.collected !== undefined;
   return enterPhase(local, "active", {
@@ -187,7 +194,7 @@ export function acceptPeer(local: Mirror, peer: SiteState, timestamp: HlcTimesta
 /**
  * The joining site, once the peer has accepted it.
  *
- * @param keepsOldCopy the bucket has records, to be purged later
+ * @param keepsOldCopy the bucket has records. They are purged only once the requests that use them have ended.
  */
 export function startClearing(local: Mirror, peer: SiteState, keepsOldCopy: boolean): Mirror {
   return enterPhase(local, "clearing", {
@@ -240,7 +247,7 @@ export function completePromotion(
     startCursor: drained.startCursor,
     peerIdentity: drained.peerIdentity ?? local.peerIdentity,
     handover: drained.handover,
-    // The time up to which this copy had every write: by this site's clock, and by the old source's.
+    // One moment, up to which this copy had every write: by this site's clock, and by the old source's.
     completeUpToMs: complete?.localMs,
     handoverMs: complete?.senderMs,
     timestampFloor: highest(local.timestampFloor, drained.timestampFloor),
@@ -258,8 +265,8 @@ export function becomeTarget(local: Mirror, peer: SiteState): Mirror {
 }
 
 /**
- * Makes this site read-only, because it may have writes that the peer lacks. It also records the peer's id, so that a
- * reseed copies from the same site against which the differences were saved.
+ * Makes this site read-only, because it may have writes that the peer lacks. A reseed first saves the keys that differ
+ * to a file. The peer's id is recorded, so that the reseed then copies from the site that it compared with.
  */
 export function markDiverged(local: Mirror, peer: Mirror): Mirror {
   // This may be another peer than before, with its own revisions. With 0, its next state does not count as stale.

@@ -53,13 +53,14 @@ export class ConfigManager {
   readonly #awaitedPeers: Set<NodeId>;
   /** A node that is not in this node's peer list has a later layout, so the list is out of date. */
   #isPeerListOutdated = false;
-  /** A known member has reported the same version. So this node has found its cluster, and ignores `onLaterEpoch`. */
-  #isConfirmedByPeer = false;
+  /** A known member has reported the current version, so the peer list works, and `onLaterEpoch` is ignored. */
+  #hasPeerWithSameVersion = false;
   /** The version that each peer reported last. */
   readonly #peerVersions = new Map<NodeId, number>();
   /** The highest of `#peerVersions`. */
   #newestSeen = 0;
-  #isMember = true;
+  /** The stored configuration includes this node. `isMember` also covers a removal that only peers have reported. */
+  #isListed = true;
   #fetching = false;
   /** The end of the queue of writes, which run one at a time. It never rejects. */
   #storing: Promise<void> = Promise.resolve();
@@ -84,7 +85,7 @@ export class ConfigManager {
     return this.#modules.current.get();
   }
 
-  /** False until this node has learned which configuration its cluster uses. */
+  /** False while `current` is only a guess, because of the second or third cause above. */
   get hasClusterConfig(): boolean {
     return this.#awaitedPeers.size === 0 && !this.#isPeerListOutdated;
   }
@@ -99,7 +100,7 @@ export class ConfigManager {
     return !this.hasClusterConfig || this.#knowsOfNewer || !this.isMember;
   }
 
-  /** A peer has announced a newer configuration that this node does not have yet. */
+  /** Behind for the first cause only. If that lasts, the proposer may have died, and Paxos must recover the change. */
   get isMissingNewest(): boolean {
     return this.hasClusterConfig && this.#knowsOfNewer && this.isMember;
   }
@@ -110,16 +111,16 @@ export class ConfigManager {
 
   /** False once this node has left the cluster. It learns of no later changes. */
   get isMember(): boolean {
-    return this.#isMember && !this.#modules.membership.isRemoved;
+    return this.#isListed && !this.#modules.membership.isRemoved;
   }
 
   /**
    * Called when a node that this one does not know has a later layout. This node may have lost its disk, and been
-   * restarted with a `--peers` list of former members. It serves no requests until a known member responds, because its
-   * reads could miss writes to the current members.
+   * restarted with a `--peers` list of former members. Its reads could miss writes to the current members, so it serves
+   * no requests until a known member reports the same version as its own.
    */
   onLaterEpoch(): void {
-    if (this.#isPeerListOutdated || this.#isConfirmedByPeer || !this.isMember) return;
+    if (this.#isPeerListOutdated || this.#hasPeerWithSameVersion || !this.isMember) return;
     this.#isPeerListOutdated = true;
     this.#modules.telemetry.log.error(
       {},
@@ -145,11 +146,12 @@ export class ConfigManager {
     if (version > this.current.version) {
       void this.#catchUp(peer);
     } else if (this.#awaitedPeers.size > 0) {
-      // The peer has nothing newer. A version above 0 means that it knows the newest configuration (see
-      // `announcedVersion`), so one such peer is enough. If all peers report 0, there has never been a change.
+      // The peer has nothing newer. A version above 0 is not a guess (`announcedVersion`), so one such peer ends the
+      // wait. It may be behind, but coordinating also needs a majority's configuration lease. If all peers report 0,
+      // none has a configuration to offer.
       if (version > 0) this.#awaitedPeers.clear();
       else this.#awaitedPeers.delete(peer);
-      if (this.#awaitedPeers.size === 0) this.#onConfirmedNewest();
+      if (this.#awaitedPeers.size === 0) this.#onAwaitedPeersReported();
     }
   }
 
@@ -204,7 +206,7 @@ export class ConfigManager {
 
   async #store(clusterConfig: ClusterConfig): Promise<void> {
     if (clusterConfig.version <= this.current.version) return;
-    // `canSucceed`: it keeps this cluster's identity, and does not undo the finalisation of an upgrade.
+    // A successor must keep this cluster's identity, and must not undo the finalisation of an upgrade.
     if (!canSucceed(clusterConfig, this.current)) {
       throw new KvError(
         "change-unknown",
@@ -215,10 +217,9 @@ export class ConfigManager {
     if (clusterConfig.removals !== undefined) await this.prepare?.(clusterConfig);
     await this.#modules.store.putClusterConfig(clusterConfigWrite(clusterConfig), clusterConfig);
     this.#modules.current.set(clusterConfig);
-    this.#isMember = this.#modules.includesSelf(clusterConfig);
+    this.#isListed = this.#modules.includesSelf(clusterConfig);
     this.#awaitedPeers.clear();
-    // The confirmation was for the previous version.
-    this.#isConfirmedByPeer = false;
+    this.#hasPeerWithSameVersion = false;
     const { version, layout } = clusterConfig;
     const fields = {
       configVersion: version,
@@ -232,14 +233,14 @@ export class ConfigManager {
   }
 
   #onPeerHasSameVersion(): void {
-    this.#isConfirmedByPeer = true;
+    this.#hasPeerWithSameVersion = true;
     if (!this.#isPeerListOutdated) return;
     this.#isPeerListOutdated = false;
     this.#notifyWaiters();
   }
 
-  /** The current configuration is confirmed to be the newest. Store it, so that the next start finds it. */
-  #onConfirmedNewest(): void {
+  /** No awaited peer has a newer configuration. Store the current one, so that the next start need not wait. */
+  #onAwaitedPeersReported(): void {
     this.#storing = this.#storing
       .then(() =>
         this.#modules.store.putClusterConfig(clusterConfigWrite(this.current), this.current),
@@ -264,7 +265,7 @@ export class ConfigManager {
         this.#ignorePeerOfOtherCluster(peer);
         return;
       }
-      // A joining node may get a configuration from another joining node that does not list it yet. It has not left.
+      // Say n4 and n5 are joining, and n5's configuration does not list n4 yet. n4 must not conclude that it has left.
       const isNotListedYet =
         this.#awaitedPeers.size > 0 && !this.#modules.includesSelf(response.value);
       if (!isNotListedYet) await this.adopt(response.value);
@@ -282,7 +283,7 @@ export class ConfigManager {
     const { membership } = this.#modules;
     const directoryId = membership.nodeInfoOf(peer)?.directoryId;
     if (directoryId !== undefined) this.#otherClusterDirectories.set(peer, directoryId);
-    // The configuration is unchanged, but this checks the connections again, and closes the one to the refused peer.
+    // The configuration is unchanged, but this checks the connections again, and closes the one to this peer.
     membership.onConfig();
     this.#notifyWaiters();
   }

@@ -14,7 +14,7 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 /** The weight of the newest round trip in the smoothed one. */
 const ROUND_TRIP_WEIGHT = 0.25;
 /** A disk that commits a batch within this time, on average, is not considered slow. */
-const QUICK_BATCH_MS = 50;
+const FAST_BATCH_MS = 50;
 
 /** A heartbeat response, with times on this node's monotonic clock. */
 export interface ReceivedHeartbeat {
@@ -25,7 +25,7 @@ export interface ReceivedHeartbeat {
   readonly sentWallMs: number;
 }
 
-/** A point in time on both the monotonic and the wall clock of this node. */
+/** A moment on both of this node's clocks. A lease needs both: one stops during suspend, and the other can jump. */
 export interface DualClockTime {
   readonly at: Instant;
   readonly wallMs: number;
@@ -54,7 +54,7 @@ export class KnownMember {
   #hasResponded = false;
   /** The peer has announced its shutdown on the current connection. */
   isStopping = false;
-  /** At any time since this node started, so a new connection does not reset it. */
+  /** The peer has sent one since this node started, on any connection. */
   #hasSentHeartbeat = false;
   /** The peer's latest heartbeat response, on any connection. */
   response: HeartbeatResponse | undefined;
@@ -62,11 +62,11 @@ export class KnownMember {
   clock = new PeerClock();
   /** Since when the failure detector has found the peer slow or unresponsive; undefined if it responds promptly. */
   suspectSince: number | undefined;
-  /** When this node sent the latest heartbeat whose response confirmed that the peer has no newer configuration. */
+  /** For this node's lease: when it sent the last heartbeat whose response showed no newer configuration. */
   confirmed: DualClockTime | undefined;
-  /** When this node first saw the peer report the configuration version that is in `response`. */
+  /** When the peer first reported its present version. Its grants for older versions expire a lease time later. */
   versionSeenAt: Instant = 0;
-  /** When this node last reported its configuration version to the peer, which extends the peer's lease. */
+  /** For the peer's lease: when this node last extended it, by reporting its configuration version. */
   leaseGrantedAt: Instant | undefined;
   /** `leaseGrantedAt` as of this node's last configuration change. It limits how long the peer may use the old one. */
   previousLeaseGrantedAt: Instant | undefined;
@@ -140,13 +140,13 @@ export class KnownMember {
     // A restarted peer may have a different clock, so its offset is measured again.
     if (before === undefined || !isSameRun(before, directory)) this.clock = new PeerClock();
     else {
-      // The position counts the batches that the peer has synced, so its progress shows how fast the disk is.
-      // `quickAllowanceMs` is the longest that the new batches would have taken on a fast disk.
-      const quickAllowanceMs = (directory.position - before.position) * QUICK_BATCH_MS;
-      if (quickAllowanceMs > 0) this.detector.recordCommit(sentAt);
-      // It has synced at least one batch per `QUICK_BATCH_MS` since its previous response.
-      if (quickAllowanceMs >= respondedAt - this.#respondedAt)
-        this.detector.recordFastCommit(sentAt);
+      // The position counts the batches that the peer has synced. While it advances, a slow write is only queued behind
+      // others, so the failure detector restarts that write's timer.
+      // `fastDiskMs` is the longest that the new batches would have taken on a fast disk.
+      const fastDiskMs = (directory.position - before.position) * FAST_BATCH_MS;
+      if (fastDiskMs > 0) this.detector.recordCommit(sentAt);
+      // It has synced at least one batch per `FAST_BATCH_MS` since its previous response.
+      if (fastDiskMs >= respondedAt - this.#respondedAt) this.detector.recordFastCommit(sentAt);
     }
     this.#hasResponded = true;
     this.response = response;

@@ -50,7 +50,8 @@ type Response = ReplicaResponse<TreeResponse>;
  *
  * There is one tree per partition and bucket. Two nodes descend to where they differ in four steps, each a kind of
  * request: the hashes of all `partitions`, the roots of one partition's `buckets`, the `leaves` of one tree, and the
- * `keys` under the leaves that differ.
+ * `keys` under the leaves that differ. Each key hashes to a slot, and a request for keys names a segment: a range of
+ * slots, unrelated to a bucket's `partitionSegments`.
  */
 export class TreeReader {
   readonly #modules: TreeReaderModules;
@@ -132,8 +133,7 @@ export class TreeReader {
     }
     this.#pages += 1;
     try {
-      // Each key hashes to a slot, and a segment is a range of slots. A range scan finds the keys of an entire tree,
-      // but those of a smaller segment are scattered, and need the segment index.
+      // A range scan finds the keys of an entire tree. Those of a smaller segment are scattered, and need the index.
       const isAll = segment.end - segment.first === SLOT_COUNT;
       return await (isAll ? this.#scan(request) : this.#lookUpAndVerify(request));
     } catch (error) {
@@ -208,7 +208,7 @@ export class TreeReader {
   #entriesOf(records: readonly HashedRecord[]): readonly TreeEntry[] {
     const { clusterConfig, tombstoneGc } = this.#modules;
     // The highest GC watermark of any member: a peer that lacks a tombstone up to it may have collected it, not missed
-    // it. The two calls below lower it where the bucket's mirror or mode holds garbage collection back.
+    // it. `keyWatermark` and `watermarkFor` lower it where the bucket's mirror or mode holds collection back.
     const watermark = tombstoneGc.highestWatermark;
     return records.map(({ key, hash, metadata: { record, recordBytes } }) => ({
       key,

@@ -36,8 +36,11 @@ import { changedAt } from "../../core/merkle/record-hash.ts";
 // a resync after data loss, or an inbound transfer in a rebalance. `Copier` passes each page of a source's records to
 // `comparePage`, and calls `purge` at the end. `LocalOnlyKeys` has an example and the safety conditions.
 //
-// A GC watermark is the timestamp up to which tombstones may be collected (`core/version/gc-eligibility.ts`). A
-// register is the Paxos state of a `strong` key. A mirrored bucket is replicated to or from another cluster.
+// A member first raises its write fence, and rejects client writes up to it. Once anti-entropy has spread the older
+// ones, its GC watermark follows: tombstones up to that may be collected. So `highestFence` is only a coarse filter for
+// finding candidates, and the sources' watermarks decide what is purged.
+//
+// A register is the Paxos state of a `strong` key. A mirrored bucket is replicated to or from another cluster.
 
 /** The page size for reading the local data directory. */
 const LOCAL_PAGE = { entriesMax: 1_000, bytesMax: 256 * 1024 };
@@ -48,10 +51,7 @@ const TOLERATED_FAILURES: ReadonlySet<string> = new Set(["damaged-record", "newe
 export interface LocalOnlyKeysModules {
   readonly clusterConfig: () => ClusterConfig;
   readonly commits: Pick<CommitQueue, "maintain">;
-  /**
-   * The highest write fence of any member: the timestamp up to which it rejects client writes and ballots.
-   * No record with a higher timestamp has ever been garbage-collected.
-   */
+  /** The highest write fence of any member. No record with a higher timestamp has ever been garbage-collected. */
   readonly highestFence: () => HlcTimestamp;
   /**
    * `applied` returns the watermark if it holds for `siblings` records too, and otherwise `NO_TIMESTAMP`. One that was
@@ -73,11 +73,11 @@ interface Page {
 
 interface Source {
   readonly peer: NodeId;
-  /** The peer's local GC watermark; undefined if the peer is itself out of sync. */
+  /** The peer's own GC watermark; undefined if the peer is itself out of sync. */
   readonly watermark: HlcTimestamp | undefined;
 }
 
-/** A local key that a source lacks. A `siblings` key may differ only in some values, which `correction` describes. */
+/** A local key that a source lacks. For `siblings`, `correction` lists the values that differ. */
 interface Difference {
   readonly key: RecordKey;
   correction?: Correction | undefined;
@@ -124,29 +124,31 @@ export async function mayHaveCollectedKeys(
  *   that any replica has, unless the key was deleted. A newer record may be a write that has only reached this node.
  *   The commit queue tests this again on the stored record, so a write that arrives meanwhile survives.
  *
- * A record that is older than its bucket counts like one below the watermark; see `creationOf`.
+ * A record of an earlier bucket of the same name needs no watermark. A resync recognises it by its age (`creationOf`),
+ * or by its different mode.
  */
 export class LocalOnlyKeys {
   readonly #self: NodeId;
   readonly #modules: LocalOnlyKeysModules;
-  readonly #copy: Pick<Worker, "isStopped">;
+  readonly #copier: Pick<Worker, "isStopped">;
   readonly #candidates = new Map<string, Candidate>();
 
-  constructor(self: NodeId, modules: LocalOnlyKeysModules, copy: Pick<Worker, "isStopped">) {
+  constructor(self: NodeId, modules: LocalOnlyKeysModules, copier: Pick<Worker, "isStopped">) {
     this.#self = self;
     this.#modules = modules;
-    this.#copy = copy;
+    this.#copier = copier;
   }
 
   /**
    * Compares a source's page with the local keys in its range, and remembers those that the source lacks.
    *
-   * @returns false if the page lacks a local key and the source is out of sync, so that it may have lost the key
+   * @returns false if the page lacks a local key and the source is out of sync, and so may have lost the key.
+   * The caller then treats the source as failed.
    */
   async comparePage(page: Page, { peer, watermark }: Source): Promise<boolean> {
     for await (const { key, correction, older } of this.#differences(page)) {
       const clusterConfig = this.#modules.clusterConfig();
-      // That a peer lacks a key means nothing unless it should have the key.
+      // The peer should already have the key, and both nodes must be its replicas. Otherwise a gap means nothing.
       if (!isSourceOf(clusterConfig, key, peer)) continue;
       const mode = sharedBucket(clusterConfig, key, [this.#self, peer])?.mode;
       if (mode === undefined) continue;
@@ -162,7 +164,7 @@ export class LocalOnlyKeys {
         lackedBy: new Set(),
         watermark,
       };
-      // A value stays stale only if every source so far lacks it.
+      // A `siblings` value is removed only if every source so far lacks it.
       known.correction = correction && mergeCorrections(known.correction ?? correction, correction);
       if (older !== undefined) known.older = merge(key, known.older, older);
       known.lackedBy.add(peer);
@@ -180,9 +182,8 @@ export class LocalOnlyKeys {
    * - A `siblings` record loses each value that they lack, even if the key has been written again. It gets back the
    *   sources' values that the removed ones had superseded.
    * - In an `lww` bucket that is mirrored to another cluster, the local version is replaced by the sources' older one.
-   *   The watermark passes a version only after anti-entropy has spread it, so no running replica had this one. If it
-   *   is a tombstone and stayed, it could be collected before the other cluster has it, which would then keep the value
-   *   for ever.
+   *   An old disk can bring back an unacknowledged write that no running replica had. The other cluster may drop a
+   *   version that old, so keeping it here could leave the two clusters different for ever.
    *
    * @param isInbound the copy is an inbound transfer, not a resync
    * @returns false if a purge failed
@@ -194,19 +195,19 @@ export class LocalOnlyKeys {
     const { commits, clusterConfig, siblingsLimit } = this.#modules;
     for (const candidate of this.#candidates.values()) {
       const { key, mode, lackedBy } = candidate;
-      // A register may be discarded only if the sources that lack it overlap every majority. Say N is lowered from 5 to
-      // 3, and this node, n1, stays a replica. It counts as one of the 3 sources that it needs, so its copy may end
-      // with only n2 and n3. A value that n1, n4 and n5 have decided is on neither, and must stay.
+      // A register may be discarded only if the sources that lack it overlap every majority. They may not if this node
+      // was a replica before: when N is lowered from 5 to 3, n1 counts its own data, and may copy only from n2 and n3.
+      // A value that n1, n4 and n5 have decided is on neither, and must stay.
       if (mode === "strong" && isInbound && isSourceOf(clusterConfig(), key, this.#self)) continue;
       const sources = [...copied].filter((peer) => isSourceOf(clusterConfig(), key, peer));
       if (!sources.every((peer) => lackedBy.has(peer))) continue;
       // The purge reaches up to the sources' watermark, as far as that applies to this mode and to a mirrored bucket,
-      // or up to the bucket's creation if that is later. Only a resync needs the latter; see `creationOf`.
+      // or up to the bucket's creation if that is later. The latter undoes a salvage, so it applies only to a resync.
       const createdAt = isInbound ? NO_TIMESTAMP : creationOf(clusterConfig(), key);
-      const applied =
+      const modeWatermark =
         mode === "siblings" ? siblingsLimit.applied(candidate.watermark) : candidate.watermark;
-      const collected = keyWatermark(clusterConfig(), key, applied);
-      const watermark = Math.max(collected, createdAt) as HlcTimestamp;
+      const bucketWatermark = keyWatermark(clusterConfig(), key, modeWatermark);
+      const watermark = Math.max(bucketWatermark, createdAt) as HlcTimestamp;
       if (createdAt > NO_TIMESTAMP) {
         // A record of another mode can only belong to an earlier bucket of the same name.
         const canPurge = (record: KvRecord): boolean => record.mode !== mode;
@@ -230,12 +231,12 @@ export class LocalOnlyKeys {
     const { clusterConfig, highestFence, storage } = this.#modules;
     const remoteRecords = new Map(entries.map(({ key, record }) => [latin1Text(key), record]));
     const fullRange = rangeOf(partition, bucket);
-    // The page's last key is included, because it may be an empty register. Appending 0 gives the next possible key.
+    // Appending 0 includes the page's last key, which can differ although the source has it (see below).
     const before = through === undefined ? fullRange.before : Uint8Array.of(...through, 0);
     const range = { after: after ?? fullRange.after, before };
-    for await (const page of metadataPages(storage, range, LOCAL_PAGE)) {
-      if (this.#copy.isStopped) return;
-      for (const { key: bytes, value } of page) {
+    for await (const localPage of metadataPages(storage, range, LOCAL_PAGE)) {
+      if (this.#copier.isStopped) return;
+      for (const { key: bytes, value } of localPage) {
         const key = parseRecordKey(bytes);
         if (key === undefined) continue;
         const remote = remoteRecords.get(latin1Text(key));
@@ -248,9 +249,10 @@ export class LocalOnlyKeys {
         // - A `siblings` record is compared value by value.
         // - A mirrored `lww` record may be reverted to the source's older version (see `purge`).
         // - A register that has no value on the source counts as absent there.
-        const hasKey = remote !== undefined && remote.mode !== "siblings";
+        const hasNonSiblingsRecord = remote !== undefined && remote.mode !== "siblings";
         const mayRevert = remote?.mode === "lww" && mirrorOfKey(clusterConfig(), key) !== undefined;
-        if (hasKey && !mayRevert && !isEmptyRegister(remote, highestFence())) continue;
+        if (hasNonSiblingsRecord && !mayRevert && !isEmptyRegister(remote, highestFence()))
+          continue;
         const decoded = decodeMetadataRecord(key, value);
         const local = decoded.kind === "metadata" ? decoded.record : undefined;
         if (mayRevert) {
@@ -291,8 +293,8 @@ function creationOf({ mirrors, removals }: ClusterConfig, key: RecordKey): HlcTi
 }
 
 /**
- * Whether a source's record is a register without a value. Having the key then proves nothing: the source may have
- * collected the register, and stored the key again only to record a later Paxos promise.
+ * Whether a source's record is a register without a value, or with one that had expired by `fence`. Having the key then
+ * proves nothing: the source may have collected the register, and stored it again only to record a Paxos promise.
  */
 function isEmptyRegister(record: KvRecord, fence: HlcTimestamp): boolean {
   return record.mode === "strong" && hasNoValue(record, fence);

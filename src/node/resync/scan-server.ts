@@ -44,7 +44,8 @@ export interface ScanServerModules {
  *
  * The peer takes a key that is not in a page for absent, and may purge its own copy of it. So this rejects a partition
  * that is out of sync, and a page that contains anything corrupt. The exception is a partial scan, which a peer sends
- * after an operator has accepted data loss: it expects gaps, and gets the intact records.
+ * after an operator has accepted data loss: it expects gaps, and gets the intact records. Even that fails on a record
+ * in a newer release's format.
  */
 export class ScanServer {
   readonly #modules: ScanServerModules;
@@ -126,8 +127,8 @@ export class ScanServer {
         skipped += 1;
         continue;
       }
-      const intact = record.kind === "unconfirmed" ? record.record : record;
-      entries.push({ key: key as RecordKey, record: intact });
+      const readable = record.kind === "unconfirmed" ? record.record : record;
+      entries.push({ key: key as RecordKey, record: readable });
     }
     // Storage itself has skipped something unreadable.
     if (damaged && !isPartial) return DAMAGED;

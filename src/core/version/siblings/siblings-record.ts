@@ -26,8 +26,8 @@ export interface ActorEntry {
   /** The versions above `discarded`, in ascending timestamp order. */
   readonly siblings: readonly Sibling[];
   /**
-   * An entry without versions is the tombstone of the actor's versions, and this is that tombstone's timestamp: no
-   * write that discarded one of them has a higher one. Only such entries have it, and only in a prunable record.
+   * When the actor's last version was superseded, or later. If a write at 60 supersedes the version at 50, `discarded`
+   * is 50 and this is 60. Set only in entries without siblings, and only in a prunable record.
    */
   readonly supersededAt?: HlcTimestamp | undefined;
 }
@@ -49,8 +49,8 @@ const FIXED_BYTES = 1 + 1 + 1 + 2;
  *       | in modes 6 and 7, if it has no siblings: superseded at, 8
  *     | CRC-32 of record key and everything before, 4
  *
- * Sizes in bytes follow a comma; `format` and `mode` are one byte each, shown with their values. The mode
- * is a tag of the encoding, and says which optional parts are present: none (2), `retried` (5), `prunedUpTo` (6) or
+ * Sizes in bytes follow a comma; `format` and `mode` are one byte each, shown with their values. The mode byte, unlike
+ * the field `mode`, also says which optional parts are present: none (2), `retried` (5), `prunedUpTo` (6) or
  * both (7). A record with `prunedUpTo` is called prunable.
  */
 export class SiblingsRecord {
@@ -214,8 +214,8 @@ export function siblingsDigest({ bytes, entries }: SiblingsRecord): string {
 }
 
 /**
- * Leaves out the entries that were superseded by the watermark. An entry that has only just lost its last version gets
- * the timestamp of the record's last write, which is not below that of any write that caused this.
+ * Leaves out the entries whose `supersededAt` is at or below the watermark. An entry that has just lost its last
+ * version gets the time of the record's last write, which is no earlier than the write that superseded it.
  *
  * Invariant: no version is removed, and an entry goes only when every replica has stored it and no older copy of the
  * record can arrive, which is what the watermark means (docs/design/005-tombstone-gc.md). The entry's `discarded` does

@@ -31,7 +31,7 @@ interface WorkerPoolOptions {
   readonly count: number;
   /** The entry point of `kv`. */
   readonly mainFile: string;
-  /** The options of each worker. */
+  /** The options of each worker. Its limits are one worker's share of the node's. */
   readonly config: Config;
 }
 
@@ -132,7 +132,7 @@ export class WorkerPool implements Workers {
     return this.#options.count;
   }
 
-  /** How many workers are in a crash loop. One leaves it when it is ready and has run for `STABLE_MS`. */
+  /** How many slots are in a crash loop. A slot does not count while its worker is ready and has run `STABLE_MS`. */
   get failing(): number {
     if (this.#obstacle !== undefined) return 0;
     const isStable = ({ worker, startsAt }: Slot): boolean =>

@@ -36,7 +36,7 @@ export type StartupCheck =
 
 /**
  * Checks a database that no process has open. LevelDB must not open one that fails: it would delete the evidence, serve
- * wrong data, or abort the process.
+ * wrong data, or abort the process. The check also removes harmless remains of a crash, such as a torn manifest record.
  */
 export async function checkAtStartup(
   database: string,
