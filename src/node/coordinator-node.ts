@@ -135,7 +135,7 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
       onConnected: (peer) => {
         membership.connected(peer);
         // Members send no heartbeats to this node, because it has no data directory that they could check. A member
-        // counts towards quorums only after it has sent one, so the connection stands in for that.
+        // counts towards quorums only after it has sent one, so `recordRequest` counts the connection as one.
         membership.recordRequest(peer);
         heartbeats.beat(peer);
       },
@@ -271,7 +271,7 @@ function nodeInfoOf({ finalisation, layout }: ClusterConfig, to: NodeId): NodeIn
   return {
     release: VERSION,
     features: Object.keys(FEATURES),
-    // No earlier release has used a data directory of this node, since it has none.
+    // When an earlier release last used the data directory. 0 is never: this node has none.
     since: 0,
     // The cluster's id, which it gets when it first finalises a release.
     identity: finalisation?.identity,

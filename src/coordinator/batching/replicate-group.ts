@@ -78,7 +78,7 @@ export class SubgroupWrite<W extends PlannedRecord> implements SubgroupQuorum<W,
 /**
  * The write phase for the many keys of a batch, or of a mirror of another cluster. It sends the records to all
  * of their replicas, with one message per node. Each key needs its own W acknowledgements, as in `replicate`. All
- * writes must have the same deadline and durability.
+ * writes must have the same deadline, durability and `isMirrored`.
  *
  * @param onEnd called for each write with the number of acknowledgements, or its error
  */
@@ -87,9 +87,9 @@ export async function replicateGroup<W extends PlannedRecord>(
   modules: RoundModules,
   onEnd: (write: W, acked: number | KvError) => void,
 ): Promise<void> {
-  const first = quorums[0]?.items[0];
-  if (first === undefined) return;
-  const { deadline, durability, isMirrored } = first.plan;
+  const firstWrite = quorums[0]?.items[0];
+  if (firstWrite === undefined) return;
+  const { deadline, durability, isMirrored } = firstWrite.plan;
   // Fault injection for the simulator: drops all messages but the first.
   let sendsLeft = modules.buggify("write-reaches-one-replica") ? 1 : Infinity;
 

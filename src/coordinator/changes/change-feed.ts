@@ -126,7 +126,7 @@ export class ChangeFeed {
         const isSnapshot = since === undefined || (since !== "now" && isSnapshotCursor(since));
         const pages = isSnapshot ? this.#snapshotPages : this.#logPages;
         // Subscribers that request the same page share one response.
-        const page = await pages.respond(requested, gatherMs, () => this.#page(requested));
+        const page = await pages.respond(requested, gatherMs, () => this.#admitPage(requested));
         startCursor ??= page.startCursor;
         const result = { ...page, startCursor };
         const leftMs = until - clock.now();
@@ -146,7 +146,7 @@ export class ChangeFeed {
   }
 
   /** Admits one page as a client operation, and encodes its cursor. */
-  async #page(request: ChangesRequest): Promise<ChangesResult> {
+  async #admitPage(request: ChangesRequest): Promise<ChangesResult> {
     const { admission, clock, clusterConfig } = this.#modules;
     const { bucket, timeoutMs } = request;
     const begun = clock.now();
@@ -168,7 +168,7 @@ export class ChangeFeed {
           ? this.#values.add(changes, request, admission.timeoutMs(timeoutMs))
           : changes;
       const plan = planOf(clusterConfig(), { feed, limit: request.limit, deadline, addValues });
-      const { changes, cursor, start, isCurrent } = await this.#next(request.since, plan);
+      const { changes, cursor, start, isCurrent } = await this.#pageAfter(request.since, plan);
       // If the lease ran out during the read, the page may come from members that no longer own the keys.
       const outcome = "not-applied";
       await checkLease({ version, outcome, until: deadline.endsAt }, this.#modules);
@@ -178,7 +178,7 @@ export class ChangeFeed {
   }
 
   /** @param since the client's cursor; undefined to start with a snapshot, and `now` to skip the existing keys */
-  async #next(since: string | undefined, plan: ChangesPlan): Promise<ChangesPage> {
+  async #pageAfter(since: string | undefined, plan: ChangesPlan): Promise<ChangesPage> {
     const isNow = since === "now";
     if (since === undefined || isNow) {
       const cursor = await snapshotStart({ plan, hasCopy: false, isNow }, this.#modules);
@@ -206,7 +206,7 @@ export class ChangeFeed {
    */
   async resume(cursor: ChangeCursor, plan: ChangesPlan): Promise<ChangesPage> {
     const { snapshot, members } = cursor;
-    if (snapshot?.hasCopy === true) this.#checkAge(cursor, plan);
+    if (snapshot?.hasCopy === true) this.#checkTombstonesKept(cursor, plan);
     // Partitions have moved away from the members in the cursor, so the snapshot must restart.
     if (snapshot !== undefined && !canSnapshot(cursor, plan))
       return this.#restartSnapshot(cursor, plan);
@@ -226,10 +226,10 @@ export class ChangeFeed {
     // During an initial snapshot the cursor has no fence yet, so the snapshot's is used: the subscriber received all of
     // its keys after that snapshot began, and can only have missed later deletes.
     const { fence } = cursor.snapshot?.hasCopy === false ? cursor.snapshot : cursor;
-    this.#checkAge({ fence }, plan);
+    this.#checkTombstonesKept({ fence }, plan);
     const restarted = await snapshotStart({ plan, hasCopy: true, isNow: false }, this.#modules);
-    // Check again, because the GC watermark may have risen during the wait.
-    this.#checkAge({ fence }, plan);
+    // Check again, because the GC watermark may have risen during `snapshotStart`.
+    this.#checkTombstonesKept({ fence }, plan);
     return this.#firstPage({ ...restarted, fence }, plan);
   }
 
@@ -254,7 +254,7 @@ export class ChangeFeed {
     return attempt;
   }
 
-  /** Whether any unresponsive member has been down so briefly that it may just be restarting. */
+  /** Notes when each member first failed to respond. Returns whether any of them may just be restarting. */
   #mayBeRestarting(unresponsive: readonly NodeId[]): boolean {
     const now = this.#modules.clock.now();
     for (const node of unresponsive) {
@@ -271,7 +271,10 @@ export class ChangeFeed {
    *
    * @throws KvError `cursor-too-old` if some may have been garbage-collected
    */
-  #checkAge({ fence }: Pick<ChangeCursor, "fence">, { deletesKeptMs, mirror }: ChangesPlan): void {
+  #checkTombstonesKept(
+    { fence }: Pick<ChangeCursor, "fence">,
+    { deletesKeptMs, mirror }: ChangesPlan,
+  ): void {
     const { clock, clusterWatermark } = this.#modules;
     const kept = timestampOfMs(clock.wallMs() + GC_MARGIN_MS - deletesKeptMs);
     const collectedUpTo = Math.min(bucketWatermark(mirror, clusterWatermark()), kept);

@@ -76,7 +76,7 @@ export class Deadline {
   }
 
   /**
-   * Restores the full timeout, but a deadline that has passed stays passed. The timer is only reset when it fires,
+   * Undoes {@link halve}, but a deadline that has passed stays passed. The timer is only reset when it fires,
    * since most operations end before that.
    */
   extend(): void {

@@ -53,18 +53,22 @@ interface Effect extends Pick<StepResult, "earlier" | "rejection"> {
 /**
  * The CASPaxos change function for one step of a transaction on one key. Each Paxos round calls it with the register
  * that the prepare phase has found (`prepared`), and with that register's version unless it is deleted or expired
- * (`live`). A failed round is repeated, so the effect may be computed several times.
+ * (`live`). A failed round is repeated, so the effect may be computed several times. The proposer runs only batches,
+ * so a step is a batch of one.
  *
  * One key of a transaction is its primary, whose register decides whether it commits. One written key is its anchor,
- * which recognises retries by their write id. A key lists its latest write ids in its record (the recent writes), and
- * its replicas keep older ones in their write histories. `coordinator/transactions/attempt.ts` sends the steps:
+ * which recognises retries by their write id. (The primary cannot do that: a retry may choose another.) A key lists its
+ * latest write ids in its record (the recent writes), and its replicas keep older ones in their write histories.
+ * `coordinator/transactions/attempt.ts` sends the steps:
  *
- * - `lock` evaluates the key's check, and places an intent, which locks the key. If the transaction writes the key
+ * - `lock` checks the key's condition, and places an intent, which locks the key. If the transaction writes the key
  *   (`step.writes`), the intent also stages its next version.
- * - `commit`, on the primary key, applies the staged version and replaces the intent with a commit record.
+ * - `commit`, on the primary key, applies the staged version and replaces the intent with a commit record. That is
+ *   an `Intent` too, and stays until the other written keys (`secondaries`) have their versions.
  * - `release` removes an intent, and applies its version if the transaction has committed.
  * - `forget` removes the commit record, and `query` only reports the intent.
- * - `reject` looks for an earlier attempt of a transaction whose check has failed, and may record the rejection.
+ * - `reject` looks for an earlier attempt of a transaction whose check has failed. On a retry it also records the
+ *   rejection, so that the delayed first request cannot commit after the client was told "rejected".
  *
  * Invariant: a step may be repeated, and a copy of it may arrive at any later time, without changing the transaction's
  * outcome. So `commit`, `release` and `forget` act only on an intent with their id. The danger is a delayed `lock`:
@@ -77,9 +81,9 @@ interface Effect extends Pick<StepResult, "earlier" | "rejection"> {
  */
 export class StepBatch implements OperationBatch {
   readonly preparePurpose: WritePurpose;
-  /** The step's plan, if the prepare phase must look its write id up in the replicas' write histories. */
+  /** The write ids that the prepare phase looks up in the write histories. Unrelated to the boolean `step.writes`. */
   readonly writes: readonly ForwardPlan[];
-  /** Whether the step may add the transaction's write id to the key's recent writes. */
+  /** The step may add a recent write although `writes` is empty, so the proposer must allow for an eviction. */
   readonly listsWrite: boolean;
   readonly #plan: ForwardPlan;
   readonly #step: Step;
@@ -87,7 +91,7 @@ export class StepBatch implements OperationBatch {
   readonly #modules: BatchModules;
   /** The effect in the latest round. */
   #effect: Effect = {};
-  /** Set once a replica may have accepted a change. For a step, only that it is set matters, not its value. */
+  /** Used as a flag: set once a replica may have accepted a change. It is a timestamp only for `failureOf`. */
   #unknownSince: HlcTimestamp | undefined;
 
   constructor(plan: ForwardPlan, step: Step, modules: BatchModules) {
@@ -95,8 +99,9 @@ export class StepBatch implements OperationBatch {
     this.#step = step;
     this.#modules = modules;
     // A nearly full disk or a read-only mirror may refuse a new intent, but must accept the end of one. They refuse the
-    // purpose `client` and accept `repair`, so only a `lock` that stages a write is a `client` write. If it stages a
-    // delete or a lease (`reserveWriteOf`), it may use the disk's reserved space, and so prepares as `repair`.
+    // purpose `client` and accept `repair`, so only a `lock` that stages a write is a `client` write. Some writes, such
+    // as deletes, may use the disk's reserve (`reserveWriteOf`). A replica recognises a delete in an accept request,
+    // but a prepare request has no record, so these writes prepare as `repair`.
     this.#stagesWrite = step.kind === "lock" && step.writes;
     this.preparePurpose =
       this.#stagesWrite && reserveWriteOf(plan) === undefined ? "client" : "repair";
@@ -114,9 +119,9 @@ export class StepBatch implements OperationBatch {
 
   /** Whether the proposer may skip the proposal. It also sets the effect that `responses` then reports. */
   changesNothing(prepared: Prepared, live: Version | undefined): boolean {
-    // An empty register always needs a proposal. Without one, the proposer only checks that a majority has the digest
-    // of the register that it remembers, and all empty registers have the same digest. Say another proposer has since
-    // placed an intent on n1 and n2, and its removal has reached only n2. n2 and n3 then pass the check, but a later
+    // `prepared` may be remembered from an earlier round. To skip the proposal, the proposer only checks that a
+    // majority still has its digest. That proves nothing for an empty register, since all have the same digest. Say an
+    // intent was since placed on n1 and n2, and its removal has reached only n2. n2 and n3 both look empty, but a later
     // prepare phase on n1 and n3 finds the intent, which may still commit.
     if (prepared.registerValue === undefined && prepared.intent === undefined) return false;
     this.#effect = this.#effectOn(prepared, live);
@@ -175,7 +180,8 @@ export class StepBatch implements OperationBatch {
 
   #lock(step: LockStep, prepared: Prepared, live: Version | undefined): Effect {
     const { ballot, registerValue, intent } = prepared;
-    // If the intent is this attempt's own, the step is a repetition. An id on the primary key has a suffix (see below).
+    // A register holds one intent, so even a commit record blocks. If the intent is this attempt's own, the step is a
+    // repetition. An id on the primary key has a suffix (see below).
     if (intent !== undefined) return { isBlocked: !intent.id.startsWith(step.id) };
     // Only the anchor, one written key of the transaction, looks the write id up in the write history. The other keys
     // check their recent writes, which costs nothing and may show that the id was used for something else.
@@ -183,7 +189,7 @@ export class StepBatch implements OperationBatch {
       step.writes && registerValue
         ? findRecent(registerValue.recent, this.#plan.identity.idHash)
         : undefined;
-    // Anything but `absent` means that an earlier attempt was applied, or cannot be ruled out. Nothing is locked then.
+    // undefined: not looked up, or not listed. An earlier attempt, or one that cannot be ruled out, prevents the lock.
     const earlier = step.isAnchor ? this.#earlierAttemptIn(prepared) : listed;
     if (earlier !== undefined && earlier !== "absent") return { earlier };
     const rejection = this.#rejectionOf(step, live);
@@ -290,10 +296,10 @@ export class StepBatch implements OperationBatch {
   }
 
   #reject({ contentHash }: RejectStep, prepared: Prepared, live: Version | undefined): Effect {
-    // The intent may be that of an earlier attempt.
+    // A pending intent may be that of an earlier attempt, which can still commit.
     if (locksKey(prepared.intent)) return { isBlocked: true };
     const earlier = this.#earlierAttemptIn(prepared);
-    // The coordinator sends a `contentHash` only if it wants the rejection recorded, which it does for a retry.
+    // Only a retry sends a `contentHash`. It encodes the rejection, so the entry is not mistaken for a commit.
     if (earlier !== "absent" || contentHash === undefined) return { earlier };
     const change = ({ timestamp }: AssignedTimestamp): Applied => {
       const { idHash, writeId } = this.#plan.identity;
@@ -333,7 +339,7 @@ export class StepBatch implements OperationBatch {
     return encodeRecord(this.#plan.key, version, recent);
   }
 
-  /** The earlier attempt that was applied; otherwise `absent`, or why the write histories cannot tell. */
+  /** The earlier attempt that was applied; otherwise `absent`, or `in-doubt` or `forgotten` if that is unknown. */
   #earlierAttemptIn(prepared: Prepared): NonNullable<StepResult["earlier"]> {
     const known = findEarlierAttempt(prepared, this.#plan);
     if (known !== undefined) return { timestamp: known.timestamp, contentHash: known.contentHash };

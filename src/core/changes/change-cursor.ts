@@ -19,7 +19,7 @@ import type { LogPosition } from "../messages/changes.ts";
 export interface ChangeCursor {
   /** The version of the cluster configuration that enabled the bucket's change feed. */
   readonly since: number;
-  /** All changes up to this timestamp have been delivered. A member that has no position below starts from here. */
+  /** All changes up to this timestamp have been delivered. A member that is not in `members` starts from here. */
   readonly fence: HlcTimestamp;
   /** A position in each member's change log. Every change up to it, or a newer one of its key, has been delivered. */
   readonly members: ReadonlyMap<NodeId, LogPosition>;

@@ -113,7 +113,7 @@ function canConfirm({ n, w, readRepair, repairable }: ForecastInput, r: number):
   return readRepair === "background" || repairable >= writeBackQuorumSize({ n, r, w });
 }
 
-/** What the read would return. `viewOf` counts the duplicates that a retried write has left as one version. */
+/** What the read would return. `version` is undefined if there is none, or there are siblings. */
 function outcomeOf(
   record: KvRecord | undefined,
   clock: HlcTimestamp,
@@ -123,9 +123,9 @@ function outcomeOf(
     const versions = siblings.map(dotOf);
     return { outcome: versions.length === 0 ? "absent" : "siblings", versions };
   }
-  const alive = expired ? "expired" : "found";
+  const valueOutcome = expired ? "expired" : "found";
   return {
-    outcome: version.content === undefined ? "deleted" : alive,
+    outcome: version.content === undefined ? "deleted" : valueOutcome,
     versions: [dotOf(version)],
   };
 }

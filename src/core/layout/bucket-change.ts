@@ -14,12 +14,13 @@ import { copiedProperties, type CopiedProperties } from "../mirror/properties.ts
 // How the creation, modification and removal of buckets and their mirrors change the cluster configuration. All
 // functions are pure, and return the same object if a change has no effect, so that a retry is harmless.
 //
-// A mirror replicates a bucket to or from another cluster.
+// A mirror replicates a bucket to or from another cluster; `mirror/mirror.ts` has its state and phases.
 //
 // A bucket's name can be reused, and generations tell the buckets of one name apart. Removals are numbered: suppose
-// that `carts` is removal 3. The name stays reserved until every member has deleted its records, and removal 3 is then
-// released. A new bucket's generation is the highest released number, so the next `carts` has at least 3, and the old
-// one had less.
+// that `carts` is removal 3. The name stays reserved, in `config.removed`, until every member has deleted its records.
+// It is then freed ("released"). A new bucket's generation is the highest freed number, so the next `carts` has at
+// least 3, and the old one had less. The numbers and generations are in `config.removals`. After each change made
+// here, the caller runs `checkGeneration`, and assigns the numbers with `numberedRemovals`.
 
 /** Buckets are limited because every node has all of them, sends them in one message, and compares them serially. */
 export const BUCKETS_MAX = 4_096;
@@ -52,7 +53,7 @@ export type BucketChange = WithGeneration &
         readonly properties: Partial<BucketProperties>;
         /**
          * `absent`: create the bucket; if it exists, it must already have these properties. `present`: modify an
-         * existing bucket.
+         * existing bucket. `any`: create or modify it.
          */
         readonly expect: "any" | "absent" | "present";
       }
@@ -65,27 +66,27 @@ export interface MirrorChange extends WithGeneration {
   readonly name: BucketName;
   readonly expected: Mirror | undefined;
   readonly next: Mirror | undefined;
-  /** Creates the bucket in the same change, so that it is never writable. */
+  /** Creates the bucket in the same change, so that no client can write to it before it is a read-only copy. */
   readonly create?: Partial<BucketProperties> | undefined;
-  /** Gives the existing bucket these properties in the same change, and unsets those that are absent. */
+  /** Gives the existing bucket the other cluster's properties in the same change, and unsets those that are absent. */
   readonly adopt?: CopiedProperties | undefined;
 }
 
-/** Changes several mirrors in one version, or none of them. It needs the release feature `site-promotions`. */
+/** Changes several mirrors in one version, or none of them. It needs the feature `site-promotions`. */
 export interface MirrorsChange {
   readonly kind: "mirrors";
   readonly changes: readonly MirrorChange[];
 }
 
 /**
- * Releases the names of the removals up to this number, whose records all members have deleted. Only nodes create it.
+ * Frees the names of the removals up to this number, whose records all members have deleted. Only nodes create it.
  */
 export interface NamesChange {
   readonly kind: "release-names";
   readonly upTo: number;
 }
 
-/** Ends the message about a reserved name. */
+/** Advice for an operator who removed a bucket only to empty it, and now finds its name reserved. */
 export const EMPTY_INSTEAD_ADVICE =
   "To empty a bucket and keep its name, use 'kv del --all' instead of removing it";
 
@@ -95,11 +96,12 @@ export function stamped<Change extends BucketChange | MirrorChange>(
   config: ClusterConfig,
   wallMs: number,
 ): Change {
-  // If the bucket is absent, another attempt of this change may create it first, and `checkGeneration` must accept that
-  // bucket. After 3 removals it gets a generation of at most 3, so allow 3. If it is removed in turn, its successor
-  // gets at least 4, and is refused. A `remove` creates no bucket, so it needs no such margin.
-  const ifAbsent = change.kind === "remove" ? 0 : (config.removals?.last ?? 0);
-  const generation = generationOf(config, change.name) ?? ifAbsent;
+  // The stamp is the highest generation that the change may touch. Say `carts` is absent, and the last removal was 3:
+  // - Another attempt of this change may create `carts` first, with a generation of at most 3. That one is accepted.
+  // - If that `carts` is removed and created again, it has at least 4. That one is refused.
+  // So the stamp is 3. A `remove` creates nothing, so it gets 0.
+  const generationIfAbsent = change.kind === "remove" ? 0 : (config.removals?.last ?? 0);
+  const generation = generationOf(config, change.name) ?? generationIfAbsent;
   return { ...change, stamp: { generation, wallMs: Math.floor(wallMs) } };
 }
 
@@ -148,11 +150,11 @@ function withBucket(
   }
   // A creation that finds the bucket may be a retry. It is built as new too, and compared with `before` below.
   const isNew = before === undefined || expect === "absent";
-  // An existing bucket is validated against its own N, which may exceed `replicasMax` while a rebalance lowers both.
+  // An existing bucket is validated against its own N: during a rebalance, `replicasMax` may already be lower.
   const properties = isNew
     ? newBucket(wanted, replicasMax)
     : changedBucket(before, wanted, before.n);
-  if (!isNew) checkSizesKept(name, before, properties);
+  if (!isNew) checkQuorumsKept(name, before, properties);
   if (
     properties.partitionSegments !== undefined &&
     !isFinal(config, FEATURES["partition-keys"].since)
@@ -187,7 +189,7 @@ function checkMirrorable(name: BucketName, { changes, durability }: BucketProper
 }
 
 /** Rejects a change of R or W while N is changing, because the end of the rebalance would overwrite it. */
-function checkSizesKept(name: BucketName, before: Bucket, after: BucketProperties): void {
+function checkQuorumsKept(name: BucketName, before: Bucket, after: BucketProperties): void {
   const changed = (["r", "w"] as const).find((size) => after[size] !== before[size]);
   if (before.next === undefined || changed === undefined) return;
   const detail = `${changed}: n of '${name}' is going from ${before.n} to ${before.next.n}; change ${changed} after that rebalance has finished`;
@@ -221,7 +223,7 @@ function withoutBucket(config: ClusterConfig, name: BucketName): ClusterConfig {
       `the bucket '${name}' always exists and cannot be removed`,
     );
   }
-  // A retry succeeds while the name is reserved, and for a while after its release (`recent`).
+  // A retry succeeds while the name is reserved, and for a while after it is freed (`recent`).
   if (config.removed.has(name) || config.removals?.recent.includes(name) === true) return config;
   if (!config.buckets.has(name)) throw bucketNotFound(name);
   if (mirrorOf(config, name) !== undefined)
@@ -242,7 +244,7 @@ function withoutBucket(config: ClusterConfig, name: BucketName): ClusterConfig {
     removed,
     ...(mirrors.delete(name) && { mirrors: mirrors.size === 0 ? undefined : mirrors }),
   };
-  // How the bucket's keys were placed. Release 0.7.0 needs that to list the records that are left.
+  // How many leading segments of a key chose its partition. A 0.7.0 node needs that to list the remaining records.
   const segments = config.buckets.get(name)?.partitionSegments;
   if (segments === undefined) return next;
   return { ...next, removedSegments: new Map(config.removedSegments).set(name, segments) };
@@ -260,8 +262,12 @@ export function changedMirror(
 ): ClusterConfig {
   if (!isFinal(config, FEATURES.mirrors.since)) throw notFinal("mirrors are available", "mirrors");
   const current = config.mirrors?.get(name);
-  if (textOf(current) === textOf(next)) return config;
-  if (textOf(current) !== textOf(expected) || (create !== undefined && config.buckets.has(name)))
+  // Checked first, because a retry finds `next` instead of `expected`.
+  if (canonicalJson(current) === canonicalJson(next)) return config;
+  if (
+    canonicalJson(current) !== canonicalJson(expected) ||
+    (create !== undefined && config.buckets.has(name))
+  )
     throw new KvError("mirror-refused", `the mirror of '${name}' has just changed; retry`);
   const version = config.version + 1;
   const mirrors = new Map(config.mirrors);
@@ -286,10 +292,10 @@ export function changedMirror(
 }
 
 /**
- * JSON that does not depend on the order of the fields. The sorted list of names also filters nested objects: the
- * fields of one that is not spread here are compared only if their names happen to be in the list.
+ * JSON with sorted fields, for comparing mirrors. `JSON.stringify` omits any field that is not in the list, at every
+ * depth. So when `Mirror` gets another nested object, spread it here too.
  */
-function textOf(mirror: Mirror | undefined): string {
+function canonicalJson(mirror: Mirror | undefined): string {
   return JSON.stringify(
     mirror ?? null,
     Object.keys({
@@ -302,7 +308,7 @@ function textOf(mirror: Mirror | undefined): string {
 }
 
 /**
- * Releases the reserved names up to a removal number. A late repetition changes nothing, even if one of its names has
+ * Frees the reserved names up to a removal number. A late repetition changes nothing, even if one of its names has
  * been removed again, because that removal has a higher number.
  */
 export function withoutNames(config: ClusterConfig, { upTo }: NamesChange): ClusterConfig {

@@ -2,8 +2,9 @@ import { ByteReader, DecodeError, type ByteWriter } from "../encoding/codec.ts";
 import type { HlcTimestamp } from "../hlc.ts";
 import { isNodeId, type NodeId } from "../ids.ts";
 
-// The heartbeat that each member sends to every other member, and its response. Besides showing liveness, they reveal
-// lost disks, extend configuration leases, measure clock offsets and spread the GC watermarks.
+// The heartbeat that each member sends to every other member, and its response, which coordinator-only nodes get too.
+// Besides showing liveness, they reveal lost disks, measure clock offsets and spread the GC watermarks. Responses also
+// extend a node's configuration lease: it may coordinate only while a majority confirms its `configVersion`.
 
 /**
  * Identifies a node's data directory and its progress. A node that reports less progress than its peers have recorded
@@ -18,48 +19,50 @@ export interface DirectoryState {
   readonly position: number;
 }
 
-/** A peer's history of a node: the most advanced directory state that the node has reported. */
+/** The most advanced directory state that a node has reported, as a peer remembers it. */
 export interface RememberedDirectory extends DirectoryState {
   /**
-   * The ids of the node's earlier data directories, newest last. A peer that still knows one of them is out of date.
+   * The ids of the directories that this one has replaced, newest last. A peer that still knows one is out of date.
    */
   readonly succeeded?: readonly string[] | undefined;
 }
 
-/** A heartbeat request: the sender's data directory state, and its history of the receiver's. */
+/** A heartbeat request: the sender's data directory state, and what it remembers of the receiver's. */
 export interface Heartbeat {
   readonly from: NodeId;
   readonly directory: DirectoryState;
-  /** The sender's history of the receiver's data directory. */
   readonly remembered: RememberedDirectory | undefined;
 }
 
-/** A node's progress in tombstone garbage collection; see docs/design/005-tombstone-gc.md. */
+/**
+ * A node's progress in tombstone garbage collection (docs/design/005-tombstone-gc.md). A timestamp passes three stages:
+ * writes up to it are stopped (`fence`), the replicas are compared (`compared`), and it becomes a watermark (`local`).
+ */
 export interface WatermarkState {
   /**
-   * The write fence: the node rejects client writes up to this timestamp, and has reported so since it last started.
+   * The write fence: the node rejects client writes up to this timestamp. While it is out of sync, it reports none.
    */
   readonly fence: HlcTimestamp;
   /**
    * The scrub (the full comparison of replicas) found all replicas equal up to this timestamp, in the partitions of
-   * which this node is the first replica.
+   * which this node is first in the preference list.
    */
   readonly compared: HlcTimestamp;
   /** The local GC watermark: up to here, the node's disk has everything that any replica has, or a newer version. */
   readonly local: HlcTimestamp;
-  /** The highest write fence that the node has seen from any node, in any run. Its peers adopt it as their fence. */
+  /** The highest write fence of any node that it knows of. Unlike `fence`, it is always reported. Peers adopt it. */
   readonly highestFence: HlcTimestamp;
   /**
-   * Only a GC watermark above this applies to `siblings` records, because releases up to 0.7.0 did not fence or always
-   * compare them. undefined until the upgrade from such a release is finalised.
+   * `siblings` records are collected only once the GC watermark exceeds this. A lower watermark may date from release
+   * 0.7.0 or earlier, when it proved nothing about them. While this is undefined, none are collected.
    */
   readonly siblingsAbove?: HlcTimestamp | undefined;
 }
 
 /**
  * The oldest layout (assignment of partitions to members, numbered by epoch) that an operation may still use, on a
- * member or on a coordinator-only node that it serves. A rebalance waits for those operations before it copies data.
- * `cause` says whose operation that is:
+ * member or on a coordinator-only node that it serves. A rebalance waits for those operations to end (to "drain")
+ * before it copies data. `cause` says whose operation that is:
  *
  * - `requests`: the member's own.
  * - `coordinator`: that of the named coordinator-only node.
@@ -74,7 +77,7 @@ export type DrainReport = { readonly oldestEpoch: number } & (
 /** A node's own state, returned in response to a heartbeat. */
 export interface HeartbeatResponse {
   readonly directory: DirectoryState;
-  /** The version of its cluster configuration; 0 if it does not yet know whether that is current. */
+  /** The version of its cluster configuration; 0 if it does not know whether that is current, or withholds it. */
   readonly configVersion: number;
   /** Its wall clock at the time of the response, in Unix milliseconds. */
   readonly wallMs: number;
@@ -85,23 +88,26 @@ export interface HeartbeatResponse {
   /** The node still has partitions to copy or drop in the current stage of a rebalance. */
   readonly transferring: boolean;
   /**
-   * Its data directory takes over the vote of the one that it lost. A member's vote on configuration changes is bound
-   * to its directory, so a new one has none by itself. An operator allows the takeover with `--accept-data-loss`.
+   * Its new data directory claims the vote of the one that it lost. A member's vote on configuration changes is bound
+   * to its directory, so a new one has none by itself. An operator allows the claim with `--accept-data-loss`.
    */
   readonly claims?: boolean | undefined;
   /** The configuration `configVersion` is in effect: no node uses an earlier one any more. */
   readonly isConfigInEffect?: boolean | undefined;
   /**
-   * It is not this node that lags: a coordinator-only node may still hold a lease that this node confirmed for an
-   * earlier configuration. The configuration does not list such nodes, so the members report on their behalf.
+   * Some coordinator-only node lags: it may still hold a lease that this member confirmed for an earlier
+   * configuration. The configuration does not list such nodes, so the members report on their behalf.
    */
   readonly lagging?: boolean | undefined;
-  /** It has just started, and reports version 0 until its peers have had time to reveal that it has lost data. */
+  /**
+   * It has a current version, but reports 0 until its peers have had time after its start to reveal any data loss. The
+   * receiver then ignores `configVersion`; it does not ignore a 0 without this flag.
+   */
   readonly isVersionWithheld?: boolean | undefined;
   /** Asks the coordinator-only node that sent the heartbeat to send this member its status report. */
   readonly wantsReport?: boolean | undefined;
   readonly watermark: WatermarkState;
-  /** The oldest layout that its operations still use. Every supported release sends it. */
+  /** Optional on the wire, but every supported release sends it. */
   readonly drain?: DrainReport | undefined;
   /**
    * Its monotonic clock at the time of the response. A peer that forwards a write to this node gives the write's send
@@ -137,7 +143,7 @@ const FLAGS_KNOWN =
   FLAG_WANTS_REPORT;
 
 /**
- * The layout, with sizes in bytes. A directory is: directoryId, 8 | startEpoch, 4 | position, 8.
+ * The encoding, with sizes in bytes. A directory is: directoryId, 8 | startEpoch, 4 | position, 8.
  *
  *     from | directory, 20 | has `remembered`, 1 | [remembered directory, 20 | count, 1 | succeeded ids, 8 each]
  */
@@ -175,7 +181,7 @@ function decodeRemembered(reader: ByteReader): RememberedDirectory {
 }
 
 /**
- * The layout, with sizes in bytes. The optional fields have no flags: the decoder reads them as long as bytes remain,
+ * The encoding, with sizes in bytes. The optional fields have no flags: the decoder reads them while bytes remain,
  * so each can be sent only with all before it.
  *
  *     directory, 20 | configVersion, 4 | wallMs, 8 | flags, 1 | fence, compared, local, highestFence, 8 each |
@@ -224,12 +230,12 @@ function flagsOf(response: HeartbeatResponse): number {
   );
 }
 
-/** Like `isSameStatus`, and the node has also committed nothing between the two responses. */
+/** Whether the node was idle between the responses: it has the same status, and has committed nothing. */
 export function isSameState(a: HeartbeatResponse, b: HeartbeatResponse): boolean {
   return a.directory.position === b.directory.position && isSameStatus(a, b);
 }
 
-/** Whether the responses are equal apart from the clock readings, the commit position and the drain's cause. */
+/** Whether `b` brings no news, even from a busy node. Ignores clocks, the commit position and the drain's cause. */
 export function isSameStatus(a: HeartbeatResponse, b: HeartbeatResponse): boolean {
   return (
     a.directory.startEpoch === b.directory.startEpoch &&

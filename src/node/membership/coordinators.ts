@@ -217,7 +217,10 @@ export class Coordinators {
     }
   }
 
-  /** How long ago this node last confirmed an earlier configuration to a node that may still use it; else Infinity. */
+  /**
+   * How long ago this node last confirmed an earlier configuration to a node that may still use it; else Infinity. The
+   * proposer of a configuration change computes from it when those leases expire.
+   */
   get quietMs(): number {
     const now = this.#modules.clock.now();
     // An unknown lease from before the restart counts as confirmed at the start.

@@ -38,8 +38,8 @@ export interface Difference {
 type Relation = "covered" | "different" | "newer";
 
 /**
- * The last step of a tree exchange. Given the keys and hashes that a peer has listed, it finds the records that this
- * node needs, fetches them, and merges them into its own.
+ * The last step of a tree exchange (anti-entropy with Merkle trees). Given the keys and hashes that a peer has listed,
+ * it finds the records that this node needs, fetches them, and merges them into its own.
  *
  * A pull must not undo tombstone garbage collection. It may fetch a value just before a delete, and deliver it after
  * the tombstone was collected. So the commit refuses values at or below the GC watermark. Such a key takes a
@@ -103,7 +103,8 @@ export class RecordPuller {
     const { isEnded, store } = this.#modules;
     const relation = async (): Promise<Relation> =>
       relationOf(entry, (await store.stored.getMetadata([entry.key]))[0]);
-    // The write may have been in flight. Repairing a `strong` key is a Paxos proposal, which competes with clients.
+    // Compare again, because the write may have arrived meanwhile. A needless repair of a `strong` key would be a Paxos
+    // proposal that competes with clients.
     if ((await relation()) === "covered") return entry.recordBytes;
     const bytes = await repairOnLiveReplicas(entry.key, this.#modules);
     // A read repair succeeds even if this replica was left out, so check that the newer record has arrived here.

@@ -21,7 +21,7 @@ export const LOSS_KEY = metaKey("salvage-loss");
 const UNASSESSED = "unassessed";
 const NO_LOSS: SalvageLoss = { refusedBuckets: [], undefinedBuckets: [] };
 
-/** Stored by a salvage that may have lost acknowledged writes. Releases up to 0.7.0 ignore it, and keep it. */
+/** Stored by a salvage that may have lost acknowledged writes. It survives a rollback to 0.7.0, which ignores it. */
 export function lossWrite(): StorageWrite {
   return { key: LOSS_KEY, value: encodeMeta(LOSS_KEY, UNASSESSED) };
 }
@@ -31,10 +31,14 @@ export function lossWrite(): StorageWrite {
  * database) may have lost writes. No resync can restore those writes, and a read would silently return an old value or
  * none. So the replica refuses these buckets until an operator starts it with `--accept-data-loss`.
  *
- * The salvage stores an entry before its first record, which says only that writes may be lost. As soon as the node
- * knows the newest cluster configuration, it replaces that entry with the names of the affected buckets. So a bucket
- * that is created later is served, and raising N does not end the refusal. A single node may also have lost the
- * configuration itself: its `undefinedBuckets` have records, but no definition.
+ * The entry `LOSS_KEY` has two stages:
+ *
+ * 1. Unassessed: it says only that writes may be lost. The salvage stores it before its first record.
+ * 2. Assessed: it names the affected buckets. The node stores that as soon as it knows the newest configuration. So a
+ *    bucket that is created later is served, and raising N does not end the refusal.
+ *
+ * A single node may also have lost the configuration itself: its `undefinedBuckets` have records, but no definition.
+ * They may have lost writes like the others, so they stay refused when an operator creates them again.
  *
  * What must hold: every bucket that is refused now is still refused after a restart. Only `--accept-data-loss` or the
  * bucket's removal takes it out of the stored entry.
@@ -43,6 +47,7 @@ export class SoleCopies {
   readonly #self: NodeId;
   readonly #modules: ResyncStateModules;
   #loss: SalvageLoss;
+  /** `#loss.refusedBuckets` as a set. */
   #refused: ReadonlySet<BucketName>;
   #isAssessed: boolean;
 
@@ -69,14 +74,14 @@ export class SoleCopies {
     let loss = isAssessed
       ? parseLoss(stored)
       : { ...NO_LOSS, undefinedBuckets: await findUndefinedBuckets(id, modules) };
-    // Accepting the loss ends the refusals. Undefined buckets stay listed until an operator creates them again.
+    // Accepting the loss ends the refusals, and leaves nothing to assess. Buckets without a definition stay listed.
     if (acceptDataLoss && bytes !== undefined) {
       loss = { ...loss, refusedBuckets: [] };
-      await modules.put(entryWrite(loss));
+      await modules.put(assessedLossWrite(loss));
     }
     const copies = new SoleCopies(id, modules, { loss, isAssessed: isAssessed || acceptDataLoss });
     await copies.#review();
-    // Otherwise `#review` logs the loss when it has assessed it.
+    // An unassessed loss is logged by `#review` instead, once it is assessed.
     if (isAssessed || acceptDataLoss) copies.#logLoss();
     return copies;
   }
@@ -102,11 +107,14 @@ export class SoleCopies {
     return this.#refused.has(bucket);
   }
 
-  /** Whether a rebalance moves a refused bucket's partition to another node, which would then serve the old data. */
+  /**
+   * Whether a rebalance wants to copy a refused bucket's partition from this node. The caller then reports it as out
+   * of sync, or the new replica would serve the old data.
+   */
   isMovingAway(partition: number): boolean {
     const { buckets, layout } = this.#modules.clusterConfig();
     return this.#loss.refusedBuckets.some((name) => {
-      // `sources` are the replicas from which a rebalance copies the partition, and `gaining` those that copy it.
+      // `sources`: the current replicas that are not declared dead. `gaining`: those that a rebalance adds.
       const bucket = buckets.get(name);
       if (bucket === undefined || !layout.sources(partition, bucket).includes(this.#self))
         return false;
@@ -130,7 +138,9 @@ export class SoleCopies {
     const refused = wasAssessed
       ? before.refusedBuckets
       : [...soleBuckets(config, this.#self), ...before.undefinedBuckets.map(({ name }) => name)];
-    const undefinedBuckets = before.undefinedBuckets.filter(({ name }) => !isKnown(config, name));
+    const undefinedBuckets = before.undefinedBuckets.filter(
+      ({ name }) => !isDefinedOrRemoved(config, name),
+    );
     const refusedBuckets = refused.filter(
       (name) => config.buckets.has(name) || undefinedBuckets.some((one) => one.name === name),
     );
@@ -138,12 +148,13 @@ export class SoleCopies {
     this.#refused = new Set(refusedBuckets);
     const affected = new Set([...refusedBuckets, ...undefinedBuckets.map(({ name }) => name)]);
     this.#modules.telemetry.metrics.dataLossBuckets.with().set(affected.size);
-    // An assessed loss only shrinks, so the same size means no change. A first assessment is stored only under the
-    // newest configuration, because an outdated one may lack buckets. Until then it applies in memory, and is repeated.
+    // Nothing is stored in two cases:
+    // - Already assessed, and unchanged. The lists only shrink, so it is enough to compare sizes.
+    // - Not yet assessed, and a peer has a newer configuration, which may have more buckets. The next call tries again.
     if (wasAssessed ? sizeOf(this.#loss) === sizeOf(before) : isBehind()) return;
     this.#isAssessed = true;
     if (!wasAssessed) this.#logLoss();
-    await put(entryWrite(this.#loss));
+    await put(assessedLossWrite(this.#loss));
   }
 
   #logLoss(): void {
@@ -175,10 +186,11 @@ async function findUndefinedBuckets(
   const config = clusterConfig();
   if (config.layout.others(self).length > 0) return [];
   const found = new Map<BucketName, UndefinedBucket>();
-  const before = recordKeyPrefix(PARTITION_COUNT);
+  const end = recordKeyPrefix(PARTITION_COUNT);
   // Terminates because keys only increase.
   for (let after = recordKeyPrefix(0); ;) {
-    const [entry] = (await storage.scan({ after, before }, { entriesMax: 1, bytesMax: 1 })).entries;
+    const [entry] = (await storage.scan({ after, before: end }, { entriesMax: 1, bytesMax: 1 }))
+      .entries;
     if (entry === undefined) return [...found.values()];
     after = entry.key;
     const key = parseRecordKey(entry.key);
@@ -187,17 +199,21 @@ async function findUndefinedBuckets(
     const name = bucketOfRecordKey(key);
     // The byte after the bucket's name says how many segments of a key form its partition key; 0 if it has none.
     const partitionSegments = key[bucketNameEnd(key)] ?? 0;
-    if (!isKnown(config, name)) found.set(name, { name, mode: record.mode, partitionSegments });
-    // Skips the rest of this bucket in this partition: `before` is the end of its key range.
+    if (!isDefinedOrRemoved(config, name))
+      found.set(name, { name, mode: record.mode, partitionSegments });
+    // Skips the rest of this bucket in this partition.
     after = recordKeysOf(partitionOfRecordKey(key), name).before;
   }
 }
 
 /**
- * Whether the configuration defines the bucket, or certainly has removed it. Where removed names can be reused
- * (`removals`), a configuration that the salvage lost may have created the bucket again.
+ * Whether the configuration defines the bucket, or certainly has removed it. A name in `removed` is certain only while
+ * names cannot be reused (`removals` is undefined). Otherwise a later, lost configuration may have created it again.
  */
-function isKnown({ buckets, removals, removed }: ClusterConfig, name: BucketName): boolean {
+function isDefinedOrRemoved(
+  { buckets, removals, removed }: ClusterConfig,
+  name: BucketName,
+): boolean {
   return buckets.has(name) || (removals === undefined && removed.has(name));
 }
 
@@ -209,7 +225,7 @@ function isEmpty(loss: SalvageLoss): boolean {
   return sizeOf(loss) === 0;
 }
 
-function entryWrite(loss: SalvageLoss): StorageWrite {
+function assessedLossWrite(loss: SalvageLoss): StorageWrite {
   return { key: LOSS_KEY, value: isEmpty(loss) ? undefined : encodeMeta(LOSS_KEY, loss) };
 }
 

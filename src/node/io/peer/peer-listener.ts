@@ -25,7 +25,7 @@ import {
   PROOF_HEADER,
   proofOf,
   REFUSAL_HEADER,
-  refusalOf,
+  refusalOf as misdirectionOf,
   RUN_HEADER,
   secretBehind,
   UPGRADE_PROTOCOL,
@@ -41,11 +41,11 @@ const HEADERS_TIMEOUT_MS = 5_000;
 /** How often node:http checks for handshake timeouts. */
 const TIMEOUT_CHECK_MS = 500;
 /**
- * Rate limit for logging rejections, because anyone can connect under any id. It allows one line per interval for all
- * unrecognised nodes together, and one per member id.
+ * Rate limit for logging refusals, because anyone can connect under any id. It allows one line per interval for all
+ * non-members together, and one per member id.
  */
 const REFUSED_LOG_MS = 1_000;
-/** How long a rejection is reported after the last attempt. A rejected peer redials well within this time. */
+/** How long a refusal is reported after the last attempt. A refused peer redials well within this time. */
 const REFUSAL_REPORTED_MS = 10_000;
 /** How often to send a keepalive while a large frame is arriving; well within the peer's `peerSilenceMs`. */
 const KEEPALIVE_MS = 100;
@@ -64,6 +64,7 @@ export interface PeerListenerOptions {
   readonly address: Address;
   readonly tlsOptional: Config["tlsOptional"];
   readonly payloadBytesMax: number;
+  /** Reading from a peer pauses while this many bytes of responses are queued for it. */
   readonly peerQueueBytesMax: number;
 }
 
@@ -98,6 +99,9 @@ interface Inbound {
  * challenge, and the second proves the secret and upgrades the socket. From then on the socket carries that peer's
  * requests as frames, which go to `handler`. A "run" is a random id of one process, which reveals two processes with
  * the same node id.
+ *
+ * A "refusal" is the reason, as text, why a peer may not connect. Both requests are checked for one, by
+ * `#checkHandshake`. A non-member is refused unless it is a coordinator-only node.
  */
 export class PeerListener {
   readonly #options: PeerListenerOptions;
@@ -107,8 +111,8 @@ export class PeerListener {
   readonly #challenges = new WeakMap<Socket, string>();
   readonly #connections = new Map<NodeId, Inbound>();
   readonly #sockets = new Set<Socket>();
-  /** For `refusalOf`: the last rejection of each member that was caused by its node info. */
-  readonly #recentRejections = new Map<
+  /** Each member's last refusal that its node info caused, for the method `refusalOf`. */
+  readonly #nodeInfoRefusals = new Map<
     NodeId,
     { readonly refusal: string; readonly at: Instant }
   >();
@@ -116,7 +120,7 @@ export class PeerListener {
   #members: readonly ReachablePeer[] = [];
   /** The highest epoch (version of the partition layout) that an authenticated non-member has reported. */
   #nonMemberEpoch = 0;
-  /** For `#logRefused`: the last logged rejection per member. It keeps retrying, and each reason is logged once. */
+  /** Each member's last logged refusal. A refused member keeps retrying, and each reason is logged once. */
   readonly #loggedRefusals = new Map<
     NodeId,
     { readonly refusal: string; readonly loggedAt: Instant }
@@ -136,7 +140,7 @@ export class PeerListener {
       modules.certificates?.createServer({
         ...limits,
         allowPlaintext: options.tlsOptional === "all",
-        // A bad client certificate still passes the TLS handshake. `#refusal` checks it, and can tell the peer why.
+        // A bad client certificate still passes the TLS handshake. It is refused later, so the peer learns why.
         requestCert: true,
       }) ?? createServer(limits);
     this.#server.maxConnections = CONNECTIONS_MAX;
@@ -150,7 +154,7 @@ export class PeerListener {
     this.#server.on("secureConnection", (socket: Socket) => socket.on("error", () => {}));
     // The first request of the handshake. A sender with a later epoch gets a challenge although it is not a member.
     this.#server.on("request", (request, response) => {
-      const refusal = this.#hasLaterEpoch(request) ? undefined : this.#refusal(request);
+      const refusal = this.#hasLaterEpoch(request) ? undefined : this.#checkHandshake(request);
       if (refusal !== undefined) {
         response.writeHead(403, { [REFUSAL_HEADER]: encodeURIComponent(refusal) }).end();
         return;
@@ -177,7 +181,7 @@ export class PeerListener {
     return { host: bound.address, port: bound.port };
   }
 
-  /** Sets the members that may connect, and closes existing connections that would now be rejected. */
+  /** Sets the members that may connect, and closes existing connections that would now be refused. */
   accept(members: readonly ReachablePeer[]): void {
     this.#members = members;
     for (const [peer, { connection, nodeInfo }] of this.#connections) {
@@ -189,9 +193,12 @@ export class PeerListener {
     }
   }
 
-  /** Why a process with this peer's id was recently rejected because of its node info. */
+  /**
+   * Why a process with this peer's id was recently refused because of its node info. The transport adds it to the
+   * reason why the peer is unreachable. It is only a diagnostic: the process may not have authenticated.
+   */
   refusalOf(peer: NodeId): string | undefined {
-    const last = this.#recentRejections.get(peer);
+    const last = this.#nodeInfoRefusals.get(peer);
     const isRecent =
       last !== undefined && this.#modules.clock.now() < last.at + REFUSAL_REPORTED_MS;
     return isRecent ? last.refusal : undefined;
@@ -206,14 +213,14 @@ export class PeerListener {
     await closed;
   }
 
-  /** Why the sender of this handshake request may not connect, apart from a wrong proof; undefined if it may. */
-  #refusal(request: IncomingMessage): string | undefined {
+  /** Returns the refusal of a handshake request, and records or logs some. It does not check the proof. */
+  #checkHandshake(request: IncomingMessage): string | undefined {
     if (request.url !== PEER_PATH) return "this is a peer port";
-    const misdirected = refusalOf(request.headers, this.#options.identity);
+    const misdirected = misdirectionOf(request.headers, this.#options.identity);
     if (misdirected !== undefined) return misdirected;
     const from = request.headers["kv-peer-from"];
     const member = this.#members.find(({ id }) => id === from);
-    if (member === undefined) return this.#refusalOfUnknownPeer(request);
+    if (member === undefined) return this.#checkNonMember(request);
     const { id, addresses } = member;
     const isPlain = !(request.socket instanceof TLSSocket);
     // A plaintext socket only gets here if plaintext is allowed.
@@ -229,21 +236,22 @@ export class PeerListener {
     // This node's own link has reached another process under that id. The one at the member's address wins.
     const isDuplicate = run !== undefined && run !== request.headers[RUN_HEADER];
     const nodeInfo = nodeInfoIn(request.headers);
-    const rejection = this.#modules.refusalOfPeer?.(id, nodeInfo);
-    if (rejection !== undefined) {
-      this.#recentRejections.set(id, { refusal: rejection, at: this.#modules.clock.now() });
+    const infoRefusal = this.#modules.refusalOfPeer?.(id, nodeInfo);
+    if (infoRefusal !== undefined) {
+      this.#nodeInfoRefusals.set(id, { refusal: infoRefusal, at: this.#modules.clock.now() });
     }
-    const refusal = rejection ?? (isDuplicate ? duplicateIdReason(id) : undefined);
-    // The outbound link already logs the reason for the process at the member's address, but never sees a duplicate.
+    const refusal = infoRefusal ?? (isDuplicate ? duplicateIdReason(id) : undefined);
+    // A refused first request is normally not logged: this node's outbound link to that process logs the same reason.
+    // But no link goes to a duplicate.
     if (refusal !== undefined && isDuplicate) this.#logRefused(id, refusal);
     return refusal;
   }
 
   /**
-   * Why a non-member is rejected; it may not know yet that it was removed. A coordinator-only node is accepted from any
+   * Why a non-member is refused; it may not know yet that it was removed. A coordinator-only node is accepted from any
    * address, because members never dial it.
    */
-  #refusalOfUnknownPeer({ headers, socket }: IncomingMessage): string | undefined {
+  #checkNonMember({ headers, socket }: IncomingMessage): string | undefined {
     if (this.#members.length === 0) return LEFT_CLUSTER_REASON;
     const from = String(headers["kv-peer-from"]);
     const nodeInfo = nodeInfoIn(headers);
@@ -253,24 +261,25 @@ export class PeerListener {
     }
     if (!isNodeId(from)) return notMemberReason(from);
     const refusal = this.#modules.refusalOfPeer?.(from, nodeInfo);
-    // Only "was removed" and "belongs to another cluster" tell a non-member more than the general reason.
+    // A non-member is told only "was removed" or "belongs to another cluster". Any other reason becomes "not a member".
     return refusal !== undefined && isSentToUnknownPeer(from, refusal)
       ? refusal
       : notMemberReason(from);
   }
 
   /**
-   * Whether the request is from a non-member that reports a higher epoch than any seen so far. This node may have
-   * missed a membership change, so the sender is allowed to continue and authenticate. It is still rejected after that,
-   * but `onLaterEpoch` can then trust its epoch, and stop this node from serving with an outdated member list.
+   * Whether the request shows that this node may have missed a membership change. Say it lost its disk, and restarted
+   * with a `--peers` list from before n4 joined. n4 then dials it as a non-member with a higher epoch. n4 may go on to
+   * prove the secret, and only then is checked like any non-member. So `onLaterEpoch` can trust the epoch, and stop
+   * this node from serving with an outdated member list. `#nonMemberEpoch` makes that happen once per epoch.
    */
   #hasLaterEpoch({ headers, url }: IncomingMessage): boolean {
     const number = parseEpoch(headers["kv-peer-epoch"])?.number ?? 0;
     const { identity } = this.#options;
-    if (url !== PEER_PATH || refusalOf(headers, identity) !== undefined) return false;
+    if (url !== PEER_PATH || misdirectionOf(headers, identity) !== undefined) return false;
     if (this.#members.some(({ id }) => id === headers["kv-peer-from"])) return false;
-    // A sender that has only invited this node to join proves nothing: an operator may have given this node's address
-    // to another cluster by mistake.
+    // The sender must count this node as an established member. One that is only adding it proves nothing: an operator
+    // may have run `kv member add` with this node's address in another cluster.
     if (!claimsAsMember(nodeInfoIn(headers))) return false;
     return number > identity.epoch.number && number > this.#nonMemberEpoch;
   }
@@ -295,18 +304,18 @@ export class PeerListener {
     const { accepted } = identity.secret;
     // `head` has the bytes that followed the request. A dialler sends none before it has the response.
     const isUpgrade = challenge !== "" && head.length === 0 && headers.upgrade === UPGRADE_PROTOCOL;
-    // An index into `accepted`. The preferred proof is tried first, so that the newer secret wins if both sides have
-    // it.
-    const provenSecret = [headers[PREFERRED_PROOF_HEADER], headers[PROOF_HEADER]]
+    // During a secret rotation the dialler proves two secrets. The one that it prefers wins if this node accepts both.
+    const secretIndex = [headers[PREFERRED_PROOF_HEADER], headers[PROOF_HEADER]]
       .map((proof) => secretBehind(proof, "dialler", { accepted, challenge, headers }))
       .find((secret) => secret !== undefined);
-    const isProven = isUpgrade && provenSecret !== undefined;
+    const isProven = isUpgrade && secretIndex !== undefined;
     if (isProven && this.#hasLaterEpoch(request)) {
       this.#nonMemberEpoch = parseEpoch(headers["kv-peer-epoch"])?.number ?? 0;
       this.#modules.onLaterEpoch?.();
     }
     const refusal =
-      this.#refusal(request) ?? (isProven ? undefined : "the proof is wrong: the secrets differ");
+      this.#checkHandshake(request) ??
+      (isProven ? undefined : "the proof is wrong: the secrets differ");
     if (refusal !== undefined) {
       this.#logRefused(headers["kv-peer-from"], refusal);
       socket.write(
@@ -316,8 +325,8 @@ export class PeerListener {
       return;
     }
     const from = parseNodeId(String(headers["kv-peer-from"]));
-    // The proof has been checked, so `provenSecret` is defined.
-    const secret = accepted[provenSecret ?? 0];
+    // The proof has been checked, so `secretIndex` is defined.
+    const secret = accepted[secretIndex ?? 0];
     const response = {
       Connection: "Upgrade",
       Upgrade: UPGRADE_PROTOCOL,
@@ -370,28 +379,28 @@ export class PeerListener {
         handler(payload, (encode) => connection.append(correlation, encode), nodeInfo),
       onClose: (reason) => {
         if (this.#connections.get(peer)?.connection === connection) this.#connections.delete(peer);
-        this.#limitConnections();
+        this.#exemptWorkersFromLimit();
         telemetry.log.debug({ peer, reason }, "inbound peer connection ended");
       },
     });
     this.#connections.set(peer, { connection, run, nodeInfo });
     if (!isCoordinator(nodeInfo)) return;
-    this.#limitConnections();
+    this.#exemptWorkersFromLimit();
     socket.setTimeout(COORDINATOR_SILENCE_MS, () =>
       connection.destroy(`no traffic for ${COORDINATOR_SILENCE_MS} ms`),
     );
   }
 
   /**
-   * A member's worker processes (`--workers`) connect like coordinator-only nodes, but do not count towards the limit.
+   * Raises the connection limit by one for each worker process (`--workers`). They connect like coordinator-only nodes.
    */
-  #limitConnections(): void {
+  #exemptWorkersFromLimit(): void {
     const workers = [...this.#connections.keys()].filter(isWorkerId);
     this.#server.maxConnections = CONNECTIONS_MAX + workers.length;
   }
 }
 
-/** Other members log this if the node is added again while still running; it must be restarted to rejoin. */
+/** Sent to the members, which log it, if this node is added again without having been restarted. */
 const LEFT_CLUSTER_REASON =
   "this node has left the cluster; to add it again, restart it with an empty data directory";
 

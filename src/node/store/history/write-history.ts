@@ -38,7 +38,7 @@ import {
 
 /**
  * About 50 MiB of memory and 21 to 29 MiB on disk. A full table drops its oldest ids early. At 17,000 evictions a
- * second it still reaches back one minute, which is how far a retry is checked for an earlier attempt.
+ * second it still reaches back one minute of the usual 10. A retry is checked for an earlier attempt that far.
  */
 const HISTORY_ENTRIES_MAX = 2 ** 20;
 /** Spreads the removal of a burst's pages over later commits. */
@@ -57,7 +57,7 @@ interface WriteHistoryModules {
   readonly clock: Clock;
   /** The write fence: this node rejects client writes up to this timestamp, and may collect the tombstones below it. */
   readonly fence: () => HlcTimestamp;
-  /** Whether the history may be written to disk. An earlier release would not maintain it. */
+  /** Whether the history may be written to disk: not while a rollback to a release that ignores it is possible. */
   readonly isStored: () => boolean;
   /** The generation of the key's bucket, so that it does not find the write ids of an earlier bucket of that name. */
   readonly generationOf?: (key: RecordKey) => number;
@@ -85,36 +85,38 @@ interface WriteHistoryModules {
  * `find` returns it. So whatever loses ids must shorten `knownMs`: the table's limits, an unreadable page, and records
  * that arrive without their history, as in a resync (`noteGap`).
  *
- * Gaps and entries are dated in the history's own time (`#now`), which advances only while the node runs. It therefore
- * understates how far back the history reaches, which is safe.
+ * A gap is a time before which ids may be missing. Gaps and entries are dated in the history's own time (`#now`), which
+ * advances only while the node runs. It therefore understates how far back the history reaches, which is safe.
  *
  * A commit calls the `note…` methods for its records, then `stage` to add the changed pages to its batch, and `stored`
- * once that batch is written. The ids are kept in a `WriteIdTable`. An entry's `tag` is the hash of the write's
- * content, and its `flag` says that the write is known to be decided, and is not an abandoned Paxos proposal.
+ * once that batch is written. The ids are kept in a `WriteIdTable`. An entry's `tag` is a hash of the write's
+ * content or the increment's operands, which tells a retry from a reuse of the id. Its `flag` says that a `strong`
+ * write is known to be decided, and is not an abandoned Paxos proposal.
  */
 export class WriteHistory implements EvictedWrites {
   readonly #modules: WriteHistoryModules;
   readonly #table: WriteIdTable;
   /** By partition, the time before which writes may be missing. */
   readonly #gaps = new Float64Array(PARTITION_COUNT).fill(Number.NEGATIVE_INFINITY);
+  /** The latest gap of any partition. Only this is stored, so after a restart it applies to all partitions. */
   #latestGap = Number.NEGATIVE_INFINITY;
   /** The ids that `noteArrived` hides, with the number of their batch. Those of a failed batch stay hidden. */
-  readonly #uncommitted = new Map<string, number>();
+  readonly #hiddenIds = new Map<string, number>();
   #batch = 0;
   #gapCount = 0;
   /** Converts the monotonic clock to the history's time, which continues from the last stored page. */
   #timeOffsetMs: number;
   /** Evicted increments may be missing before this time. If `wasUnstored` it is 0, the history's start. */
   readonly #incrementsSince: number;
-  #stored: StoredExtent;
-  /** What `#stored` becomes when the staged batch is written; undefined if that batch has no pages. */
-  #staged: StoredExtent | undefined;
+  #onDisk: StoredExtent;
+  /** What `#onDisk` becomes when the staged batch is written; undefined if that batch has no pages. */
+  #onDiskAfterBatch: StoredExtent | undefined;
 
   private constructor(modules: WriteHistoryModules, first: number) {
     const { clock, entriesMax = HISTORY_ENTRIES_MAX } = modules;
     this.#modules = modules;
     this.#table = new WriteIdTable({ entriesMax, ageMsMax: RECENT_MS }, first);
-    this.#stored = { firstPage: 0, end: first, gapCount: 0 };
+    this.#onDisk = { firstPage: 0, end: first, gapCount: 0 };
     this.#timeOffsetMs = -awakeNow(clock);
     this.#incrementsSince = modules.wasUnstored === true ? 0 : Number.NEGATIVE_INFINITY;
   }
@@ -143,7 +145,8 @@ export class WriteHistory implements EvictedWrites {
   ): WriteHistory | undefined {
     const last = pages.at(-1);
     if (last === undefined) return new WriteHistory(modules, 0);
-    // The last page has the current header. Pages before its `first` entry are obsolete, and only await removal.
+    // Each page also records the table's oldest entry (`first`) and the gap as of its writing, so the last page is up
+    // to date. Pages before that entry only await removal.
     const current = pages.filter(({ number }) => number >= pageOfEntry(last.first));
     // The oldest page may begin before `last.first`. If it begins after it, the check in the loop fails.
     const history = new WriteHistory(modules, Math.min(current[0]?.from ?? 0, last.first));
@@ -155,7 +158,7 @@ export class WriteHistory implements EvictedWrites {
     history.#latestGap = last.completeSince;
     history.#gaps.fill(last.completeSince);
     history.#timeOffsetMs += last.time;
-    history.#stored = { firstPage: pages[0]?.number ?? 0, end: table.end, gapCount: 0 };
+    history.#onDisk = { firstPage: pages[0]?.number ?? 0, end: table.end, gapCount: 0 };
     return history;
   }
 
@@ -177,18 +180,17 @@ export class WriteHistory implements EvictedWrites {
     if (merged === undefined) return;
     // An id that is still hidden is moved to this batch, because its earlier batch may have failed.
     const hide = (id: KeyedId, isNew: boolean): void => {
-      if (isNew || this.#uncommitted.has(textOf(id)))
-        this.#uncommitted.set(textOf(id), this.#batch);
+      if (isNew || this.#hiddenIds.has(textOf(id))) this.#hiddenIds.set(textOf(id), this.#batch);
     };
     if (arrived !== merged) this.#addEvicted(key, arrived.recent, merged.recent, hide);
-    if (arrived.mode === "siblings") this.#noteUnlisted(key, arrived, hide);
+    if (arrived.mode === "siblings") this.#addUnlistedSiblings(key, arrived, hide);
   }
 
   /**
    * Adds the ids of old siblings that the incoming record still holds, but no longer lists among its last 16 writes.
    * This replica may never have had them in a list, so no eviction would add them.
    */
-  #noteUnlisted(
+  #addUnlistedSiblings(
     key: RecordKey,
     { entries, recent }: SiblingsRecord,
     onNoted: (id: KeyedId, isNew: boolean) => void,
@@ -213,12 +215,13 @@ export class WriteHistory implements EvictedWrites {
     }
   }
 
-  /** The id of a write up to this timestamp is not needed, because `knownMs` never reaches that far back. */
+  /** Ids up to this timestamp are not needed: `knownMs` reaches back to the fence or 10 minutes, whichever is older. */
   #agedUpTo(): number {
     const { clock, fence } = this.#modules;
     return Math.min(fence(), timestampOfMs(clock.wallMs() - RECENT_MS));
   }
 
+  /** Also called by a Paxos proposer, whose next proposal may need the ids before the local replica has committed. */
   noteEvicted(key: RecordKey, before: RecentWrites, after: RecentWrites): void {
     this.#addEvicted(key, before, after);
   }
@@ -295,7 +298,7 @@ export class WriteHistory implements EvictedWrites {
   find(key: RecordKey, idHash: WriteIdHash): PastWrite | undefined {
     if (this.#table.first === this.#table.end) return undefined;
     const id = this.#scopedToGeneration(key, keyedIdOf(key, idHash));
-    if (this.#uncommitted.size > 0 && this.#uncommitted.has(textOf(id))) return undefined;
+    if (this.#hiddenIds.size > 0 && this.#hiddenIds.has(textOf(id))) return undefined;
     const entries = this.#table.find(id);
     const entry = entries.find(({ flag }) => flag) ?? entries[0];
     return entry && { timestamp: entry.timestamp, contentHash: entry.tag, isDecided: entry.flag };
@@ -309,8 +312,8 @@ export class WriteHistory implements EvictedWrites {
     const wallMs = this.#modules.clock.wallMs();
     const msMax = attemptAgeMsMax(wallMs, fence);
     const recent = record?.recent ?? EMPTY_BYTES;
-    // A list that has evicted nothing is complete. That of a `strong` key evicts young entries only when it is full.
-    // The other modes also drop them by their timestamps, so even a short list may be incomplete.
+    // A gap loses only evicted ids, so it does not affect a key that has evicted none: one without a list, or a
+    // `strong` key whose list is not full. The other modes also evict by timestamp, so a short list proves nothing.
     if (recent.length === 0 || (record?.mode === "strong" && !isFull(recent))) return msMax;
     const gap = this.#gaps[partitionOfRecordKey(key)] ?? this.#latestGap;
     const rememberedMs = this.#now() - Math.max(gap, this.#table.droppedUpTo);
@@ -320,9 +323,9 @@ export class WriteHistory implements EvictedWrites {
 
   /** Adds to a batch all that has changed since the last batch that was stored. */
   stage(writes: StorageWrite[]): void {
-    const [table, stored, gapCount] = [this.#table, this.#stored, this.#gapCount];
+    const [table, stored, gapCount] = [this.#table, this.#onDisk, this.#gapCount];
     const { first, end } = table;
-    this.#staged = undefined;
+    this.#onDiskAfterBatch = undefined;
     this.#batch += 1;
     if ((stored.end === end && stored.gapCount === gapCount) || !this.#modules.isStored()) return;
     const completeSince = Math.max(this.#latestGap, table.droppedUpTo);
@@ -332,16 +335,16 @@ export class WriteHistory implements EvictedWrites {
     // Removes the pages whose entries the table has dropped.
     const firstPage = Math.min(pageOfEntry(first), stored.firstPage + PAGES_REMOVED_MAX);
     for (let page = stored.firstPage; page < firstPage; page++) writes.push(pageRemoval(page));
-    this.#staged = { firstPage, end, gapCount };
+    this.#onDiskAfterBatch = { firstPage, end, gapCount };
   }
 
   /** Called when the batch of the last `stage` has been written. */
   stored(): void {
-    this.#stored = this.#staged ?? this.#stored;
-    if (this.#uncommitted.size === 0) return;
+    this.#onDisk = this.#onDiskAfterBatch ?? this.#onDisk;
+    if (this.#hiddenIds.size === 0) return;
     // `stage` has already advanced `#batch`, so the batch that was just written is the previous one.
-    for (const [id, batch] of this.#uncommitted)
-      if (batch === this.#batch - 1) this.#uncommitted.delete(id);
+    for (const [id, batch] of this.#hiddenIds)
+      if (batch === this.#batch - 1) this.#hiddenIds.delete(id);
   }
 
   /** Mixes the bucket's generation into the id's hash. Generation 0, the first bucket of a name, changes nothing. */

@@ -25,7 +25,7 @@ export interface ClusterJson {
  * The body of `GET /v1/cluster`, without the buckets. Clients get it through `statusVisibleTo`. Some field names are
  * older than today's terms:
  *
- *     documentVersion  the version of the cluster configuration
+ *     documentVersion  the version of the cluster configuration; `version` is that of the software
  *     cutOff           describes the network partition that isolates this node
  *     diskLacks        what a read-only node's disk is short of; `diskShortfall` says how much must be freed
  *     kept             partitions that a rebalance left in place, because their new replica was down
