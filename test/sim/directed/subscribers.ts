@@ -71,7 +71,9 @@ export const SUBSCRIBERS: readonly Schedule[] = [
     run: async () => {
       const { stage, subscriber } = await openWithSubscriber();
       const { a, b, c, cluster, key } = stage;
-      const others = Array.from({ length: 5 }, (_, at) => `other-${at}`);
+      // The old position must lie between the key's entry in the new log and that log's end. So there are many more
+      // writes than keys, which the resync may log again.
+      const others = Array.from({ length: 30 }, (_, at) => `other-${at % 5}`);
       for (const other of others) await cluster.run(stage.put(a, other, "1", { w: 3 }));
       await stage.advance(10_000);
       await subscriber.follow([a]);

@@ -63,6 +63,14 @@ export const DELETES: Readonly<Record<string, Mutant>> = {
     file: "src/node/replica/replica",
     find: "timestampOfBallot(ballot) > fence() ?",
     replace: "true ?",
+    also: [
+      {
+        // The proposer would not even try the ballot, which hides the replica's fault from the schedule.
+        file: "src/coordinator/strong/pre-promised",
+        find: "promisedAt <= windowLimits().agedUpTo",
+        replace: "false",
+      },
+    ],
   },
   "registers-not-compared": {
     breaks: "the GC watermark passes a register whose replicas differ",

@@ -121,7 +121,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     file: "src/coordinator/siblings/siblings-sequencer",
     find: "const timestamp = timestampAfter({\n            own: assigned.timestamp,\n            newest: highestTimestamp(query.newest, before, context),\n        });",
     replace:
-      "const actor = modules.timestamps.actor; const held = before?.context.get(actor) ?? 0; const timestamp = Math.max(held, context.get(actor) ?? 0) + 1;",
+      "const own = modules.timestamps.actor; const held = before?.context.get(own) ?? 0; const timestamp = Math.max(held, context.get(own) ?? 0) + 1;",
     also: [
       {
         file: "src/node/store/directory",

@@ -64,8 +64,15 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     mode: "strong",
     checkers: ["one-effect", "linearizable-register"],
     file: "src/coordinator/strong/write-batch",
-    find: "registerValue && findRecent(registerValue.recent, identity.idHash)",
-    replace: "undefined",
+    find: "const known = findEarlierAttempt(prepared, plan) ??",
+    replace: "const known =",
+    also: [
+      {
+        file: "src/coordinator/strong/write-batch",
+        find: "otherAttemptFailure(plan, prepared) ??",
+        replace: "",
+      },
+    ],
   },
   "combined-condition-is-stale": {
     breaks: "a condition does not see the earlier writes of its proposal",
