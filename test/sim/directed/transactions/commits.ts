@@ -120,7 +120,9 @@ export const TRANSACTION_COMMITS: readonly Schedule[] = [
         hold(step, secondary, { holdsCopy: true }),
       );
       await stage.cluster.run(send([put(primary, "new"), put(secondary, "new")]));
-      await stage.cluster.run(stage.c.put(secondary, "later"));
+      // Enough writes to evict the transaction's id from the key's recent writes, where the lock step would find it.
+      for (let count = 0; count < 20; count++)
+        await stage.cluster.run(stage.c.put(secondary, "later"));
       for (const copy of copies) {
         copy.release();
         await stage.advance(50);
