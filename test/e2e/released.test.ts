@@ -219,7 +219,7 @@ test.skipIf(!needs("faketime")).each([
     let since = (await readFile(join(fixture, cursor), "utf8")).trim();
     const received = new Map<unknown, string>();
     for (let isCurrent = false; !isCurrent;) {
-      const page = await client.changesPage("news", { since, values: true });
+      const page = await client.changesPage("news", { since, values: true, timeoutMs: 30_000 });
       for (const change of page.changes) {
         received.set(change.key, change.kind === "value" ? change.text() : change.kind);
       }
