@@ -66,12 +66,22 @@ describe("builds with a deliberate bug (mutants)", () => {
     expect(violatedCheckers("condition-not-atomic", ...flags)).toContain("linearizable-register");
   });
 
-  test.skipIf(!needsLoopDisks())(
-    "a mutant that never fsyncs violates durability when all machines lose power",
+  describe.skipIf(!needsLoopDisks())(
+    "a mutant that never fsyncs, when all machines lose power",
     () => {
-      expect(violatedCheckers("fsync-off", "--faults", "power-all", "--time", "12")).toContain(
-        "durability",
-      );
+      const powerLoss = ["--faults", "power-all", "--time", "12"];
+
+      test("loses acknowledged keys of a set, which nothing overwrites", () => {
+        expect(violatedCheckers("fsync-off", "--workload", "set", ...powerLoss)).toContain(
+          "set-full",
+        );
+      });
+
+      // `durability` judges the final state. It sees the loss only if the clients have moved on to other keys by the
+      // restart. Otherwise they read the older values (`regular`), and then overwrite them.
+      test("loses acknowledged writes of a register, or returns the values before them", () => {
+        expect(violatedCheckers("fsync-off", ...powerLoss)).toMatch(/\b(durability|regular)\b/);
+      });
     },
   );
 });
