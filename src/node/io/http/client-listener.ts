@@ -52,9 +52,12 @@ export function createClientListener(
     if (servedHere + workers.connections >= connectionsMax) {
       socket.destroy();
       server.emit("drop");
-    } else if (!workers.handOver(socket, arrival())) {
-      servedHere += 1;
-      serve(socket.once("close", () => (servedHere -= 1)).resume());
+      return;
     }
+    if (workers.handOver(socket, arrival())) return;
+    servedHere += 1;
+    socket.once("close", () => (servedHere -= 1));
+    socket.resume();
+    serve(socket);
   });
 }

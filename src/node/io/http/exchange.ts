@@ -7,7 +7,7 @@ import { parseTraceparent, traceFields } from "../../../core/trace-context.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
 import type { Span, Tracer } from "../../../ports/tracing.ts";
 import { OPEN_ACCESS, type RequestAccess } from "./access/request-access.ts";
-import { UNCOUNTED_BYTES_MAX, type ClientBytes } from "./request/client-bytes.ts";
+import { UNCOUNTED_BYTES_MAX, type ClientBytes, type LargeBody } from "./request/client-bytes.ts";
 import type { HttpResponder } from "./response/http-responder.ts";
 import type { HttpDates } from "./response/http-dates.ts";
 import { PROBLEM_TYPE, problemBody, problemHeaders } from "./response/problem.ts";
@@ -19,7 +19,7 @@ import { BufferedRequest } from "./direct/buffered-request.ts";
 import type { Instant } from "../../../ports/clock.ts";
 import { receivedArrival, type SendTimes, type SharedArrival } from "./request/send-times.ts";
 
-/** A body up to this size is copied behind the headers, and both are sent in one write; see `#end`. */
+/** A body up to this size is copied behind the headers, and both are sent in one write; see `#writeBody`. */
 const SINGLE_WRITE_BYTES_MAX = 16 * 1024;
 /**
  * A stored value may be untrusted HTML. These headers stop a browser from running its scripts or loading its resources,
@@ -32,6 +32,16 @@ export const VALUE_SECURITY_HEADERS: readonly string[] = Object.entries({
 }).flat();
 
 /**
+ * How far a request and its response have got. A response counts from when its headers are written, even if they are
+ * still queued; `Exchange.isSent` says whether all of it has left.
+ *
+ *                         no response yet   response written
+ *     request incomplete  awaits-body       responded-early
+ *     request complete    in-progress       responded
+ */
+type Progress = "awaits-body" | "in-progress" | "responded-early" | "responded";
+
+/**
  * One HTTP request and its response, as the routes see them. It hides which of the two parsers read the request: the
  * fast path, whose `BufferedRequest` has its whole body, or node:http, whose body is a stream.
  *
@@ -40,9 +50,9 @@ export const VALUE_SECURITY_HEADERS: readonly string[] = Object.entries({
  *
  * It counts large bodies against the byte budget (`ClientBytes`), the limit on memory that clients can tie up:
  *
- * - Request: `readBody` first reserves the announced size (`acquireBudget`), which may wait. It then counts each chunk
+ * - Request: `readBody` first reserves the announced size (`reserveBody`), which may wait. It then counts each chunk
  *   that it has to collect from the stream (`holdBody`), which may fail. `releaseBody` undoes both.
- * - Response: `checkCapacity` rejects a read while the budget is exhausted. `#holdResponse` counts what is unsent.
+ * - Response: `checkResponseBudget` rejects a read if the budget is exhausted. `#holdResponse` counts what is unsent.
  *
  * An exchange ends with `respond` or `openStream` (the handler's result), `fail` (the handler threw), or `refuse` (the
  * server gives up on a malformed or slow request while the handler still waits for it).
@@ -78,34 +88,36 @@ export class Exchange {
   /** Undefined for a `BufferedRequest`. */
   readonly #incoming: IncomingMessage | undefined;
   readonly #response: HttpResponder;
-  readonly #lastOnConnection: () => boolean;
+  readonly #nodeClosesConnection: () => boolean;
   readonly #clientBytes: ClientBytes;
   readonly #sendTimes: SendTimes;
   /** The request may have waited in its socket while this process was frozen. */
   readonly #isAfterPause: boolean;
   readonly #dates: HttpDates;
   readonly #corsHeaders: readonly string[];
-  #bodyBytes = 0;
-  #releaseBudget: (() => void) | undefined;
-  /** The time spent in {@link acquireBudget}. */
-  #waitedMs = 0;
+
+  // The request body.
+  /** The request has no body, or the body has been read completely. */
+  #hasWholeBody: boolean;
+  #heldBodyBytes = 0;
+  #releaseReservation: (() => void) | undefined;
+  #reservationWaitMs = 0;
+
+  // The response.
+  #isExemptFromBudget = false;
+  #isLastOnConnection: boolean;
+  #stream: ResponseStream | "unopened" | "ends-when-opened" = "unopened";
   /** {@link refuse} has responded, so the handler's own response must be dropped. */
   #isRefused = false;
-  #closesConnection: boolean;
-  /** False after {@link respondOverBudget}. */
-  #needsBudget = true;
-  /** The request has no body, or the body has been read completely. */
-  #bodyTaken: boolean;
-  #stream: ResponseStream | undefined;
-  #mustEndStream = false;
+  /** For the span. */
   #errorCode: string | undefined;
 
   constructor(opts: {
     request: IncomingMessage | BufferedRequest;
     response: HttpResponder;
     requestId: string;
-    /** True while the node drains, so that the client reconnects to another node. */
-    lastOnConnection: () => boolean;
+    /** Called when the response starts. True, for example, in a drain, so that the client reconnects elsewhere. */
+    nodeClosesConnection: () => boolean;
     clientBytes: ClientBytes;
     sendTimes: SendTimes;
     dates: HttpDates;
@@ -118,14 +130,14 @@ export class Exchange {
     const { request } = opts;
     this.request = request;
     this.#incoming = request instanceof BufferedRequest ? undefined : request;
-    this.#bodyTaken = this.#incoming === undefined;
+    this.#hasWholeBody = this.#incoming === undefined;
     // After a request that offers an upgrade, node:http drops the bytes that arrived with it and reports no parse error
     // in the next request. The client would wait for a response that never comes.
-    this.#closesConnection = this.#incoming?.headers.upgrade !== undefined;
+    this.#isLastOnConnection = this.#incoming?.headers.upgrade !== undefined;
     this.requestId = opts.requestId;
     this.traceparent = traceparentOf(request);
     this.#response = opts.response;
-    this.#lastOnConnection = opts.lastOnConnection;
+    this.#nodeClosesConnection = opts.nodeClosesConnection;
     this.#clientBytes = opts.clientBytes;
     this.#sendTimes = opts.sendTimes;
     const now = opts.sendTimes.now();
@@ -151,33 +163,26 @@ export class Exchange {
     });
   }
 
-  /**
-   * How far the request and its response have got. A response counts from when its headers are written, even if they
-   * are still queued; {@link isSent} says whether all of it has left.
-   *
-   *                         no response yet   response written
-   *     request incomplete  awaits-body       sent-early
-   *     request complete    in-progress       sent
-   */
-  get response(): "awaits-body" | "in-progress" | "sent-early" | "sent" {
-    if (this.#response.headersSent) return this.#isRequestComplete ? "sent" : "sent-early";
+  // The state of the request and its connection.
+
+  get progress(): Progress {
+    if (this.#response.headersSent)
+      return this.#isRequestComplete ? "responded" : "responded-early";
     return this.#isRequestComplete ? "in-progress" : "awaits-body";
   }
 
   /** `request.complete` becomes true only a moment after node:http has handed over the last byte. */
   get #isRequestComplete(): boolean {
-    return this.#bodyTaken || this.incoming.complete;
-  }
-
-  /** The node:http request, for reading its body as a stream. */
-  get incoming(): IncomingMessage {
-    if (this.#incoming === undefined) throw new Error("a buffered request has no body stream");
-    return this.#incoming;
+    return this.#hasWholeBody || this.incoming.complete;
   }
 
   /** The whole response has been handed to the operating system. */
   get isSent(): boolean {
     return this.#response.writableFinished;
+  }
+
+  onceSent(then: () => void): void {
+    this.#response.once("finish", then);
   }
 
   /**
@@ -211,25 +216,30 @@ export class Exchange {
     return this.#isAfterPause || this.hasClientClosed;
   }
 
-  onceSent(then: () => void): void {
-    this.#response.once("finish", then);
+  /** @throws KvError from {@link siteRefusal} */
+  checkSite(): void {
+    const refusal = this.siteRefusal?.();
+    if (refusal !== undefined) throw refusal;
+  }
+
+  // The request body, in the order in which `readBody` uses these.
+
+  /**
+   * Waits until the announced size of a large body is reserved.
+   * @throws KvError `overloaded` if none becomes available in time
+   */
+  async reserveBody(body: LargeBody): Promise<void> {
+    const begun = performance.now();
+    this.#releaseReservation = await this.#clientBytes.reserve(this.incoming, body, this.user);
+    this.#reservationWaitMs = Math.round(performance.now() - begun);
   }
 
   /**
    * Sends `100 Continue` if the client is waiting for it. An HTTP/1.0 client would mistake it for the final response.
    */
-  requestBody(): void {
+  sendContinue(): void {
     const { headers, httpVersion } = this.request;
     if (headers.expect !== undefined && httpVersion !== "1.0") this.#serverResponse.writeContinue();
-  }
-
-  /**
-   * Marks a request that ends with its headers as complete. The empty read stops node:http from draining the request
-   * after the response, which would cost a full set of stream events.
-   */
-  endWithHead(): void {
-    this.#bodyTaken = true;
-    this.#incoming?.read(0);
   }
 
   /** @param length 0 if unknown. @returns undefined unless exactly the whole body is buffered; read the stream then */
@@ -237,24 +247,15 @@ export class Exchange {
     const { request } = this;
     if (request instanceof BufferedRequest) return request.takeBody();
     if (length === 0 || this.incoming.readableLength !== length) return undefined;
-    this.#bodyTaken = true;
+    this.#hasWholeBody = true;
     const body: Uint8Array = this.incoming.read();
     return body;
   }
 
-  /**
-   * Waits until the announced size of a large body is reserved.
-   * @throws KvError `overloaded` if none becomes available in time
-   */
-  async acquireBudget(body: Parameters<ClientBytes["enter"]>[1]): Promise<void> {
-    const begun = performance.now();
-    this.#releaseBudget = await this.#clientBytes.enter(this.incoming, body, this.user);
-    this.#waitedMs = Math.round(performance.now() - begun);
-  }
-
-  /** The client's timeout minus the time spent waiting for byte budget. */
-  remainingOf(timeoutMs: number | undefined): number | undefined {
-    return timeoutMs === undefined ? undefined : Math.max(1, timeoutMs - this.#waitedMs);
+  /** The node:http request, for reading its body as a stream. */
+  get incoming(): IncomingMessage {
+    if (this.#incoming === undefined) throw new Error("a buffered request has no body stream");
+    return this.#incoming;
   }
 
   /**
@@ -263,58 +264,53 @@ export class Exchange {
    * @returns an error if other requests have exhausted the budget; this body's own bytes never do
    */
   holdBody(bytes: number, outcome: Outcome): KvError | undefined {
-    const refusal = this.#clientBytes.refusal(outcome, this.user, this.#bodyBytes);
+    const refusal = this.#clientBytes.refusal(outcome, this.user, this.#heldBodyBytes);
     if (refusal !== undefined) return refusal;
-    this.#bodyBytes += bytes;
+    this.#heldBodyBytes += bytes;
     this.#clientBytes.holdBody(bytes, this.user);
     return undefined;
   }
 
+  /** The client's timeout minus the time spent waiting for byte budget. */
+  timeoutLeft(timeoutMs: number | undefined): number | undefined {
+    return timeoutMs === undefined ? undefined : Math.max(1, timeoutMs - this.#reservationWaitMs);
+  }
+
   /** Returns the body's share of the byte budget once the request has been handled. */
   releaseBody(): void {
-    if (this.#bodyBytes > 0) this.#clientBytes.releaseBody(this.#bodyBytes, this.user);
-    this.#bodyBytes = 0;
-    this.#releaseBudget?.();
+    if (this.#heldBodyBytes > 0) this.#clientBytes.releaseBody(this.#heldBodyBytes, this.user);
+    this.#heldBodyBytes = 0;
+    this.#releaseReservation?.();
   }
+
+  /**
+   * Marks a request that ends with its headers as complete. The empty read stops node:http from draining the request
+   * after the response, which would cost a full set of stream events.
+   */
+  markBodyless(): void {
+    this.#hasWholeBody = true;
+    this.#incoming?.read(0);
+  }
+
+  // The response.
 
   /**
    * {@link respond} calls this for a GET. A route whose response may be large calls it before it does the work.
    * @throws KvError `overloaded` if there is no byte budget for a large response
    */
-  checkCapacity(): void {
+  checkResponseBudget(): void {
     const refusal = this.#clientBytes.refusal("not-applied", this.user);
     if (refusal !== undefined) throw refusal;
   }
 
   /** Exempts the response from the byte budget. Monitoring and error responses are needed most when it is exhausted. */
-  respondOverBudget(): void {
-    this.#needsBudget = false;
-  }
-
-  /** The response is queued behind earlier ones on its connection. Many small responses can accumulate this way. */
-  get #isQueued(): boolean {
-    return this.#response.socket === null;
-  }
-
-  /** Counts the unsent part of the response against the byte budget until the client has read it. */
-  #holdResponse(): void {
-    const bytes = this.#response.writableLength;
-    if (bytes <= UNCOUNTED_BYTES_MAX && !this.#isQueued) return;
-    const { socket } = this.request;
-    if (socket.destroyed) return;
-    this.#clientBytes.holdResponse(socket, bytes, this.user);
-    this.onceSent(() => this.#clientBytes.releaseResponse(socket, bytes, this.user));
-  }
-
-  /** @throws KvError from {@link siteRefusal} */
-  checkSite(): void {
-    const refusal = this.siteRefusal?.();
-    if (refusal !== undefined) throw refusal;
+  exemptFromBudget(): void {
+    this.#isExemptFromBudget = true;
   }
 
   /** Closes the connection after this response, for example because the input after this request is invalid. */
   closeAfterwards(): void {
-    this.#closesConnection = true;
+    this.#isLastOnConnection = true;
   }
 
   /**
@@ -330,81 +326,35 @@ export class Exchange {
       this.access.recheck();
       this.checkSite();
     }
-    const counts = body !== undefined && (body.length > UNCOUNTED_BYTES_MAX || this.#isQueued);
-    // The response to a write is never refused, because the write has taken effect. Reads by POST check the budget in
-    // their routes.
-    if (counts && this.#needsBudget && this.request.method === "GET") this.checkCapacity();
+    if (body !== undefined && this.#needsResponseBudget(body)) this.checkResponseBudget();
     if (!this.#isRequestComplete) this.#discardBody();
     this.#writeHead(status, headers, body);
     if (body === undefined || this.request.method === "HEAD") this.#response.end();
-    else this.#end(body);
+    else this.#writeBody(body);
   }
 
   /**
-   * In a worker process: sends the main process's response to a request that was relayed to it. That response already
-   * has the common headers. Only a request that node:http has parsed can get a stream.
+   * Only a GET can be refused here. A write has taken effect, so its response must be sent, and reads by POST check the
+   * budget in their routes.
    */
-  respondRelayed(status: number, headers: string[], body: Uint8Array | IncomingMessage): void {
-    const isStream = body instanceof IncomingMessage;
-    if (this.#isRefused) return isStream ? void body.destroy() : undefined;
-    if (!isStream && body.length > UNCOUNTED_BYTES_MAX && this.#isRead) this.checkCapacity();
-    // The rest of the request is discarded below, so the connection cannot be reused.
-    if (!this.#isRequestComplete) this.#closesConnection = true;
-    // Stop forwarding the request's body, which is no longer wanted.
-    this.#incoming?.unpipe().resume();
-    if (!this.#isRequestComplete) this.#discardBody();
-    this.#sendTimes.responding(this.request.socket);
-    if (this.#closesConnection || this.#lastOnConnection()) headers.push("Connection", "close");
-    this.#response.writeHead(status, headers);
-    if (!isStream) return this.#end(body);
-    if (!body.complete) this.#serverResponse.flushHeaders();
-    // After a failure on either side, both are destroyed.
-    pipeline(body, this.#serverResponse, () => {});
+  #needsResponseBudget(body: Uint8Array | string): boolean {
+    if (this.#isExemptFromBudget || this.request.method !== "GET") return false;
+    return body.length > UNCOUNTED_BYTES_MAX || this.#isQueued;
   }
 
-  /**
-   * Starts a streamed response.
-   * @param headers as for {@link respond}
-   */
-  openStream(headers: string[]): ResponseStream {
-    if (!this.#isRefused) {
-      this.#writeHead(200, [...headers, ...VALUE_SECURITY_HEADERS]);
-      this.#serverResponse.flushHeaders();
-    }
-    this.#stream = new ResponseStream(this.#serverResponse, {
-      socket: this.request.socket,
-      clientBytes: this.#clientBytes,
-      user: this.user,
-    });
-    if (this.#mustEndStream) this.#stream.end();
-    return this.#stream;
+  /** The response is queued behind earlier ones on its connection. Many small responses can accumulate this way. */
+  get #isQueued(): boolean {
+    return this.#response.socket === null;
   }
 
-  get #serverResponse(): ServerResponse {
-    if (this.#response instanceof ServerResponse) return this.#response;
-    throw new Error("a buffered request cannot have a streamed response");
-  }
-
-  /**
-   * For a node that drains. Ends a streamed response, which would otherwise stay open for as long as the client likes.
-   * A stream that is opened later ends at once.
-   */
-  endStream(): void {
-    this.#mustEndStream = true;
-    this.endOpenStream();
-  }
-
-  /**
-   * For a half-close. Unlike {@link endStream}, it spares a stream that is not open yet: that still sends its first
-   * page, and then sees {@link hasClientClosed}.
-   */
-  endOpenStream(): void {
-    this.#stream?.end();
-  }
-
-  /** The request is a retried write, so an earlier attempt may have been applied even if this one fails. */
-  get #isRetriedWrite(): boolean {
-    return !this.#isRead && Number(this.request.headers["kv-attempt"]) >= 2;
+  /** For a response that is sent while the client may still be sending the body. */
+  #discardBody(): void {
+    const { incoming } = this;
+    incoming.removeAllListeners("data");
+    incoming.resume();
+    // node:http calls this after the last response of a connection, and has no option for a lingering close.
+    const { socket } = incoming;
+    socket.destroySoon = (): void => closeLingering(socket);
   }
 
   /** Also notes the time: the client's next request on this connection gets its {@link sentAfter} from it. */
@@ -414,7 +364,8 @@ export class Exchange {
     // node:http's cached date can be slightly old, and Last-Modified must not be later than Date.
     headers.push("Date", this.#dates.now());
     if (this.traceparent !== undefined) headers.push("traceparent", this.traceparent);
-    if (this.#closesConnection || this.#lastOnConnection()) headers.push("Connection", "close");
+    if (this.#isLastOnConnection || this.#nodeClosesConnection())
+      headers.push("Connection", "close");
     if (this.#corsHeaders.length > 0) headers.push(...this.#corsHeaders);
     if (body !== undefined) {
       headers.push(...this.securityHeaders);
@@ -436,7 +387,7 @@ export class Exchange {
    * Writes a short binary body as latin1 text, which node:http concatenates with the headers. Corking and writing
    * before `end` sends both in one plain write; `end(text)` would add an empty chunk and need a writev.
    */
-  #end(body: Uint8Array | string): void {
+  #writeBody(body: Uint8Array | string): void {
     if (typeof body === "string" || body.length > SINGLE_WRITE_BYTES_MAX) {
       this.#response.end(body);
       this.#holdResponse();
@@ -449,13 +400,86 @@ export class Exchange {
     if (this.#isQueued) this.#holdResponse();
   }
 
-  /** Sends an error on behalf of the handler, which is still waiting for the rest of the request. */
-  refuse(error: KvError): void {
-    this.#respondWithProblem(error);
-    this.#isRefused = true;
-    // The handler may never finish, because node:http emits no more request events after the response.
-    this.releaseBody();
+  /** Counts the unsent part of the response against the byte budget until the client has read it. */
+  #holdResponse(): void {
+    const bytes = this.#response.writableLength;
+    if (bytes <= UNCOUNTED_BYTES_MAX && !this.#isQueued) return;
+    const { socket } = this.request;
+    if (socket.destroyed) return;
+    this.#clientBytes.holdResponse(socket, bytes, this.user);
+    this.onceSent(() => this.#clientBytes.releaseResponse(socket, bytes, this.user));
   }
+
+  // Relayed and streamed responses.
+
+  /**
+   * In a worker process: sends the main process's response to a request that was relayed to it. That response already
+   * has the common headers. Only a request that node:http has parsed can get a stream.
+   */
+  respondRelayed(status: number, headers: string[], body: Uint8Array | IncomingMessage): void {
+    const isStream = body instanceof IncomingMessage;
+    if (this.#isRefused) {
+      if (isStream) body.destroy();
+      return;
+    }
+    if (!isStream && body.length > UNCOUNTED_BYTES_MAX && this.#isRead) this.checkResponseBudget();
+    // The rest of the request is discarded below, so the connection cannot be reused.
+    if (!this.#isRequestComplete) this.#isLastOnConnection = true;
+    // Stop forwarding the request's body, which is no longer wanted.
+    this.#incoming?.unpipe().resume();
+    if (!this.#isRequestComplete) this.#discardBody();
+    this.#sendTimes.responding(this.request.socket);
+    if (this.#isLastOnConnection || this.#nodeClosesConnection())
+      headers.push("Connection", "close");
+    this.#response.writeHead(status, headers);
+    if (!isStream) return this.#writeBody(body);
+    if (!body.complete) this.#serverResponse.flushHeaders();
+    // After a failure on either side, both are destroyed.
+    pipeline(body, this.#serverResponse, () => {});
+  }
+
+  /**
+   * Starts a streamed response.
+   * @param headers as for {@link respond}
+   */
+  openStream(headers: string[]): ResponseStream {
+    if (!this.#isRefused) {
+      this.#writeHead(200, [...headers, ...VALUE_SECURITY_HEADERS]);
+      this.#serverResponse.flushHeaders();
+    }
+    const stream = new ResponseStream(this.#serverResponse, {
+      socket: this.request.socket,
+      clientBytes: this.#clientBytes,
+      user: this.user,
+    });
+    if (this.#stream === "ends-when-opened") stream.end();
+    this.#stream = stream;
+    return stream;
+  }
+
+  /**
+   * For a node that drains. Ends a streamed response, which would otherwise stay open for as long as the client likes.
+   * A stream that is opened later ends at once.
+   */
+  endStream(): void {
+    if (this.#stream instanceof ResponseStream) this.#stream.end();
+    else this.#stream = "ends-when-opened";
+  }
+
+  /**
+   * For a half-close. Unlike {@link endStream}, it spares a stream that is not open yet: that still sends its first
+   * page, and then sees {@link hasClientClosed}.
+   */
+  endOpenStream(): void {
+    if (this.#stream instanceof ResponseStream) this.#stream.end();
+  }
+
+  get #serverResponse(): ServerResponse {
+    if (this.#response instanceof ServerResponse) return this.#response;
+    throw new Error("a buffered request cannot have a streamed response");
+  }
+
+  // Error responses.
 
   /** Sends an error response. Anything but a KvError is a bug: it is logged in full, and the client gets `internal`. */
   fail(error: unknown, { log, metrics }: Telemetry): void {
@@ -480,30 +504,34 @@ export class Exchange {
     }
   }
 
+  /** Sends an error on behalf of the handler, which is still waiting for the rest of the request. */
+  refuse(error: KvError): void {
+    this.#respondWithProblem(error);
+    this.#isRefused = true;
+    // The handler may never finish, because node:http emits no more request events after the response.
+    this.releaseBody();
+  }
+
   #respondWithProblem(raised: KvError): void {
-    this.respondOverBudget();
+    this.exemptFromBudget();
     // A 404 is the result of a read too, so it needs the same check of the site as a value.
-    const cause =
-      (raised.code === "key-not-found" && this.#isRead && this.siteRefusal?.()) || raised;
+    const isReadResult = raised.code === "key-not-found" && this.#isRead;
+    const siteError = isReadResult ? this.siteRefusal?.() : undefined;
+    const cause = siteError ?? raised;
     // `inDoubt` changes the error's outcome to `unknown`.
     const error = this.#isRetriedWrite ? inDoubt(cause) : cause;
     this.#errorCode = error.code;
     const headers = [...problemHeaders(error), "Content-Type", PROBLEM_TYPE];
     const body = problemBody(error, this.requestId);
     // The rest of this request is discarded, so the connection cannot be reused.
-    if (!this.#isRequestComplete) this.#closesConnection = true;
+    if (!this.#isRequestComplete) this.#isLastOnConnection = true;
     // After a mirror's failover, DNS or a load balancer may send a new connection to the site that accepts writes.
-    if (error.code === "bucket-read-only") this.#closesConnection = true;
+    if (error.code === "bucket-read-only") this.#isLastOnConnection = true;
     this.respond(error.status, headers, body);
   }
 
-  /** For a response that is sent while the client may still be sending the body. */
-  #discardBody(): void {
-    const { incoming } = this;
-    incoming.removeAllListeners("data");
-    incoming.resume();
-    // node:http calls this after the last response of a connection, and has no option for a lingering close.
-    const { socket } = incoming;
-    socket.destroySoon = (): void => closeLingering(socket);
+  /** The request is a retried write, so an earlier attempt may have been applied even if this one fails. */
+  get #isRetriedWrite(): boolean {
+    return !this.#isRead && Number(this.request.headers["kv-attempt"]) >= 2;
   }
 }

@@ -99,10 +99,10 @@ export class HttpApi {
   readonly #server: Server;
   /** The same as `#server`, unless the member has workers. */
   readonly #listener: NetServer;
-  readonly #relay: RelayClient | undefined;
+  readonly #relayToMember: RelayClient | undefined;
   #relayServer: Server | undefined;
-  /** The connections on which workers relay requests. */
-  readonly #fromWorkers = new Set<Duplex>();
+  /** In the member: the connections on which workers relay requests. */
+  readonly #workerConnections = new Set<Duplex>();
   /** In a worker: how many more connections to close, so that their clients reconnect to other workers. */
   #connectionsToShed = 0;
   /** Undefined without TLS. */
@@ -141,38 +141,16 @@ export class HttpApi {
     this.#originGuard = new OriginGuard(options, {
       cors: this.#cors,
       // Anyone who can reach the node has full access.
-      isOpen: users === undefined && (certificates === undefined || this.#allowPlaintext),
+      isUnprotected: users === undefined && (certificates === undefined || this.#allowPlaintext),
       isMember: (host) =>
         view.clusterConfig.layout.members.some(({ address }) => address.host === host),
     });
     this.#server = this.#createServer(modules.certificates);
     this.#listener = this.#createListener();
-    this.#relay = modules.member && new RelayClient(modules.member.relay, this.#sendTimes);
-    const serve = (request: IncomingMessage | BufferedRequest, response: HttpResponder): void =>
-      this.#serve(request, response);
-    this.#server.on("request", serve);
-    this.#server.on("checkContinue", serve);
-    this.#server.on("checkExpectation", serve);
-    const isPlain = modules.certificates === undefined;
-    const stuckMs = stuckMsOf(options);
-    if (isPlain) readDirectly({ ...options, stuckMs }, { server: this.#server, serve });
-    this.#handshakes = isPlain ? undefined : new Handshakes(this.#server);
-    this.#server.on(isPlain ? "connection" : "secureConnection", (socket: Socket) =>
-      this.#connected(socket),
-    );
-    this.#server.maxConnections = options.clientConnectionsMax;
-    // By default node:http silently drops headers beyond a certain number. Here only their total size is bounded.
-    this.#server.maxHeadersCount = 0;
-    // Otherwise node:http drops the responses in progress when a client half-closes. It has no option for this.
-    Object.assign(this.#server, { httpAllowHalfOpen: true });
-    this.#enforceLimits(options);
-    this.#server.on("connect", (_, socket) => {
-      // From here on node:http no longer listens to the socket, and an error without a listener ends the process.
-      socket.on("error", () => {});
-      socket.on("timeout", () => socket.destroy());
-      this.#refuse(new Error("CONNECT"), socket);
-    });
-    this.#server.on("clientError", (error, socket) => this.#refuse(error, socket));
+    this.#relayToMember = modules.member && new RelayClient(modules.member.relay, this.#sendTimes);
+    this.#handshakes = modules.certificates && new Handshakes(this.#server);
+    this.#receiveRequests();
+    this.#enforceLimits();
   }
 
   static async open(options: HttpApiOptions, modules: HttpApiModules): Promise<HttpApi> {
@@ -187,11 +165,13 @@ export class HttpApi {
     return api;
   }
 
+  // The path of a request.
+
   /** Wraps a parsed request in an `Exchange`, and begins it as soon as the earlier requests on its connection allow. */
   #serve(request: IncomingMessage | BufferedRequest, response: HttpResponder): void {
     // The parser continues with buffered bytes even after the socket is destroyed.
     if (request.socket.destroyed || !this.#admitPipelined(request.socket, response)) return;
-    if (!request.socket.writable) return this.#discard(request);
+    if (!request.socket.writable) return discard(request);
     const { dates, workers } = this.#modules;
     // For a request that a worker has relayed: the id that the worker gave it, and when it arrived there.
     const relayed = workers && RELAYED_CLIENTS.get(request.socket);
@@ -201,19 +181,20 @@ export class HttpApi {
       response,
       requestId: relayed?.requestId ?? requestIdOf(request) ?? this.#nextRequestId(),
       arrival: relayed?.arrival,
-      // Asked at the response: whether to close the connection. Closing a relayed request's connection also closes the
-      // client's, which is wanted only in a drain.
-      lastOnConnection: relayed === undefined ? this.#endsConnection : this.#isStopping,
+      // Closing a relayed request's connection also closes the client's, which is wanted only in a drain.
+      nodeClosesConnection:
+        relayed === undefined ? this.#decideToCloseConnection : this.#isNodeDraining,
       clientBytes: this.#clientBytes,
       sendTimes: this.#sendTimes,
       corsHeaders: this.#cors.headersFor(request),
     });
     const before = this.#connections.get(request.socket);
     this.#connections.set(request.socket, exchange);
-    // For a relayed request, the worker closes the client's connection. Only a streamed response must be ended here,
-    // because it would otherwise stay open for as long as the client likes.
-    if (this.#draining && relayed !== undefined) exchange.endStream();
-    else if (this.#draining) this.#endAfter(exchange);
+    if (this.#draining) {
+      // For a relayed request, the worker closes the client's connection. Only a streamed response must be ended here.
+      if (relayed === undefined) this.#closeAfter(exchange);
+      else exchange.endStream();
+    }
     // Only pipelined reads may overlap. A write and the request after it must take effect in order.
     if (before === undefined || exchange.mayOverlap(before)) this.#begin(exchange);
     else {
@@ -222,6 +203,31 @@ export class HttpApi {
         if (request.socket.writable) this.#begin(exchange);
       });
     }
+  }
+
+  /**
+   * Limits pipelining, because queued responses use memory for as long as the client does not read them.
+   * @returns false if the limit is exceeded; the connection has then been destroyed
+   */
+  #admitPipelined(socket: Duplex, response: HttpResponder): boolean {
+    // No earlier response on this connection is pending.
+    if (response.socket !== null) return true;
+    const waiting = (this.#queuedResponses.get(socket) ?? 0) + 1;
+    if (waiting > PIPELINED_MAX) {
+      this.#modules.telemetry.metrics.refused.with("pipelinedMax").add();
+      socket.destroy();
+      return false;
+    }
+    this.#queuedResponses.set(socket, waiting);
+    response.once("finish", () =>
+      this.#queuedResponses.set(socket, (this.#queuedResponses.get(socket) ?? 1) - 1),
+    );
+    return true;
+  }
+
+  #nextRequestId(): string {
+    this.#requestCount += 1;
+    return `${this.#modules.view.id}-${this.#requestCount.toString(36)}`;
   }
 
   /** Handles the request, turns any error into a response, and releases the body's share of the byte budget. */
@@ -251,8 +257,8 @@ export class HttpApi {
     const url = originForm(request.url ?? "");
     request.url = url;
     // Marks the request as complete, which saves the stream events of draining an empty body.
-    if (!hasBody(request)) exchange.endWithHead();
-    const relay = this.#relay;
+    if (!hasBody(request)) exchange.markBodyless();
+    const relay = this.#relayToMember;
     const rejection = this.#certificateRejectionOf(exchange);
     // In a worker process, a request that needs the member goes there unchecked.
     if (relay !== undefined && !this.#isForWorker(request)) return relay.relay(exchange, rejection);
@@ -260,20 +266,7 @@ export class HttpApi {
     // 1. Find the route.
     checkHost(request);
     checkCluster(exchange, this.#modules.view);
-    if (url.length > TARGET_LENGTH_MAX) {
-      throw new KvError(
-        "uri-too-long",
-        `the request target has more than ${TARGET_LENGTH_MAX} characters`,
-      );
-    }
-    const route = routeOf(url) ?? this.#modules.console?.routeOf(url);
-    if (route === undefined || !isEnabled(route, this.#modules)) {
-      const all = ROUTES.filter((one) => isEnabled(one, this.#modules)).map(({ path }) => path);
-      throw new KvError(
-        "route-not-found",
-        `no route matches the path of the request; the routes are ${all.join(", ")}`,
-      );
-    }
+    const route = this.#findRoute(url);
     const preflight = this.#cors.preflight(request, route.methods);
     if (preflight !== undefined) return exchange.respond(204, preflight);
     const { tracer } = this.#modules.telemetry;
@@ -294,24 +287,12 @@ export class HttpApi {
     }
     if (route.isOpen !== true) this.#checkOrigin(exchange, route.path);
     checkBody(request);
-    const condition = request.headers[MIRROR_HEADER];
-    if (condition !== undefined && route.isOpen !== true) {
-      const { view } = this.#modules;
-      // The client demands the site (cluster) that accepts a mirror's writes. A failover can change that while the
-      // request waits, so the exchange keeps the check and repeats it.
-      exchange.siteRefusal = () => mirrorRefusal(view.clusterConfig, String(condition));
-      exchange.checkSite();
-    }
+    const mirrorHeader = request.headers[MIRROR_HEADER];
+    if (mirrorHeader !== undefined && route.isOpen !== true)
+      this.#requireWritableSite(exchange, String(mirrorHeader));
 
     // 4. The route parses the rest, runs the operation and responds.
     return route.handle(exchange, this.#modules);
-  }
-
-  /** Whether this worker serves the request itself. Otherwise it relays it to the member. */
-  #isForWorker({ method, url = "" }: Exchange["request"]): boolean {
-    if (routeOf(url)?.isForWorkers !== true) return false;
-    if ((method === "GET" || method === "HEAD") && MEMBER_QUERY.test(url)) return false;
-    return this.#modules.member?.canCoordinate() === true;
   }
 
   #certificateRejectionOf({ request: { socket } }: Exchange): string | undefined {
@@ -321,13 +302,29 @@ export class HttpApi {
     );
   }
 
-  #checkOrigin({ request, requestId }: Exchange, route: string): void {
-    try {
-      this.#originGuard.check(request);
-    } catch (error) {
-      if (error instanceof KvError) this.#audit.denied({ request, requestId, route }, error);
-      throw error;
+  /** Whether this worker serves the request itself. Otherwise it relays it to the member. */
+  #isForWorker({ method, url = "" }: Exchange["request"]): boolean {
+    if (routeOf(url)?.isForWorkers !== true) return false;
+    if ((method === "GET" || method === "HEAD") && MEMBER_QUERY.test(url)) return false;
+    return this.#modules.member?.canCoordinate() === true;
+  }
+
+  #findRoute(url: string): Route {
+    if (url.length > TARGET_LENGTH_MAX) {
+      throw new KvError(
+        "uri-too-long",
+        `the request target has more than ${TARGET_LENGTH_MAX} characters`,
+      );
     }
+    const route = routeOf(url) ?? this.#modules.console?.routeOf(url);
+    if (route === undefined || !isEnabled(route, this.#modules)) {
+      const all = ROUTES.filter((one) => isEnabled(one, this.#modules)).map(({ path }) => path);
+      throw new KvError(
+        "route-not-found",
+        `no route matches the path of the request; the routes are ${all.join(", ")}`,
+      );
+    }
+    return route;
   }
 
   /** @throws KvError `forbidden` for a rejected certificate, `unauthenticated` */
@@ -346,6 +343,27 @@ export class HttpApi {
     );
     exchange.user = exchange.access.user.name;
   }
+
+  #checkOrigin({ request, requestId }: Exchange, route: string): void {
+    try {
+      this.#originGuard.check(request);
+    } catch (error) {
+      if (error instanceof KvError) this.#audit.denied({ request, requestId, route }, error);
+      throw error;
+    }
+  }
+
+  /**
+   * The client demands the site (cluster) that accepts a mirror's writes. A failover can change that while the request
+   * waits, so the exchange keeps the check and repeats it.
+   */
+  #requireWritableSite(exchange: Exchange, mirrorHeader: string): void {
+    const { view } = this.#modules;
+    exchange.siteRefusal = () => mirrorRefusal(view.clusterConfig, mirrorHeader);
+    exchange.checkSite();
+  }
+
+  // Setting up the server.
 
   #createServer(certificates: Certificates | undefined): Server {
     const { clientHeadersTimeoutMs, clientRequestTimeoutMs, clientIdleTimeoutMs, tlsClients } =
@@ -367,6 +385,10 @@ export class HttpApi {
     );
   }
 
+  get #allowPlaintext(): boolean {
+    return this.#options.tlsOptional !== "none";
+  }
+
   #createListener(): NetServer {
     const { workers } = this.#modules;
     if (workers === undefined) return this.#server;
@@ -377,34 +399,38 @@ export class HttpApi {
     });
   }
 
-  get #allowPlaintext(): boolean {
-    return this.#options.tlsOptional !== "none";
-  }
-
-  #connected(socket: Socket): void {
-    this.#connections.set(socket, undefined);
-    this.#sendTimes.connected(socket);
-    this.#showConnections();
-    // TLS sockets do not allow it by default.
-    socket.allowHalfOpen = true;
-    // A streamed response ends when the client half-closes. Other responses are still sent.
-    socket.once("end", () => this.#connections.get(socket)?.endOpenStream());
-    socket.once("close", () => {
-      this.#connections.delete(socket);
-      this.#fromWorkers.delete(socket);
-      this.#clientBytes.connectionClosed(socket);
-      this.#showConnections();
+  /** Passes the requests of both parsers to `#serve`, and invalid input to `#refuseInput`. */
+  #receiveRequests(): void {
+    const server = this.#server;
+    const serve = (request: IncomingMessage | BufferedRequest, response: HttpResponder): void =>
+      this.#serve(request, response);
+    server.on("request", serve);
+    server.on("checkContinue", serve);
+    server.on("checkExpectation", serve);
+    if (this.#modules.certificates === undefined) {
+      readDirectly({ ...this.#options, stuckMs: stuckMsOf(this.#options) }, { server, serve });
+      server.on("connection", (socket) => this.#trackConnection(socket));
+    } else {
+      server.on("secureConnection", (socket: Socket) => this.#trackConnection(socket));
+    }
+    // Otherwise node:http drops the responses in progress when a client half-closes. It has no option for this.
+    Object.assign(server, { httpAllowHalfOpen: true });
+    server.on("connect", (_, socket) => {
+      // From here on node:http no longer listens to the socket, and an error without a listener ends the process.
+      socket.on("error", () => {});
+      socket.on("timeout", () => socket.destroy());
+      this.#refuseInput(new Error("CONNECT"), socket);
     });
-    // The worker has already checked the certificate of a client whose requests it relays.
-    const mustVerify = this.#options.tlsClients === "verified" && !this.#fromWorkers.has(socket);
-    const rejection = mustVerify ? certificateRejection(socket) : undefined;
-    if (rejection !== undefined) this.#certificateRejections.set(socket, rejection);
+    server.on("clientError", (error, socket) => this.#refuseInput(error, socket));
   }
 
-  #enforceLimits(options: HttpApiOptions): void {
+  #enforceLimits(): void {
+    this.#server.maxConnections = this.#options.clientConnectionsMax;
+    // By default node:http silently drops headers beyond a certain number. Here only their total size is bounded.
+    this.#server.maxHeadersCount = 0;
     const { refused } = this.#modules.telemetry.metrics;
     this.#listener.on("drop", () => refused.with("clientConnectionsMax").add());
-    this.#server.setTimeout(stuckMsOf(options), (socket) => {
+    this.#server.setTimeout(stuckMsOf(this.#options), (socket) => {
       // An idle connection ends here too, but is not counted as refused.
       if (this.#connections.get(socket)?.isSent === false) {
         refused.with("clientRequestTimeoutMs").add();
@@ -413,8 +439,42 @@ export class HttpApi {
     });
   }
 
+  get address(): Address {
+    const bound = this.#listener.address();
+    if (bound === null || typeof bound === "string") return this.#options.address;
+    return { host: bound.address, port: bound.port };
+  }
+
+  // Connections.
+
+  #trackConnection(socket: Socket): void {
+    this.#connections.set(socket, undefined);
+    this.#sendTimes.connected(socket);
+    this.#updateConnectionsMetric();
+    // TLS sockets do not allow it by default.
+    socket.allowHalfOpen = true;
+    // A streamed response ends when the client half-closes. Other responses are still sent.
+    socket.once("end", () => this.#connections.get(socket)?.endOpenStream());
+    socket.once("close", () => {
+      this.#connections.delete(socket);
+      this.#workerConnections.delete(socket);
+      this.#clientBytes.connectionClosed(socket);
+      this.#updateConnectionsMetric();
+    });
+    // The worker has already checked the certificate of a client whose requests it relays.
+    const mustVerify =
+      this.#options.tlsClients === "verified" && !this.#workerConnections.has(socket);
+    const rejection = mustVerify ? certificateRejection(socket) : undefined;
+    if (rejection !== undefined) this.#certificateRejections.set(socket, rejection);
+  }
+
+  #updateConnectionsMetric(): void {
+    const clients = this.#connections.size - this.#workerConnections.size;
+    this.#modules.telemetry.metrics.clientConnections.with().set(clients);
+  }
+
   /** Responds to input that is not a valid request, or to a failed TLS handshake, and closes the connection. */
-  #refuse(error: Error, socket: Duplex): void {
+  #refuseInput(error: Error, socket: Duplex): void {
     // A socket that is not among the connections has failed its handshake. If its client sent plain HTTP, the response
     // goes to the TCP socket beneath it. No other such client could read a response.
     const target = this.#connections.has(socket)
@@ -434,18 +494,27 @@ export class HttpApi {
     if (problem !== undefined) problems.with(problem.code).add();
   }
 
-  #nextRequestId(): string {
-    this.#requestCount += 1;
-    return `${this.#modules.view.id}-${this.#requestCount.toString(36)}`;
-  }
+  /** Called when a response starts. A client whose connection is closed reconnects to another process or node. */
+  readonly #decideToCloseConnection = (): boolean => {
+    if (this.#connectionsToShed !== 0) {
+      this.#connectionsToShed -= 1;
+      return true;
+    }
+    // A member keeps a connection only while no worker is available.
+    return this.#isNodeDraining() || this.#modules.workers?.isAvailable === true;
+  };
+
+  readonly #isNodeDraining = (): boolean => this.#modules.view.state === "draining";
+
+  // Worker processes.
 
   async #startWorkers(workers: Workers): Promise<void> {
     const options = { ...this.#options, workers: workers.count };
     const { server, address } = await openRelayServer(options, (request, response) => {
       const { socket } = request;
-      if (!this.#fromWorkers.has(socket)) {
-        this.#fromWorkers.add(socket);
-        this.#connected(socket);
+      if (!this.#workerConnections.has(socket)) {
+        this.#workerConnections.add(socket);
+        this.#trackConnection(socket);
       }
       this.#serve(request, response);
     });
@@ -468,11 +537,7 @@ export class HttpApi {
     this.#connectionsToShed = count;
   }
 
-  get address(): Address {
-    const bound = this.#listener.address();
-    if (bound === null || typeof bound === "string") return this.#options.address;
-    return { host: bound.address, port: bound.port };
-  }
+  // Shutdown.
 
   /** Stops accepting connections, and resolves when every response in flight has been sent. */
   async drain(): Promise<void> {
@@ -486,20 +551,28 @@ export class HttpApi {
     this.#handshakes?.end();
     for (const [socket, newest] of this.#connections) {
       // A worker's connection stays open, because the worker may still have requests to relay.
-      if (this.#fromWorkers.has(socket)) newest?.endStream();
+      if (this.#workerConnections.has(socket)) newest?.endStream();
       else if (newest === undefined || newest.isSent) socket.destroy();
       else {
-        this.#endAfter(newest);
+        this.#closeAfter(newest);
         newest.endStream();
       }
     }
     // A worker has no listener that would wait for its connections.
-    const adopted = this.#relay === undefined ? [] : [...this.#connections.keys()];
+    const adopted = this.#relayToMember === undefined ? [] : [...this.#connections.keys()];
     const ends = adopted.map((socket) => new Promise((resolve) => socket.once("close", resolve)));
     await Promise.all([closed, workersDrained, ...ends]);
     this.#relayServer?.close().closeAllConnections();
     this.#server.close(); // stops node:http's timer
     this.#audit.flush();
+  }
+
+  /** Closes the connection after this response, which may lack `Connection: close` if it started before the drain. */
+  #closeAfter(exchange: Exchange): void {
+    const { socket } = exchange.request;
+    exchange.onceSent(() => {
+      if (this.#connections.get(socket) === exchange) socket.destroySoon();
+    });
   }
 
   /** Destroys all remaining connections. */
@@ -509,61 +582,14 @@ export class HttpApi {
     // node:http does not know the connections on the fast path.
     for (const socket of this.#connections.keys()) socket.destroy();
   }
+}
 
-  #showConnections(): void {
-    const clients = this.#connections.size - this.#fromWorkers.size;
-    this.#modules.telemetry.metrics.clientConnections.with().set(clients);
-  }
-
-  readonly #isStopping = (): boolean => this.#modules.view.state === "draining";
-
-  /**
-   * Whether the next response closes its connection, so that the client reconnects elsewhere. That is so if this worker
-   * is shedding connections, if the node is draining, or if this member took the connection while no worker was
-   * available and one is now.
-   */
-  readonly #endsConnection = (): boolean => {
-    if (this.#connectionsToShed === 0)
-      return this.#isStopping() || this.#modules.workers?.isAvailable === true;
-    this.#connectionsToShed -= 1;
-    return true;
-  };
-
-  /**
-   * Drops a request that arrives after this side has ended the connection, and so can get no response. Its body is
-   * still read, because the client could otherwise block while it sends.
-   */
-  #discard(request: IncomingMessage | BufferedRequest): void {
-    if (request instanceof IncomingMessage) request.resume();
-  }
-
-  /**
-   * Limits pipelining, because queued responses use memory for as long as the client does not read them.
-   * @returns false if the limit is exceeded; the connection has then been destroyed
-   */
-  #admitPipelined(socket: Duplex, response: HttpResponder): boolean {
-    // No earlier response on this connection is pending.
-    if (response.socket !== null) return true;
-    const waiting = (this.#queuedResponses.get(socket) ?? 0) + 1;
-    if (waiting > PIPELINED_MAX) {
-      this.#modules.telemetry.metrics.refused.with("pipelinedMax").add();
-      socket.destroy();
-      return false;
-    }
-    this.#queuedResponses.set(socket, waiting);
-    response.once("finish", () =>
-      this.#queuedResponses.set(socket, (this.#queuedResponses.get(socket) ?? 1) - 1),
-    );
-    return true;
-  }
-
-  /** Closes the connection after this response, which may lack `Connection: close` if it started before the drain. */
-  #endAfter(exchange: Exchange): void {
-    const { socket } = exchange.request;
-    exchange.onceSent(() => {
-      if (this.#connections.get(socket) === exchange) socket.destroySoon();
-    });
-  }
+/**
+ * Drops a request that arrives after this side has ended the connection, and so can get no response. Its body is still
+ * read, because the client could otherwise block while it sends.
+ */
+function discard(request: IncomingMessage | BufferedRequest): void {
+  if (request instanceof IncomingMessage) request.resume();
 }
 
 /**

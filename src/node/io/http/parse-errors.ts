@@ -24,16 +24,7 @@ export class ParseErrors {
   }
 
   /**
-   * What the client gets depends on the state of the connection's latest valid request:
-   *
-   *     no such request                the error, as a response of its own
-   *     awaits-body                    the error, as that request's response: its body is what failed
-   *     in-progress                    no error; that request's response will have `Connection: close`
-   *     sent or sent-early, queued     no error; the connection closes once the response has left
-   *     sent-early, and it has left    no error: the bad input belongs to a request that has its response
-   *     sent, and it has left          the error, as a response of its own: the bad input is a new request
-   *
-   * `sent-early` means that the response was written before the request's body had arrived.
+   * What the client gets depends on how far the connection's latest valid request has got.
    *
    * @returns the error that was sent to the client, if any
    */
@@ -44,22 +35,33 @@ export class ParseErrors {
     const problem = this.#problemOf(error);
     // The connection is already closing.
     if (!socket.writable) return undefined;
-    if (newest?.response === "sent-early" && newest.isSent) {
-      closeLingering(socket);
-      return undefined;
+    if (newest === undefined) {
+      sendProblemAndClose(socket, problem, requestId);
+      return problem;
     }
-    if (newest?.response === "in-progress") {
+    const { progress } = newest;
+    if (progress === "awaits-body") {
+      // The bad input is that request's body, so the error is its response.
+      newest.refuse(problem);
+      return problem;
+    }
+    if (progress === "in-progress") {
+      // Its response will have `Connection: close`.
       newest.closeAfterwards();
       return undefined;
     }
-    if (newest !== undefined && newest.response !== "awaits-body" && !newest.isSent) {
-      // The latest response is queued with its headers already written, so the only signal left is to close the
-      // connection.
+    if (!newest.isSent) {
+      // Its response is queued with the headers already written, so the only signal left is to close the connection.
       newest.onceSent(() => closeLingering(socket));
       return undefined;
     }
-    if (newest?.response === "awaits-body") newest.refuse(problem);
-    else sendProblemAndClose(socket, problem, requestId);
+    if (progress === "responded-early") {
+      // The bad input is the rest of a request that already has its response.
+      closeLingering(socket);
+      return undefined;
+    }
+    // That request is finished, so the bad input is a new one.
+    sendProblemAndClose(socket, problem, requestId);
     return problem;
   }
 

@@ -109,21 +109,12 @@ export class RelayClient {
     const { socket, url = "" } = exchange.request;
     // These may have large responses. If this worker has no memory budget left for those, refuse before any work.
     if (url.startsWith("/v1/batch") || url.startsWith("/v1/transaction/read"))
-      exchange.checkCapacity();
+      exchange.checkResponseBudget();
     // A debug request, such as a CPU profile, may send nothing for a long time, so extend the idle timeout. node:http
     // resets it after the response.
     if (url.startsWith("/v1/debug/"))
       socket.setTimeout((socket.timeout ?? 0) + DEBUG_SECONDS_MAX * 1_000);
-    // Wait for this connection's previous request: each takes a socket of the member, and a client may pipeline 100.
-    const previous = this.#lastRequestEnded.get(socket) ?? Promise.resolve();
-    const sent = previous.then(() =>
-      socket.destroyed ? undefined : this.#send(exchange, certificateRejection),
-    );
-    this.#lastRequestEnded.set(
-      socket,
-      sent.then(closeOf, () => {}),
-    );
-    const outgoing = await sent;
+    const outgoing = await this.#sendInOrder(exchange, certificateRejection);
     if (outgoing === undefined) return;
     const unlink = linkClosing(socket, outgoing);
     outgoing.once("close", unlink);
@@ -131,7 +122,7 @@ export class RelayClient {
     let body: Uint8Array | undefined;
     try {
       [response] = (await once(outgoing, "response")) as [IncomingMessage];
-      // Any other request was parsed by our own faster parser (`direct/`), which cannot stream a response.
+      // The fast path (`direct/`) cannot stream a response.
       if (!(exchange.request instanceof IncomingMessage)) body = await buffer(response);
     } catch {
       return void socket.destroy();
@@ -140,12 +131,26 @@ export class RelayClient {
     if (response.complete) unlink();
     else response.once("end", unlink);
     const { rawHeaders, statusCode = 500 } = response;
-    // Names and values alternate, so a value is kept or dropped by the name before it.
-    const headers = rawHeaders.filter(
-      (_, at) => !HOP_BY_HOP.has(rawHeaders[at - (at % 2)]?.toLowerCase() ?? ""),
-    );
     if (response.headers.connection === "close") exchange.closeAfterwards();
-    exchange.respondRelayed(statusCode, headers, body ?? response);
+    exchange.respondRelayed(statusCode, withoutHopByHop(rawHeaders), body ?? response);
+  }
+
+  /**
+   * Waits for this connection's previous request: each takes a socket of the member, and a client may pipeline 100.
+   * @returns undefined if the client's connection was destroyed meanwhile
+   */
+  #sendInOrder(
+    exchange: Exchange,
+    certificateRejection: string | undefined,
+  ): Promise<ClientRequest | undefined> {
+    const { socket } = exchange.request;
+    const previousEnded = this.#lastRequestEnded.get(socket) ?? Promise.resolve();
+    const sent = previousEnded.then(() =>
+      socket.destroyed ? undefined : this.#send(exchange, certificateRejection),
+    );
+    const ended = sent.then(closeOf, () => {});
+    this.#lastRequestEnded.set(socket, ended);
+    return sent;
   }
 
   #send(exchange: Exchange, certificateRejection: string | undefined): ClientRequest {
@@ -171,7 +176,7 @@ export class RelayClient {
     else outgoing.setHeader("Content-Length", length);
     // The member's handler sees the client's `Expect` header in the relayed head, and sends `100 Continue` when it
     // wants the body. Such a client sends nothing into the pipe until that is passed on.
-    outgoing.once("continue", () => exchange.requestBody()).flushHeaders();
+    outgoing.once("continue", () => exchange.sendContinue()).flushHeaders();
     return request.pipe(outgoing);
   }
 }
@@ -196,4 +201,14 @@ function linkClosing(client: Socket, outgoing: ClientRequest): () => void {
   if (client.readableEnded) onEnd();
   else client.once("end", onEnd);
   return () => void client.off("end", onEnd).off("close", onClose);
+}
+
+/** @param rawHeaders names, each followed by its value */
+function withoutHopByHop(rawHeaders: readonly string[]): string[] {
+  const headers: string[] = [];
+  for (let at = 0; at < rawHeaders.length; at += 2) {
+    const name = rawHeaders[at] ?? "";
+    if (!HOP_BY_HOP.has(name.toLowerCase())) headers.push(name, rawHeaders[at + 1] ?? "");
+  }
+  return headers;
 }

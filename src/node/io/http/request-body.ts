@@ -5,6 +5,7 @@ import type { Exchange } from "./exchange.ts";
 
 interface BodyLimits {
   readonly bytesMax: number;
+  /** Replaces the error `value-too-large`. */
   readonly tooLarge?: () => KvError;
   /** The outcome to report if the byte budget is exhausted. */
   readonly refused?: Outcome;
@@ -19,39 +20,33 @@ interface BodyLimits {
  * `overloaded`. The rest of the body is not read then.
  */
 export async function readBody(exchange: Exchange, limits: BodyLimits): Promise<Uint8Array> {
-  const { bytesMax } = limits;
-  const tooLarge =
-    limits.tooLarge ??
-    ((): KvError => new KvError("value-too-large", `the body has more than ${bytesMax} bytes`));
   const { request } = exchange;
   const announced = Number(request.headers["content-length"] ?? 0);
-  if (announced > bytesMax) throw tooLarge();
+  if (announced > limits.bytesMax) throw tooLargeError(limits);
   if (announced > UNCOUNTED_BYTES_MAX) {
     const { refused = "not-applied", timeoutMs } = limits;
-    await exchange.acquireBudget({ bytes: announced, timeoutMs, refused });
+    await exchange.reserveBody({ bytes: announced, timeoutMs, refused });
   }
-  exchange.requestBody();
+  exchange.sendContinue();
   // A body that arrived together with the headers is available after one microtask. Reading it directly makes a PUT a
   // tenth cheaper than using stream events.
   await Promise.resolve();
-  const body = exchange.takeBody(announced) ?? (await collect(exchange, { ...limits, tooLarge }));
+  const body = exchange.takeBody(announced) ?? (await collect(exchange, limits));
   // The request was rejected while its body was arriving. Later chunks were discarded, so the body is incomplete.
-  if (exchange.response === "sent")
+  if (exchange.progress === "responded")
     throw new KvError("request-timeout", "the request was rejected while its body was arriving");
   // A client can send its body slowly, and the user may have lost access in the meantime.
   exchange.access.recheck();
   return body;
 }
 
+function tooLargeError({ bytesMax, tooLarge }: BodyLimits): KvError {
+  return tooLarge?.() ?? new KvError("value-too-large", `the body has more than ${bytesMax} bytes`);
+}
+
 /** Reads a body that has not arrived completely yet from its stream. */
-function collect(
-  exchange: Exchange,
-  {
-    bytesMax,
-    tooLarge,
-    refused = "not-applied",
-  }: Required<Pick<BodyLimits, "tooLarge">> & BodyLimits,
-): Promise<Uint8Array> {
+function collect(exchange: Exchange, limits: BodyLimits): Promise<Uint8Array> {
+  const { bytesMax, refused = "not-applied" } = limits;
   const request = exchange.incoming;
   return new Promise((resolve, reject) => {
     const chunks: Uint8Array[] = [];
@@ -63,7 +58,7 @@ function collect(
     };
     request.on("data", (chunk: Uint8Array) => {
       length += chunk.length;
-      if (length > bytesMax) return refuse(tooLarge());
+      if (length > bytesMax) return refuse(tooLargeError(limits));
       if (length > UNCOUNTED_BYTES_MAX) {
         const refusal = exchange.holdBody(chunk.length, refused);
         if (refusal !== undefined) return refuse(refusal);

@@ -145,11 +145,11 @@ export class KnownUsers {
     this.#byName = parseUsers(text);
     // A cluster without a secret uses the empty string as the key.
     this.#fingerprints = this.#secret.textsOr("").map((secret) => markOf(this.#byName, secret));
-    this.#byToken = new Map(
-      [...this.#byName.values()].flatMap((user) =>
-        user.tokenSha256 === undefined ? [] : [[user.tokenSha256, user]],
-      ),
-    );
+    const byToken = new Map<string, User>();
+    for (const user of this.#byName.values()) {
+      if (user.tokenSha256 !== undefined) byToken.set(user.tokenSha256, user);
+    }
+    this.#byToken = byToken;
   }
 }
 
@@ -169,9 +169,12 @@ function userChanges(before: Users, after: Users): readonly UserChange[] {
     .map((user) => changeOf("user-removed", user));
   for (const user of after.values()) {
     const old = before.get(user.name);
-    const changed = old && changedFields(old, user);
-    if (changed === undefined) changes.push(changeOf("user-added", user));
-    else if (changed.length > 0) changes.push({ ...changeOf("user-changed", user), changed });
+    if (old === undefined) {
+      changes.push(changeOf("user-added", user));
+      continue;
+    }
+    const changed = changedFields(old, user);
+    if (changed.length > 0) changes.push({ ...changeOf("user-changed", user), changed });
   }
   return changes;
 }

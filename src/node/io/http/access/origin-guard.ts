@@ -11,7 +11,7 @@ const BY_PROXIES = ["forwarded", "kv-request-id", "via", "x-forwarded-for", "x-r
 interface OriginGuardModules {
   readonly cors: Cors;
   /** The node accepts plain HTTP without authentication, so anyone who can reach it has full access. */
-  readonly isOpen: boolean;
+  readonly isUnprotected: boolean;
   /** Whether the host is in a member's peer address. */
   readonly isMember: (host: string) => boolean;
 }
@@ -34,12 +34,12 @@ export class OriginGuard {
     const { method, headers } = request;
     const { origin, "sec-fetch-site": site } = headers;
     if (origin === undefined && site === undefined && !looksLikeBrowser(headers)) return;
-    const { cors, isOpen } = this.#modules;
+    const { cors, isUnprotected } = this.#modules;
     if (cors.isListedOrigin(request)) return;
     const isProxied = cameThroughProxy(request);
     // A browser sends a cross-origin POST without a preflight. PUT and DELETE need one, which a proxy may have allowed.
     if (method === "POST" || (isWrite(method) && !isProxied)) checkOrigin(request);
-    if (isOpen && !isProxied) this.#checkName(request);
+    if (isUnprotected && !isProxied) this.#checkDnsRebinding(request);
   }
 
   /**
@@ -47,7 +47,7 @@ export class OriginGuard {
    * the browser sees one origin. Such requests have no `Sec-Fetch-…` headers, which browsers send only over HTTPS and
    * to localhost.
    */
-  #checkName({ headers }: RequestHead): void {
+  #checkDnsRebinding({ headers }: RequestHead): void {
     if (headers["sec-fetch-mode"] !== undefined) return;
     const name = hostNameOf(headers.host ?? "");
     // Only a name that a third party could own can be rebound; an IP address, for example, cannot.
@@ -62,23 +62,26 @@ export class OriginGuard {
 }
 
 /** @throws KvError `forbidden` when a browser sends a write for a page of another origin */
-function checkOrigin({ method, headers }: RequestHead): void {
-  const { origin, host = "", "sec-fetch-site": site } = headers;
-  // Sec-Fetch-Site is reliable even behind a proxy that rewrites Host. `none`: the user, not a page, made the request.
-  if (site === "same-origin" || site === "none") return;
-  if (site === undefined) {
-    // Without Sec-Fetch-Site, compare Origin with Host. Browsers send Origin with every cross-origin write.
-    if (origin === undefined) return;
-    const relation = relationOf(origin, host);
-    if (relation === "same") return;
-    // `unknown`: the names match but Host has no port, which a proxy may have stripped. That is accepted only for
-    // requests that a page of another origin could not send without a preflight: all but a POST that is not JSON.
-    if (relation === "unknown" && (method !== "POST" || isJson(headers["content-type"]))) return;
-  }
+function checkOrigin(request: RequestHead): void {
+  if (isSameOrigin(request)) return;
+  const { origin } = request.headers;
   throw new KvError(
     "forbidden",
     `the request comes from a page of another origin, '${(origin ?? "unknown").slice(0, 80)}', which is not listed in --cors-origins`,
   );
+}
+
+function isSameOrigin({ method, headers }: RequestHead): boolean {
+  const { origin, host = "", "sec-fetch-site": site } = headers;
+  // Sec-Fetch-Site is reliable even behind a proxy that rewrites Host. `none`: the user, not a page, made the request.
+  if (site !== undefined) return site === "same-origin" || site === "none";
+  // Browsers send Origin with every cross-origin write.
+  if (origin === undefined) return true;
+  const relation = relationOf(origin, host);
+  if (relation !== "unknown") return relation === "same";
+  // The names match but Host has no port, which a proxy may have stripped. That is accepted only for requests that a
+  // page of another origin could not send without a preflight: all but a POST that is not JSON.
+  return method !== "POST" || isJson(headers["content-type"]);
 }
 
 /**

@@ -18,7 +18,7 @@ export type Allowance = "general" | (typeof LEASE_PRIORITIES)[number];
 interface UserState {
   readonly general: RateLimit;
   readonly leases: RateLimit;
-  readonly lines: LogRateLimiter;
+  readonly logLimiter: LogRateLimiter;
 }
 
 /** Enforces `requestsPerSecond` of the users file on this node. */
@@ -35,13 +35,7 @@ export class UserRates {
   charge(user: User, operations: number, allowance: Allowance): void {
     const { name, requestsPerSecond } = user;
     if (requestsPerSecond === undefined) return;
-    let state = this.#states.get(user);
-    if (state === undefined) {
-      const lines = new LogRateLimiter({ perSecond: 1 / 60, burst: 1 });
-      const general = new RateLimit(requestsPerSecond);
-      const leases = new RateLimit(requestsPerSecond, { priorities: LEASE_PRIORITIES.length });
-      this.#states.set(user, (state = { general, leases, lines }));
-    }
+    const state = this.#stateOf(user, requestsPerSecond);
     const now = performance.now();
     const retryAfterMs =
       allowance === "general"
@@ -50,10 +44,23 @@ export class UserRates {
     if (retryAfterMs === undefined) return;
     const { log, metrics } = this.#telemetry;
     metrics.rateLimited.with().add(operations);
-    const suppressed = state.lines.take(now);
+    const suppressed = state.logLimiter.take(now);
     if (suppressed !== undefined) log.info({ user: name, suppressed }, "a user is rate-limited");
     const detail = `user '${name}' is limited to ${requestsPerSecond} operations per second on each node; retry later`;
     throw new KvError("rate-limited", detail, { retryAfterMs });
+  }
+
+  #stateOf(user: User, requestsPerSecond: number): UserState {
+    let state = this.#states.get(user);
+    if (state === undefined) {
+      state = {
+        logLimiter: new LogRateLimiter({ perSecond: 1 / 60, burst: 1 }),
+        general: new RateLimit(requestsPerSecond),
+        leases: new RateLimit(requestsPerSecond, { priorities: LEASE_PRIORITIES.length }),
+      };
+      this.#states.set(user, state);
+    }
+    return state;
   }
 
   /** Adds a cost that is known only after the request has run. It never rejects, but delays later requests. */

@@ -54,8 +54,8 @@ const REDIRECTS: Readonly<Record<string, string>> = {
 export class Console {
   readonly #routes: ReadonlyMap<string, Route>;
 
-  private constructor(files: Iterable<readonly [path: string, file: ConsoleFile]>) {
-    const pages = [...files].map(([path, file]) =>
+  private constructor(files: readonly ServedFile[]) {
+    const pages = files.map(([path, file]) =>
       routeTo(path, (exchange) => respondWithFile(exchange, file)),
     );
     const redirects = Object.entries(REDIRECTS).map(([path, location]) =>
@@ -67,13 +67,9 @@ export class Console {
   /** @returns undefined if the files cannot be read; the node then runs without a console */
   static async open(log: Logger, folder = builtFolder()): Promise<Console | undefined> {
     try {
-      const found = Object.entries(INDEXES).map(async ([name, index]) => {
-        const files = await readConsoleFiles(join(folder, name));
-        return [...files].map(
-          ([file, content]) =>
-            [file === "index.html" ? index : `/${name}/${file}`, content] as const,
-        );
-      });
+      const found = Object.entries(INDEXES).map(([app, indexPath]) =>
+        readApp(folder, app, indexPath),
+      );
       return new Console((await Promise.all(found)).flat());
     } catch (error) {
       log.warn({ err: error }, "the console is disabled: its files cannot be read");
@@ -106,7 +102,7 @@ async function respondWithFile(exchange: Exchange, file: ConsoleFile): Promise<v
   if (coding !== undefined) headers.push("Content-Encoding", coding);
   exchange.securityHeaders = CONSOLE_SECURITY_HEADERS;
   // Skip the node's limit on the memory of unsent responses: all of these share the same cached bytes.
-  exchange.respondOverBudget();
+  exchange.exemptFromBudget();
   exchange.respond(200, headers, body);
 }
 
@@ -120,6 +116,16 @@ interface ConsoleFile {
   readonly content: Uint8Array;
   /** The compressed content, computed on first use and then cached. */
   coded(coding: Coding): Promise<Uint8Array>;
+}
+
+type ServedFile = readonly [urlPath: string, file: ConsoleFile];
+
+async function readApp(folder: string, app: string, indexPath: string): Promise<ServedFile[]> {
+  const files = await readConsoleFiles(join(folder, app));
+  return [...files].map(([name, file]) => [
+    name === "index.html" ? indexPath : `/${app}/${name}`,
+    file,
+  ]);
 }
 
 /**

@@ -9,7 +9,7 @@ import { WRITE_METHODS } from "../../../../core/key-operations.ts";
 // reads in the same way, and leaves everything else to node:http.
 
 /** A header block in the strict syntax that all HTTP servers parse identically. */
-const PLAIN = /^(?:[A-Za-z0-9-]+: [\x21-\x7e](?:[\x20-\x7e]*[\x21-\x7e])?\r\n)+\r\n$/;
+const STRICT_HEADERS = /^(?:[A-Za-z0-9-]+: [\x21-\x7e](?:[\x20-\x7e]*[\x21-\x7e])?\r\n)+\r\n$/;
 /** Headers that affect message framing or connection handling, and are therefore left to node:http. */
 const FOR_NODE_HTTP = new Set([
   "expect",
@@ -19,7 +19,7 @@ const FOR_NODE_HTTP = new Set([
   "trailer",
   "transfer-encoding",
 ]);
-const LENGTH = /^(?:0|[1-9]\d{0,8})$/;
+const CONTENT_LENGTH = /^(?:0|[1-9]\d{0,8})$/;
 
 /** Limit on the request line and headers together. */
 const HEAD_LENGTH_MAX = 4 * 1024;
@@ -86,22 +86,16 @@ export class RequestReader {
       bytes.length > HEAD_LENGTH_MAX ? bytes.subarray(0, HEAD_LENGTH_MAX) : bytes,
     );
     const lineEnd = text.indexOf("\r\n");
-    const headersEnd = text.indexOf(EMPTY_LINE, lineEnd) + EMPTY_LINE.length;
-    // The second test means that `indexOf` has found no empty line.
-    if (lineEnd < 0 || headersEnd < EMPTY_LINE.length) return undefined;
+    const emptyLineAt = text.indexOf(EMPTY_LINE, lineEnd);
+    if (lineEnd < 0 || emptyLineAt < 0) return undefined;
+    const headersEnd = emptyLineAt + EMPTY_LINE.length;
     const [, method, url] = REQUEST_LINE.exec(text.slice(0, lineEnd)) ?? [];
     if (method === undefined || url === undefined) return undefined;
     const parsed = this.#headersOf(text.slice(lineEnd + 2, headersEnd));
-    if (parsed === undefined) return undefined;
-    // Left to node:http: a large body, one of unknown length, and one that is missing or unexpected.
-    // Only bodies up to `UNCOUNTED_BYTES_MAX` are exempt from the byte budget for clients.
-    // A POST to a key is an increment, which has no body.
-    const hasBody = method === "PUT" || (method === "POST" && !url.startsWith("/v1/kv"));
-    if (parsed.bodyBytes > 0 !== hasBody || parsed.bodyBytes > UNCOUNTED_BYTES_MAX) {
-      return undefined;
-    }
-    const missing = parsed.bodyBytes - (bytes.length - headersEnd);
-    if (missing !== 0) return missing > 0 ? "incomplete" : undefined;
+    if (parsed === undefined || !isSimpleBody(method, url, parsed.bodyBytes)) return undefined;
+    const receivedBytes = bytes.length - headersEnd;
+    if (receivedBytes < parsed.bodyBytes) return "incomplete";
+    if (receivedBytes > parsed.bodyBytes) return undefined;
     return new BufferedRequest(this.#socket, {
       method,
       url,
@@ -118,6 +112,13 @@ export class RequestReader {
   }
 }
 
+/** False for a body that is missing, unexpected, or so large that it counts against the byte budget for clients. */
+function isSimpleBody(method: string, url: string, bodyBytes: number): boolean {
+  // A POST to a key is an increment, which has no body.
+  const needsBody = method === "PUT" || (method === "POST" && !url.startsWith("/v1/kv"));
+  return needsBody ? bodyBytes > 0 && bodyBytes <= UNCOUNTED_BYTES_MAX : bodyBytes === 0;
+}
+
 /** Request headers in the form that node:http provides. */
 interface ParsedHeaders {
   readonly headers: IncomingHttpHeaders;
@@ -132,10 +133,10 @@ interface ParsedHeaders {
  * @returns undefined if node:http must handle the request
  */
 function parseHeaders(text: string): ParsedHeaders | undefined {
-  if (!PLAIN.test(text)) return undefined;
+  if (!STRICT_HEADERS.test(text)) return undefined;
   const headers: Record<string, string> = {};
   const rawHeaders: string[] = [];
-  // One line per iteration, up to the empty one. `PLAIN` guarantees the form `name: value\r\n`.
+  // One line per iteration, up to the empty one. `STRICT_HEADERS` guarantees the form `name: value\r\n`.
   for (let at = 0, end: number; (end = text.indexOf("\r", at)) > at; at = end + 2) {
     const colon = text.indexOf(":", at);
     const name = text.slice(at, colon);
@@ -148,7 +149,7 @@ function parseHeaders(text: string): ParsedHeaders | undefined {
   }
   if (!keepsConnection(headers)) return undefined;
   const length = headers["content-length"];
-  if (length !== undefined && !LENGTH.test(length)) return undefined;
+  if (length !== undefined && !CONTENT_LENGTH.test(length)) return undefined;
   return { headers, rawHeaders, bodyBytes: length === undefined ? 0 : Number(length) };
 }
 

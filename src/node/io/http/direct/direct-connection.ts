@@ -23,6 +23,14 @@ interface ConnectionModules extends DirectModules {
   readonly toNodeHttp: (socket: Socket) => void;
 }
 
+/**
+ * - `new`: no request has been served yet.
+ * - `busy`: the latest request has no response yet, or the client has not read it.
+ * - `busy-paused`: the same, and the socket is paused with pipelined input waiting in it.
+ * - `idle`: between requests.
+ */
+type ConnectionState = "new" | "busy" | "busy-paused" | "idle";
+
 /** Added to the advertised idle timeout, so that a request already in flight still arrives. node:http does the same. */
 const IDLE_GRACE_MS = 1_000;
 
@@ -62,13 +70,9 @@ class DirectConnection {
     end: (): void => this.#onEnd(),
     timeout: (): void => this.#onTimeout(),
   };
-  /** A request whose body is still incomplete. */
+  #state: ConnectionState = "new";
+  /** Only while `new` or `idle`: a request whose body is still incomplete. */
   #partial: Uint8Array | undefined;
-  /** The latest request has no response yet, or the client has not read it. */
-  #isBusy = false;
-  /** The socket is paused with pipelined input waiting in it. */
-  #isPaused = false;
-  #hasRequested = false;
   /** The socket's current inactivity timeout. */
   #timeoutMs = 0;
   /** The total inactivity up to the last timeout event. */
@@ -97,6 +101,10 @@ class DirectConnection {
     socket.on("error", () => {});
   }
 
+  get #isBusy(): boolean {
+    return this.#state === "busy" || this.#state === "busy-paused";
+  }
+
   #removeListeners(): void {
     const { socket } = this.#modules;
     for (const [event, listener] of Object.entries(this.#listeners)) socket.off(event, listener);
@@ -106,14 +114,13 @@ class DirectConnection {
     const { socket, serve } = this.#modules;
     // Pipelined input: put it back, and read it again after the current response.
     if (this.#isBusy) {
-      this.#isPaused = true;
+      this.#state = "busy-paused";
       socket.pause();
       socket.unshift(bytes);
       return;
     }
     const partial = this.#partial;
-    const all =
-      partial === undefined ? this.#fromRequestLine(bytes) : concatBytes([partial, bytes]);
+    const all = partial === undefined ? this.#skipEmptyLines(bytes) : concatBytes([partial, bytes]);
     if (all.length === 0) return;
     const request = this.#reader.read(all);
     // Wait for one more chunk only. A body that comes in more pieces is left to node:http.
@@ -125,8 +132,7 @@ class DirectConnection {
     // undefined: the bytes are not exactly one simple request.
     if (request === undefined || request === "incomplete") return this.#handOver(all);
     this.#partial = undefined;
-    this.#isBusy = true;
-    this.#hasRequested = true;
+    this.#state = "busy";
     this.#resetInactivity();
     serve(request, new BufferedResponse(this.#responseOptions));
   }
@@ -135,8 +141,8 @@ class DirectConnection {
    * Skips the empty lines that some clients send after a request (RFC 9112, section 2.2). Given only those, node:http
    * would see a new connection without a request, and respond with 408.
    */
-  #fromRequestLine(bytes: Uint8Array): Uint8Array {
-    if (!this.#hasRequested) return bytes;
+  #skipEmptyLines(bytes: Uint8Array): Uint8Array {
+    if (this.#state === "new") return bytes;
     let start = 0;
     while (bytes[start] === CR || bytes[start] === LF) start += 1;
     return start === 0 ? bytes : bytes.subarray(start);
@@ -170,11 +176,10 @@ class DirectConnection {
       socket.destroySoon();
       return;
     }
-    this.#isBusy = false;
+    const wasPaused = this.#state === "busy-paused";
+    this.#state = "idle";
     this.#resetInactivity();
-    if (!this.#isPaused) return;
-    this.#isPaused = false;
-    socket.resume();
+    if (wasPaused) socket.resume();
   }
 
   #setTimeout(ms: number): void {
@@ -189,8 +194,8 @@ class DirectConnection {
     this.#inactiveMs = 0;
     const { clientIdleTimeoutMs, stuckMs } = this.#opts;
     // One timeout serves both the idle and the busy state. `#onTimeout` extends it if the longer limit applies.
-    const least = Math.min(clientIdleTimeoutMs + IDLE_GRACE_MS, stuckMs);
-    if (this.#timeoutMs !== least) this.#setTimeout(least);
+    const shorterMs = Math.min(clientIdleTimeoutMs + IDLE_GRACE_MS, stuckMs);
+    if (this.#timeoutMs !== shorterMs) this.#setTimeout(shorterMs);
   }
 
   /**
@@ -201,11 +206,11 @@ class DirectConnection {
   #onTimeout(): void {
     const { server, socket } = this.#modules;
     if (this.#partial !== undefined) return this.#handOver(this.#partial);
-    if (!this.#hasRequested) return this.#refuse("ERR_HTTP_REQUEST_TIMEOUT");
+    if (this.#state === "new") return this.#refuse("ERR_HTTP_REQUEST_TIMEOUT");
     this.#inactiveMs += this.#timeoutMs;
     const { clientIdleTimeoutMs, stuckMs } = this.#opts;
-    const remainingMs =
-      (this.#isBusy ? stuckMs : clientIdleTimeoutMs + IDLE_GRACE_MS) - this.#inactiveMs;
+    const limitMs = this.#isBusy ? stuckMs : clientIdleTimeoutMs + IDLE_GRACE_MS;
+    const remainingMs = limitMs - this.#inactiveMs;
     if (remainingMs > 0) this.#setTimeout(remainingMs);
     else server.emit("timeout", socket);
   }

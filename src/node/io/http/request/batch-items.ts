@@ -155,11 +155,7 @@ export class BatchItemParser {
     }
     const ownId = textOf("writeId", operation.writeId);
     const ownAttempt = ownAttemptOf(operation);
-    // An increment whose own `attempt` marks it as a retry gets no derived id, so `incrementOf` rejects it unless it
-    // has its own. A proxy may have generated the batch's id just now, and under a new id the increment would count
-    // twice. A retry of the whole batch is different: its id comes with its attempt number.
-    const needsOwnId = op === "increment" && (ownAttempt ?? 1) >= 2;
-    const writeId = ownId ?? (needsOwnId ? undefined : this.#derivedId(position));
+    const writeId = ownId ?? this.#derivedId(op, ownAttempt, position);
     const attempt = this.#effectiveAttempt(ownId, ownAttempt);
     const condition = parseCondition({
       ifMatch: textOf("ifMatch", operation.ifMatch),
@@ -201,7 +197,15 @@ export class BatchItemParser {
    * The write id of an operation that has none: the batch's id and the position. Every release must derive the same id,
    * because a retry can reach a node of another release.
    */
-  #derivedId(position: number): string | undefined {
+  #derivedId(
+    op: KeyOperation,
+    ownAttempt: number | undefined,
+    position: number,
+  ): string | undefined {
+    // An increment whose own `attempt` marks it as a retry gets none, so `incrementOf` rejects it. A proxy may have
+    // generated the batch's id just now, and under a new id the increment would count twice. A retry of the whole batch
+    // is different: its id comes with its attempt number.
+    if (op === "increment" && (ownAttempt ?? 1) >= 2) return undefined;
     return this.#idPrefix === undefined ? undefined : `${this.#idPrefix}:${position}`;
   }
 
@@ -211,10 +215,10 @@ export class BatchItemParser {
    */
   #effectiveAttempt(ownId: string | undefined, own: number | undefined): number | undefined {
     const ofBatch = this.#batchAttempt;
+    if (ofBatch === undefined) return own;
     // Attempt 1 of the batch says only that the batch's id is new. An operation's own id may have been used before.
-    const ignoresBatchAttempt =
-      ofBatch === 1 && this.#idPrefix !== undefined && ownId !== undefined;
-    return ofBatch === undefined || ignoresBatchAttempt ? own : Math.max(own ?? 1, ofBatch);
+    if (ofBatch === 1 && this.#idPrefix !== undefined && ownId !== undefined) return own;
+    return Math.max(own ?? 1, ofBatch);
   }
 }
 

@@ -15,11 +15,11 @@ const RETRY_AFTER_MS = 1_000;
  * The share of `clientBytesMax` for bodies that are starting to arrive, queued for writing, or being written. Other
  * bodies are not read yet, which applies backpressure to their clients.
  */
-const BODIES_SHARE = 1 / 8;
+const RESERVATIONS_SHARE = 1 / 8;
 /** A body that takes longer to arrive releases its reservation, so that a slow client cannot block others. */
 const ARRIVAL_MS_MAX = 1_000;
 
-interface LargeBody {
+export interface LargeBody {
   readonly bytes: number;
   /** The client's timeout. */
   readonly timeoutMs: number | undefined;
@@ -36,7 +36,7 @@ interface LargeBody {
  *   wait for it, so that a burst of uploads is slowed down instead of rejected.
  */
 export class ClientBytes {
-  #max: number;
+  #heldBytesMax: number;
   readonly #timeoutMsMax: number;
   readonly #reservations: ByteBudget;
   readonly #telemetry: Telemetry;
@@ -51,15 +51,15 @@ export class ClientBytes {
     }: { readonly clientBytesMax: number; readonly requestTimeoutMaxMs: number },
     { telemetry }: { readonly telemetry: Telemetry },
   ) {
-    this.#max = clientBytesMax;
+    this.#heldBytesMax = clientBytesMax;
     this.#timeoutMsMax = requestTimeoutMaxMs;
-    this.#reservations = new ByteBudget(clientBytesMax * BODIES_SHARE);
+    this.#reservations = new ByteBudget(clientBytesMax * RESERVATIONS_SHARE);
     this.#telemetry = telemetry;
   }
 
   resize(bytesMax: number): void {
-    this.#max = bytesMax;
-    this.#reservations.resize(bytesMax * BODIES_SHARE);
+    this.#heldBytesMax = bytesMax;
+    this.#reservations.resize(bytesMax * RESERVATIONS_SHARE);
   }
 
   /**
@@ -69,7 +69,7 @@ export class ClientBytes {
   refusal(outcome: Outcome, user: Tenant, ownBytes = 0): KvError | undefined {
     // The size of the next body or response is not checked: it is admitted if one more byte fits. `#held` includes
     // `ownBytes`, so they are subtracted, and a request never blocks itself.
-    if (this.#held.admits(user, 1 - ownBytes, this.#max)) return undefined;
+    if (this.#held.admits(user, 1 - ownBytes, this.#heldBytesMax)) return undefined;
     return this.#overloaded(outcome);
   }
 
@@ -90,12 +90,12 @@ export class ClientBytes {
    * @returns an idempotent function that releases the reservation
    * @throws KvError `overloaded` if no budget becomes available in time
    */
-  async enter(request: IncomingMessage, body: LargeBody, user: Tenant): Promise<() => void> {
+  async reserve(request: IncomingMessage, body: LargeBody, user: Tenant): Promise<() => void> {
     const refusal = this.refusal(body.refused, user);
     if (refusal !== undefined) throw refusal;
     if (!this.#reservations.enter(body.bytes, user)) await this.#waitForBudget(request, body, user);
     let isReserved = true;
-    const leave = (): void => {
+    const release = (): void => {
       clearTimeout(slowTimer);
       if (isReserved) this.#reservations.leave(body.bytes, user);
       isReserved = false;
@@ -103,9 +103,9 @@ export class ClientBytes {
     // The bytes that a slow body does send still count in `#held`. A complete body keeps its reservation until its
     // request has been handled.
     const slowTimer = setTimeout(() => {
-      if (!request.complete) leave();
+      if (!request.complete) release();
     }, ARRIVAL_MS_MAX);
-    return leave;
+    return release;
   }
 
   #waitForBudget(
@@ -114,24 +114,24 @@ export class ClientBytes {
     user: Tenant,
   ): Promise<void> {
     return new Promise((resolve, reject) => {
-      const end = (): void => {
+      const stopWaiting = (): void => {
         clearTimeout(timer);
         request.off("close", onClose);
         // Does nothing once the body is admitted.
         leaveQueue();
       };
       const onClose = (): void => {
-        end();
+        stopWaiting();
         reject(new KvError("request-invalid", "the client disconnected before its body was read"));
       };
       const onTimeout = (): void => {
-        end();
+        stopWaiting();
         reject(this.#overloaded(refused));
       };
       const timer = setTimeout(onTimeout, Math.min(timeoutMs ?? Infinity, this.#timeoutMsMax));
       request.once("close", onClose);
       const onAdmit = (): void => {
-        end();
+        stopWaiting();
         resolve();
       };
       const leaveQueue = this.#reservations.wait(bytes, onAdmit, user);

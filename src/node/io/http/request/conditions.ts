@@ -25,7 +25,7 @@ const UNZONED = new RegExp(String.raw`^[A-Z][a-z]{2} [A-Z][a-z]{2} [ \d]\d ${TIM
  * Other routes call this. A read may have If-None-Match, which asks for a 304.
  * @throws KvError `conditional-needs-strong-bucket`
  */
-export function checkConditionals(request: RequestHead, kind: "read" | "write"): void {
+export function rejectConditionalHeaders(request: RequestHead, kind: "read" | "write"): void {
   const { headers } = request;
   const names = ["if-match", "if-unmodified-since", ...(kind === "write" ? ["if-none-match"] : [])];
   const name = names.find((candidate) => headers[candidate] !== undefined);
@@ -92,8 +92,8 @@ function parseEtags(name: string, text: string): readonly string[] {
 }
 
 /** Whether the read is conditional on an ETag or a date. */
-export function namesVersion({ headers }: RequestHead): boolean {
-  return headers["if-none-match"] !== undefined || sinceOf(headers) !== undefined;
+export function isConditionalRead({ headers }: RequestHead): boolean {
+  return headers["if-none-match"] !== undefined || ifModifiedSinceMs(headers) !== undefined;
 }
 
 /**
@@ -107,9 +107,10 @@ export function clientHasVersion(
 ): boolean {
   const header = headers["if-none-match"];
   if (header === undefined) {
-    const since = modifiedMs === undefined ? undefined : sinceOf(headers);
+    if (modifiedMs === undefined) return false;
+    const since = ifModifiedSinceMs(headers);
     // Last-Modified has a resolution of one second.
-    return since !== undefined && Math.floor(Number(modifiedMs) / 1_000) * 1_000 <= since;
+    return since !== undefined && Math.floor(modifiedMs / 1_000) * 1_000 <= since;
   }
   // Splitting at commas may break another server's ETag, but that could not have matched anyway.
   return header.split(",").some((candidate) => {
@@ -119,13 +120,16 @@ export function clientHasVersion(
 }
 
 /** An invalid date is ignored (RFC 9110, section 13.1.3). */
-function sinceOf({ "if-modified-since": since }: IncomingHttpHeaders): number | undefined {
+function ifModifiedSinceMs({
+  "if-modified-since": since,
+}: IncomingHttpHeaders): number | undefined {
   return since === undefined ? undefined : parseHttpDate(since);
 }
 
 /** @returns ms since 1970; undefined if the text is not an HTTP date */
 export function parseHttpDate(text: string): number | undefined {
-  const zoned = ZONED.test(text) ? text : UNZONED.test(text) ? `${text} GMT` : "";
-  const ms = Date.parse(zoned);
+  const hasZone = ZONED.test(text);
+  if (!hasZone && !UNZONED.test(text)) return undefined;
+  const ms = Date.parse(hasZone ? text : `${text} GMT`);
   return Number.isNaN(ms) ? undefined : ms;
 }

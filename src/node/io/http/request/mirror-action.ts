@@ -24,7 +24,7 @@ const COUNT: FieldType = {
 };
 const URLS: FieldType = {
   expected: "a list of URLs",
-  accepts: (value) => Array.isArray(value) && value.every((url) => typeof url === "string"),
+  accepts: isStringList,
 };
 const ACTIONS: ReadonlyMap<string, FieldTypes> = new Map(
   Object.entries<FieldTypes>({
@@ -49,8 +49,7 @@ const ACTIONS: ReadonlyMap<string, FieldTypes> = new Map(
 );
 const BUCKETS: FieldType = {
   expected: `a list of 1 to ${MIRRORS_MAX} bucket names`,
-  accepts: (value) =>
-    Array.isArray(value) && URLS.accepts(value) && value.length > 0 && value.length <= MIRRORS_MAX,
+  accepts: (value) => isStringList(value) && value.length > 0 && value.length <= MIRRORS_MAX,
 };
 const SITE_ACTIONS: ReadonlyMap<string, FieldTypes> = new Map(
   Object.entries<FieldTypes>({
@@ -87,6 +86,10 @@ function checkAction(json: unknown, actions: ReadonlyMap<string, FieldTypes>): v
   for (const [name, { accepts, expected }] of Object.entries(types)) {
     if (!accepts(fields.get(name))) throw invalid(`'${name}' must be ${expected}`);
   }
+}
+
+function isStringList(value: unknown): value is string[] {
+  return Array.isArray(value) && value.every((item) => typeof item === "string");
 }
 
 function optional({ expected, accepts }: FieldType): FieldType {

@@ -68,7 +68,7 @@ export interface Parameters {
 /** `all`: what each replica stores; `placement`: which members are the replicas, without querying them. */
 type ExplainChoice = "all" | "placement";
 
-const NONE: Parameters = {
+const DEFAULTS: Parameters = {
   r: undefined,
   w: undefined,
   timeoutMs: undefined,
@@ -98,12 +98,12 @@ const NONE: Parameters = {
   seconds: undefined,
 };
 /** The query parameters of each kind of request, except the key operations, which have theirs in `KEY_OPERATIONS`. */
-const ALLOWED = {
+const QUERY_NAMES = {
   explain: ["explain", "timeout"],
   changes: ["prefix", "since", "limit", "values", "wait", "timeout"],
   stream: ["prefix", "since", "values"],
   // Requests that read or change the cluster configuration.
-  document: ["timeout"],
+  config: ["timeout"],
   removal: ["timeout", "dead", "acceptDataLoss"],
   batch: ["timeout"],
   measurement: ["seconds"],
@@ -151,14 +151,14 @@ const REQUEST_ID = /^[A-Za-z0-9._:-]{1,64}$/;
 const DOT = /^[0-9a-f]{24}-[0-9a-z]{1,11}$/;
 const HEADER_TEXT = /^[\x20-\x7e]*$/;
 
-type RequestKind = KeyOperation | keyof typeof ALLOWED;
+type RequestKind = KeyOperation | keyof typeof QUERY_NAMES;
 
 /** The latest query of each kind, parsed. It is usually repeated, because a client sends the same timeout each time. */
 const lastQueries = new Map<RequestKind, { readonly query: string; readonly parsed: Parameters }>();
 
 /** @throws KvError `parameter-invalid` naming the parameter */
 export function parseQuery(query: string, kind: RequestKind): Parameters {
-  if (query === "") return NONE;
+  if (query === "") return DEFAULTS;
   const last = lastQueries.get(kind);
   if (last?.query === query) return last.parsed;
   const parsed = parametersOf(query, kind);
@@ -167,22 +167,7 @@ export function parseQuery(query: string, kind: RequestKind): Parameters {
 }
 
 function parametersOf(query: string, kind: RequestKind): Parameters {
-  const allowed: readonly string[] = isKeyOperation(kind)
-    ? KEY_OPERATIONS[kind].query
-    : ALLOWED[kind];
-  const values = new Map<string, string>();
-  for (const pair of query.split("&")) {
-    const [name = "", value = "", ...rest] = pair.split("=");
-    if (!allowed.includes(name) || rest.length > 0) {
-      throw new KvError(
-        "parameter-invalid",
-        `the query parameter ${excerpt(pair)} is not accepted: this request takes ${allowed.join(", ") || "no parameters"}`,
-      );
-    }
-    if (values.has(name))
-      throw new KvError("parameter-invalid", `the query parameter '${name}' is given twice`);
-    values.set(name, value);
-  }
+  const values = splitQuery(query, kind);
   const removesTtl = kind === "touch" && values.get("ttl") === "none";
   return {
     r: parseQuorum("r", values.get("r")),
@@ -214,6 +199,27 @@ function parametersOf(query: string, kind: RequestKind): Parameters {
     acceptDataLoss: parseFlag("acceptDataLoss", values.get("acceptDataLoss")),
     seconds: parseSeconds(values.get("seconds")),
   };
+}
+
+/** The text of each parameter, by name. Rejects one that is repeated, or that this kind of request does not take. */
+function splitQuery(query: string, kind: RequestKind): ReadonlyMap<string, string> {
+  const allowed: readonly string[] = isKeyOperation(kind)
+    ? KEY_OPERATIONS[kind].query
+    : QUERY_NAMES[kind];
+  const values = new Map<string, string>();
+  for (const pair of query.split("&")) {
+    const [name = "", value = "", ...rest] = pair.split("=");
+    if (!allowed.includes(name) || rest.length > 0) {
+      throw new KvError(
+        "parameter-invalid",
+        `the query parameter ${excerpt(pair)} is not accepted: this request takes ${allowed.join(", ") || "no parameters"}`,
+      );
+    }
+    if (values.has(name))
+      throw new KvError("parameter-invalid", `the query parameter '${name}' is given twice`);
+    values.set(name, value);
+  }
+  return values;
 }
 
 function parseSeconds(text: string | undefined): number | undefined {
@@ -368,15 +374,17 @@ export function checkKvHeaders(request: RequestHead, kind: keyof typeof KV_HEADE
   const raw = request.rawHeaders;
   for (let i = 0; i < raw.length; i += 2) {
     const name = raw[i] ?? "";
-    // Skips names that do not match "k?-" or "K?-", without the cost of making a lower-case copy of each.
-    if (name.length < 3 || (name.charCodeAt(0) | 0x20) !== 0x6b || name.charCodeAt(2) !== 0x2d) {
-      continue;
-    }
+    if (!mayBeKvHeader(name)) continue;
     const lower = name.toLowerCase();
     if (lower.startsWith("kv-") && !known.has(lower)) {
       throw new KvError("header-invalid", `this request does not take the header ${excerpt(name)}`);
     }
   }
+}
+
+/** Whether the name begins with "k?-" or "K?-". This saves making a lower-case copy of every name. */
+function mayBeKvHeader(name: string): boolean {
+  return name.length >= 3 && (name.charCodeAt(0) | 0x20) === 0x6b && name.charCodeAt(2) === 0x2d;
 }
 
 /**

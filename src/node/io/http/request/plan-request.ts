@@ -10,7 +10,7 @@ import { parsePlan } from "../../../../core/layout/plan-json.ts";
 export interface PlanRequest {
   readonly change: PlanChange;
   /** Preview the plan without applying it. */
-  readonly isDry: boolean;
+  readonly isDryRun: boolean;
 }
 
 const NODE = '"ID"';
@@ -37,7 +37,18 @@ const FIELDS = [...Object.keys(LISTS), "sizes", "acceptDataLoss", "dryRun"];
  */
 export function parsePlanRequest(body: unknown): PlanRequest {
   const json = knownFields(body, FIELDS, "the plan");
-  // `parsePlan` returns undefined without saying what is malformed, so each item is first tried as a plan of its own.
+  checkEachItem(json);
+  const isDryRun = flagIn(json, "dryRun");
+  // `parsePlan` reads this flag under its internal name.
+  const acceptsLoss = flagIn(json, "acceptDataLoss");
+  const plan = asRequestError(() => parsePlan({ ...Object.fromEntries(json), acceptsLoss }));
+  if (plan === undefined) throw invalid(`the plan is invalid; its fields are ${FIELDS.join(", ")}`);
+  checkConsistent(plan);
+  return { change: plan, isDryRun };
+}
+
+/** `parsePlan` returns undefined without saying what is malformed, so each item is tried as a plan of its own. */
+function checkEachItem(json: ReadonlyMap<string, unknown>): void {
   for (const [name, { fields, format }] of Object.entries(LISTS)) {
     for (const item of listIn(json, name)) {
       if (fields !== undefined) knownFields(item, fields, `each item of ${name}`);
@@ -52,13 +63,6 @@ export function parsePlanRequest(body: unknown): PlanRequest {
       throw invalid(`the sizes of bucket '${bucket}' must be ${SIZES}, not ${shown(sizes)}`);
     }
   }
-  const isDry = flagIn(json, "dryRun");
-  // `parsePlan` reads this flag under its internal name.
-  const acceptsLoss = flagIn(json, "acceptDataLoss");
-  const plan = asRequestError(() => parsePlan({ ...Object.fromEntries(json), acceptsLoss }));
-  if (plan === undefined) throw invalid(`the plan is invalid; its fields are ${FIELDS.join(", ")}`);
-  checkConsistent(plan);
-  return { change: plan, isDry };
 }
 
 function checkConsistent({ acceptsLoss, adjust, dead, join, leave, sizes }: PlanChange): void {
@@ -96,10 +100,11 @@ function knownFields(
   what: string,
 ): ReadonlyMap<string, unknown> {
   const fields = fieldsOf(json);
-  const has = names === undefined ? "must be an object" : `takes the fields ${names.join(", ")}`;
-  if (fields === undefined) throw invalid(`${what} ${has}: ${shown(json)} is not an object`);
+  const expected =
+    names === undefined ? "must be an object" : `takes the fields ${names.join(", ")}`;
+  if (fields === undefined) throw invalid(`${what} ${expected}: ${shown(json)} is not an object`);
   const unknown = [...fields.keys()].find((name) => names?.includes(name) === false);
-  if (unknown !== undefined) throw invalid(`${what} ${has}, not ${shown(unknown)}`);
+  if (unknown !== undefined) throw invalid(`${what} ${expected}, not ${shown(unknown)}`);
   return fields;
 }
 

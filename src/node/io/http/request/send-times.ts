@@ -5,7 +5,7 @@ import type { Clock, Instant } from "../../../../ports/clock.ts";
 import { Worker } from "../../../background/worker.ts";
 
 // Estimates how long ago a client may have sent a request, so that one which waited in a socket while this process was
-// paused is not taken for new. `SendTimes` explains how. The functions before it carry an estimate from one process of
+// paused is not taken for new. `SendTimes` explains how. The functions after it carry an estimate from one process of
 // a node to another: from the main process to a worker with a connection, and back with a relayed request.
 
 const TICK_MS = 1_000;
@@ -13,6 +13,97 @@ const TICK_MS = 1_000;
 const PAUSE_MS_MIN = 2 * TICK_MS;
 /** The time to accept and read those connections. Node.js accepts one per turn of the event loop. */
 const TICKS_AFTER_PAUSE = 5;
+
+/**
+ * Gives each request a lower bound on when its client sent it, `sentAfter` (docs/design/017-write-ids.md).
+ *
+ * Replicas remember write ids for a limited time, so they must know how old an attempt may be. For example, a PUT
+ * arrives while this process is frozen. Its client times out, retries it on another node, and later overwrites the key.
+ * An hour later the process resumes and reads the PUT. If that counted as new, no replica would recognise its id, and
+ * it would overwrite the later value.
+ *
+ * The time at which a request is read says nothing about this. But a request was sent after the previous response on
+ * its connection, and a new connection was opened after this process last read all of its sockets. A tick every second
+ * tracks the latter, and detects pauses.
+ *
+ * The bound covers only the last hop: behind a proxy, the "client" is the proxy. A request that stalled in the proxy,
+ * and then arrives on a new or recently used connection, looks as if it had just been sent. Nothing here can detect
+ * that, because requests carry no send time. Such an attempt is still harmless while the replicas remember its write
+ * id: for 10 minutes, or less under a very high write rate or after a resync or rebalance. After that it may count as
+ * a new write, and overwrite a later value. So a proxy's timeouts must keep it from holding a request for that long.
+ */
+export class SendTimes extends Worker {
+  /** For each connection, the time after which its next request must have been sent. */
+  readonly #nextRequestAfter = new WeakMap<Duplex, Instant>();
+  /** Everything that had reached this machine by then has been read. */
+  #allReadAt: Instant;
+  #tickedAt: Instant;
+  /** After a pause: the ticks until the backlog counts as read. `#allReadAt` does not advance before then. */
+  #backlogTicksLeft = 0;
+
+  constructor(clock: Clock) {
+    super(clock, { run: async () => this.#tick(), everyMs: TICK_MS });
+    this.#allReadAt = clock.now();
+    this.#tickedAt = this.#allReadAt;
+  }
+
+  connected(socket: Duplex): void {
+    this.#nextRequestAfter.set(socket, this.#allReadAt);
+  }
+
+  /** The arrival of a connection that this process accepts now and hands to one of the node's worker processes. */
+  share(): SharedArrival {
+    const now = this.now();
+    return sharedArrival(
+      { receivedAt: now, sentAfter: this.#allReadAt, showsDelay: this.isAfterPause(now) },
+      now,
+    );
+  }
+
+  /**
+   * Called in a worker process with the result of `share`. Its connections wait in the main process's listener first,
+   * so a pause of that process counts as one of its own.
+   */
+  inherit(shared: SharedArrival): void {
+    const { sentAfter, showsDelay } = receivedArrival(shared, this.now());
+    this.#allReadAt = Math.min(this.#allReadAt, sentAfter);
+    if (showsDelay) this.#backlogTicksLeft = TICKS_AFTER_PAUSE;
+  }
+
+  /** A client that does not pipeline sends its next request after this response. */
+  responding(socket: Duplex): void {
+    this.#nextRequestAfter.set(socket, this.clock.now());
+  }
+
+  /**
+   * The time of the connection's previous response. On a connection that has been idle for long, that would make a
+   * fresh request look very old. So the bound is raised to `RETRY_HORIZON_MS` (a minute) before the sockets were last
+   * read, which allows for that much delay in the network.
+   */
+  sentAfter(socket: Duplex): Instant {
+    const usedAt = this.#nextRequestAfter.get(socket) ?? this.#allReadAt;
+    return Math.max(usedAt, this.#allReadAt - RETRY_HORIZON_MS);
+  }
+
+  /** Whether a request that is read now may have waited in its socket during a pause. */
+  isAfterPause(now: Instant): boolean {
+    return this.#backlogTicksLeft > 0 || now - this.#tickedAt >= PAUSE_MS_MIN;
+  }
+
+  now(): Instant {
+    return this.clock.now();
+  }
+
+  #tick(): void {
+    // Without a pause, the event loop has polled the sockets since the previous tick. So `#allReadAt` advances to that
+    // tick, not to this one.
+    const now = this.clock.now();
+    if (now - this.#tickedAt >= PAUSE_MS_MIN) this.#backlogTicksLeft = TICKS_AFTER_PAUSE;
+    else if (this.#backlogTicksLeft > 0) this.#backlogTicksLeft -= 1;
+    else this.#allReadAt = this.#tickedAt;
+    this.#tickedAt = now;
+  }
+}
 
 /** What is known about the age of a request or a connection. */
 interface Arrival {
@@ -35,6 +126,7 @@ export interface SharedArrival {
   readonly showsDelay: boolean;
 }
 
+/** Prepares an arrival for another process. */
 export function sharedArrival(
   { receivedAt, sentAfter, showsDelay }: Arrival,
   now: Instant,
@@ -54,95 +146,4 @@ export function receivedArrival(shared: SharedArrival, now: Instant): Arrival {
 
 function machineMonotonicMs(): number {
   return Number(process.hrtime.bigint()) / 1e6;
-}
-
-/**
- * Gives each request a lower bound on when its client sent it, `sentAfter` (docs/design/017-write-ids.md).
- *
- * Replicas remember write ids for a limited time, so they must know how old an attempt may be. For example, a PUT
- * arrives while this process is frozen. Its client times out, retries it on another node, and later overwrites the key.
- * An hour later the process resumes and reads the PUT. If that counted as new, no replica would recognise its id, and
- * it would overwrite the later value.
- *
- * The time at which a request is read says nothing about this. But a request was sent after the previous response on
- * its connection, and a new connection was opened after this process last read all of its sockets. A tick every second
- * tracks the latter, and detects pauses.
- *
- * The bound covers only the last hop: behind a proxy, the "client" is the proxy. A request that stalled in the proxy,
- * and then arrives on a new or recently used connection, looks as if it had just been sent. Nothing here can detect
- * that, because requests carry no send time. Such an attempt is still harmless while the replicas remember its write
- * id: for 10 minutes, or less under a very high write rate or after a resync or rebalance. After that it may count as
- * a new write, and overwrite a later value. So a proxy's timeouts must keep it from holding a request for that long.
- */
-export class SendTimes extends Worker {
-  /** For each connection, the time after which its next request must have been sent. */
-  readonly #connections = new WeakMap<Duplex, Instant>();
-  /** Everything that had reached this machine by then has been read. */
-  #readAt: Instant;
-  #tickedAt: Instant;
-  /** After a pause: the ticks until the backlog counts as read. `#readAt` does not advance before then. */
-  #ticksToWait = 0;
-
-  constructor(clock: Clock) {
-    super(clock, { run: async () => this.#tick(), everyMs: TICK_MS });
-    this.#readAt = clock.now();
-    this.#tickedAt = this.#readAt;
-  }
-
-  connected(socket: Duplex): void {
-    this.#connections.set(socket, this.#readAt);
-  }
-
-  /** The arrival of a connection that this process accepts now and hands to one of the node's worker processes. */
-  share(): SharedArrival {
-    const now = this.now();
-    return sharedArrival(
-      { receivedAt: now, sentAfter: this.#readAt, showsDelay: this.isAfterPause(now) },
-      now,
-    );
-  }
-
-  /**
-   * Called in a worker process with the result of `share`. Its connections wait in the main process's listener first,
-   * so a pause of that process counts as one of its own.
-   */
-  inherit(shared: SharedArrival): void {
-    const { sentAfter, showsDelay } = receivedArrival(shared, this.now());
-    this.#readAt = Math.min(this.#readAt, sentAfter);
-    if (showsDelay) this.#ticksToWait = TICKS_AFTER_PAUSE;
-  }
-
-  /** A client that does not pipeline sends its next request after this response. */
-  responding(socket: Duplex): void {
-    this.#connections.set(socket, this.clock.now());
-  }
-
-  /**
-   * The time of the connection's previous response. On a connection that has been idle for long, that would make a
-   * fresh request look very old. So the bound is raised to `RETRY_HORIZON_MS` (a minute) before the sockets were last
-   * read, which allows for that much delay in the network.
-   */
-  sentAfter(socket: Duplex): Instant {
-    const usedAt = this.#connections.get(socket) ?? this.#readAt;
-    return Math.max(usedAt, this.#readAt - RETRY_HORIZON_MS);
-  }
-
-  /** Whether a request that is read now may have waited in its socket during a pause. */
-  isAfterPause(now: Instant): boolean {
-    return this.#ticksToWait > 0 || now - this.#tickedAt >= PAUSE_MS_MIN;
-  }
-
-  now(): Instant {
-    return this.clock.now();
-  }
-
-  #tick(): void {
-    // Without a pause, the event loop has polled the sockets since the previous tick. So `#readAt` advances to that
-    // tick, not to this one.
-    const now = this.clock.now();
-    if (now - this.#tickedAt >= PAUSE_MS_MIN) this.#ticksToWait = TICKS_AFTER_PAUSE;
-    else if (this.#ticksToWait > 0) this.#ticksToWait -= 1;
-    else this.#readAt = this.#tickedAt;
-    this.#tickedAt = now;
-  }
 }

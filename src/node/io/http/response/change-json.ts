@@ -19,10 +19,7 @@ function stateJson(change: Change): object {
   // The tombstone has been garbage-collected.
   if (version === undefined) return { deleted: true };
   const { timestamp, writeId, content } = version;
-  return {
-    etag: etagOf(version),
-    writeId,
-    lastModified: isoTime(msOfTimestamp(timestamp)),
-    ...(content === undefined ? { deleted: true } : expired && { expired: true }),
-  };
+  const json = { etag: etagOf(version), writeId, lastModified: isoTime(msOfTimestamp(timestamp)) };
+  if (content === undefined) return { ...json, deleted: true };
+  return expired ? { ...json, expired: true } : json;
 }

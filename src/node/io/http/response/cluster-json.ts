@@ -38,8 +38,6 @@ export interface ClusterJson {
 export function clusterJson(view: NodeView): ClusterJson {
   const { layout, version } = view.clusterConfig;
   const { arrivingBlockers = [], arrivingProgress, failingWorkers = 0, stuckIntents = 0 } = view;
-  // For each member, when an earlier release last used its data directory.
-  const releaseSince = new Map(view.upgrade.releases.map((member) => [member.id, member.since]));
   return {
     clusterId: view.clusterId,
     node: view.id,
@@ -73,22 +71,28 @@ export function clusterJson(view: NodeView): ClusterJson {
     arrivingProgress,
     ...(arrivingBlockers.length > 0 && { arrivingBlockers }),
     upgrade: upgradeJson(view),
-    members: layout.members.map((member) => {
-      const { state, release, clockOffset } = view.member(member.id);
-      return {
-        ...memberFacts(member),
-        release: release ?? null,
-        releaseSince: timeText(releaseSince.get(member.id)),
-        state: state.kind,
-        reason: "reason" in state ? state.reason : null,
-        refusal: state.kind === "unreachable" ? (refusalKindOf(state.reason) ?? null) : null,
-        suspectMs: state.kind === "suspect" ? Math.round(state.forMs) : null,
-        clockOffsetMs: clockOffset === undefined ? null : Math.round(clockOffset.offsetMs),
-      };
-    }),
+    members: membersJson(view),
     coordinators: view.coordinators,
     mirrors: view.mirrors,
   };
+}
+
+function membersJson(view: NodeView): object[] {
+  // For each member, when an earlier release last used its data directory.
+  const releaseSince = new Map(view.upgrade.releases.map((member) => [member.id, member.since]));
+  return view.clusterConfig.layout.members.map((member) => {
+    const { state, release, clockOffset } = view.member(member.id);
+    return {
+      ...memberFacts(member),
+      release: release ?? null,
+      releaseSince: timeText(releaseSince.get(member.id)),
+      state: state.kind,
+      reason: "reason" in state ? state.reason : null,
+      refusal: state.kind === "unreachable" ? (refusalKindOf(state.reason) ?? null) : null,
+      suspectMs: state.kind === "suspect" ? Math.round(state.forMs) : null,
+      clockOffsetMs: clockOffset === undefined ? null : Math.round(clockOffset.offsetMs),
+    };
+  });
 }
 
 /** Removes what concerns buckets that the user may not access, and the field `mirrors` if none is left. */
@@ -165,7 +169,8 @@ function transferJson({
   const { fullMembers, transfer } = clusterConfig.layout;
   const wanted = requestedBy(clusterConfig);
   if (transfer === undefined || wanted === undefined) return null;
-  const [from, to] = [fullMembers, transfer.to].map((members) => members.map(({ id }) => id));
+  const from = fullMembers.map(({ id }) => id);
+  const to = transfer.to.map(({ id }) => id);
   const { adjust, dead } = wanted;
   const kept = Object.fromEntries(transfer.kept ?? []);
   return { stage: transfer.stage, from, to, dead, kept, adjust: adjust.map(memberFacts), awaited };

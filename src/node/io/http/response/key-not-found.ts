@@ -10,11 +10,9 @@ export function keyNotFound({
   quorum: { needed, acked },
 }: Pick<ReadResult, "version" | "expired" | "context" | "session" | "quorum">): KvError {
   const deleted = version !== undefined && version.content === undefined;
-  const why = deleted
-    ? "the key was deleted"
-    : expired
-      ? "the value expired"
-      : "no replica that responded has a value";
+  let why = "no replica that responded has a value";
+  if (deleted) why = "the key was deleted";
+  else if (expired) why = "the value expired";
   return new KvError("key-not-found", why, {
     deleted,
     ...(deleted && { writeId: version.writeId }),

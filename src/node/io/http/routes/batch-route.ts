@@ -8,7 +8,7 @@ import { BatchItemParser, itemsOf } from "../request/batch-items.ts";
 import { readBody } from "../request-body.ts";
 import { checkDigests } from "../request/digests.ts";
 import type { Exchange } from "../exchange.ts";
-import { checkConditionals } from "../request/conditions.ts";
+import { rejectConditionalHeaders } from "../request/conditions.ts";
 import { attemptOf, checkKvHeaders, parseQuery, writeIdOf } from "../request/parameters.ts";
 import { batchBody } from "../response/batch-body.ts";
 import { splitTarget } from "../request/target.ts";
@@ -31,13 +31,13 @@ export async function handleBatch(
 ): Promise<void> {
   const { request, requestId, traceparent, span, user } = exchange;
   checkKvHeaders(request, "batch");
-  checkConditionals(request, "write");
+  rejectConditionalHeaders(request, "write");
   const { query } = splitTarget(request.url ?? "");
   const { timeoutMs } = parseQuery(query, "batch");
   // The attempt number of the whole batch. An operation can also state its own.
   const attempt = request.headers["kv-attempt"] === undefined ? undefined : attemptOf(request);
   const writeId = writeIdOf(request);
-  exchange.checkCapacity();
+  exchange.checkResponseBudget();
   const body = await readBody(exchange, {
     bytesMax: BATCH_BYTES_MAX,
     timeoutMs,
@@ -45,64 +45,41 @@ export async function handleBatch(
       new KvError("batch-too-large", `the batch has more than ${BATCH_BYTES_MAX} bytes`),
   });
   checkDigests(request, body);
-  const requested = itemsOf(body, { what: "batch", field: "operations", max: BATCH_ITEMS_MAX });
-  charge(exchange, requested, attempt);
+  const rawItems = itemsOf(body, { what: "batch", field: "operations", max: BATCH_ITEMS_MAX });
+  charge(exchange, rawItems, attempt);
   const { sentAfter } = exchange;
   const parser = new BatchItemParser(
     { writeId, attempt, sentAfter, arrival: exchange },
     { requestId, traceparent, span, user },
   );
-  const yields = body.length > ONE_TURN_BYTES_MAX;
+  const isLarge = body.length > ONE_TURN_BYTES_MAX;
   // `parsed` has an entry for every operation. `items` has only the valid and permitted ones, which are run.
   const parsed: (BatchItem | KvError)[] = [];
   const items: BatchItem[] = [];
-  for (const operation of requested) {
-    if (yields && parsed.length % ITEMS_PER_TURN === ITEMS_PER_TURN - 1) await nextTurn();
+  for (const operation of rawItems) {
+    if (isLarge && parsed.length % ITEMS_PER_TURN === ITEMS_PER_TURN - 1) await nextTurn();
     const item = parseAndAuthorize(operation, parsed.length, parser, exchange);
     parsed.push(item);
     if (item instanceof KvError) continue;
     items.push(item);
     diagnostics.hotKeys.count(item.bucket, item.key, item.kind === "read" ? "reads" : "writes");
   }
-  const ran = await operations.batch({ items, timeoutMs: exchange.remainingOf(timeoutMs) });
+  const results = await operations.batch({ items, timeoutMs: exchange.timeoutLeft(timeoutMs) });
   // Only a batch with a write id is safe to resend. Any error of a retried write has the outcome `unknown` (`inDoubt`),
   // because an earlier attempt may have been applied.
-  const batchError = writeId === undefined ? undefined : retryElsewhereError(items, ran);
+  const batchError = writeId === undefined ? undefined : retryElsewhereError(items, results);
   if (batchError !== undefined) {
-    throw requested.some((one) => isRetriedWrite(one, attempt)) ? inDoubt(batchError) : batchError;
+    throw hasRetriedWrite(rawItems, attempt) ? inDoubt(batchError) : batchError;
   }
-  // Merge the results of `items` with the rejected operations, in the order of the request.
-  const results = ran.values();
-  const responses = parsed.map((item, at): BatchResult => {
-    const result =
-      item instanceof KvError ? ({ kind: "failed", error: item } as const) : results.next().value;
-    if (result === undefined)
-      throw new KvError(
-        "internal",
-        "an item of the batch has no result, so any of its writes may or may not have been applied",
-      );
-    const denial = item instanceof KvError ? undefined : readDenial(item, exchange);
-    if (denial !== undefined) return { kind: "failed", error: denial };
-    const isInDoubt = result.kind === "failed" && isRetriedWrite(requested[at], attempt);
-    return isInDoubt ? { ...result, error: inDoubt(result.error) } : result;
-  });
+  const responses = resultsInRequestOrder(exchange, rawItems, parsed, results, attempt);
   // A read-only bucket is a mirror of one in another cluster. After a failover between them, a new connection may reach
   // the cluster that accepts writes.
-  if (ran.some((one) => one.kind === "failed" && one.error.code === "bucket-read-only"))
+  if (results.some((one) => one.kind === "failed" && one.error.code === "bucket-read-only"))
     exchange.closeAfterwards();
-  exchange.respond(
-    207,
-    [
-      "Content-Type",
-      "application/json",
-      "Cache-Control",
-      "no-store",
-      // How many operations of a batch this node starts at once. Clients size their batches by it.
-      "KV-Batch-Concurrency",
-      String(BATCH_ITEMS_MAX),
-    ],
-    await batchBody(responses, requestId),
-  );
+  const headers = ["Content-Type", "application/json", "Cache-Control", "no-store"];
+  // How many operations of a batch this node starts at once. Clients size their batches by it.
+  headers.push("KV-Batch-Concurrency", String(BATCH_ITEMS_MAX));
+  exchange.respond(207, headers, await batchBody(responses, requestId));
 }
 
 /**
@@ -112,13 +89,13 @@ export async function handleBatch(
  */
 function charge(
   { access }: Exchange,
-  requested: readonly unknown[],
+  rawItems: readonly unknown[],
   attempt: number | undefined,
 ): void {
   try {
-    access.charge(Math.max(1, requested.length));
+    access.charge(Math.max(1, rawItems.length));
   } catch (error) {
-    throw requested.some((one) => isRetriedWrite(one, attempt)) ? inDoubt(error) : error;
+    throw hasRetriedWrite(rawItems, attempt) ? inDoubt(error) : error;
   }
 }
 
@@ -141,6 +118,42 @@ function parseAndAuthorize(
 }
 
 /**
+ * One result for every operation of the request, including those that were rejected before the batch ran.
+ * @param results one for each entry of `parsed` that is not an error
+ */
+function resultsInRequestOrder(
+  exchange: Exchange,
+  rawItems: readonly unknown[],
+  parsed: readonly (BatchItem | KvError)[],
+  results: readonly BatchResult[],
+  attempt: number | undefined,
+): BatchResult[] {
+  const remaining = results.values();
+  return parsed.map((item, at) => {
+    const result: BatchResult =
+      item instanceof KvError
+        ? { kind: "failed", error: item }
+        : visibleResult(item, remaining.next().value, exchange);
+    const isInDoubt = result.kind === "failed" && isRetriedWrite(rawItems[at], attempt);
+    return isInDoubt ? { ...result, error: inDoubt(result.error) } : result;
+  });
+}
+
+function visibleResult(
+  item: BatchItem,
+  result: BatchResult | undefined,
+  exchange: Exchange,
+): BatchResult {
+  if (result === undefined)
+    throw new KvError(
+      "internal",
+      "an item of the batch has no result, so any of its writes may or may not have been applied",
+    );
+  const denial = readDenial(item, exchange);
+  return denial === undefined ? result : { kind: "failed", error: denial };
+}
+
+/**
  * The error that replaces the result of a read if, while the batch ran, its user lost access, or this cluster stopped
  * being the writable side of a mirror although the `Quorate-Mirror` header demanded that side (`siteRefusal`).
  */
@@ -153,6 +166,10 @@ function readDenial({ kind, bucket, key }: BatchItem, exchange: Exchange): KvErr
     if (error instanceof KvError) return error;
     throw error;
   }
+}
+
+function hasRetriedWrite(rawItems: readonly unknown[], batchAttempt: number | undefined): boolean {
+  return rawItems.some((one) => isRetriedWrite(one, batchAttempt));
 }
 
 /**
@@ -170,9 +187,7 @@ function isRetriedWrite(operation: unknown, batchAttempt = 1): boolean {
 
 /**
  * Replaces the 207 by one 503 if every operation that ran failed in a way that another node might not, so that a proxy
- * tries another node, as it does for single requests. The proxy resends the body unchanged. A write with attempt 1 that
- * may have been applied would then claim again to have no earlier attempt, so it keeps the 207. A write with attempt 2
- * or more makes no such claim, and may be resent whatever its outcome.
+ * tries another node, as it does for single requests.
  *
  * @returns undefined if the response stays a 207
  */
@@ -183,13 +198,7 @@ function retryElsewhereError(
   let reported: KvError | undefined;
   for (const [at, item] of items.entries()) {
     const result = results[at];
-    if (result?.kind !== "failed") return undefined;
-    const { status, outcome } = result.error;
-    const mayResend =
-      item.kind === "read"
-        ? status === 503 || status === 504
-        : status === 503 && (outcome === "not-applied" || item.attempt >= 2);
-    if (!mayResend) return undefined;
+    if (result?.kind !== "failed" || !mayResend(item, result.error)) return undefined;
     // Report a write's error if there is one, otherwise the first read's.
     if (reported === undefined || item.kind === "write") reported = result.error;
   }
@@ -203,4 +212,14 @@ function retryElsewhereError(
       ...(retryAfterMs !== undefined && { retryAfterMs }),
     },
   );
+}
+
+/**
+ * A proxy resends the body unchanged. A write with attempt 1 that may have been applied would then claim again to have
+ * no earlier attempt, so it keeps the 207. A write with attempt 2 or more makes no such claim, and may be resent
+ * whatever its outcome.
+ */
+function mayResend(item: BatchItem, { status, outcome }: KvError): boolean {
+  if (item.kind === "read") return status === 503 || status === 504;
+  return status === 503 && (outcome === "not-applied" || item.attempt >= 2);
 }

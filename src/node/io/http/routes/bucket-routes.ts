@@ -6,7 +6,7 @@ import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
 import { propertiesJson } from "../../../../core/layout/config-json.ts";
 import { mayUse, type User } from "../../../../core/access/users.ts";
 import { clusterUsage } from "../../../../core/usage/cluster-usage.ts";
-import { checkConditionals } from "../request/conditions.ts";
+import { rejectConditionalHeaders } from "../request/conditions.ts";
 import { changeConfig, parseConfigRequest, readJson } from "./config-request.ts";
 import type { Exchange } from "../exchange.ts";
 import { respondJson } from "./node-routes.ts";
@@ -24,7 +24,7 @@ export async function handleBuckets(
   const { timeoutMs } = parseConfigRequest(exchange);
   // Wait for the newest configuration, if this node is behind. "not-applied" is the outcome if that fails.
   await operations.caughtUp("not-applied", timeoutMs);
-  respondJson(exchange, allJson(view.clusterConfig, exchange.access.user));
+  respondJson(exchange, bucketListJson(view.clusterConfig, exchange.access.user));
 }
 
 /** `GET | PUT | DELETE /v1/buckets/{bucket}` */
@@ -33,24 +33,24 @@ export async function handleBucket(exchange: Exchange, modules: RouteModules): P
   const { path, timeoutMs } = parseConfigRequest(exchange);
   const name = parseBucketName(path.slice(BUCKET_PATH_PREFIX.length));
   if (method === "DELETE") {
-    checkConditionals(exchange.request, "write");
+    rejectConditionalHeaders(exchange.request, "write");
     await changeConfig(exchange, modules, { requested: { kind: "remove", name }, timeoutMs });
     return exchange.respond(204, []);
   }
   if (method === "PUT") {
-    const expect = expectOf(exchange);
+    const expect = expectedExistence(exchange);
     const properties = parseProperties(await readJson(exchange, "bucket-property-invalid"));
     const requested = { kind: "put", name, properties, expect } as const;
     const changed = await changeConfig(exchange, modules, { requested, timeoutMs });
-    return respondJson(exchange, oneJson(changed, name));
+    return respondJson(exchange, versionedBucketJson(changed, name));
   }
   exchange.access.authorize({ role: "reader", bucket: name });
   await modules.operations.caughtUp("not-applied", timeoutMs);
-  respondJson(exchange, oneJson(modules.view.clusterConfig, name));
+  respondJson(exchange, versionedBucketJson(modules.view.clusterConfig, name));
 }
 
 /** `If-None-Match: *` creates, `If-Match: *` changes what exists; without them it may do either. */
-function expectOf({ request }: Exchange): "any" | "absent" | "present" {
+function expectedExistence({ request }: Exchange): "any" | "absent" | "present" {
   const { "if-match": present, "if-none-match": absent } = request.headers;
   const all = [present, absent].filter((value) => value !== undefined);
   if (all.length > 1 || all.some((value) => value.trim() !== "*")) {
@@ -63,7 +63,7 @@ function expectOf({ request }: Exchange): "any" | "absent" | "present" {
   return absent === undefined ? "any" : "absent";
 }
 
-function allJson(clusterConfig: ClusterConfig, user: User): unknown {
+function bucketListJson(clusterConfig: ClusterConfig, user: User): unknown {
   const { version, buckets, removed } = clusterConfig;
   const shown = (names: Iterable<BucketName>) =>
     [...names].filter((name) => mayUse(user, name)).toSorted();
@@ -75,7 +75,7 @@ function allJson(clusterConfig: ClusterConfig, user: User): unknown {
   };
 }
 
-function oneJson(clusterConfig: ClusterConfig, name: BucketName): unknown {
+function versionedBucketJson(clusterConfig: ClusterConfig, name: BucketName): unknown {
   return { documentVersion: clusterConfig.version, ...bucketJson(clusterConfig, name) };
 }
 
@@ -92,7 +92,7 @@ function bucketJson({ buckets }: ClusterConfig, name: BucketName): object {
  */
 export async function showUsage(exchange: Exchange, { view }: RouteModules): Promise<void> {
   const { timeoutMs } = parseConfigRequest(exchange);
-  exchange.respondOverBudget();
+  exchange.exemptFromBudget();
   const responses = await view.usage(timeoutMs);
   const names = [...view.clusterConfig.buckets.keys()].filter((name) =>
     mayUse(exchange.access.user, name),

@@ -3,7 +3,7 @@ import { LIST_LIMIT_MAX, type ChangesRequest } from "../../../../ports/operation
 import { changeJson } from "../response/change-json.ts";
 import { listBody } from "../response/list-body.ts";
 import type { Exchange } from "../exchange.ts";
-import { checkConditionals } from "../request/conditions.ts";
+import { rejectConditionalHeaders } from "../request/conditions.ts";
 import { checkKvHeaders, parseQuery } from "../request/parameters.ts";
 import { parseChangesTarget } from "../request/target.ts";
 import { streamChanges, STREAM_TYPE } from "./changes-stream.ts";
@@ -20,21 +20,31 @@ export async function handleChanges(exchange: Exchange, modules: RouteModules): 
   const { bucket, query } = parseChangesTarget(request.url ?? "");
   exchange.access.authorize({ role: "reader", bucket });
   checkKvHeaders(request);
-  checkConditionals(request, "read");
+  rejectConditionalHeaders(request, "read");
   const isStream = request.headers.accept?.toLowerCase().includes(STREAM_TYPE) === true;
   const parameters = parseQuery(query, isStream ? "stream" : "changes");
   const { prefix = EMPTY_BYTES, since, limit = LIST_LIMIT_MAX, values: withValues } = parameters;
-  const about = { requestId, traceparent, span, user, bucket, prefix, since, limit, withValues };
-  if (isStream) return streamChanges(exchange, about, modules);
+  const requested = {
+    requestId,
+    traceparent,
+    span,
+    user,
+    bucket,
+    prefix,
+    since,
+    limit,
+    withValues,
+  };
+  if (isStream) return streamChanges(exchange, requested, modules);
   exchange.access.charge(1);
   const { operations, requestTimeoutMaxMs } = modules;
   // Fail before reading values that could not be sent.
-  if (withValues) exchange.checkCapacity();
+  if (withValues) exchange.checkResponseBudget();
   const times = parameters.wait
     ? longPollTimes(Math.min(parameters.timeoutMs ?? TIMEOUT_MS, requestTimeoutMaxMs))
     : { waitMs: 0, timeoutMs: parameters.timeoutMs };
   const { changes, cursor, startCursor, isCurrent } = await operations.changes({
-    ...about,
+    ...requested,
     ...times,
   });
   const body = await listBody("changes", changes, (change) => changeJson(change, withValues), {

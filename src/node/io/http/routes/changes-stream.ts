@@ -2,7 +2,7 @@ import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promi
 import { RecentlyDelivered } from "../../../../core/limits/recently-delivered.ts";
 import { latin1Text } from "../../../../core/encoding/bytes.ts";
 import { KvError } from "../../../../core/errors.ts";
-import type { ChangesRequest, ChangesResult } from "../../../../ports/operations.ts";
+import type { Change, ChangesRequest, ChangesResult } from "../../../../ports/operations.ts";
 import { changeJson } from "../response/change-json.ts";
 import { problemJson } from "../response/problem.ts";
 import type { Exchange } from "../exchange.ts";
@@ -43,32 +43,28 @@ export async function streamChanges(
   // Otherwise nginx buffers small events.
   headers.push("X-Accel-Buffering", "no");
   // Do not wait for changes, so that the response starts immediately.
-  const first = nextPage(exchange, { ...requested, since, waitMs: 0 }, modules);
-  if (request.method === "HEAD") return first.then(() => exchange.respond(200, headers));
+  const firstRead = nextPage(exchange, { ...requested, since, waitMs: 0 }, modules);
+  if (request.method === "HEAD") return firstRead.then(() => exchange.respond(200, headers));
   // Any status but 200 closes an EventSource permanently, so only a permanent failure gets its own status.
-  const firstPage = await first.catch((error: unknown) => {
+  const firstPage = await firstRead.catch((error: unknown) => {
     if (isTransient(error)) return undefined;
     throw error;
   });
   const stream = exchange.openStream(headers);
   const events = new ChangeEvents(requested.withValues);
-  // A client that reconnects during the first page must resume from before it: starting again without a cursor would
-  // miss the keys deleted meanwhile. So the first id is the position at which the stream starts: the cursor that the
-  // client sent, or else the start of the initial snapshot. With `now`, that is the page's own cursor.
-  const firstId = since === "now" ? firstPage?.cursor : (since ?? firstPage?.startCursor);
-  // No empty line follows the id, so it becomes part of the first event.
-  await stream.send(`retry: ${RECONNECT_MS}\n${firstId === undefined ? "" : `id: ${firstId}\n`}`);
+  await stream.send(preamble(since, firstPage));
   try {
     // If the first page failed temporarily, this throws again, and the client gets the error as an event.
-    for (let page = await first; ;) {
-      for (const piece of events.of(page)) {
+    let page = await firstRead;
+    for (;;) {
+      for (const piece of events.piecesOf(page)) {
         await stream.send(piece);
         await nextTurn();
       }
       if (stream.isOver || exchange.hasClientClosed) return stream.end();
       const waitMs = page.isCurrent ? HEARTBEAT_MS : 0;
-      const further = { ...requested, since: page.cursor, waitMs };
-      page = await nextPage(exchange, further, modules);
+      const next = { ...requested, since: page.cursor, waitMs };
+      page = await nextPage(exchange, next, modules);
     }
   } catch (error) {
     if (!(error instanceof KvError)) throw error;
@@ -76,6 +72,19 @@ export async function streamChanges(
     await stream.send(eventText({ type: "problem", data: problemJson(error, requestId) }));
     stream.end();
   }
+}
+
+/**
+ * The reconnection delay and the first id. No empty line follows them, so they become part of the first event.
+ *
+ * A client that reconnects during the first page must resume from before it: starting again without a cursor would miss
+ * the keys deleted meanwhile. So the id is the position at which the stream starts: the cursor that the client sent, or
+ * else the start of the initial snapshot. With `now`, that is the page's own cursor.
+ */
+function preamble(since: string | undefined, firstPage: ChangesResult | undefined): string {
+  const id = since === "now" ? firstPage?.cursor : (since ?? firstPage?.startCursor);
+  const retryLine = `retry: ${RECONNECT_MS}\n`;
+  return id === undefined ? retryLine : `${retryLine}id: ${id}\n`;
 }
 
 function isTransient(error: unknown): boolean {
@@ -94,7 +103,7 @@ async function nextPage(
       // Each page counts as one request towards the user's rate limit.
       exchange.access.charge(1);
       // Fail before reading values if the byte budget for responses is exhausted.
-      if (requested.withValues) exchange.checkCapacity();
+      if (requested.withValues) exchange.checkResponseBudget();
       const page = await operations.changes({ ...requested, timeoutMs: undefined });
       // The user may have lost access during the long poll.
       exchange.access.recheck();
@@ -119,16 +128,10 @@ class ChangeEvents {
   }
 
   /** Yields a page as text chunks. Only events end with an empty line, because some clients treat each as an event. */
-  *of({ changes, cursor, isCurrent }: ChangesResult): Generator<string, void, undefined> {
-    // Each replica logs a change separately, so the feed repeats it. `add` is false for a state that was just sent. The
-    // change's JSON without the value identifies the state.
-    const undelivered = changes
-      .map((change) => ({ change, key: latin1Text(change.key) }))
-      .filter(({ change, key }) =>
-        this.#delivered.add(key, JSON.stringify(changeJson(change, false))),
-      );
+  *piecesOf({ changes, cursor, isCurrent }: ChangesResult): Generator<string, void, undefined> {
+    const undelivered = changes.filter((change) => this.#markDelivered(change));
     let text = "";
-    for (const [at, { change }] of undelivered.entries()) {
+    for (const [at, change] of undelivered.entries()) {
       // The cursor covers all changes in the page, so only the last event carries it.
       const id = at === undelivered.length - 1 ? cursor : undefined;
       text += eventText({ id, data: changeJson(change, this.#withValues) });
@@ -147,6 +150,15 @@ class ChangeEvents {
     if (undelivered.length === 0 && text === "") text = ":\n";
     yield text;
   }
+
+  /**
+   * Each replica logs a change separately, so the feed repeats it.
+   * @returns false if this state of the key was just sent
+   */
+  #markDelivered(change: Change): boolean {
+    const stateWithoutValue = JSON.stringify(changeJson(change, false));
+    return this.#delivered.add(latin1Text(change.key), stateWithoutValue);
+  }
 }
 
 function eventText(event: {
@@ -155,10 +167,7 @@ function eventText(event: {
   readonly data: object;
 }): string {
   const { id, type, data } = event;
-  const lines = [
-    ...(id === undefined ? [] : [`id: ${id}`]),
-    ...(type === undefined ? [] : [`event: ${type}`]),
-    `data: ${JSON.stringify(data)}`,
-  ];
-  return `${lines.join("\n")}\n\n`;
+  const idLine = id === undefined ? "" : `id: ${id}\n`;
+  const typeLine = type === undefined ? "" : `event: ${type}\n`;
+  return `${idLine}${typeLine}data: ${JSON.stringify(data)}\n\n`;
 }

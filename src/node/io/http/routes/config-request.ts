@@ -24,13 +24,13 @@ export async function changeConfig(
     timeoutMs,
   }: { readonly requested: ConfigChange; readonly timeoutMs: number | undefined },
 ): Promise<ClusterConfig> {
-  if (requested.kind === "plan") checkDead(requested, view);
+  if (requested.kind === "plan") rejectLiveAsDead(requested, view);
   const { requestId, sentAfter, traceparent, span, access } = exchange;
   // A request that waited in a paused node may have been meant for an earlier bucket of the same name.
   if (requested.kind === "put" || requested.kind === "remove")
     await operations.checkNotDelayed({ bucket: requested.name, sentAfter, arrival: exchange });
   const clusterConfig = await change(requested, timeoutMs);
-  const made = {
+  const auditLine = {
     audit: "config-changed",
     user: access.user.name,
     requestId,
@@ -39,7 +39,7 @@ export async function changeConfig(
     change: changeJson(requested),
     configVersion: clusterConfig.version,
   };
-  telemetry.log.info(made, "a user changed the cluster configuration");
+  telemetry.log.info(auditLine, "a user changed the cluster configuration");
   return clusterConfig;
 }
 
@@ -48,7 +48,10 @@ export async function changeConfig(
  * risking data.
  * @throws KvError `members-refused`
  */
-export function checkDead({ dead }: Pick<PlanChange, "dead">, view: RouteModules["view"]): void {
+export function rejectLiveAsDead(
+  { dead }: Pick<PlanChange, "dead">,
+  view: RouteModules["view"],
+): void {
   const { layout } = view.clusterConfig;
   const alive = dead.filter((node) => {
     const isNewlyDead = layout.members.some(({ id }) => id === node) && !layout.isDead(node);
@@ -63,12 +66,12 @@ export function checkDead({ dead }: Pick<PlanChange, "dead">, view: RouteModules
 /**
  * Parses the query and checks the role: any user may read members and permitted buckets, but only operators may change
  * them.
- * @param kind `removal` also accepts `dead` and `acceptDataLoss`; `document` accepts only `timeout`
+ * @param kind `removal` also accepts `dead` and `acceptDataLoss`; `config` accepts only `timeout`
  * @throws KvError `forbidden`, `parameter-invalid`, `header-invalid`
  */
 export function parseConfigRequest(
   { request, access }: Exchange,
-  kind: "document" | "removal" = "document",
+  kind: "config" | "removal" = "config",
 ): Pick<Parameters, "acceptDataLoss" | "dead" | "timeoutMs"> & { readonly path: string } {
   const { method } = request;
   if (method === "PUT" || method === "DELETE") access.authorize({ role: "operator" });

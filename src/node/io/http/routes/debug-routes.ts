@@ -15,7 +15,7 @@ import type { Exchange } from "../exchange.ts";
 import { checkKvHeaders, parseQuery } from "../request/parameters.ts";
 import { splitTarget } from "../request/target.ts";
 import { keyJson } from "../response/key-json.ts";
-import { checkPlain } from "./node-routes.ts";
+import { checkNoParameters } from "./node-routes.ts";
 import type { RouteModules } from "./route.ts";
 
 // The routes under /v1/debug, with which operators profile and inspect one node. `kv top` and `kv debug` use them.
@@ -56,29 +56,30 @@ export async function showActivity(
     throw new KvError("overloaded", detail, { retryAfterMs: ACTIVITY_SECONDS * 1_000 });
   }
   const { requests } = telemetry;
-  const { total } = requests;
+  const requestsBefore = requests.total;
   const replicas = view.clusterConfig.layout.members.map(({ id }) => ({
     id,
     before: requests.ofReplica(id),
   }));
-  const [startedAt, before] = [performance.now(), telemetry.usage()];
+  const startedAt = performance.now();
+  const usageBefore = telemetry.usage();
   const endInWorkers = workers?.measureHotKeys();
-  const own = await hotKeys.measure(
+  const ownCounts = await hotKeys.measure(
     () => measurementEnd(exchange, seconds, view),
     // How many segments of a key form its partition key, by which requests are also counted.
     (bucket) => view.bucket(bucket)?.partitionSegments,
   );
-  const [others = []] = await Promise.all([endInWorkers?.(), workers?.collectMetrics()]);
-  const counts = [own, ...others];
+  const [workerCounts = []] = await Promise.all([endInWorkers?.(), workers?.collectMetrics()]);
+  const counts = [ownCounts, ...workerCounts];
   const { userMicros, systemMicros, residentBytes } = telemetry.usage();
-  const cpuMicros = userMicros + systemMicros - before.userMicros - before.systemMicros;
+  const cpuMicros = userMicros + systemMicros - usageBefore.userMicros - usageBefore.systemMicros;
   respond(exchange, {
     node: view.id,
     intervalMs: Math.max(1, Math.round(performance.now() - startedAt)),
     boundsMs: BOUNDS_MS,
     cpuMs: Math.round(cpuMicros / 1_000),
     residentBytes,
-    requests: difference(requests.total, total),
+    requests: difference(requests.total, requestsBefore),
     replicas: replicas.map(({ id, before }) => ({
       node: id,
       state: view.member(id).state.kind,
@@ -100,8 +101,7 @@ function hottest(counts: readonly KeyCount[]): readonly HotKey[] {
 /** `GET /v1/debug/state`: the options without secrets, facts about the process, and recent log lines. */
 export function showDebugState(exchange: Exchange, { diagnostics, view }: RouteModules): void {
   exchange.access.authorize({ role: "operator" });
-  // Rejects any query parameter or unknown KV header.
-  checkPlain(exchange);
+  checkNoParameters(exchange);
   respond(exchange, { node: view.id, ...diagnostics.state } satisfies DebugState);
 }
 
@@ -130,7 +130,7 @@ async function measurementEnd(exchange: Exchange, seconds: number, view: NodeVie
 
 function respond(exchange: Exchange, body: object): void {
   // Exempts the response from the byte budget for clients: diagnostics are needed most when that is exhausted.
-  exchange.respondOverBudget();
+  exchange.exemptFromBudget();
   const headers = ["Content-Type", "application/json", "Cache-Control", "no-store"];
   exchange.respond(200, headers, `${JSON.stringify(body)}\n`);
 }

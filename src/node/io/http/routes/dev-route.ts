@@ -2,7 +2,7 @@ import { fieldsOf } from "../../../../core/encoding/json-fields.ts";
 import { KvError } from "../../../../core/errors.ts";
 import { DEV_ACTIONS } from "../../../../ports/dev-nodes.ts";
 import type { Exchange } from "../exchange.ts";
-import { checkConditionals } from "../request/conditions.ts";
+import { rejectConditionalHeaders } from "../request/conditions.ts";
 import { checkKvHeaders, parseQuery } from "../request/parameters.ts";
 import { splitTarget } from "../request/target.ts";
 import { readJson } from "./config-request.ts";
@@ -27,7 +27,7 @@ export async function handleDev(
   const { path, query } = splitTarget(request.url ?? "");
   parseQuery(query, "plain");
   checkKvHeaders(request);
-  checkConditionals(request, "write");
+  rejectConditionalHeaders(request, "write");
   const action = actionOf(await readJson(exchange, "request-invalid"));
   const id = path.slice(PATH.length);
   const known = dev.all?.map(({ node }) => node) ?? [];
@@ -35,15 +35,20 @@ export async function handleDev(
     const detail = `kv dev runs ${known.join(", ")}, but not '${id.slice(0, 80)}'`;
     throw new KvError("route-not-found", detail);
   }
-  // If the action would kill or pause this node, `act` defers it until the function that it returns is called.
-  if (action !== KILL_WORKER) exchange.onceSent(await dev.act(id, action));
-  else if (view.role === "member" && id !== view.id) {
-    throw new KvError(
-      "request-invalid",
-      `only ${id} itself can kill its workers: send the request there`,
-    );
-  } else if (workers !== undefined)
-    exchange.onceSent(() => setTimeout(() => workers.killOne(), KILL_DELAY_MS));
+  if (action === KILL_WORKER) {
+    if (view.role === "member" && id !== view.id) {
+      throw new KvError(
+        "request-invalid",
+        `only ${id} itself can kill its workers: send the request there`,
+      );
+    }
+    if (workers !== undefined)
+      exchange.onceSent(() => setTimeout(() => workers.killOne(), KILL_DELAY_MS));
+  } else {
+    // An action that would kill or pause this node is deferred until the response has been sent.
+    const runDeferred = await dev.act(id, action);
+    exchange.onceSent(runDeferred);
+  }
   exchange.respond(204, []);
 }
 

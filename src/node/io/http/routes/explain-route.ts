@@ -10,7 +10,7 @@ import type { NodeView } from "../../../../ports/node-view.ts";
 import type { ExplainResult, Placement } from "../../../../ports/operations.ts";
 import type { Exchange } from "../exchange.ts";
 import { respondJson } from "./node-routes.ts";
-import { checkConditionals } from "../request/conditions.ts";
+import { rejectConditionalHeaders } from "../request/conditions.ts";
 import { checkKvHeaders, parseQuery } from "../request/parameters.ts";
 import type { KeyTarget } from "../request/target.ts";
 import type { RouteModules } from "./route.ts";
@@ -31,8 +31,7 @@ export async function explainKey(
 ): Promise<void> {
   exchange.access.authorize({ role: "operator" });
   checkKvHeaders(exchange.request);
-  // Rejects conditional headers such as `If-Match`, which would otherwise be ignored silently.
-  checkConditionals(exchange.request, "read");
+  rejectConditionalHeaders(exchange.request, "read");
   const { explain, timeoutMs } = parseQuery(query, "explain");
   const placement = placementJson(operations.locate(bucket, key), view);
   if (explain === "placement") return respondJson(exchange, placement);
@@ -87,7 +86,7 @@ function explanationJson({ clock, newest, replicas, reads }: ExplainResult) {
     clock: timeOf(clock),
     newest: newest.map(dotText),
     replicas: replicas.map(replicaJson),
-    reads: reads?.map(readJson) ?? null,
+    reads: reads?.map(forecastJson) ?? null,
   };
 }
 
@@ -138,7 +137,7 @@ function versionJson(version: VersionFacts) {
 }
 
 /** Every result that a read from `r` replicas could return, depending on which of them respond first. */
-function readJson({ r, results }: ReadForecast) {
+function forecastJson({ r, results }: ReadForecast) {
   return {
     r,
     results: results.map(({ versions, ...result }) => ({

@@ -1,5 +1,6 @@
 import { KvError } from "../../../../core/errors.ts";
 import { msOfTimestamp } from "../../../../core/hlc.ts";
+import type { BucketName } from "../../../../core/ids.ts";
 import { etagOf } from "../../../../core/version/etag.ts";
 import type {
   ReadResult,
@@ -9,11 +10,11 @@ import type {
 } from "../../../../ports/operations.ts";
 import { readBody } from "../request-body.ts";
 import {
-  checkConditionals,
+  rejectConditionalHeaders,
   checkLeaseCondition,
   conditionOf,
   clientHasVersion,
-  namesVersion,
+  isConditionalRead,
 } from "../request/conditions.ts";
 import { checkDigests } from "../request/digests.ts";
 import { isLabelled } from "../../../../core/version/strong/lease-label.ts";
@@ -120,29 +121,16 @@ async function getKey(exchange: Exchange, target: KeyTarget, modules: RouteModul
   const { bucket, key, query } = target;
   const { operations, view, dates } = modules;
   checkKvHeaders(request);
-  checkConditionals(request, "read");
+  rejectConditionalHeaders(request, "read");
   // A dot identifies one of a key's concurrent values (siblings).
   const { r, timeoutMs, version: dot, wait } = parseQuery(query, "get");
-  if (wait && dot !== undefined) {
-    throw new KvError(
-      "parameter-invalid",
-      "wait cannot be combined with version: a version never changes",
-    );
-  }
-  const mode = view.bucket(bucket)?.mode;
-  if (dot !== undefined && mode !== undefined && mode !== "siblings") {
-    throw new KvError(
-      "bucket-mode-unfit",
-      `bucket '${bucket}' keeps a single version of a key; the version parameter needs mode siblings`,
-    );
-  }
+  if (dot !== undefined) checkSiblingRead(bucket, wait, view);
   const { requestId, traceparent, span, user } = exchange;
   exchange.timing.begin("quorum");
   const session = sessionOf(request);
   const requested = { requestId, traceparent, span, user, bucket, key, r, timeoutMs, session };
   const result = wait
-    ? // The wait also ends when the client has hung up.
-      await operations.watch(
+    ? await operations.watch(
         requested,
         (found) => exchange.hasClientClosed || hasChanged(request, found),
       )
@@ -150,27 +138,51 @@ async function getKey(exchange: Exchange, target: KeyTarget, modules: RouteModul
   // The user may have lost access during the read or the wait. Check that even before a 404, which would reveal that
   // the key was deleted.
   exchange.access.recheck();
-  if (dot !== undefined) {
-    // The client was shown one sibling and has not seen the others, so it gets no causal context. A write with
-    // that context would supersede them all.
-    const version = siblingOf(result, dot);
-    const { session, quorum } = result;
-    const shown = { version, expired: false, context: undefined, session, quorum };
-    return respondWithVersion(exchange, shown, dates);
-  }
+  if (dot !== undefined) return respondWithOneSibling(exchange, result, dot, dates);
   if (isConflict(result)) return respondWithSiblings(exchange, result);
   respondWithVersion(exchange, result, dates);
 }
 
+/** @throws KvError if this read cannot select a sibling with the parameter `version` */
+function checkSiblingRead(bucket: BucketName, wait: boolean, view: RouteModules["view"]): void {
+  if (wait) {
+    throw new KvError(
+      "parameter-invalid",
+      "wait cannot be combined with version: a version never changes",
+    );
+  }
+  const mode = view.bucket(bucket)?.mode;
+  if (mode !== undefined && mode !== "siblings") {
+    throw new KvError(
+      "bucket-mode-unfit",
+      `bucket '${bucket}' keeps a single version of a key; the version parameter needs mode siblings`,
+    );
+  }
+}
+
 /** Whether the result differs from the version that the client has. If the client names none, any value counts. */
 function hasChanged(request: RequestHead, found: ReadResult): boolean {
-  const namesNoVersion = !namesVersion(request);
   const { version, expired } = found;
-  if (isConflict(found)) return namesNoVersion || !clientHasVersion(request, siblingsEtag(found));
-  if (version?.content === undefined || expired) return !namesNoVersion;
-  return (
-    namesNoVersion || !clientHasVersion(request, etagOf(version), msOfTimestamp(version.timestamp))
-  );
+  if (isConflict(found)) return !clientHasVersion(request, siblingsEtag(found));
+  // The key has no value. That is a change only for a client that has one.
+  if (version?.content === undefined || expired) return isConditionalRead(request);
+  return !clientHasVersion(request, etagOf(version), msOfTimestamp(version.timestamp));
+}
+
+/**
+ * The client is shown one sibling and has not seen the others, so it gets no causal context. A write with that context
+ * would supersede them all.
+ */
+function respondWithOneSibling(
+  exchange: Exchange,
+  result: ReadResult,
+  dot: string,
+  dates: HttpDates,
+): void {
+  const version = siblingOf(result, dot);
+  const { session, quorum } = result;
+  const shown = { version, expired: false, context: undefined, session, quorum };
+  respondWithVersion(exchange, shown, dates);
 }
 
 /** Responds with all siblings. The client merges them and writes the result with their context. */
@@ -219,8 +231,8 @@ async function putKey(
   const requested = writeRequestOf(exchange, target, parseQuery(target.query, "put"));
   checkLeaseCondition(requested.lease, requested.condition);
   // Returns the limits for the body. It is a promise only if the node must first wait for the newest configuration.
-  const checked = operations.checkPut(requested);
-  const limits = checked instanceof Promise ? await checked : checked;
+  const limitsOrWait = operations.checkPut(requested);
+  const limits = limitsOrWait instanceof Promise ? await limitsOrWait : limitsOrWait;
   const contentType = contentHeaderOf(request, "content-type");
   const contentEncoding = contentHeaderOf(request, "content-encoding");
 
@@ -230,10 +242,11 @@ async function putKey(
   const value = await readBody(exchange, limits);
   checkDigests(request, value);
   requested.content = { value, contentType, contentEncoding };
-  requested.timeoutMs = exchange.remainingOf(limits.timeoutMs);
+  requested.timeoutMs = exchange.timeoutLeft(limits.timeoutMs);
 
   exchange.timing.begin("quorum");
-  respondWritten(exchange, await safeForProxies(requested, operations.write(requested)));
+  const result = await preventProxyRetry(requested, operations.write(requested));
+  exchange.respond(204, writtenHeaders(result));
 }
 
 async function deleteKey(
@@ -243,7 +256,8 @@ async function deleteKey(
 ): Promise<void> {
   const requested = writeRequestOf(exchange, target, parseQuery(target.query, "delete"));
   exchange.timing.begin("quorum");
-  respondWritten(exchange, await safeForProxies(requested, operations.write(requested)));
+  const result = await preventProxyRetry(requested, operations.write(requested));
+  exchange.respond(204, writtenHeaders(result));
 }
 
 /** A touch changes only the TTL of the key's value. */
@@ -256,10 +270,8 @@ async function touchKey(
   const update = touchOf(parameters);
   const requested = writeRequestOf(exchange, target, parameters);
   exchange.timing.begin("quorum");
-  respondWritten(
-    exchange,
-    await safeForProxies(requested, operations.write({ ...requested, update })),
-  );
+  const result = await preventProxyRetry(requested, operations.write({ ...requested, update }));
+  exchange.respond(204, writtenHeaders(result));
 }
 
 async function incrementKey(
@@ -284,7 +296,7 @@ async function incrementKey(
       new KvError("request-invalid", "an increment takes no body: give the number in ?increment=N"),
   });
   exchange.timing.begin("quorum");
-  const result = await safeForProxies(requested, operations.write({ ...requested, update }));
+  const result = await preventProxyRetry(requested, operations.write({ ...requested, update }));
   const typed = [...writtenHeaders(result), "Content-Type", "text/plain"];
   exchange.respond(200, typed, String(result.counter));
 }
@@ -296,7 +308,7 @@ async function incrementKey(
  * unchanged after a 503, still as a first attempt, so the next node could report `not-applied` or count an increment
  * twice. A request that is already marked as a retry keeps its 503, because it is resent with that mark.
  */
-function safeForProxies<T>({ attempt }: WriteRequest, writing: Promise<T>): Promise<T> {
+function preventProxyRetry<T>({ attempt }: WriteRequest, writing: Promise<T>): Promise<T> {
   return writing.catch((error: unknown) => {
     const isInDoubt =
       error instanceof KvError && error.status === 503 && error.outcome === "unknown";
@@ -338,10 +350,6 @@ function writeRequestOf(
       : undefined,
     session: sessionOf(request),
   };
-}
-
-function respondWritten(exchange: Exchange, result: WriteResult): void {
-  exchange.respond(204, writtenHeaders(result));
 }
 
 function writtenHeaders(result: WriteResult): string[] {

@@ -5,7 +5,7 @@ import { beginsWith, type KeySelection } from "../../../../core/listing/key-rang
 import type { ListedMetadata } from "../../../../core/listing/listed-metadata.ts";
 import { LIST_LIMIT_MAX, type ReadResult } from "../../../../ports/operations.ts";
 import type { Exchange } from "../exchange.ts";
-import { checkConditionals } from "../request/conditions.ts";
+import { rejectConditionalHeaders } from "../request/conditions.ts";
 import { checkKvHeaders, parseQuery, sessionOf } from "../request/parameters.ts";
 import { keyJson } from "../response/key-json.ts";
 import { listBody } from "../response/list-body.ts";
@@ -28,7 +28,7 @@ export async function handleList(
   // A listing counts as one operation towards the user's rate limit now, and for the records that it scanned later.
   exchange.access.charge(1);
   checkKvHeaders(request);
-  checkConditionals(request, "read");
+  rejectConditionalHeaders(request, "read");
   const parameters = parseQuery(query, "list");
   const {
     cursor,
@@ -45,7 +45,7 @@ export async function handleList(
   const { prefix, start, end, reverse } = selection;
   diagnostics.hotKeys.countListing(bucket, selection);
   // Fail before reading values that could not be sent.
-  if (withValues) exchange.checkCapacity();
+  if (withValues) exchange.checkResponseBudget();
   const page = await operations.list({
     requestId,
     traceparent,

@@ -1,7 +1,7 @@
 import { fieldsOf } from "../../../../core/encoding/json-fields.ts";
 import { KvError } from "../../../../core/errors.ts";
 import type { Exchange } from "../exchange.ts";
-import { checkConditionals } from "../request/conditions.ts";
+import { rejectConditionalHeaders } from "../request/conditions.ts";
 import { parseConfigRequest, readJson, changeConfig } from "./config-request.ts";
 import { respondJson } from "./node-routes.ts";
 import { randomBytes } from "node:crypto";
@@ -20,7 +20,7 @@ import type { RouteModules } from "./route.ts";
 
 /** `GET /v1/repair` shows which members are behind, and `POST` also starts a repair. Neither needs a quorum. */
 export async function handleRepair(exchange: Exchange, { view }: RouteModules): Promise<void> {
-  const { isStart, timeoutMs } = await parseRequest(exchange, "repair");
+  const { isStart, timeoutMs } = await parseJobRequest(exchange, "repair");
   respondJson(exchange, await view.convergence(isStart ? "repair" : "show", timeoutMs));
 }
 
@@ -28,15 +28,15 @@ export async function handleRepair(exchange: Exchange, { view }: RouteModules): 
 export async function handleCompaction(exchange: Exchange, { view }: RouteModules): Promise<void> {
   // Even `GET` is only for operators, because the report names buckets.
   exchange.access.authorize({ role: "operator" });
-  const { isStart, timeoutMs } = await parseRequest(exchange, "compaction");
+  const { isStart, timeoutMs } = await parseJobRequest(exchange, "compaction");
   respondJson(exchange, await view.compaction(isStart ? "compact" : "show", timeoutMs));
 }
 
 /** `POST /v1/pause` pauses writes for a consistent backup, and `DELETE` ends the pause early. */
 export async function handlePause(exchange: Exchange, { view }: RouteModules): Promise<void> {
-  const { isStart } = await parseRequest(exchange, "pause");
+  const { isStart } = await parseJobRequest(exchange, "pause");
   if (!isStart) {
-    checkConditionals(exchange.request, "write");
+    rejectConditionalHeaders(exchange.request, "write");
     await view.writePause.resume();
     return exchange.respond(204, []);
   }
@@ -47,7 +47,7 @@ export async function handlePause(exchange: Exchange, { view }: RouteModules): P
 }
 
 /** `POST` starts the job. It needs an operator, and takes no options or conditional headers. */
-async function parseRequest(
+async function parseJobRequest(
   exchange: Exchange,
   job: string,
 ): Promise<{ readonly isStart: boolean; readonly timeoutMs: number | undefined }> {
@@ -56,13 +56,13 @@ async function parseRequest(
   if (isStart) access.authorize({ role: "operator" });
   const { timeoutMs } = parseConfigRequest(exchange);
   if (isStart) {
-    checkConditionals(request, "write");
+    rejectConditionalHeaders(request, "write");
     if (fieldsOf(await readJson(exchange, "request-invalid"))?.size !== 0) {
       throw new KvError("request-invalid", `a ${job} covers all buckets, and takes no options`);
     }
   }
   // Exempts the response from the clients' byte budget, so that it is sent even when that is exhausted.
-  exchange.respondOverBudget();
+  exchange.exemptFromBudget();
   return { isStart, timeoutMs };
 }
 
@@ -71,7 +71,7 @@ const UPGRADE_PATH = "/v1/upgrade/";
 /** `PUT /v1/upgrade/{release}` finalises the upgrade to this release, after which it cannot be rolled back. */
 export async function handleUpgrade(exchange: Exchange, modules: RouteModules): Promise<void> {
   const { path, timeoutMs } = parseConfigRequest(exchange);
-  checkConditionals(exchange.request, "write");
+  rejectConditionalHeaders(exchange.request, "write");
   const release = path.slice(UPGRADE_PATH.length);
   const shown = release.slice(0, 40);
   if (!isRelease(release))

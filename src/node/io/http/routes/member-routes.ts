@@ -1,11 +1,11 @@
 import { KvError } from "../../../../core/errors.ts";
-import { parseNodeId, type NodeId } from "../../../../core/ids.ts";
+import { parseNodeId } from "../../../../core/ids.ts";
 import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
 import type { Layout } from "../../../../core/layout/layout.ts";
 import type { ConfigChange } from "../../../../core/layout/config-change.ts";
 import { NO_PLAN } from "../../../../core/layout/plan.ts";
 import { parseMember, type Member } from "../../../../core/layout/member.ts";
-import { checkConditionals } from "../request/conditions.ts";
+import { rejectConditionalHeaders } from "../request/conditions.ts";
 import type { Parameters } from "../request/parameters.ts";
 import { asRequestError } from "../request/plan-request.ts";
 import { changeConfig, parseConfigRequest, readJson } from "./config-request.ts";
@@ -16,7 +16,7 @@ import type { RouteModules } from "./route.ts";
 
 // Lists, adds and removes members. Each change is a rebalance of one member; `plan-route.ts` combines several.
 
-const ONE = "/v1/members/";
+const MEMBER_PATH_PREFIX = "/v1/members/";
 const INVALID = "request-invalid";
 const FIELDS: ReadonlySet<string> = new Set(["address", "zone", "weight"]);
 
@@ -34,26 +34,22 @@ export async function handleMembers(
 /** `PUT | DELETE /v1/members/{id}`: responds once the rebalance has started; it continues in the background. */
 export async function handleMember(exchange: Exchange, modules: RouteModules): Promise<void> {
   const isRemoval = exchange.request.method === "DELETE";
-  const about = parseConfigRequest(exchange, isRemoval ? "removal" : "document");
-  const { path, timeoutMs } = about;
-  checkConditionals(exchange.request, "write");
-  const id = path.slice(ONE.length);
-  const requested = isRemoval
-    ? removalOf(
-        asRequestError(() => parseNodeId(id)),
-        about,
-      )
-    : ({ kind: "add-member", member: memberOf(id, await readJson(exchange, INVALID)) } as const);
-  respondJson(
-    exchange,
-    membersJson(await changeConfig(exchange, modules, { requested, timeoutMs })),
-  );
+  const parameters = parseConfigRequest(exchange, isRemoval ? "removal" : "config");
+  const { path, timeoutMs } = parameters;
+  rejectConditionalHeaders(exchange.request, "write");
+  const id = path.slice(MEMBER_PATH_PREFIX.length);
+  const requested: ConfigChange = isRemoval
+    ? removalOf(id, parameters)
+    : { kind: "add-member", member: memberOf(id, await readJson(exchange, INVALID)) };
+  const changed = await changeConfig(exchange, modules, { requested, timeoutMs });
+  respondJson(exchange, membersJson(changed));
 }
 
 function removalOf(
-  id: NodeId,
+  idText: string,
   { acceptDataLoss, dead }: Pick<Parameters, "acceptDataLoss" | "dead">,
 ): ConfigChange {
+  const id = asRequestError(() => parseNodeId(idText));
   if (dead) return { ...NO_PLAN, dead: [id], acceptsLoss: acceptDataLoss };
   if (!acceptDataLoss) return { kind: "remove-member", id };
   throw new KvError(INVALID, "acceptDataLoss requires dead=true");

@@ -1,8 +1,14 @@
 import { mayUse, type Role } from "../../../../core/access/users.ts";
 import { base64, base64url, fromBase64url } from "../../../../core/encoding/bytes.ts";
 import { KvError } from "../../../../core/errors.ts";
-import { msOfTimestamp } from "../../../../core/hlc.ts";
-import { parseBucketName, parseKey, type BucketName, type Key } from "../../../../core/ids.ts";
+import { msOfTimestamp, type HlcTimestamp } from "../../../../core/hlc.ts";
+import {
+  parseBucketName,
+  parseKey,
+  type BucketName,
+  type Key,
+  type WriteId,
+} from "../../../../core/ids.ts";
 import { siteReport } from "../../../../core/mirror/site-report.ts";
 import { traceFields } from "../../../../core/trace-context.ts";
 import { findRecent } from "../../../../core/version/recent-writes.ts";
@@ -16,7 +22,7 @@ import {
 import type { LogFields } from "../../../../ports/telemetry.ts";
 import type { Exchange } from "../exchange.ts";
 import { readBody } from "../request-body.ts";
-import { checkConditionals } from "../request/conditions.ts";
+import { rejectConditionalHeaders } from "../request/conditions.ts";
 import { checkDigests } from "../request/digests.ts";
 import { checkMirrorAction, checkSiteAction } from "../request/mirror-action.ts";
 import { checkKvHeaders, parseQuery } from "../request/parameters.ts";
@@ -37,7 +43,7 @@ export async function handleMirrors(exchange: Exchange, modules: RouteModules): 
   // Called only to validate the query and the headers.
   parseConfigRequest(exchange);
   // Monitoring must work even when the byte budget for responses is exhausted.
-  exchange.respondOverBudget();
+  exchange.exemptFromBudget();
   const all = await modules.mirrors.list();
   const { access } = exchange;
   // The user may have been removed or restricted during the wait.
@@ -52,9 +58,9 @@ async function changeMirrors(exchange: Exchange, modules: RouteModules): Promise
   const { access, request, sentAfter } = exchange;
   access.authorize({ role: "operator" });
   checkKvHeaders(request);
-  // These two reject unsupported parameters and conditional headers. `document` means a configuration request.
-  parseQuery(splitTarget(request.url ?? "").query, "document");
-  checkConditionals(request, "write");
+  // Called only to reject unsupported parameters.
+  parseQuery(splitTarget(request.url ?? "").query, "config");
+  rejectConditionalHeaders(request, "write");
   const action = await readJson(exchange, "request-invalid");
   checkSiteAction(action);
   if (action.action === "list-peer")
@@ -76,9 +82,9 @@ export async function handleMirror(exchange: Exchange, modules: RouteModules): P
   const { method } = exchange.request;
   const isRead = method === "GET" || method === "HEAD";
   const { bucket, query } = authorizedTarget(exchange, isRead ? "reader" : "operator");
-  parseQuery(query, "document");
+  parseQuery(query, "config");
   if (isRead) return respondJson(exchange, await mirrors.status(bucket));
-  checkConditionals(exchange.request, "write");
+  rejectConditionalHeaders(exchange.request, "write");
   const sent = { bucket, sentAfter: exchange.sentAfter, arrival: exchange };
   // As in `changeMirrors`, a change must not reach a newer bucket of the same name.
   if (method === "DELETE") {
@@ -104,7 +110,7 @@ export async function showDifferences(
   const { bucket, query } = authorizedTarget(exchange, "operator", "/differences");
   const after = parseAfter(parseQuery(query, "differences").after);
   // Fail before the work if there is no byte budget for a large response.
-  exchange.checkCapacity();
+  exchange.checkResponseBudget();
   const { compared, differences, hidden, next } = await mirrors.compare(bucket, after);
   // `hidden` counts the keys that were not compared, because their value has expired by only one site's clock.
   const rest = { compared, hidden, next: next === undefined ? null : base64url(next) };
@@ -131,13 +137,13 @@ export async function handleReplication(
   checkDigests(exchange.request, request);
   // One operation of the user's rate limit.
   exchange.access.charge(1);
-  exchange.checkCapacity();
+  exchange.checkResponseBudget();
   // One kind of request lists all buckets, so it needs the filter.
   const body = await mirrors.serve(bucket, request, (name) => mayUse(exchange.access.user, name));
   // Access and the byte budget may have changed during the read. `respond` checks them again only for a GET, but this
   // POST only reads too.
   exchange.access.recheck();
-  exchange.checkCapacity();
+  exchange.checkResponseBudget();
   exchange.respond(200, ["Content-Type", MIRROR_CONTENT_TYPE, "Cache-Control", "no-store"], body);
 }
 
@@ -188,9 +194,15 @@ function versionsJson(record: KvRecord | undefined, local?: KvRecord): readonly 
     contentType: content?.contentType,
     contentEncoding: content?.contentEncoding,
     expiresAtMs: expiresAt,
-    ...(local?.recent &&
-      findRecent(local.recent, writeIdHash(writeId))?.timestamp === timestamp && {
-        seenHere: true,
-      }),
+    ...(isAmongRecentWrites(local, writeId, timestamp) && { seenHere: true }),
   }));
+}
+
+function isAmongRecentWrites(
+  record: KvRecord | undefined,
+  writeId: WriteId,
+  timestamp: HlcTimestamp,
+): boolean {
+  if (!record?.recent) return false;
+  return findRecent(record.recent, writeIdHash(writeId))?.timestamp === timestamp;
 }

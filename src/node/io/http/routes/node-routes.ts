@@ -19,7 +19,7 @@ const ERRORS_PATH = "/v1/errors/";
 
 /** The liveness probe: the process is running and its event loop responds. */
 export function livez(exchange: Exchange): void {
-  checkPlain(exchange);
+  checkNoParameters(exchange);
   respondJson(exchange, { state: "live" });
 }
 
@@ -32,16 +32,16 @@ export function respondJson(exchange: Exchange, body: unknown): void {
 }
 
 export function readyz(exchange: Exchange, { view }: RouteModules): void {
-  checkPlain(exchange);
+  checkNoParameters(exchange);
   const rejection = notReadyReason(view);
   if (rejection !== undefined) throw rejection;
   respondJson(exchange, { state: view.state });
 }
 
 export async function metrics(exchange: Exchange, { telemetry }: RouteModules): Promise<void> {
-  checkPlain(exchange);
+  checkNoParameters(exchange);
   // Monitoring must work even when the memory budget for responses is exhausted.
-  exchange.respondOverBudget();
+  exchange.exemptFromBudget();
   const { body, contentType } = await telemetry.scrape();
   exchange.respond(
     200,
@@ -51,8 +51,8 @@ export async function metrics(exchange: Exchange, { telemetry }: RouteModules): 
 }
 
 export function showCluster(exchange: Exchange, { view }: RouteModules): void {
-  checkPlain(exchange);
-  exchange.respondOverBudget();
+  checkNoParameters(exchange);
+  exchange.exemptFromBudget();
   respondJson(exchange, {
     ...statusVisibleTo(exchange.access.user, clusterJson(view)),
     ...bucketsJson(view.clusterConfig, exchange.access.user),
@@ -61,7 +61,7 @@ export function showCluster(exchange: Exchange, { view }: RouteModules): void {
 
 /** `GET /v1/errors/{code}`: explains an error code. The `type` of every problem document links here. */
 export function showError(exchange: Exchange): void {
-  checkPlain(exchange);
+  checkNoParameters(exchange);
   const { path } = splitTarget(exchange.request.url ?? "");
   const code = path.slice(ERRORS_PATH.length);
   if (!isErrorCode(code)) {
@@ -73,7 +73,7 @@ export function showError(exchange: Exchange): void {
 }
 
 /** Rejects all query parameters and unknown KV headers, for routes that take no parameters. */
-export function checkPlain({ request }: Exchange): void {
+export function checkNoParameters({ request }: Exchange): void {
   parseQuery(splitTarget(request.url ?? "").query, "plain");
   checkKvHeaders(request);
 }
@@ -82,7 +82,7 @@ const ROUTING_PATH = "/v1/routing/";
 
 /** `GET /v1/routing/{bucket}`: the partitions for which this node is the best coordinator. It needs no quorum. */
 export function showRouting(exchange: Exchange, { view }: RouteModules): void {
-  checkPlain(exchange);
+  checkNoParameters(exchange);
   const { request } = exchange;
   const name = parseBucketName(splitTarget(request.url ?? "").path.slice(ROUTING_PATH.length));
   exchange.access.authorize({ role: "reader", bucket: name });

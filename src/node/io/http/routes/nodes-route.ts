@@ -4,7 +4,7 @@ import { bucketsJson, statusVisibleTo } from "../response/cluster-json.ts";
 import { codingFor, compressed } from "../response/content-coding.ts";
 import { peerReport, nodeReport } from "../response/node-report.ts";
 import type { Exchange } from "../exchange.ts";
-import { checkPlain } from "./node-routes.ts";
+import { checkNoParameters } from "./node-routes.ts";
 import type { RouteModules } from "./route.ts";
 
 /** `GET /v1/nodes`: every node's status report. It needs no quorum, and a dead node delays it by at most a second. */
@@ -12,8 +12,8 @@ export async function showNodes(
   exchange: Exchange,
   { dev, process, traffic, view }: RouteModules,
 ): Promise<void> {
-  checkPlain(exchange);
-  exchange.respondOverBudget();
+  checkNoParameters(exchange);
+  exchange.exemptFromBudget();
   const reports = await view.reports();
   const caller = exchange.access.user;
   const own = nodeReport(view, traffic.recent, process());

@@ -5,10 +5,10 @@ import { changedConfig } from "../../../../core/layout/config-change.ts";
 import { ownershipOf } from "../../../../core/plans/ownership.ts";
 import { requestedBy } from "../../../../core/plans/requested-changes.ts";
 import { TRANSFER_LIMITS, transferLimitChange } from "../../../../core/limits/transfer-limit.ts";
-import { checkConditionals } from "../request/conditions.ts";
+import { rejectConditionalHeaders } from "../request/conditions.ts";
 import { parsePlanRequest } from "../request/plan-request.ts";
 import type { Exchange } from "../exchange.ts";
-import { changeConfig, checkDead, parseConfigRequest, readJson } from "./config-request.ts";
+import { changeConfig, rejectLiveAsDead, parseConfigRequest, readJson } from "./config-request.ts";
 import { memberFacts } from "../response/cluster-json.ts";
 import { respondJson } from "./node-routes.ts";
 import type { RouteModules } from "./route.ts";
@@ -22,32 +22,29 @@ export async function handlePlan(exchange: Exchange, modules: RouteModules): Pro
   // `parseConfigRequest` authorizes a DELETE.
   if (method !== "DELETE") exchange.access.authorize({ role: "operator" });
   const { timeoutMs } = parseConfigRequest(exchange);
-  if (method === "DELETE" || method === "POST") checkConditionals(exchange.request, "write");
+  const { operations, view } = modules;
+  let shown: ClusterConfig;
   if (method === "DELETE") {
-    const requested = { kind: "take-back" } as const;
-    return respondJson(
-      exchange,
-      planJson(await changeConfig(exchange, modules, { requested, timeoutMs })),
-    );
-  }
-  if (method === "POST") {
-    const { change: requested, isDry } = parsePlanRequest(
-      await readJson(exchange, "request-invalid"),
-    );
-    if (!isDry) {
-      return respondJson(
-        exchange,
-        planJson(await changeConfig(exchange, modules, { requested, timeoutMs })),
-      );
+    rejectConditionalHeaders(exchange.request, "write");
+    shown = await changeConfig(exchange, modules, { requested: { kind: "take-back" }, timeoutMs });
+  } else if (method === "POST") {
+    rejectConditionalHeaders(exchange.request, "write");
+    const body = await readJson(exchange, "request-invalid");
+    const { change: requested, isDryRun } = parsePlanRequest(body);
+    if (isDryRun) {
+      // Apply the plan to a copy of the newest configuration.
+      await operations.caughtUp("not-applied", timeoutMs);
+      rejectLiveAsDead(requested, view);
+      shown = changedConfig(view.clusterConfig, requested);
+    } else {
+      shown = await changeConfig(exchange, modules, { requested, timeoutMs });
     }
-    // A dry run applies the plan to a copy of the configuration. `caughtUp` first waits for the newest one, if this
-    // node is behind; "not-applied" is the outcome if that fails.
-    await modules.operations.caughtUp("not-applied", timeoutMs);
-    checkDead(requested, modules.view);
-    return respondJson(exchange, planJson(changedConfig(modules.view.clusterConfig, requested)));
+  } else {
+    // Wait for the newest configuration, if this node is behind. "not-applied" is the outcome if that fails.
+    await operations.caughtUp("not-applied", timeoutMs);
+    shown = view.clusterConfig;
   }
-  await modules.operations.caughtUp("not-applied", timeoutMs);
-  respondJson(exchange, planJson(modules.view.clusterConfig));
+  respondJson(exchange, planJson(shown));
 }
 
 /** `GET | PUT /v1/plan/limit`: the rate limit for rebalances and resyncs. */
@@ -62,7 +59,7 @@ export async function handleTransferLimit(
     await modules.operations.caughtUp("not-applied", timeoutMs);
     return respond(modules.view.clusterConfig);
   }
-  checkConditionals(exchange.request, "write");
+  rejectConditionalHeaders(exchange.request, "write");
   const fields = fieldsOf(await readJson(exchange, "request-invalid"));
   const requested =
     fields?.size === 1 ? transferLimitChange(fields.get("bytesPerSecond")) : undefined;
@@ -74,26 +71,29 @@ export async function handleTransferLimit(
   respond(await changeConfig(exchange, modules, { requested, timeoutMs }));
 }
 
-/** The rebalance in progress in this cluster configuration. */
 function planJson(clusterConfig: ClusterConfig): unknown {
   const { layout, version } = clusterConfig;
-  const wanted = requestedBy(clusterConfig);
   return {
     documentVersion: version,
     epoch: layout.epoch.number,
-    plan:
-      wanted === undefined
-        ? null
-        : {
-            stage: layout.transfer?.stage,
-            join: wanted.join.map(memberFacts),
-            leave: wanted.leave,
-            dead: wanted.dead,
-            adjust: wanted.adjust.map(memberFacts),
-            sizes: Object.fromEntries(wanted.sizes),
-            from: layout.fullMembers.map(memberFacts),
-            to: layout.transfer?.to.map(memberFacts),
-            holdings: ownershipOf(clusterConfig),
-          },
+    plan: rebalanceJson(clusterConfig),
+  };
+}
+
+/** The rebalance in progress; null if there is none. */
+function rebalanceJson(clusterConfig: ClusterConfig): object | null {
+  const { layout } = clusterConfig;
+  const wanted = requestedBy(clusterConfig);
+  if (wanted === undefined) return null;
+  return {
+    stage: layout.transfer?.stage,
+    join: wanted.join.map(memberFacts),
+    leave: wanted.leave,
+    dead: wanted.dead,
+    adjust: wanted.adjust.map(memberFacts),
+    sizes: Object.fromEntries(wanted.sizes),
+    from: layout.fullMembers.map(memberFacts),
+    to: layout.transfer?.to.map(memberFacts),
+    holdings: ownershipOf(clusterConfig),
   };
 }

@@ -6,7 +6,7 @@ import type { KeyAddress, TransactionOperation } from "../../../../ports/operati
 import type { Exchange } from "../exchange.ts";
 import { itemsOf } from "../request/batch-items.ts";
 import { readBody } from "../request-body.ts";
-import { checkConditionals } from "../request/conditions.ts";
+import { rejectConditionalHeaders } from "../request/conditions.ts";
 import { checkDigests } from "../request/digests.ts";
 import { attemptOf, checkKvHeaders, parseQuery, writeIdOf } from "../request/parameters.ts";
 import type { RequestHead } from "../request/request-head.ts";
@@ -21,7 +21,7 @@ const JSON_HEADERS = ["Content-Type", "application/json", "Cache-Control", "no-s
 export async function handleTransaction(exchange: Exchange, modules: RouteModules): Promise<void> {
   const { access, request, requestId, sentAfter, traceparent, span, user } = exchange;
   const writeId = writeIdOf(request);
-  const { items, timeoutMs } = await receive(exchange, "transaction", "operations");
+  const { items, timeoutMs } = await readItems(exchange, "transaction", "operations");
   const operations = parseOperations(items);
   for (const { bucket, key, write } of operations)
     access.authorize({ role: write === undefined ? "reader" : "writer", bucket, key });
@@ -47,8 +47,8 @@ export async function handleAtomicRead(
 ): Promise<void> {
   const { access, requestId, traceparent, span, user } = exchange;
   // The response may be large, so fail before any work is done if the byte budget for responses is used up.
-  exchange.checkCapacity();
-  const { items, timeoutMs } = await receive(exchange, "atomic read", "keys");
+  exchange.checkResponseBudget();
+  const { items, timeoutMs } = await readItems(exchange, "atomic read", "keys");
   const keys = parseKeys(items);
   for (const { bucket, key } of keys) access.authorize({ role: "reader", bucket, key });
   for (const { bucket, key } of keys) diagnostics.hotKeys.count(bucket, key, "reads");
@@ -65,16 +65,15 @@ export async function handleAtomicRead(
  * Reads the array `field` of the JSON body, and counts each item against the user's rate limit. `what` names the
  * request in errors. The returned timeout is what is left after reading the body.
  */
-async function receive(
+async function readItems(
   exchange: Exchange,
   what: string,
   field: string,
 ): Promise<{ items: readonly unknown[]; timeoutMs: number | undefined }> {
   const { request } = exchange;
-  // These requests take the same `KV-*` headers and query parameters as a batch. Conditional headers such as `If-Match`
-  // are rejected, so that they are not silently ignored.
+  // These requests take the same `KV-*` headers and query parameters as a batch.
   checkKvHeaders(request, "batch");
-  checkConditionals(request, "write");
+  rejectConditionalHeaders(request, "write");
   const { timeoutMs } = parseQuery(splitTarget(request.url ?? "").query, "batch");
   const body = await readBody(exchange, {
     bytesMax: BATCH_BYTES_MAX,
@@ -85,7 +84,7 @@ async function receive(
   checkDigests(request, body);
   const items = itemsOf(body, { what, field, max: TRANSACTION_KEYS_MAX });
   exchange.access.charge(Math.max(1, items.length));
-  return { items, timeoutMs: exchange.remainingOf(timeoutMs) };
+  return { items, timeoutMs: exchange.timeoutLeft(timeoutMs) };
 }
 
 /**
@@ -103,8 +102,9 @@ function attemptFor(operations: readonly TransactionOperation[], request: Reques
       "a retried transaction needs the KV-Write-Id of its first attempt, or it could commit twice";
     throw new KvError("header-invalid", detail);
   }
-  if (writeId === undefined || attemptHeader !== undefined) return attempt;
-  return operations.some(({ write }) => write?.kind === "increment") ? 2 : 1;
+  const isUnnumbered = writeId !== undefined && attemptHeader === undefined;
+  if (isUnnumbered && operations.some(({ write }) => write?.kind === "increment")) return 2;
+  return attempt;
 }
 
 /** Adds the key to the rejection of one operation. */

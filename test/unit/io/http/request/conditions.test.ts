@@ -1,16 +1,16 @@
 import { describe, expect, test } from "vitest";
 import {
-  checkConditionals,
+  rejectConditionalHeaders,
   conditionOf,
   clientHasVersion,
-  namesVersion,
+  isConditionalRead,
 } from "../../../../../src/node/io/http/request/conditions.ts";
 import { outcomeOf, thrownBy } from "../../../core/support/outcome.ts";
 import { requestWith } from "../request-with.ts";
 
 describe("conditional headers on requests other than single-key writes", () => {
   test.each(["If-None-Match", "If-Modified-Since"])("a read accepts %s", (name) => {
-    expect(() => checkConditionals(requestWith({ [name]: "*" }), "read")).not.toThrow();
+    expect(() => rejectConditionalHeaders(requestWith({ [name]: "*" }), "read")).not.toThrow();
   });
 
   test.each([
@@ -20,7 +20,7 @@ describe("conditional headers on requests other than single-key writes", () => {
     ["write", "If-None-Match"],
     ["write", "If-Unmodified-Since"],
   ] as const)("a %s rejects %s", (kind, name) => {
-    const outcome = outcomeOf(() => checkConditionals(requestWith({ [name]: "*" }), kind));
+    const outcome = outcomeOf(() => rejectConditionalHeaders(requestWith({ [name]: "*" }), kind));
     expect(outcome).toEqual({ error: "conditional-needs-strong-bucket" });
   });
 });
@@ -129,7 +129,7 @@ describe("If-Modified-Since (RFC 9110, section 13.1.3)", () => {
       // Without a modification time, no date matches.
       expect(clientHasVersion(request, '"a"')).toBe(false);
       // Only a valid date makes the read conditional.
-      expect(namesVersion(request)).toBe(since !== "yesterday");
+      expect(isConditionalRead(request)).toBe(since !== "yesterday");
     },
   );
 
