@@ -1,5 +1,5 @@
 import type { StatsFs } from "node:fs";
-import { readdir, rm, statfs, writeFile } from "node:fs/promises";
+import { readdir, statfs } from "node:fs/promises";
 import { Level } from "level";
 import { KvError } from "../../../core/errors.ts";
 import { FreeSpace } from "../../../core/limits/free-space.ts";
@@ -20,6 +20,7 @@ import {
 import type { Telemetry } from "../../../ports/telemetry.ts";
 import { systemClock } from "../system-clock.ts";
 import { FileReaper } from "./file-reaper.ts";
+import { logsIn } from "./format/files.ts";
 import { readGarbage, writeGarbage } from "./garbage-file.ts";
 import { KeyFilter, type KeyBits } from "./key-filter.ts";
 import { KeyFilterSaver, loadKeyFilter } from "./key-filter-file.ts";
@@ -27,11 +28,9 @@ import { ENDING_CODES, isLocked, storageError } from "./level-errors.ts";
 import { scanLevel, scanLevelKeys } from "./level-scan.ts";
 import {
   COMPACTION_BUFFERS,
-  hasOutgrown,
   HEADROOM_BUFFERS,
   levelOptions,
   TABLE_OR_LOG,
-  tableBytesFor,
   type DiskUsage,
   type LevelOptions,
   type StorageLimits,
@@ -39,6 +38,7 @@ import {
 import { parseLevelStats, type LevelStats } from "./level-stats.ts";
 import { RangeCompactor } from "./range-compactor.ts";
 import { findMisorderedKeys, markOrdered, repairsOf } from "./misordered-keys.ts";
+import { Reopener } from "./reopener.ts";
 import { SnapshotGate } from "./snapshot-gate.ts";
 import type { KeyRange } from "./split-range.ts";
 import { WriteThrottle } from "./write-throttle.ts";
@@ -57,8 +57,6 @@ declare module "level" {
 
 /** The file from which LevelDB finds all others. Without it LevelDB makes a new database and removes all tables. */
 const CURRENT = "CURRENT";
-/** The free space that LevelDB may need to open, in addition to that for rewriting its logs as tables. */
-const OPEN_BYTES = 4 * 1024 * 1024;
 /** How often `#compactRange` checks whether LevelDB has switched to a new memtable and log. Writes wait for that. */
 const SWITCH_POLL_MS = 1;
 /** A manual compaction waits while level 0 has this many tables, because automatic ones are then more urgent. */
@@ -87,6 +85,7 @@ interface LevelStorageModules {
  * - `WriteThrottle` slows writes down gradually when compactions fall behind.
  * - `RangeCompactor` frees the space of deleted records.
  * - `FileReaper` keeps the deletion of large files from blocking reads and writes.
+ * - `Reopener` closes and opens LevelDB, to recover from a failed write or to change the table size.
  */
 export class LevelStorage implements Storage {
   readonly #path: string;
@@ -100,18 +99,10 @@ export class LevelStorage implements Storage {
   readonly #filterSaver: KeyFilterSaver;
   readonly #reaper: FileReaper;
   readonly #freeSpace: FreeSpace;
-  /** The scans and flushes in progress. Closing LevelDB would fail a scan, and would wait for a flush. */
-  readonly #longCalls = new Set<Promise<unknown>>();
-  #maxFileSize: number;
+  readonly #reopener: Reopener;
   #stats = parseLevelStats("");
   /** Cleared by a reopen. Until then no manual compaction starts, and the key filter is not saved. */
   #hasFailedWrite = false;
-  /** A whole reopen, including the test for free space that precedes it. Writes wait for this. */
-  #reopening: Promise<void> | undefined;
-  /** The part of a reopen in which LevelDB is unavailable. Reads wait only if it has begun. */
-  #closingAndOpening: Promise<void> | undefined;
-  /** A reopen has begun to close LevelDB, and has not yet made the new files durable. */
-  #isHalfReopened = false;
   /** A scan has met a corrupt block. */
   #isDamaged = false;
   /** No lookup can return an overwritten version: `findMisorderedKeys` completed, and those keys are repaired. */
@@ -123,8 +114,7 @@ export class LevelStorage implements Storage {
     options: LevelOptions & StorageLimits & { readonly bits: KeyBits },
     { clock = systemClock, telemetry }: LevelStorageModules,
   ) {
-    const { writeBufferSize, bits, diskFreeBytesMin } = options;
-    this.#maxFileSize = options.maxFileSize;
+    const { writeBufferSize, maxFileSize, bits, diskFreeBytesMin } = options;
     this.#path = path;
     this.#db = db;
     this.#writeBufferBytes = writeBufferSize;
@@ -155,13 +145,27 @@ export class LevelStorage implements Storage {
     this.#compactor = new RangeCompactor({
       clock,
       sizeOf: ({ start, end }) => db.approximateSize(start, end),
-      canCompact: async () => (await this.#compactionObstacle()) === undefined && !this.#isBusy,
+      canCompact: async () =>
+        (await this.#compactionObstacle()) === undefined && !this.#isLevel0Busy,
       shortfallBytes: () => this.#freeSpace.shortfallBytes,
       urgentGarbageBytes: () => this.#freeSpace.urgentGarbageBytes,
       compact: (range) => this.#compactRange(range),
       save: (counts) => writeGarbage(path, counts),
       onError: (err) => telemetry?.log.warn({ err }, "deleted data could not be compacted"),
     });
+    this.#reopener = new Reopener(
+      { path, maxFileSize, writeBufferSize },
+      {
+        db,
+        gate: this.#gate,
+        tableBytes: () => this.stats().tableBytes,
+        isOrdered: () => this.#isOrdered,
+        onReopened: () => {
+          this.#hasFailedWrite = false;
+          this.#filterSaver.changed();
+        },
+      },
+    );
   }
 
   /** @throws KvError `directory-in-use`, or a fatal error's code (`ENDING_CODES`); its cause is a StorageError. */
@@ -184,7 +188,7 @@ export class LevelStorage implements Storage {
       });
       await db.open();
       const storage = new LevelStorage(path, db, { ...limits, ...options, bits }, modules);
-      await storage.#prepare(misordered, modules).catch(async (error: unknown) => {
+      await storage.#syncAndRepair(misordered, modules).catch(async (error: unknown) => {
         await storage.close();
         throw error;
       });
@@ -210,7 +214,7 @@ export class LevelStorage implements Storage {
    *
    * @param misordered the keys whose lookup may return an overwritten version; undefined if damage prevented the search
    */
-  async #prepare(
+  async #syncAndRepair(
     misordered: readonly Uint8Array[] | undefined,
     { telemetry }: LevelStorageModules,
   ): Promise<void> {
@@ -229,7 +233,7 @@ export class LevelStorage implements Storage {
   }
 
   async getMany(keys: readonly Uint8Array[]): Promise<readonly (Uint8Array | undefined)[]> {
-    if (this.#closingAndOpening !== undefined) await this.#reopened();
+    if (this.#reopener.blocksReads) await this.#reopener.idle();
     try {
       const wanted = keys.filter((key) => this.#filter.mayHave(key));
       const values: readonly (Uint8Array | undefined)[] = await this.#gate.read(() =>
@@ -240,7 +244,7 @@ export class LevelStorage implements Storage {
       return keys.map((key) => {
         if (key !== wanted[next]) return undefined;
         const value = values[next++];
-        // The filter is built per partition of the ring. Many misses in one that it lacks can make it load that one.
+        // After enough misses in a partition, the filter loads that partition's keys.
         if (value === undefined) this.#filter.missed(key);
         return value;
       });
@@ -254,17 +258,17 @@ export class LevelStorage implements Storage {
   }
 
   scan(range: ScanRange, bounds: ScanBounds): Promise<StoragePage> {
-    return this.#scanned(() => scanLevel(this.#db, range, bounds));
+    return this.#runScan(() => scanLevel(this.#db, range, bounds));
   }
 
   scanKeys(range: ScanRange, keysMax: number): Promise<KeyPage> {
-    return this.#scanned(() => scanLevelKeys(this.#db, range, keysMax));
+    return this.#runScan(() => scanLevelKeys(this.#db, range, keysMax));
   }
 
-  async #scanned<T extends { readonly damaged: boolean }>(scan: () => Promise<T>): Promise<T> {
-    if (this.#closingAndOpening !== undefined) await this.#reopened();
+  async #runScan<T extends { readonly damaged: boolean }>(scan: () => Promise<T>): Promise<T> {
+    if (this.#reopener.blocksReads) await this.#reopener.idle();
     try {
-      const page = await this.#tracked(scan());
+      const page = await this.#reopener.keepOpenDuring(scan());
       this.#isDamaged ||= page.damaged;
       return page;
     } catch (error) {
@@ -274,7 +278,7 @@ export class LevelStorage implements Storage {
 
   /** A chained batch: it costs half the CPU of handing over an array of operations. */
   async batch(writes: readonly StorageWrite[], { sync }: BatchOptions): Promise<void> {
-    if (this.#reopening !== undefined) await this.#reopened();
+    if (this.#reopener.blocksWrites) await this.#reopener.idle();
     try {
       const batch = this.#db.batch();
       for (const { key, value } of writes) {
@@ -300,8 +304,8 @@ export class LevelStorage implements Storage {
    * log. LevelDB does not report a failure to do so, so this checks that the old log is gone.
    */
   async flush(): Promise<void> {
-    while (this.#reopening !== undefined) await this.#reopened();
-    await this.#tracked(this.#flush());
+    while (this.#reopener.blocksWrites) await this.#reopener.idle();
+    await this.#reopener.keepOpenDuring(this.#flush());
   }
 
   async #flush(): Promise<void> {
@@ -309,8 +313,8 @@ export class LevelStorage implements Storage {
       const before = await logsIn(this.#path);
       await this.#compactRange({ start: LOWEST_KEY, end: LOWEST_KEY });
       const after = await logsIn(this.#path);
-      if (!before.some((log) => after.includes(log))) return;
-      throw new StorageError("io", "LevelDB could not write its log to a table");
+      const hasOldLog = before.some((log) => after.includes(log));
+      if (hasOldLog) throw new StorageError("io", "LevelDB could not write its log to a table");
     } catch (error) {
       throw storageError(error);
     }
@@ -322,9 +326,9 @@ export class LevelStorage implements Storage {
       const space: StorageSpace = {
         ...spaceOf(await statfs(this.#path)),
         // The free space that the node should keep.
-        headroomBytes: this.#bytesOf(HEADROOM_BUFFERS),
+        headroomBytes: this.#reserveBytes(HEADROOM_BUFFERS),
         // What a manual compaction needs. The two extra buffers are the current log and the one being flushed.
-        compactionBytes: this.#bytesOf(COMPACTION_BUFFERS) + 2 * this.#writeBufferBytes,
+        compactionBytes: this.#reserveBytes(COMPACTION_BUFFERS) + 2 * this.#writeBufferBytes,
       };
       this.#freeSpace.measured(space);
       if (this.#freeSpace.shortfallBytes > 0) this.#compactor.checkSoon();
@@ -352,9 +356,9 @@ export class LevelStorage implements Storage {
     await afterFlush();
     const mayContinue = async (): Promise<boolean> => {
       const until = this.#clock.now() + BUSY_MS_MAX;
-      while (this.#isBusy && !isCancelled() && this.#clock.now() < until)
+      while (this.#isLevel0Busy && !isCancelled() && this.#clock.now() < until)
         await sleep(this.#clock, BUSY_POLL_MS);
-      obstacle = this.#isBusy
+      obstacle = this.#isLevel0Busy
         ? "LevelDB is behind with its own compactions"
         : await this.#compactionObstacle();
       return obstacle === undefined && !isCancelled();
@@ -374,7 +378,7 @@ export class LevelStorage implements Storage {
 
   /** False from a reopen's close until its fsync of the directory, without which a power cut can lose synced writes. */
   get isUsable(): boolean {
-    return !this.#isHalfReopened;
+    return this.#reopener.isUsable;
   }
 
   /**
@@ -384,29 +388,22 @@ export class LevelStorage implements Storage {
    * @param reopen calls {@link reopen} in turn with the caller's own writes
    */
   async enlargeTables(reopen: () => Promise<void>): Promise<void> {
-    const options = { maxFileSize: this.#maxFileSize, writeBufferSize: this.#writeBufferBytes };
-    if (!hasOutgrown(options, this.stats().tableBytes)) return;
+    if (!this.#reopener.needsLargerTables()) return;
     await this.#compactor.runIfIdle(async () => {
       if ((await this.#compactionObstacle()) !== undefined) return;
       await this.flush();
-      await Promise.allSettled(this.#longCalls);
+      await this.#reopener.longCallsEnded();
       await reopen();
     });
   }
 
-  /**
-   * Closes and opens LevelDB, to recover from a failed write or to change the table size. Concurrent calls share one.
-   */
   reopen(): Promise<void> {
-    this.#reopening ??= this.#reopen().finally(() => {
-      this.#reopening = undefined;
-    });
-    return this.#reopening;
+    return this.#reopener.reopen();
   }
 
   async close(): Promise<void> {
     await Promise.all([this.#compactor.close(), this.#filter.stop(), this.#reaper.close()]);
-    await this.#reopened();
+    await this.#reopener.idle();
     await this.#gate.idle();
     await this.#filterSaver.close();
     await this.#db.close();
@@ -421,15 +418,14 @@ export class LevelStorage implements Storage {
     const { compaction } = await this.#gate.switchMemtable(async () => {
       const before = await logsIn(this.#path);
       const compaction = this.#db.compactRange(start, end);
-      const ended = Promise.allSettled([compaction]).then(() => true);
+      const ended = Promise.allSettled([compaction]).then(() => "ended");
       // The loop ends with the compaction at the latest, also if the directory cannot be read.
-      for (let hasEnded = false; !hasEnded;) {
+      for (;;) {
         const logs = await logsIn(this.#path).catch(() => before);
-        if (logs.some((log) => !before.includes(log))) break;
-        hasEnded = await Promise.race([
-          ended,
-          sleep(this.#clock, SWITCH_POLL_MS).then(() => false),
-        ]);
+        const hasSwitched = logs.some((log) => !before.includes(log));
+        if (hasSwitched) break;
+        const nextPoll = sleep(this.#clock, SWITCH_POLL_MS).then(() => "poll");
+        if ((await Promise.race([ended, nextPoll])) === "ended") break;
       }
       // Wrapped in an object, so that the gate does not await the compaction itself.
       return { compaction };
@@ -444,7 +440,7 @@ export class LevelStorage implements Storage {
    */
   async #compactionObstacle(): Promise<string | undefined> {
     const { freeBytes, compactionBytes = 0 } = await this.space();
-    while (this.#reopening !== undefined) await this.#reopened();
+    while (this.#reopener.blocksWrites) await this.#reopener.idle();
     if (this.#isDamaged) return "part of it is corrupt";
     if (this.#hasFailedWrite)
       return "a write has failed, and the disk must have free space again first";
@@ -452,7 +448,7 @@ export class LevelStorage implements Storage {
     return missingMiB > 0 ? `that needs ${missingMiB} MiB more free disk space` : undefined;
   }
 
-  get #isBusy(): boolean {
+  get #isLevel0Busy(): boolean {
     return this.stats().level0Tables >= BUSY_TABLES;
   }
 
@@ -460,65 +456,8 @@ export class LevelStorage implements Storage {
    * The size of this many write buffers, as disk space to reserve for compactions. It is capped, because they never
    * need more than a second copy of all tables.
    */
-  #bytesOf(writeBuffers: number): number {
+  #reserveBytes(writeBuffers: number): number {
     return Math.min(writeBuffers * this.#writeBufferBytes, this.stats().tableBytes);
-  }
-
-  #tracked<T>(call: Promise<T>): Promise<T> {
-    this.#longCalls.add(call);
-    return call.finally(() => this.#longCalls.delete(call));
-  }
-
-  async #reopen(): Promise<void> {
-    try {
-      await this.#checkCapacity();
-      this.#closingAndOpening = this.#closeAndOpen();
-      await this.#closingAndOpening;
-      // The marker spares the next startup the search for misordered keys. Each open of LevelDB invalidates it.
-      if (this.#isOrdered) await markOrdered(this.#path);
-      this.#hasFailedWrite = false;
-      this.#filterSaver.changed();
-    } catch (error) {
-      throw storageError(error);
-    } finally {
-      this.#closingAndOpening = undefined;
-    }
-  }
-
-  async #closeAndOpen(): Promise<void> {
-    await this.#gate.idle();
-    await Promise.allSettled(this.#longCalls);
-    const maxFileSize = tableBytesFor(this.stats().tableBytes, this.#writeBufferBytes);
-    this.#isHalfReopened = true;
-    await this.#db.close();
-    await this.#db.open({ maxFileSize });
-    this.#maxFileSize = maxFileSize;
-    await syncDirectory(this.#path);
-    this.#isHalfReopened = false;
-  }
-
-  /**
-   * Tests for free space by writing a file, because a quota may apply. This must happen before LevelDB is closed, as it
-   * could not be reopened without space.
-   */
-  async #checkCapacity(): Promise<void> {
-    const probe = `${this.#path}.room`;
-    try {
-      const logBytes = await sizeOfFiles(this.#path, await logsIn(this.#path));
-      const chunk = new Uint8Array(OPEN_BYTES);
-      const chunks = Array.from({ length: 1 + Math.ceil(logBytes / OPEN_BYTES) }, () => chunk);
-      await writeFile(probe, chunks, { flush: true });
-    } finally {
-      await rm(probe, { force: true });
-    }
-  }
-
-  /**
-   * Waits for a reopen in progress, ignoring its result. The caller of `reopen` gets the error; other calls then fail
-   * on their own.
-   */
-  async #reopened(): Promise<void> {
-    await this.#reopening?.catch(() => {});
   }
 }
 
@@ -526,10 +465,6 @@ export async function diskUsageAt(path: string): Promise<DiskUsage> {
   // A file system that does not report its size gets the smallest buffers.
   const space = await statfs(path).then(spaceOf, () => ({ totalBytes: 0, freeBytes: 0 }));
   return { ...space, databaseBytes: await sizeOfFiles(path, await readdir(path)) };
-}
-
-async function logsIn(path: string): Promise<readonly string[]> {
-  return (await readdir(path)).filter((name) => name.endsWith(".log"));
 }
 
 /** LevelDB writes no table or log before {@link CURRENT} exists. */

@@ -58,3 +58,14 @@ export async function orDamage<T>(reading: Promise<T>): Promise<T | DecodeError>
     throw error;
   }
 }
+
+/** The names of the write-ahead logs. */
+export async function logsIn(database: string): Promise<readonly string[]> {
+  return (await readdir(database)).filter((name) => name.endsWith(".log"));
+}
+
+/** Orders two keys of `Entry`, as their bytes compare. */
+export function compareKeys(a: string, b: string): number {
+  if (a === b) return 0;
+  return a < b ? -1 : 1;
+}
