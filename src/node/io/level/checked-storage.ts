@@ -71,11 +71,11 @@ export class CheckedStorage implements Storage {
   readonly #verifier: TableVerifier;
   readonly #witness: SyncWitness;
   /** The background job that reopens the database if it has outgrown its table size. Writes wake it. */
-  readonly #growth: Worker;
+  readonly #growthCheck: Worker;
   /** Random, but chosen only once. If each write chose again, the shortest delay would win on every replica. */
   readonly #growthCheckMs: number;
   /** The witness and the check of the logs rely on one batch at a time. */
-  readonly #writes = new SerialQueue();
+  readonly #writeQueue = new SerialQueue();
   /**
    * After a failed batch, an fsync no longer makes the log readable up to its end. So the witness must not record any
    * more of it, until a reopen begins a new log.
@@ -93,9 +93,10 @@ export class CheckedStorage implements Storage {
     this.#witness = parts.witness;
     const { rng = systemRng() } = modules;
     this.#growthCheckMs = GROWTH_CHECK_MS + Math.floor(rng.fraction() * GROWTH_JITTER_MS);
-    this.#growth = new Worker(modules.clock ?? systemClock, {
+    this.#growthCheck = new Worker(modules.clock ?? systemClock, {
       // `enlargeTables` calls back only if the database has outgrown its table size.
-      run: () => this.#level.enlargeTables(() => this.#writes.run(() => this.#reopenForGrowth())),
+      run: () =>
+        this.#level.enlargeTables(() => this.#writeQueue.run(() => this.#reopenForGrowth())),
       onError: (err) => modules.telemetry.log.warn({ err }, "could not switch to larger tables"),
     });
   }
@@ -140,15 +141,22 @@ export class CheckedStorage implements Storage {
   }
 
   scan(range: ScanRange, bounds: ScanBounds): Promise<StoragePage> {
-    return this.#scanned(() => this.#level.scan(range, bounds));
+    return this.#runScan(() => this.#level.scan(range, bounds));
   }
 
   scanKeys(range: ScanRange, keysMax: number): Promise<KeyPage> {
-    return this.#scanned(() => this.#level.scanKeys(range, keysMax));
+    return this.#runScan(() => this.#level.scanKeys(range, keysMax));
+  }
+
+  async #runScan<T extends { readonly damaged: boolean }>(scan: () => Promise<T>): Promise<T> {
+    if (this.#fatalError !== undefined) throw this.#fatalError;
+    const page = await scan();
+    if (page.damaged) this.#verifier.verifyUrgently();
+    return page;
   }
 
   batch(writes: readonly StorageWrite[], options: BatchOptions): Promise<void> {
-    return this.#writes.run(async () => {
+    return this.#writeQueue.run(async () => {
       if (this.#fatalError !== undefined) throw this.#fatalError;
       try {
         await this.#level.batch(writes, options);
@@ -156,7 +164,7 @@ export class CheckedStorage implements Storage {
         this.#isLogTorn = true;
         throw error;
       }
-      this.#growth.wake(this.#growthCheckMs);
+      this.#growthCheck.wake(this.#growthCheckMs);
       if (!this.#isLogTorn) await this.#witness.written(options);
     });
   }
@@ -174,9 +182,8 @@ export class CheckedStorage implements Storage {
   }
 
   compact(request: CompactRequest): Promise<string | undefined> {
-    return this.#fatalError === undefined
-      ? this.#level.compact(request)
-      : Promise.reject(this.#fatalError);
+    if (this.#fatalError !== undefined) return Promise.reject(this.#fatalError);
+    return this.#level.compact(request);
   }
 
   stats(): LevelStats {
@@ -184,12 +191,12 @@ export class CheckedStorage implements Storage {
   }
 
   reopen(): Promise<void> {
-    return this.#writes.run(() => this.#reopen());
+    return this.#writeQueue.run(() => this.#checkLogsAndReopen());
   }
 
   async close(): Promise<void> {
-    await this.#growth.close();
-    return this.#writes.run(async () => {
+    await this.#growthCheck.close();
+    return this.#writeQueue.run(async () => {
       await this.#level.close();
       await this.#verifier.close();
       await this.#witness.close();
@@ -197,14 +204,16 @@ export class CheckedStorage implements Storage {
   }
 
   /** LevelDB replays its logs as at a start, so they are checked as at a start. */
-  async #reopen(): Promise<void> {
+  async #checkLogsAndReopen(): Promise<void> {
     try {
       await this.#verifier.prepareReopen();
       // LevelDB is still running, and deletes a log when a flush completes, which can look like damage. So check again
       // until there is no finding, or the same one twice in a row.
+      let previous: string | undefined;
       let damage = await this.#findLogDamage();
-      for (let before: string | undefined; damage !== undefined && damage !== before;) {
-        [before, damage] = [damage, await this.#findLogDamage()];
+      while (damage !== undefined && damage !== previous) {
+        previous = damage;
+        damage = await this.#findLogDamage();
       }
       if (damage !== undefined) this.#failAsCorrupt(damage);
     } catch (error) {
@@ -217,22 +226,15 @@ export class CheckedStorage implements Storage {
 
   /** Runs in the queue of writes, so that a failure ends the storage before the next write can be acknowledged. */
   async #reopenForGrowth(): Promise<void> {
-    if (this.#growth.isStopped) return;
+    if (this.#growthCheck.isStopped) return;
     try {
-      await this.#reopen();
+      await this.#checkLogsAndReopen();
     } catch (error) {
       // A reopen that failed after closing LevelDB is fatal: a power cut could then lose even fsynced writes.
       if (!this.#level.isUsable) this.#failWith(storageError(error));
       throw error;
     }
     this.#modules.telemetry.log.info({}, "the database has grown, and now writes larger tables");
-  }
-
-  async #scanned<T extends { readonly damaged: boolean }>(scan: () => Promise<T>): Promise<T> {
-    if (this.#fatalError !== undefined) throw this.#fatalError;
-    const page = await scan();
-    if (page.damaged) this.#verifier.verifyUrgently();
-    return page;
   }
 
   async #findLogDamage(): Promise<string | undefined> {
@@ -248,7 +250,7 @@ export class CheckedStorage implements Storage {
   #failWith(error: StorageError): void {
     if (this.#fatalError !== undefined) return;
     this.#fatalError = error;
-    this.#growth.stop();
+    this.#growthCheck.stop();
     this.#modules.onDamage?.(error);
   }
 }

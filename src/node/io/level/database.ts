@@ -126,6 +126,22 @@ export function directoryError({ data }: { readonly data: string }, error: unkno
   );
 }
 
+/** Makes the next start salvage the database before it uses it. */
+export function markForSalvage(data: string): Promise<void> {
+  return writeMarker(data, "");
+}
+
+/**
+ * Writes the {@link OWNER} file, which lets a salvage go ahead even if the database's identity entry is destroyed. Call
+ * this once that entry is known to name this node.
+ */
+export async function recordOwner(data: string, owner: string): Promise<void> {
+  const path = join(data, DATABASE);
+  if ((await ownerOf(path)) === owner) return;
+  await writeFile(join(path, OWNER), owner, { flush: true });
+  await syncDirectory(path);
+}
+
 async function openOrSalvage(
   options: DatabaseOptions,
   modules: DatabaseModules,
@@ -134,19 +150,17 @@ async function openOrSalvage(
   const { telemetry } = modules;
   await makePrivateFolder(data);
   await restrictAccess(options, modules);
-  // A salvage was interrupted after its new database had got its final name.
-  if ((await exists(join(data, DAMAGED))) && (await exists(join(data, DATABASE)))) {
-    await completeSalvage(data);
-  }
-  if (!(await exists(join(data, DAMAGED))) && (await exists(join(data, MOVED)))) {
-    await recoverMoved(data, modules);
-  }
-  // No salvage is in progress: open the database, or begin one.
-  if (!(await exists(join(data, DAMAGED)))) {
+  const has = (name: string): Promise<boolean> => exists(join(data, name));
+  // A salvage was interrupted after step 3.
+  if ((await has(DAMAGED)) && (await has(DATABASE))) await completeSalvage(data);
+  if (!(await has(DAMAGED)) && (await has(MOVED))) await recoverOrphanedCopy(data, modules);
+  const isSalvageInProgress = await has(DAMAGED);
+  if (!isSalvageInProgress) {
     const path = join(data, DATABASE);
     await makePrivateFolder(path);
     await refuseIfInUse(path);
-    if (!options.salvage && !(await exists(join(data, MARKER)))) {
+    const isSalvageRequested = options.salvage || (await has(MARKER));
+    if (!isSalvageRequested) {
       const opened = await openUnlessDamaged(options, modules);
       if (opened instanceof CheckedStorage) return opened;
       // The files also look inconsistent if another process has opened them during the check.
@@ -154,7 +168,7 @@ async function openOrSalvage(
       telemetry.log.error({ damage: opened }, "the database is damaged; it is being salvaged");
       await writeMarker(data, FOUND_AT_STARTUP);
     }
-    await checkDamagedLimit(data);
+    await refuseIfTooManyKept(data);
     await rename(path, join(data, DAMAGED));
     await syncDirectory(data);
   }
@@ -171,6 +185,24 @@ async function openOrSalvage(
 }
 
 /**
+ * Removes other accounts' access to the databases, which earlier releases created world-readable. A failure is only
+ * logged.
+ */
+async function restrictAccess(
+  { data }: DatabaseOptions,
+  { telemetry }: DatabaseModules,
+): Promise<void> {
+  const entries = await readdir(data, { withFileTypes: true });
+  for (const entry of entries) {
+    if (!entry.isDirectory() || !/^db(\.|$)/.test(entry.name)) continue;
+    const path = join(data, entry.name);
+    await closeToOthers(path).catch((error: unknown) =>
+      telemetry.log.warn({ err: error, path }, "other accounts of this machine can read the data"),
+    );
+  }
+}
+
+/**
  * Call this once the new database has its final name. The marker must last until then: it may be the only evidence of a
  * loss, which a repeated salvage would need.
  * @returns the new name of the damaged database
@@ -179,11 +211,11 @@ async function completeSalvage(data: string): Promise<string> {
   // If only the last rename survived a power cut, the node would start with an empty database.
   await syncDirectory(data);
   await rm(join(data, MARKER), { force: true });
-  return keepDamaged(data);
+  return setAsideAsDamaged(data);
 }
 
 /** Handles a `db.moved` without its source, `db.damaged`. It may have the only copy of some records. */
-async function recoverMoved(data: string, { telemetry }: DatabaseModules): Promise<void> {
+async function recoverOrphanedCopy(data: string, { telemetry }: DatabaseModules): Promise<void> {
   const path = join(data, DATABASE);
   await refuseIfInUse(path);
   if (await TableRelease.hasBegun(path)) {
@@ -192,7 +224,7 @@ async function recoverMoved(data: string, { telemetry }: DatabaseModules): Promi
     await rename(path, join(data, DAMAGED));
   } else if (await exists(path)) {
     // Another database has taken the source's place, so the salvage cannot resume.
-    const setAside = await keepDamaged(data, MOVED);
+    const setAside = await setAsideAsDamaged(data, MOVED);
     telemetry.log.warn({ setAside }, "the records of an abandoned salvage were set aside");
   } else {
     // Only the partial copy is left, so it becomes the database.
@@ -222,57 +254,9 @@ async function openUnlessDamaged(
   }
 }
 
-/**
- * Removes other accounts' access to the databases, which earlier releases created world-readable. A failure is only
- * logged.
- */
-async function restrictAccess(
-  { data }: DatabaseOptions,
-  { telemetry }: DatabaseModules,
-): Promise<void> {
-  const entries = await readdir(data, { withFileTypes: true });
-  for (const entry of entries) {
-    if (!entry.isDirectory() || !/^db(\.|$)/.test(entry.name)) continue;
-    const path = join(data, entry.name);
-    await closeToOthers(path).catch((error: unknown) =>
-      telemetry.log.warn({ err: error, path }, "other accounts of this machine can read the data"),
-    );
-  }
-}
-
-/** Makes the next start salvage the database before it uses it. */
-export function markForSalvage(data: string): Promise<void> {
-  return writeMarker(data, "");
-}
-
 async function writeMarker(data: string, content: string): Promise<void> {
   await writeFile(join(data, MARKER), content, { flush: true });
   await syncDirectory(data);
-}
-
-async function filesHaveAllWrites(data: string): Promise<boolean> {
-  return (await isDamageVisibleInFiles(data)) && hasAllWrites(join(data, DAMAGED));
-}
-
-/** Whether the files can be trusted to show all damage: the startup check found it, or `--salvage` left no marker. */
-async function isDamageVisibleInFiles(data: string): Promise<boolean> {
-  const marker = join(data, MARKER);
-  return !(await exists(marker)) || (await readFile(marker, "utf8")) === FOUND_AT_STARTUP;
-}
-
-/**
- * Writes the {@link OWNER} file, which lets a salvage go ahead even if the database's identity entry is destroyed. Call
- * this once that entry is known to name this node.
- */
-export async function recordOwner(data: string, owner: string): Promise<void> {
-  const path = join(data, DATABASE);
-  if ((await ownerOf(path)) === owner) return;
-  await writeFile(join(path, OWNER), owner, { flush: true });
-  await syncDirectory(path);
-}
-
-function ownerOf(database: string): Promise<string> {
-  return readFile(join(database, OWNER), "utf8").catch(() => "");
 }
 
 /**
@@ -294,13 +278,15 @@ async function salvage(
   if (!(await isDamageVisibleInFiles(data))) await markForSalvage(data);
   const isResumed = await exists(join(data, MOVED));
   const name = isResumed || (await isShortOfSpace(options, modules)) ? MOVED : UNFINISHED;
-  let progress: TableRelease | undefined;
+  const freesTables = name === MOVED;
+  let tableRelease: TableRelease | undefined;
   try {
+    if (isResumed) await refuseIfCopyDamaged(data, modules);
     // A new salvage discards the progress that an earlier one recorded, because that describes another copy.
-    await (isResumed ? checkMoved(data, modules) : TableRelease.reset(damaged));
+    else await TableRelease.reset(damaged);
     // LevelDB's write buffers are sized to fit in `diskFreeBytesMin`, but less than that may be free here. With 0, they
     // are sized from the actual free space.
-    const limits = name === MOVED ? { ...options, diskFreeBytesMin: 0 } : options;
+    const limits = freesTables ? { ...options, diskFreeBytesMin: 0 } : options;
     const count = await withNewDatabase(join(data, name), limits, async (to) => {
       // The new database must not lose its name in a power cut.
       await syncDirectory(data);
@@ -309,25 +295,26 @@ async function salvage(
         await checkOwner(from, options, modules);
         // A resumed salvage may have freed tables, so a loss cannot be ruled out. On a failing disk, a file that `from`
         // could not read may be readable a moment later, so the check of the files is not enough.
-        const isLossless =
+        const hasEveryWrite =
           !isResumed && !from.hasUnreadableFile && (await filesHaveAllWrites(data));
-        if (name === MOVED) progress = await TableRelease.open(damaged, from);
+        if (freesTables) tableRelease = await TableRelease.open(damaged, from);
         return await modules.copyRecords({
           from,
           to,
           isIncomplete: from.isIncomplete,
-          hasAllWrites: isLossless,
-          progress,
+          hasAllWrites: hasEveryWrite,
+          progress: tableRelease,
         });
       } finally {
         await from.close();
       }
     });
-    return { name, count: { ...count, ...(progress && { freedTables: progress.freedTables }) } };
+    if (tableRelease === undefined) return { name, count };
+    return { name, count: { ...count, freedTables: tableRelease.freedTables } };
   } catch (error) {
     // Another process began to salvage at the same moment. Leave the damaged database and the copy to it.
     if (hasCode(error, "directory-in-use")) throw error;
-    const hasFreed = progress !== undefined && progress.freedTables > 0;
+    const hasFreed = tableRelease !== undefined && tableRelease.freedTables > 0;
     if (isResumed || hasFreed || (await TableRelease.hasBegun(damaged))) {
       modules.telemetry.log.error(
         { data },
@@ -345,12 +332,6 @@ async function salvage(
   }
 }
 
-async function withSpaceAdvice(error: unknown, source: string): Promise<unknown> {
-  if (!hasCode(error, "disk-full")) return error;
-  const detail = `${error.message}; ${await spaceAdvice(source)}`;
-  return new KvError("disk-full", detail, {}, { cause: error.cause });
-}
-
 async function isShortOfSpace(
   { data, diskFreeBytesMin = 0 }: DatabaseOptions,
   { telemetry }: DatabaseModules,
@@ -365,7 +346,7 @@ async function isShortOfSpace(
   return true;
 }
 
-async function checkMoved(data: string, { telemetry }: DatabaseModules): Promise<void> {
+async function refuseIfCopyDamaged(data: string, { telemetry }: DatabaseModules): Promise<void> {
   const all = { startupCheckBytesMax: Infinity };
   const check = await checkAtStartup(join(data, MOVED), all, telemetry);
   if (check.kind === "passed") return;
@@ -373,6 +354,53 @@ async function checkMoved(data: string, { telemetry }: DatabaseModules): Promise
     "directory-damaged",
     `${data}: ${MOVED}, the new database of an interrupted salvage, is damaged too (${check.damage}); replace the disk, and keep this directory until the node has resynced`,
   );
+}
+
+async function withNewDatabase<T>(
+  path: string,
+  limits: StorageLimits,
+  use: (storage: Storage) => Promise<T>,
+): Promise<T> {
+  const storage = await LevelStorage.open(path, limits);
+  try {
+    return await use(storage);
+  } finally {
+    await storage.close();
+  }
+}
+
+/** Records of another cluster must not be merged into this one. */
+async function checkOwner(
+  from: StorageReader,
+  { data, owner, salvage: isForced }: DatabaseOptions,
+  { ownership }: DatabaseModules,
+): Promise<void> {
+  const isOwn = (await ownership(from)) === "own" || (await ownerOf(join(data, DAMAGED))) === owner;
+  if (isOwn || isForced) return;
+  throw new KvError(
+    "directory-damaged",
+    `${data}: the damaged database does not say which node it belongs to, so it was not salvaged; if it is this node's, start once with --salvage true`,
+  );
+}
+
+function ownerOf(database: string): Promise<string> {
+  return readFile(join(database, OWNER), "utf8").catch(() => "");
+}
+
+async function filesHaveAllWrites(data: string): Promise<boolean> {
+  return (await isDamageVisibleInFiles(data)) && hasAllWrites(join(data, DAMAGED));
+}
+
+/** Whether the files can be trusted to show all damage: the startup check found it, or `--salvage` left no marker. */
+async function isDamageVisibleInFiles(data: string): Promise<boolean> {
+  const marker = join(data, MARKER);
+  return !(await exists(marker)) || (await readFile(marker, "utf8")) === FOUND_AT_STARTUP;
+}
+
+async function withSpaceAdvice(error: unknown, source: string): Promise<unknown> {
+  if (!hasCode(error, "disk-full")) return error;
+  const detail = `${error.message}; ${await spaceAdvice(source)}`;
+  return new KvError("disk-full", detail, {}, { cause: error.cause });
 }
 
 /**
@@ -391,37 +419,7 @@ async function refuseIfInUse(path: string): Promise<void> {
   throw new KvError("directory-in-use", detail, {}, { cause });
 }
 
-/** Records of another cluster must not be merged into this one. */
-async function checkOwner(
-  from: StorageReader,
-  { data, owner, salvage: isForced }: DatabaseOptions,
-  { ownership }: DatabaseModules,
-): Promise<void> {
-  const isOwn = (await ownership(from)) === "own" || (await ownerOf(join(data, DAMAGED))) === owner;
-  if (!isOwn && !isForced) throw unknownOwnerError(data);
-}
-
-async function withNewDatabase<T>(
-  path: string,
-  limits: StorageLimits,
-  use: (storage: Storage) => Promise<T>,
-): Promise<T> {
-  const storage = await LevelStorage.open(path, limits);
-  try {
-    return await use(storage);
-  } finally {
-    await storage.close();
-  }
-}
-
-function unknownOwnerError(data: string): KvError {
-  return new KvError(
-    "directory-damaged",
-    `${data}: the damaged database does not say which node it belongs to, so it was not salvaged; if it is this node's, start once with --salvage true`,
-  );
-}
-
-async function checkDamagedLimit(data: string): Promise<void> {
+async function refuseIfTooManyKept(data: string): Promise<void> {
   const kept = await damagedNumbers(data);
   if (kept.length < KEPT_MAX) return;
   throw new KvError(
@@ -430,7 +428,7 @@ async function checkDamagedLimit(data: string): Promise<void> {
   );
 }
 
-async function keepDamaged(data: string, folder = DAMAGED): Promise<string> {
+async function setAsideAsDamaged(data: string, folder = DAMAGED): Promise<string> {
   const name = `${DAMAGED}-${Math.max(0, ...(await damagedNumbers(data))) + 1}`;
   await rename(join(data, folder), join(data, name));
   await syncDirectory(data);

@@ -19,7 +19,7 @@ const ACTIVE_BYTES = 4 * 1024 * 1024;
 export class FileReaper extends Worker {
   readonly #path: string;
   readonly #openFiles = new Map<string, FileHandle>();
-  #bytes = 0;
+  #writtenBytes = 0;
   #pollsLeft = 0;
 
   constructor(path: string, clock: Clock) {
@@ -29,9 +29,9 @@ export class FileReaper extends Worker {
 
   /** Call this after each write to the database. Compactions follow writes, so these start the polling. */
   written(bytes: number): void {
-    this.#bytes += bytes;
-    if (this.#bytes < ACTIVE_BYTES) return;
-    this.#bytes = 0;
+    this.#writtenBytes += bytes;
+    if (this.#writtenBytes < ACTIVE_BYTES) return;
+    this.#writtenBytes = 0;
     this.#pollsLeft = ACTIVE_POLLS;
     if (!this.isPending) this.wake();
   }
@@ -43,7 +43,8 @@ export class FileReaper extends Worker {
 
   /** Errors are ignored: a file that is not held only takes LevelDB longer to delete. */
   async #poll(): Promise<number> {
-    const isActive = this.#pollsLeft-- > 0;
+    const isActive = this.#pollsLeft > 0;
+    this.#pollsLeft -= 1;
     const names = isActive ? await readdir(this.#path).catch(() => []) : [];
     const files = names.filter((name) => TABLE_OR_LOG.test(name));
     files.sort((a, b) => Number.parseInt(b, 10) - Number.parseInt(a, 10));

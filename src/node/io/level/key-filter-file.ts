@@ -34,7 +34,7 @@ const NAME = "KEYS";
 const FORMAT = 1;
 const CHECKSUM_BYTES = 4;
 /** How much of a file's end identifies it. */
-const MARK_BYTES = 4_096;
+const FILE_END_BYTES = 4_096;
 /** Far more than the JSON header and the checksum take. */
 const TRAILER_BYTES_MAX = 4_096;
 /** Copying and checksumming a chunk blocks the event loop for less than a millisecond. */
@@ -45,7 +45,7 @@ const CHECK_AFTER_MS = 500;
 const DATABASE_FACTOR_MIN = 16;
 
 /** The end of an append-only file at some time. */
-interface Mark {
+interface FileEnd {
   readonly name: string;
   readonly bytes: number;
   readonly checksum: number;
@@ -53,8 +53,8 @@ interface Mark {
 
 interface Header {
   readonly format: number;
-  readonly log: Mark;
-  readonly manifest: Mark;
+  readonly log: FileEnd;
+  readonly manifest: FileEnd;
 }
 
 /**
@@ -63,9 +63,13 @@ interface Header {
  */
 export async function loadKeyFilter(database: string, bytes: number): Promise<KeyBits> {
   const bits = new KeyBits(bytes);
-  if (!(await exists(join(database, "CURRENT")))) bits.isComplete.fill(1);
-  else if (!(await readInto(bits, database).catch(() => false))) return new KeyBits(bytes);
-  return bits;
+  const isNewDatabase = !(await exists(join(database, "CURRENT")));
+  if (isNewDatabase) {
+    bits.isComplete.fill(1);
+    return bits;
+  }
+  const isLoaded = await readInto(bits, database).catch(() => false);
+  return isLoaded ? bits : new KeyBits(bytes);
 }
 
 /** Fills `bits` from the file and the logs. @returns false if the file is unusable; `bits` must then be discarded */
@@ -75,19 +79,22 @@ async function readInto(bits: KeyBits, database: string): Promise<boolean> {
   if (header?.format !== FORMAT || bits.isOverfull) return false;
   const manifest = await readManifest(database);
   const notedLog = Number.parseInt(header.log.name, 10);
-  if (basename(manifest.path) !== header.manifest.name || manifest.tornAt !== undefined)
-    return false;
+  if (basename(manifest.path) !== header.manifest.name) return false;
+  if (manifest.tornAt !== undefined) return false;
   // LevelDB has flushed the noted log, so keys that the filter lacks may now be only in a table.
   if (manifest.logNumber > notedLog) return false;
   for (const { name, bytes, checksum } of [header.log, header.manifest])
-    if ((await markOf(database, name, bytes)).checksum !== checksum) return false;
+    if ((await fileEndOf(database, name, bytes)).checksum !== checksum) return false;
   for (const [number, name] of await filesIn(database, "log")) {
+    if (number < notedLog) continue;
     const path = join(database, name);
+    // The saved filter has the keys of this much of the log.
     const coveredBytes = number === notedLog ? header.log.bytes : 0;
-    if (number < notedLog || (await stat(path)).size === coveredBytes) continue;
+    if ((await stat(path)).size === coveredBytes) continue;
     // `readLog` skips no record that LevelDB's recovery would replay, so no recovered key is missed.
     await readLog(path, ({ payload, end }) => {
-      if (end > coveredBytes) for (const { key } of batchEntries(payload)) bits.add(latin1(key));
+      if (end <= coveredBytes) return;
+      for (const { key } of batchEntries(payload)) bits.add(latin1(key));
     });
   }
   return true;
@@ -113,11 +120,11 @@ async function readFilter({ bytes }: KeyBits, database: string): Promise<Header 
 }
 
 /** @param end defaults to the file's size */
-async function markOf(database: string, name: string, end?: number): Promise<Mark> {
+async function fileEndOf(database: string, name: string, end?: number): Promise<FileEnd> {
   const file = await open(join(database, name), "r");
   try {
     const bytes = end ?? (await file.stat()).size;
-    const length = Math.min(bytes, MARK_BYTES);
+    const length = Math.min(bytes, FILE_END_BYTES);
     return { name, bytes, checksum: crc32(await readAt(file, bytes - length, length)) };
   } finally {
     await file.close();
@@ -146,7 +153,7 @@ export class KeyFilterSaver extends Worker {
 
   constructor(options: KeyFilterSaverOptions, modules: KeyFilterSaverModules) {
     super(modules.clock, {
-      run: () => this.#save({ exceptFor: this.#attemptedLog }),
+      run: () => this.#save({ unlessNewestLogIs: this.#attemptedLog }),
       onError: modules.onError,
       // A log is about one write buffer. A filter above half of that costs too much per log, so only `close` saves it.
       isDisabled: options.bits.bytes.length > options.writeBufferBytes / 2,
@@ -163,25 +170,29 @@ export class KeyFilterSaver extends Worker {
   /** Call this after the last write, while LevelDB still has the directory locked. */
   override async close(): Promise<void> {
     await super.close();
-    await this.#save({ exceptFor: undefined }).catch(this.#modules.onError);
+    await this.#save({ unlessNewestLogIs: undefined }).catch(this.#modules.onError);
   }
 
-  /** @param exceptFor skips the save if this is still the newest log */
-  async #save({ exceptFor }: { readonly exceptFor: string | undefined }): Promise<void> {
+  /** @param unlessNewestLogIs skips the save if this is still the newest log */
+  async #save({
+    unlessNewestLogIs,
+  }: {
+    readonly unlessNewestLogIs: string | undefined;
+  }): Promise<void> {
     const { bits, database } = this.#options;
     const { hasSpace, tableBytes } = this.#modules;
     // A filter without a complete partition saves no lookup, and so is not worth keeping.
     if (!hasSpace() || !bits.isComplete.includes(1)) return;
     if (tableBytes() < DATABASE_FACTOR_MIN * bits.bytes.length) return;
     const logName = [...(await filesIn(database, "log")).values()].at(-1);
-    if (logName === undefined || logName === exceptFor) return;
+    if (logName === undefined || logName === unlessNewestLogIs) return;
     // After a failure, the next attempt waits for the next log too.
     this.#attemptedLog = logName;
     const current = await readFile(join(database, "CURRENT"), "latin1");
     const header: Header = {
       format: FORMAT,
-      log: await markOf(database, logName),
-      manifest: await markOf(database, current.trimEnd()),
+      log: await fileEndOf(database, logName),
+      manifest: await fileEndOf(database, current.trimEnd()),
     };
     await writeFile(join(database, NAME), chunksOf(bits, header));
   }

@@ -38,10 +38,8 @@ export class KeyBits {
   /** Whether more than half of the bits are set. A key has three bits, so over (1/2)³ of the absent keys then pass. */
   get isOverfull(): boolean {
     const sample = this.#words.subarray(0, SAMPLE_WORDS);
-    let set = 0;
-    // Each step clears the lowest set bit.
-    for (let word of sample) for (; word !== 0; word &= word - 1) set += 1;
-    return set > (32 * sample.length) / 2;
+    const setBits = sample.reduce((sum, word) => sum + countSetBits(word), 0);
+    return setBits > (32 * sample.length) / 2;
   }
 
   add(key: Uint8Array): void {
@@ -54,7 +52,9 @@ export class KeyBits {
   mayHave(key: Uint8Array): boolean {
     if (!isRecordKey(key) || this.isComplete[partitionOfRecordKey(key)] !== 1) return true;
     const hash = hash32(key);
-    return (bitsOf(hash) & ~(this.#words[hash % this.#words.length] ?? 0)) === 0;
+    const word = this.#words[hash % this.#words.length] ?? 0;
+    const bits = bitsOf(hash);
+    return (word & bits) === bits;
   }
 }
 
@@ -71,9 +71,9 @@ export class KeyFilter {
   readonly #bits: KeyBits;
   /** By partition: the lookups of absent keys since its last scan. */
   readonly #misses = new Uint32Array(PARTITION_COUNT);
-  /** The partitions for which `#run` has yet to decide whether a scan is due. */
+  /** The partitions for which `#scanCandidates` has yet to decide whether a scan is due. */
   readonly #candidates = new Set<number>();
-  #running: Promise<void> | undefined;
+  #scanning: Promise<void> | undefined;
   #isStopped = false;
 
   constructor(bits: KeyBits, db: Database) {
@@ -95,15 +95,16 @@ export class KeyFilter {
     if (!isRecordKey(key)) return;
     const partition = partitionOfRecordKey(key);
     if (this.#bits.isComplete[partition] !== 0) return;
-    const misses = (this.#misses[partition] = (this.#misses[partition] ?? 0) + 1);
+    const misses = (this.#misses[partition] ?? 0) + 1;
+    this.#misses[partition] = misses;
     if (misses % MISSES_PER_CHECK !== 0) return;
     this.#candidates.add(partition);
-    this.#running ??= this.#run();
+    this.#scanning ??= this.#scanCandidates();
   }
 
   /** Resolves when no scan is in progress. */
   async idle(): Promise<void> {
-    await this.#running;
+    await this.#scanning;
   }
 
   stop(): Promise<void> {
@@ -111,13 +112,14 @@ export class KeyFilter {
     return this.idle();
   }
 
-  async #run(): Promise<void> {
+  async #scanCandidates(): Promise<void> {
     for (const partition of this.#candidates) {
       // After an error, lookups still go to the storage, which reports it to their callers.
-      if (await this.#scanIfDue(partition).catch(() => false)) this.#bits.isComplete[partition] = 1;
+      const hasAllKeys = await this.#scanIfDue(partition).catch(() => false);
+      if (hasAllKeys) this.#bits.isComplete[partition] = 1;
       this.#candidates.delete(partition);
     }
-    this.#running = undefined;
+    this.#scanning = undefined;
   }
 
   /** @returns whether the filter now has all keys of the partition */
@@ -140,7 +142,9 @@ export class KeyFilter {
       return [this.#db.keys(range), this.#db.keys({ ...range, reverse: true })] as const;
     });
     try {
-      return (await this.#addAll(forward)) === (await this.#addAll(backward)) && !this.#isStopped;
+      const forwardChecksum = await this.#addAll(forward);
+      const backwardChecksum = await this.#addAll(backward);
+      return forwardChecksum === backwardChecksum && !this.#isStopped;
     } finally {
       await Promise.all([forward.close(), backward.close()]);
     }
@@ -166,4 +170,11 @@ function bitsOf(hash: number): number {
   // A shift uses the low five bits of its count.
   const bits = mix32(hash);
   return (1 << bits) | (1 << (bits >> 5)) | (1 << (bits >> 10));
+}
+
+function countSetBits(word: number): number {
+  let count = 0;
+  // Each step clears the lowest set bit.
+  for (let rest = word; rest !== 0; rest &= rest - 1) count += 1;
+  return count;
 }

@@ -34,14 +34,14 @@ export async function scanLevel(
 ): Promise<StoragePage> {
   const range = { gt: after, lt: before, reverse };
   try {
-    const { hasIteratorEnded, ...page } = await pageOf(db, range, bounds);
+    const { hasIteratorEnded, ...page } = await readPage(db, range, bounds);
     const last = page.entries.at(-1)?.key;
     if (hasIteratorEnded || last === undefined) return page;
     const pageRange = reverse ? { gte: last, lt: before } : { gt: after, lte: last };
     return { ...page, damaged: !(await isIntact(db, pageRange)) };
   } catch (error) {
     if (!isCorruption(error)) throw error;
-    return pageOneByOne(db, range, bounds);
+    return readPageOneByOne(db, range, bounds);
   }
 }
 
@@ -83,7 +83,7 @@ interface IteratorPage extends StoragePage {
   readonly hasIteratorEnded: boolean;
 }
 
-async function pageOf(
+async function readPage(
   db: Database,
   { gt, lt, reverse }: Range,
   { entriesMax, bytesMax }: ScanBounds,
@@ -107,11 +107,12 @@ async function pageOf(
         entries.push({ key, value });
         bytes += key.length + value.length;
       }
-      // One entry too many shows that more follow. It is dropped, after one more step has ended the iterator.
-      if (entries.length <= entriesMax) continue;
-      await iterator.next();
-      entries.pop();
-      return { entries, ended: false, damaged: false, hasIteratorEnded: true };
+      if (entries.length > entriesMax) {
+        // One entry too many shows that more follow. It is dropped, after one more step has ended the iterator.
+        await iterator.next();
+        entries.pop();
+        return { entries, ended: false, damaged: false, hasIteratorEnded: true };
+      }
     }
     return { entries, ended: false, damaged: false, hasIteratorEnded: false };
   } finally {
@@ -120,7 +121,7 @@ async function pageOf(
 }
 
 /** Takes the entries one by one, so that an error at the end loses none of them. */
-async function pageOneByOne(
+async function readPageOneByOne(
   db: Database,
   range: Range,
   { entriesMax, bytesMax }: ScanBounds,

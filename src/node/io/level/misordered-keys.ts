@@ -11,7 +11,7 @@ import { DecodeError } from "../../../core/encoding/codec.ts";
 import type { StorageWrite } from "../../../ports/storage.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
 import { hasErrno } from "../files/has-errno.ts";
-import { filesIn, orDamage, type Entry } from "./format/files.ts";
+import { compareKeys, filesIn, orDamage, type Entry } from "./format/files.ts";
 import { readManifest, type TablePlace } from "./format/manifest.ts";
 import { TableFile } from "./format/table-file.ts";
 import { openIterators } from "./snapshot-gate.ts";
@@ -43,7 +43,8 @@ export async function findMisorderedKeys(
   database: string,
   telemetry: Telemetry | undefined,
 ): Promise<readonly Uint8Array[] | undefined> {
-  if ((await textOf(database, ORDERED)) === (await textOf(database, "CURRENT"))) return [];
+  const isMarked = (await textOf(database, ORDERED)) === (await textOf(database, "CURRENT"));
+  if (isMarked) return [];
   const keys = await orDamage(search(database, telemetry));
   // The search handles keys as Latin-1 text, so that `<` and `Set` work on them. `latin1` turns them back into bytes.
   return keys instanceof DecodeError ? undefined : keys.map(latin1);
@@ -112,20 +113,22 @@ async function search(database: string, telemetry: Telemetry | undefined): Promi
 
 /** The sorted runs that a lookup tries in turn: each table of level 0, newest first, and then each level. */
 function inLookupOrder(places: ReadonlyMap<number, TablePlace>): number[][] {
-  const compare = (a: string, b: string): number => Number(a > b) - Number(a < b);
-  // Below level 0, a level's tables are read in key order. `last` orders two tables that begin with the same key.
-  const sorted = [...places].toSorted(
-    ([, a], [, b]) => a.level - b.level || compare(a.first, b.first) || compare(a.last, b.last),
-  );
-  // Level 0 is entered even if it has no table, so that it is always the first value.
-  const levels = new Map<number, number[]>([[0, []]]);
-  for (const [number, { level }] of sorted) {
-    levels.set(level, levels.get(level) ?? []);
-    levels.get(level)?.push(number);
+  const tables = [...places].map(([number, place]) => ({ number, ...place }));
+  // Tables are numbered in order of creation, so the highest number is the newest.
+  const level0 = tables.filter(({ level }) => level === 0).sort((a, b) => b.number - a.number);
+  // A deeper level's tables are read in key order. `last` orders two tables that begin with the same key.
+  const deeper = tables
+    .filter(({ level }) => level !== 0)
+    .sort(
+      (a, b) => a.level - b.level || compareKeys(a.first, b.first) || compareKeys(a.last, b.last),
+    );
+  const levels = new Map<number, number[]>();
+  for (const { number, level } of deeper) {
+    const run = levels.get(level) ?? [];
+    run.push(number);
+    levels.set(level, run);
   }
-  // Tables are numbered in order of creation, so the highest number of level 0 is the newest.
-  const [level0 = [], ...others] = levels.values();
-  return [...level0.toSorted((a, b) => b - a).map((number) => [number]), ...others];
+  return [...level0.map(({ number }) => [number]), ...levels.values()];
 }
 
 interface Chunk {
@@ -147,23 +150,33 @@ async function misorderedIn(runs: readonly AsyncIterator<Chunk>[]): Promise<stri
   // The version of the current key that a lookup returns.
   let found: { entry: Entry; cursor: Cursor; table: number } | undefined;
   for (;;) {
-    // Takes the lowest key. On a tie the earlier run wins, as it does in a lookup.
-    let cursor: Cursor | undefined;
-    let entry: Entry | undefined;
-    for (const other of cursors) {
-      const next = other.chunk.entries[other.at];
-      if (next === undefined || (entry !== undefined && next.key >= entry.key)) continue;
-      cursor = other;
-      entry = next;
-    }
+    const cursor = lowestOf(cursors);
+    const entry = cursor?.chunk.entries[cursor.at];
     if (cursor === undefined || entry === undefined) return [...keys];
     const { table, entries } = cursor.chunk;
     if (entry.key !== found?.entry.key) found = { entry, cursor, table };
     // One level has versions of the key in two tables, and a compaction may move only the newer one down.
     const isSplit = cursor === found.cursor && table !== found.table;
-    if (isSplit || entry.sequence > found.entry.sequence) keys.add(entry.key);
-    if (++cursor.at === entries.length) await refill(cursor);
+    const isHiddenByOlder = entry.sequence > found.entry.sequence;
+    if (isSplit || isHiddenByOlder) keys.add(entry.key);
+    cursor.at += 1;
+    if (cursor.at === entries.length) await refill(cursor);
   }
+}
+
+/** The cursor at the lowest key; undefined if all have ended. On a tie the earlier run wins, as it does in a lookup. */
+function lowestOf(cursors: readonly Cursor[]): Cursor | undefined {
+  let lowest: Cursor | undefined;
+  let lowestKey: string | undefined;
+  for (const cursor of cursors) {
+    const key = cursor.chunk.entries[cursor.at]?.key;
+    if (key === undefined) continue;
+    if (lowestKey === undefined || key < lowestKey) {
+      lowest = cursor;
+      lowestKey = key;
+    }
+  }
+  return lowest;
 }
 
 async function refill(cursor: Cursor): Promise<void> {

@@ -87,7 +87,7 @@ export class RangeCompactor extends Worker {
 
   constructor(modules: RangeCompactorModules) {
     super(modules.clock, {
-      run: () => this.#enqueue(() => this.#run()),
+      run: () => this.#enqueue(() => this.#check()),
       onError: modules.onError,
     });
     this.#modules = modules;
@@ -100,25 +100,19 @@ export class RangeCompactor extends Worker {
     this.#hasUncheckedCounts = counts.length > 0;
   }
 
-  /** Counts a committed batch. `replacedBytes` is the size of the record that a write has replaced. */
+  /** Counts a committed batch. */
   written(writes: readonly StorageWrite[]): void {
-    const lacksSpace = this.#modules.shortfallBytes() > 0;
-    for (const { key, value, replacedBytes = 0 } of writes) {
-      const range = rangeOf(key);
+    const isDiskShort = this.#modules.shortfallBytes() > 0;
+    for (const write of writes) {
+      const range = rangeOf(write.key);
       if (range === undefined) continue;
+      const bytes = write.key.length + (write.value?.length ?? 0);
+      const garbage = garbageOf(write, isDiskShort);
       const changes = this.#changesOf(range);
-      const bytes = key.length + (value?.length ?? 0);
-      const garbageBefore = changes.garbage;
       changes.written += bytes;
+      changes.garbage += garbage;
       this.#bytesSinceCheck += bytes;
-      // To LevelDB, only this is a deletion. A client's delete is an overwrite with a small record, its tombstone.
-      if (value === undefined) changes.garbage += key.length + replacedBytes;
-      // On a nearly full disk every overwrite counts. Even if the new record is no smaller, a compaction frees the old.
-      else if (lacksSpace && replacedBytes > 0) changes.garbage += key.length + replacedBytes;
-      // Otherwise only an overwrite with less than half the size counts, such as a tombstone. Larger ones make the
-      // levels grow, so LevelDB compacts by itself.
-      else if (2 * value.length < replacedBytes) changes.garbage += replacedBytes - value.length;
-      this.#garbageSinceCheck += changes.garbage - garbageBefore;
+      this.#garbageSinceCheck += garbage;
     }
     if (this.#bytesSinceCheck > 0 || this.#hasUncheckedCounts) this.wake(CHECK_EVERY_MS);
   }
@@ -144,7 +138,7 @@ export class RangeCompactor extends Worker {
   /** Waits for the compaction in progress, and saves the counts. */
   override async close(): Promise<void> {
     await super.close();
-    await this.#compactions.run(() => this.#save());
+    await this.#compactions.run(() => this.#saveCounts());
   }
 
   #enqueue(work: () => Promise<void>): Promise<void> {
@@ -159,7 +153,7 @@ export class RangeCompactor extends Worker {
   }
 
   /** Saves the garbage counts if they have changed. Never rejects. */
-  async #save(): Promise<void> {
+  async #saveCounts(): Promise<void> {
     const counts: GarbageCounts = [...this.#changes]
       .filter(([, { garbage }]) => garbage > 0)
       .map(([range, { garbage }]) => [range, garbage]);
@@ -169,14 +163,14 @@ export class RangeCompactor extends Worker {
   }
 
   /** One check. It compacts the ranges with much garbage, then what a full disk needs, then bulk loads if idle. */
-  async #run(): Promise<void> {
+  async #check(): Promise<void> {
     const wasIdle = this.#hasFewWrites();
     const isDeleting = this.#garbageSinceCheck >= DELETING_BYTES_MIN;
     this.#bytesSinceCheck = 0;
     this.#garbageSinceCheck = 0;
     this.#hasUncheckedCounts = false;
-    await this.#save();
-    const due = await this.#due("garbage", GARBAGE_SHARE, GARBAGE_BYTES_MIN);
+    await this.#saveCounts();
+    const due = await this.#dueRanges("garbage", GARBAGE_SHARE, GARBAGE_BYTES_MIN);
     if (due.length > 0 && isDeleting && (await this.#canPostpone(due))) {
       this.#postponedAt ??= this.clock.now();
       this.wake(CHECK_EVERY_MS);
@@ -184,12 +178,11 @@ export class RangeCompactor extends Worker {
       this.#postponedAt = undefined;
       await this.#compact(due, () => true);
     }
-    await this.#relieveDisk();
+    await this.#freeDiskSpace();
     // A bulk load may be in progress, so check again until the writes have stopped.
     if (!wasIdle) return this.wake(CHECK_EVERY_MS);
-    await this.#compact(await this.#due("written", LOAD_SHARE, LOAD_BYTES_MIN), () =>
-      this.#hasFewWrites(),
-    );
+    const bulkLoaded = await this.#dueRanges("written", LOAD_SHARE, LOAD_BYTES_MIN);
+    await this.#compact(bulkLoaded, () => this.#hasFewWrites());
   }
 
   /**
@@ -199,14 +192,15 @@ export class RangeCompactor extends Worker {
    */
   async #canPostpone(due: readonly number[]): Promise<boolean> {
     const now = this.clock.now();
-    if (now - (this.#postponedAt ?? now) >= POSTPONE_MS_MAX) return false;
+    const postponedMs = now - (this.#postponedAt ?? now);
+    if (postponedMs >= POSTPONE_MS_MAX) return false;
     if (this.#modules.shortfallBytes() > 0) return false;
     const garbage = due.reduce((sum, range) => sum + this.#changesOf(range).garbage, 0);
     return garbage < GARBAGE_SHARE * (await this.#modules.sizeOf(keysOf(0, RANGE_COUNT - 1)));
   }
 
   /** Compacts until the disk has enough free space, beginning with the ranges that have the most garbage. */
-  async #relieveDisk(): Promise<void> {
+  async #freeDiskSpace(): Promise<void> {
     const { shortfallBytes, urgentGarbageBytes } = this.#modules;
     const bytesToFree = shortfallBytes();
     if (bytesToFree === 0) return;
@@ -230,14 +224,19 @@ export class RangeCompactor extends Worker {
   }
 
   /** The ranges, in order, in which a count has reached a share of the size; none if they total under `bytesMin`. */
-  async #due(count: keyof Changes, share: number, bytesMin: number): Promise<readonly number[]> {
+  async #dueRanges(
+    count: keyof Changes,
+    share: number,
+    bytesMin: number,
+  ): Promise<readonly number[]> {
     const due = new Map([...this.#changes].map(([range, changes]) => [range, changes[count]]));
     let dueBytes = [...due.values()].reduce((sum, bytes) => sum + bytes, 0);
     // All ranges start as candidates, so `dueBytes` is an upper bound. Once it is too low, no more sizes are queried.
     for (const [range, bytes] of due) {
       if (dueBytes < bytesMin) break;
-      if (bytes > 0 && bytes >= share * (await this.#modules.sizeOf(keysOf(range, range))))
-        continue;
+      const isDue =
+        bytes > 0 && bytes >= share * (await this.#modules.sizeOf(keysOf(range, range)));
+      if (isDue) continue;
       due.delete(range);
       dueBytes -= bytes;
     }
@@ -259,26 +258,26 @@ export class RangeCompactor extends Worker {
       let taken: ReadonlyMap<number, Changes> | undefined;
       for (const part of await splitRange(keysOf(step.first, step.last), STEP_BYTES, sizeOf)) {
         if (!(await canCompact()) || !isWanted() || this.isStopped) {
-          this.#putBack(taken);
+          this.#putCountsBack(taken);
           return this.wake(CHECK_EVERY_MS);
         }
-        taken ??= this.#take(step);
+        taken ??= this.#takeCounts(step);
         // Saved first: if LevelDB aborts on a corrupt table, the next start must not repeat the step.
-        await this.#save();
+        await this.#saveCounts();
         await compact(part);
       }
     }
   }
 
   /** Removes and returns the counts of the step's ranges, so that changes during its compaction count from zero. */
-  #take({ first, last }: Step): ReadonlyMap<number, Changes> {
+  #takeCounts({ first, last }: Step): ReadonlyMap<number, Changes> {
     const taken = new Map([...this.#changes].filter(([range]) => range >= first && range <= last));
     for (const range of taken.keys()) this.#changes.delete(range);
     return taken;
   }
 
   /** Restores the counts of an interrupted step, so that it becomes due again. */
-  #putBack(taken: ReadonlyMap<number, Changes> | undefined): void {
+  #putCountsBack(taken: ReadonlyMap<number, Changes> | undefined): void {
     for (const [range, { garbage, written }] of taken ?? []) {
       const changes = this.#changesOf(range);
       changes.garbage += garbage;
@@ -309,6 +308,17 @@ function rangeOf(key: Uint8Array): number | undefined {
   const recordKey = isValue ? key.subarray(1) : key;
   if (!isRecordKey(recordKey)) return undefined;
   return partitionOfRecordKey(recordKey) + (isValue ? PARTITION_COUNT : 0);
+}
+
+/** How much garbage a write counts as. `replacedBytes` is the size of the record that it has replaced. */
+function garbageOf({ key, value, replacedBytes = 0 }: StorageWrite, isDiskShort: boolean): number {
+  // To LevelDB, only this is a deletion. A client's delete is an overwrite with a small record, its tombstone.
+  if (value === undefined) return key.length + replacedBytes;
+  // On a nearly full disk every overwrite counts. Even if the new record is no smaller, a compaction frees the old.
+  if (isDiskShort && replacedBytes > 0) return key.length + replacedBytes;
+  // Otherwise only an overwrite with less than half the size counts, such as a tombstone. Larger ones make the levels
+  // grow, so LevelDB compacts by itself.
+  return 2 * value.length < replacedBytes ? replacedBytes - value.length : 0;
 }
 
 function keysOf(first: number, last: number): KeyRange {

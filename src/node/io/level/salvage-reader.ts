@@ -2,13 +2,13 @@ import { join } from "node:path";
 import { latin1, latin1Text } from "../../../core/encoding/bytes.ts";
 import { DecodeError } from "../../../core/encoding/codec.ts";
 import type { ScanBounds, ScanRange, StoragePage, StorageReader } from "../../../ports/storage.ts";
-import { filesIn, orDamage, type Entry } from "./format/files.ts";
+import { compareKeys, filesIn, orDamage, type Entry } from "./format/files.ts";
 import { batchEntries, readLog } from "./format/log-file.ts";
 import { readManifest } from "./format/manifest.ts";
 import { TableFile, type BlockEntries } from "./format/table-file.ts";
 
 /**
- * Far more than the tables that can overlap at one key: one of each level, except for level 0, where LevelDB stops
+ * Far nextBlock than the tables that can overlap at one key: one of each level, except for level 0, where LevelDB stops
  * writes at 12.
  */
 const OPEN_TABLES_MAX = 64;
@@ -28,7 +28,7 @@ interface Cursor {
   entries: readonly SalvagedEntry[];
   at: number;
   /** The entries that follow; undefined at the end. */
-  readonly more: () => Promise<readonly Entry[] | undefined>;
+  readonly nextBlock: () => Promise<readonly Entry[] | undefined>;
 }
 
 /**
@@ -53,9 +53,9 @@ export class SalvageReader implements StorageReader {
   lastSuspectKey = "";
   #tables: readonly Table[];
   /** The newest entry of each key in the write-ahead logs, in key order. */
-  readonly #logged: readonly Entry[];
+  readonly #logEntries: readonly Entry[];
   /** The least recently used comes first. */
-  readonly #open = new Map<string, TableFile>();
+  readonly #openFiles = new Map<string, TableFile>();
   #damagedBlocks = 0;
 
   private constructor(
@@ -64,7 +64,7 @@ export class SalvageReader implements StorageReader {
     found: Pick<SalvageReader, "hasUnreadableFile" | "isIncomplete">,
   ) {
     this.#tables = tables;
-    this.#logged = logged;
+    this.#logEntries = logged;
     this.isIncomplete = found.isIncomplete || found.hasUnreadableFile;
     this.hasUnreadableFile = found.hasUnreadableFile;
   }
@@ -93,7 +93,7 @@ export class SalvageReader implements StorageReader {
     for (const key of keys.map((bytes) => latin1Text(bytes))) {
       let value: Uint8Array | undefined;
       // A key followed by a zero byte is the next possible key.
-      for await (const entry of this.#newest(key, `${key}\0`)) value = entry.value;
+      for await (const entry of this.#newestVersions(key, `${key}\0`)) value = entry.value;
       values.push(value);
     }
     return values;
@@ -105,7 +105,7 @@ export class SalvageReader implements StorageReader {
     let bytes = 0;
     let ended = true;
     const start = `${latin1Text(range.after)}\0`;
-    for await (const { key, value } of this.#newest(start, latin1Text(range.before))) {
+    for await (const { key, value } of this.#newestVersions(start, latin1Text(range.before))) {
       // The newest version is a deletion.
       if (value === undefined) continue;
       entries.push({ key: latin1(key), value });
@@ -126,46 +126,43 @@ export class SalvageReader implements StorageReader {
     const paths = this.#tables.filter(isWithin).map(({ path }) => path);
     this.#tables = this.#tables.filter((table) => !isWithin(table));
     for (const path of paths) {
-      await this.#open.get(path)?.close();
-      this.#open.delete(path);
+      await this.#openFiles.get(path)?.close();
+      this.#openFiles.delete(path);
     }
     return paths;
   }
 
   async close(): Promise<void> {
-    for (const file of this.#open.values()) await file.close();
-    this.#open.clear();
+    for (const file of this.#openFiles.values()) await file.close();
+    this.#openFiles.clear();
   }
 
   /** The newest version of each key from `start`, inclusive, to `end`, exclusive. */
-  async *#newest(start: string, end: string): AsyncGenerator<Entry> {
-    const at = firstIndex(this.#logged, ({ key }) => key >= start);
-    let cursors: Cursor[] = [{ entries: this.#logged, at, more: () => Promise.resolve(undefined) }];
-    const waiting = this.#tables.filter(({ first, last }) => last >= start && first < end);
+  async *#newestVersions(start: string, end: string): AsyncGenerator<Entry> {
+    const at = firstIndex(this.#logEntries, ({ key }) => key >= start);
+    let cursors: Cursor[] = [
+      { entries: this.#logEntries, at, nextBlock: () => Promise.resolve(undefined) },
+    ];
+    const unopened = this.#tables.filter(({ first, last }) => last >= start && first < end);
     for (;;) {
-      let key = end;
-      for (const cursor of cursors) {
-        const next = cursor.entries[cursor.at]?.key ?? end;
-        if (next < key) key = next;
-      }
+      const key = lowestKeyOf(cursors, end);
       // The tables are sorted by first key. Each joins the merge only when that is reached, so few are open at once.
-      const table = waiting[0];
+      const table = unopened[0];
       if (table !== undefined && table.first <= key) {
-        waiting.shift();
+        unopened.shift();
         cursors = cursors.filter((cursor) => cursor.at < cursor.entries.length);
-        cursors.push(await this.#seek(table, start));
+        cursors.push(await this.#cursorAt(table, start));
         continue;
       }
       if (key === end) return;
       let newest: SalvagedEntry | undefined;
       for (const cursor of cursors) {
-        for (
-          let entry = cursor.entries[cursor.at];
-          entry?.key === key;
-          entry = cursor.entries[cursor.at]
-        ) {
+        let entry = currentOf(cursor);
+        while (entry?.key === key) {
           if (newest === undefined || entry.sequence > newest.sequence) newest = entry;
-          if (++cursor.at === cursor.entries.length) await refill(cursor);
+          cursor.at += 1;
+          if (cursor.at === cursor.entries.length) await refill(cursor);
+          entry = currentOf(cursor);
         }
       }
       if (newest?.isSuspect && key > this.lastSuspectKey) this.lastSuspectKey = key;
@@ -173,29 +170,29 @@ export class SalvageReader implements StorageReader {
     }
   }
 
-  async #seek(table: Table, start: string): Promise<Cursor> {
+  async #cursorAt(table: Table, start: string): Promise<Cursor> {
     // A block has no key above its `limit`, so the blocks before this one end before `start`.
-    let next = firstIndex((await this.#file(table)).blocks, ({ limit }) => limit >= start);
-    const more = async (): Promise<readonly Entry[] | undefined> => {
-      const read = await readSorted(await this.#file(table), next++);
-      const entries = read?.entries.filter(({ key }) => key >= start);
-      // The block is intact, or the table has ended.
-      if (read?.isIntact !== false) return entries;
+    let blockIndex = firstIndex((await this.#fileOf(table)).blocks, ({ limit }) => limit >= start);
+    const nextBlock = async (): Promise<readonly Entry[] | undefined> => {
+      const read = await readSorted(await this.#fileOf(table), blockIndex++);
+      if (read === undefined) return undefined;
+      const entries = read.entries.filter(({ key }) => key >= start);
+      if (read.isIntact) return entries;
       this.#damagedBlocks += 1;
-      return entries?.map((entry): SalvagedEntry => ({ ...entry, isSuspect: true }));
+      return entries.map((entry): SalvagedEntry => ({ ...entry, isSuspect: true }));
     };
-    const cursor = { entries: [], at: 0, more };
+    const cursor = { entries: [], at: 0, nextBlock };
     await refill(cursor);
     return cursor;
   }
 
-  async #file({ path }: Table): Promise<TableFile> {
-    const file = this.#open.get(path) ?? (await TableFile.open(path));
-    this.#open.delete(path);
-    this.#open.set(path, file);
-    for (const [oldest, unused] of this.#open) {
-      if (this.#open.size <= OPEN_TABLES_MAX) break;
-      this.#open.delete(oldest);
+  async #fileOf({ path }: Table): Promise<TableFile> {
+    const file = this.#openFiles.get(path) ?? (await TableFile.open(path));
+    this.#openFiles.delete(path);
+    this.#openFiles.set(path, file);
+    for (const [oldest, unused] of this.#openFiles) {
+      if (this.#openFiles.size <= OPEN_TABLES_MAX) break;
+      this.#openFiles.delete(oldest);
       await unused.close();
     }
     return file;
@@ -266,9 +263,23 @@ async function readSorted(file: TableFile, index: number): Promise<BlockEntries 
   return { entries: entries.toSorted(byKey), isIntact: false };
 }
 
+/** @returns `end` if no cursor is at a lower key */
+function lowestKeyOf(cursors: readonly Cursor[], end: string): string {
+  let lowest = end;
+  for (const cursor of cursors) {
+    const key = currentOf(cursor)?.key;
+    if (key !== undefined && key < lowest) lowest = key;
+  }
+  return lowest;
+}
+
+function currentOf({ entries, at }: Cursor): SalvagedEntry | undefined {
+  return entries[at];
+}
+
 async function refill(cursor: Cursor): Promise<void> {
-  let entries = await cursor.more();
-  while (entries?.length === 0) entries = await cursor.more();
+  let entries = await cursor.nextBlock();
+  while (entries?.length === 0) entries = await cursor.nextBlock();
   cursor.entries = entries ?? [];
   cursor.at = 0;
 }
@@ -287,8 +298,4 @@ function firstIndex<T>(items: readonly T[], isReached: (item: T) => boolean): nu
 
 function byKey(a: Entry, b: Entry): number {
   return compareKeys(a.key, b.key);
-}
-
-function compareKeys(a: string, b: string): number {
-  return a < b ? -1 : a > b ? 1 : 0;
 }

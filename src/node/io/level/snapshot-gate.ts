@@ -56,7 +56,7 @@ export class SnapshotGate {
     } finally {
       // If a write has ended meanwhile, it has moved this read to the stale count.
       if (endedWrites === this.#endedWrites) this.#currentReads -= 1;
-      else if (--this.#staleReads === 0) this.#onNoStaleReads?.();
+      else this.#endStaleRead();
     }
   }
 
@@ -65,7 +65,7 @@ export class SnapshotGate {
     return this.#queue.run(async () => {
       // Without stale reads a switch is harmless, so one is assumed, and the memtable's size is not even queried.
       const maySwitch = this.#staleReads === 0 || this.#mayBeFull();
-      if (maySwitch && this.#staleReads > 0) await this.#noStaleReads();
+      if (maySwitch && this.#staleReads > 0) await this.#waitForStaleReads();
       this.#begin({ maySwitch });
       try {
         await write();
@@ -82,7 +82,7 @@ export class SnapshotGate {
   /** @param start makes LevelDB switch memtables, and settles only once no later write can precede that switch */
   switchMemtable<T>(start: () => Promise<T>): Promise<T> {
     return this.#queue.run(async () => {
-      if (this.#staleReads > 0) await this.#noStaleReads();
+      if (this.#staleReads > 0) await this.#waitForStaleReads();
       this.#begin({ maySwitch: true });
       try {
         return await start();
@@ -97,7 +97,12 @@ export class SnapshotGate {
     return this.#queue.run(() => Promise.resolve());
   }
 
-  async #noStaleReads(): Promise<void> {
+  #endStaleRead(): void {
+    this.#staleReads -= 1;
+    if (this.#staleReads === 0) this.#onNoStaleReads?.();
+  }
+
+  async #waitForStaleReads(): Promise<void> {
     await new Promise<void>((resolve) => (this.#onNoStaleReads = resolve));
     this.#onNoStaleReads = undefined;
   }

@@ -86,11 +86,13 @@ export class TableRelease implements CopyProgress {
   async copied(through: Uint8Array, lastSkipped: Uint8Array | undefined): Promise<void> {
     // The range must begin above every key that may not have been copied intact (condition 2): one whose newest version
     // came from a damaged block, or whose record was skipped as corrupt.
+    let [after] = this.#range;
     const unsafeKeys = [this.#reader.lastSuspectKey, lastSkipped ? latin1Text(lastSkipped) : ""];
-    const after = unsafeKeys.reduce((a, b) => (a > b ? a : b), this.#range[0]);
+    for (const key of unsafeKeys) if (key > after) after = key;
     this.#range = [after, latin1Text(through)];
     // The reader stops using the tables that lie entirely within the range, and returns their paths.
-    const names = (await this.#reader.dropTablesWithin(...this.#range)).map((it) => basename(it));
+    const paths = await this.#reader.dropTablesWithin(...this.#range);
+    const names = paths.map((path) => basename(path));
     if (names.length === 0) return;
     await this.#replace(COPIED, encodeRange(this.#range));
     await syncDirectory(this.#database);
@@ -135,7 +137,8 @@ function decodeRange(content: Buffer): Range {
   const isIntact =
     content.length > CHECKSUM_BYTES &&
     content.readUInt32BE() === maskedCrc32c(content, CHECKSUM_BYTES, content.length);
-  const json: unknown = isIntact && JSON.parse(content.toString("utf8", CHECKSUM_BYTES));
+  if (!isIntact) throw new DecodeError(`${COPIED} is damaged`);
+  const json: unknown = JSON.parse(content.toString("utf8", CHECKSUM_BYTES));
   const [after, through]: readonly unknown[] = Array.isArray(json) ? json : [];
   if (typeof after === "string" && typeof through === "string") return [after, through];
   throw new DecodeError(`${COPIED} is damaged`);

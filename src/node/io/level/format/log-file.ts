@@ -72,10 +72,15 @@ function* recordsEndingIn(block: Buffer, offset: number, state: ReadState): Gene
       if (!isIntact || !isFirst) continue;
     }
     const fragment = block.subarray(start + HEADER_BYTES, end);
-    if (type !== FULL) state.fragments.push(fragment);
-    if (type !== FULL && type !== LAST) continue;
-    const payload = type === FULL ? fragment : Buffer.concat(state.fragments.splice(0));
-    yield { payload, end: offset + end, isAfterGap: state.isAfterGap };
+    if (type === FULL) {
+      yield { payload: fragment, end: offset + end, isAfterGap: state.isAfterGap };
+      continue;
+    }
+    state.fragments.push(fragment);
+    if (type === LAST) {
+      const payload = Buffer.concat(state.fragments.splice(0));
+      yield { payload, end: offset + end, isAfterGap: state.isAfterGap };
+    }
   }
 }
 

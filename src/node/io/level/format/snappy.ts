@@ -4,6 +4,8 @@ import { ByteReader, DecodeError } from "../../../../core/encoding/codec.ts";
 const EXPANSION_MAX = 22;
 /** A literal of more than 60 bytes has its length in the 1 to 4 bytes after its tag. */
 const SHORT_LITERAL_MAX = 60;
+/** Kinds of element. The fourth, 3, is a copy with a distance of 4 bytes. */
+const [LITERAL, COPY_1_BYTE, COPY_2_BYTES] = [0, 1, 2];
 
 /**
  * Decompresses Snappy's raw format (`format_description.txt` in google/snappy).
@@ -28,26 +30,37 @@ export function uncompress(compressed: Uint8Array): Buffer {
   let at = 0;
   while (!input.ended) {
     const tag = input.u8();
-    const kind = tag & 3;
-    let length = kind === 1 ? ((tag >> 2) & 7) + 4 : (tag >> 2) + 1;
-    if (kind === 0 && length > SHORT_LITERAL_MAX) {
-      length = littleEndian(input, length - SHORT_LITERAL_MAX) + 1;
-    }
+    const length = readLength(input, tag);
     const end = at + length;
     if (end > size) throw new DecodeError("Snappy data exceeds its length");
-    if (kind === 0) {
+    if (kindOf(tag) === LITERAL) {
       output.set(input.bytes(length), at);
       at = end;
       continue;
     }
-    const distance =
-      kind === 1 ? ((tag >> 5) << 8) | input.u8() : littleEndian(input, kind === 2 ? 2 : 4);
+    const distance = readDistance(input, tag);
     if (distance === 0 || distance > at) throw new DecodeError("a Snappy copy has no source");
     // Byte by byte, because a copy may overlap its source.
     for (; at < end; at++) output[at] = output[at - distance] ?? 0;
   }
   if (at !== size) throw new DecodeError("Snappy data ends early");
   return output;
+}
+
+function kindOf(tag: number): number {
+  return tag & 3;
+}
+
+function readLength(input: ByteReader, tag: number): number {
+  if (kindOf(tag) === COPY_1_BYTE) return ((tag >> 2) & 7) + 4;
+  const length = (tag >> 2) + 1;
+  const isLongLiteral = kindOf(tag) === LITERAL && length > SHORT_LITERAL_MAX;
+  return isLongLiteral ? littleEndian(input, length - SHORT_LITERAL_MAX) + 1 : length;
+}
+
+function readDistance(input: ByteReader, tag: number): number {
+  if (kindOf(tag) === COPY_1_BYTE) return ((tag >> 5) << 8) | input.u8();
+  return littleEndian(input, kindOf(tag) === COPY_2_BYTES ? 2 : 4);
 }
 
 function littleEndian(input: ByteReader, bytes: number): number {

@@ -94,10 +94,7 @@ export class TableFile {
         // Report the previous chunk, which is now verified. The first time, it is empty.
         if (!(await onRead(chunk.length))) return;
         chunkOffset = block.offset;
-        // Read many blocks at once, up to the metaindex, where they end. A larger block is still read whole.
-        const rest = Math.min(READ_BYTES, this.#metaindex.offset - chunkOffset);
-        const bytes = Math.max(rest, endOf(block) - chunkOffset);
-        chunk = await readAt(this.#file, chunkOffset, bytes, buffer);
+        chunk = await readAt(this.#file, chunkOffset, this.#chunkBytesFrom(block), buffer);
       }
       if (!hasValidChecksum(chunk, block.offset - chunkOffset, block)) throw wrongChecksum(block);
     }
@@ -114,8 +111,7 @@ export class TableFile {
     for (const block of this.blocks) {
       if (endOf(block) > chunkOffset + chunk.length) {
         chunkOffset = block.offset;
-        const rest = Math.min(READ_BYTES, this.#metaindex.offset - chunkOffset);
-        chunk = await readAt(this.#file, chunkOffset, Math.max(rest, endOf(block) - chunkOffset));
+        chunk = await readAt(this.#file, chunkOffset, this.#chunkBytesFrom(block));
       }
       const stored = chunk.subarray(block.offset - chunkOffset, endOf(block) - chunkOffset);
       if (!hasValidChecksum(stored, 0, block)) throw wrongChecksum(block);
@@ -139,11 +135,18 @@ export class TableFile {
       return hasValidChecksum(stored, 0, block);
     };
     // `orDamage` takes a promise, so this turns a throw into a rejection. The entries decoded before it are kept.
-    return { isIntact: (await orDamage(Promise.resolve().then(decode))) === true, entries };
+    const outcome = await orDamage(Promise.resolve().then(decode));
+    return { isIntact: outcome === true, entries };
   }
 
   close(): Promise<void> {
     return this.#file.close();
+  }
+
+  /** How much to read from this block on: many blocks, up to the metaindex, where they end, and at least this one. */
+  #chunkBytesFrom(block: BlockHandle): number {
+    const manyBlocks = Math.min(READ_BYTES, this.#metaindex.offset - block.offset);
+    return Math.max(manyBlocks, endOf(block) - block.offset);
   }
 }
 

@@ -31,9 +31,10 @@ export async function findLogDamage(
   const logs = await filesIn(database, "log");
   // LevelDB fsyncs the directory before the manifest names a log, and deletes the log only when it names a later one.
   // `logNumber` is the oldest log that is still needed. It is 0 (no log) while the database is being created.
-  const missing = [logNumber, ...synced.keys()].find(
-    (number) => number > 0 && number >= logNumber && !logs.has(number),
-  );
+  const isNeeded = (number: number): boolean => number > 0 && number >= logNumber;
+  const missing = [logNumber, ...synced.keys()]
+    .filter(isNeeded)
+    .find((number) => !logs.has(number));
   if (missing !== undefined) return `log ${missing} is missing, or the manifest is truncated`;
   for (const [number, name] of logs) {
     if (number < logNumber) continue;
@@ -53,11 +54,11 @@ export async function findLogDamage(
  */
 async function inspect(path: string): Promise<{ intactBytes: number; isGapSynced: boolean }> {
   const found = { intactBytes: 0, isGapSynced: false };
-  let wasSynced = false;
+  let hasSyncAfterGap = false;
   await readLog(path, ({ payload, end, isAfterGap }) => {
     if (!isAfterGap) found.intactBytes = end;
-    else if (wasSynced) found.isGapSynced = true;
-    else wasSynced = batchEntries(payload).some(({ key }) => key === POSITION_KEY);
+    else if (hasSyncAfterGap) found.isGapSynced = true;
+    else hasSyncAfterGap = batchEntries(payload).some(({ key }) => key === POSITION_KEY);
   });
   return found;
 }

@@ -57,8 +57,10 @@ export async function checkAtStartup(
   // A compaction gives damaged input new, valid checksums, so hard links hold its input tables until they are verified.
   // `releaseDeleted` verifies and frees those that LevelDB no longer uses, and returns any damage that it finds.
   const held = await HeldTables.open(database);
-  const found = (await findLogDamage(database, manifest)) ?? (await held.releaseDeleted(manifest));
-  if (found !== undefined) return damaged(found);
+  const logDamage = await findLogDamage(database, manifest);
+  if (logDamage !== undefined) return damaged(logDamage);
+  const heldDamage = await held.releaseDeleted(manifest);
+  if (heldDamage !== undefined) return damaged(heldDamage);
 
   const isCrashLoop = (await sizeOfFiles(database, [UNVERIFIED_RUNS])) >= UNVERIFIED_RUNS_MAX;
   if (isCrashLoop)
@@ -67,9 +69,11 @@ export async function checkAtStartup(
   const unverified: number[] = [];
   for (const { number, name, bytes } of tables) {
     budget -= bytes;
-    const isDeferred = budget < 0;
-    if (isDeferred) unverified.push(number);
-    const damage = isDeferred ? undefined : await findTableDamage(database, name);
+    if (budget < 0) {
+      unverified.push(number);
+      continue;
+    }
+    const damage = await findTableDamage(database, name);
     if (damage !== undefined) return damaged(damage);
   }
   // The manifest may end in a torn record. All files that the records before it name still exist, so LevelDB never
@@ -96,8 +100,8 @@ export function resetUnverifiedRuns(database: string): Promise<void> {
  */
 export async function hasAllWrites(database: string): Promise<boolean> {
   const manifest = await findManifest(database);
-  if (manifest === undefined || (await findLogDamage(database, manifest)) !== undefined)
-    return false;
+  if (manifest === undefined) return false;
+  if ((await findLogDamage(database, manifest)) !== undefined) return false;
   // A damaged input of a past compaction is a loss too, even if a crash has kept LevelDB from deleting it.
   const held = await HeldTables.open(database);
   if ((await held.releaseDeleted(manifest)) !== undefined) return false;

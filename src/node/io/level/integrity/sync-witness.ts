@@ -60,7 +60,10 @@ export class SyncWitness {
     try {
       const bytes = sizeOf(this.#log.path);
       if (bytes > this.#log.bytes) this.#log.bytes = bytes;
-      else if (!(await this.#followSwitch())) return;
+      else {
+        const hasNewLog = await this.#findNewLog();
+        if (!hasNewLog) return;
+      }
       if (sync) this.#claim();
     } catch {
       // It is unknown how far the log has grown, so its next growth could not be attributed to a batch. No size exceeds
@@ -78,11 +81,12 @@ export class SyncWitness {
    * The known log has not grown, so looks for a newer one that LevelDB has switched to, and makes it `#log`.
    * @returns false if the batch was empty, or is in a table already
    */
-  async #followSwitch(): Promise<boolean> {
+  async #findNewLog(): Promise<boolean> {
     // Newest first. An empty log cannot be the one that received the batch.
     for (const [number, name] of [...(await filesIn(this.#database, "log"))].toReversed()) {
+      if (number <= this.#log.number) continue;
       const path = join(this.#database, name);
-      const bytes = number > this.#log.number ? sizeOf(path) : 0;
+      const bytes = sizeOf(path);
       if (bytes === 0) continue;
       this.#log = { number, path, bytes };
       return true;

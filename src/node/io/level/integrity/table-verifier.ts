@@ -53,7 +53,7 @@ export class TableVerifier {
   readonly #poller: Worker;
   readonly #passes: Worker;
   readonly #pacer: Pacer;
-  readonly #polls = new SerialQueue();
+  readonly #pollQueue = new SerialQueue();
   /** When each table that is not held yet was first seen. */
   #seenAt = new Map<number, Instant>();
   /** The tables that the startup check has left for the first pass; undefined if the next pass covers all tables. */
@@ -62,18 +62,24 @@ export class TableVerifier {
   /** The urgency of the running pass, which sets its read rate. */
   #urgency: Urgency = "routine";
   #nextUrgency: Urgency = "routine";
-  #isDamaged = false;
+  #hasReportedDamage = false;
   #hasWarned = false;
 
   private constructor(database: string, held: HeldTables, modules: TableVerifierModules) {
     this.#database = database;
     this.#modules = modules;
     this.#held = held;
-    const onError = (error: unknown): void => this.#warn(error);
-    const poll = (): Promise<void> => this.#polls.run(() => this.#poll());
-    this.#poller = new Worker(modules.clock, { run: poll, everyMs: POLL_MS, onError });
-    const verify = (): Promise<void> => this.#verify();
-    this.#passes = new Worker(modules.clock, { run: verify, everyMs: PASS_EVERY_MS, onError });
+    const onError = (error: unknown): void => this.#warnOnce(error);
+    this.#poller = new Worker(modules.clock, {
+      run: () => this.#pollQueue.run(() => this.#poll()),
+      everyMs: POLL_MS,
+      onError,
+    });
+    this.#passes = new Worker(modules.clock, {
+      run: () => this.#runPass(),
+      everyMs: PASS_EVERY_MS,
+      onError,
+    });
     this.#pacer = new Pacer(this.#passes, {
       // Once a read has met corruption, finding it matters more than latency.
       clientLoad: {
@@ -125,11 +131,11 @@ export class TableVerifier {
    * restarts the wait before any table is held.
    */
   prepareReopen(): Promise<void> {
-    return this.#polls.run(async () => {
+    return this.#pollQueue.run(async () => {
       this.#seenAt.clear();
       const manifest = await orDamage(readManifest(this.#database));
       if (manifest instanceof DecodeError) return;
-      this.#report(await this.#held.releaseDeleted(manifest));
+      this.#reportIfDamaged(await this.#held.releaseDeleted(manifest));
     });
   }
 
@@ -137,13 +143,13 @@ export class TableVerifier {
   async close(): Promise<void> {
     await Promise.all([this.#poller.close(), this.#passes.close()]);
     try {
-      await this.#polls.run(() => this.#releaseDeleted());
-      if (this.#isDamaged) return;
+      await this.#pollQueue.run(() => this.#releaseDeleted());
+      if (this.#hasReportedDamage) return;
       await this.#held.releaseAll();
       // To detect a crash loop, the startup check counts each start of the node as a crash, until this resets it.
       await resetUnverifiedRuns(this.#database);
     } catch (error) {
-      this.#warn(error);
+      this.#warnOnce(error);
     }
   }
 
@@ -153,8 +159,9 @@ export class TableVerifier {
     const unheld = tables.filter(([number]) => !this.#held.has(number));
     const seenAt = (number: number): Instant => this.#seenAt.get(number) ?? now;
     this.#seenAt = new Map(unheld.map(([number]) => [number, seenAt(number)]));
-    // Fewer held tables are present than there are links, so LevelDB has deleted some.
-    if (tables.length - unheld.length < this.#held.size) await this.#releaseDeleted();
+    const heldAndPresent = tables.length - unheld.length;
+    const hasDeletedTables = heldAndPresent < this.#held.size;
+    if (hasDeletedTables) await this.#releaseDeleted();
     for (const [number, name] of unheld) {
       if (now - seenAt(number) < HOLD_AFTER_MS) continue;
       // If the table cannot be held now, the next attempt waits for another `HOLD_AFTER_MS`.
@@ -164,19 +171,20 @@ export class TableVerifier {
   }
 
   async #releaseDeleted(): Promise<void> {
-    this.#report(await this.#held.releaseDeleted());
+    this.#reportIfDamaged(await this.#held.releaseDeleted());
   }
 
   async #hold(tables: Iterable<readonly [number, string]>): Promise<void> {
     try {
       for (const [number, name] of tables) await this.#held.hold(number, name);
     } catch (error) {
-      this.#warn(error);
+      this.#warnOnce(error);
     }
   }
 
-  async #verify(): Promise<void> {
-    const [database, wanted] = [this.#database, this.#unverified];
+  async #runPass(): Promise<void> {
+    const database = this.#database;
+    const onlyTables = this.#unverified;
     this.#urgency = this.#nextUrgency;
     this.#nextUrgency = "routine";
     this.#unverified = undefined;
@@ -187,27 +195,27 @@ export class TableVerifier {
     };
     for (const [number, name] of await filesIn(database, "table")) {
       if (this.#passes.isStopped) return;
-      if (wanted?.includes(number) === false) continue;
+      if (onlyTables !== undefined && !onlyTables.includes(number)) continue;
       if ((await findTableDamage(database, name, pace)) === undefined) continue;
       // This may be a false alarm: LevelDB may still have been writing the table, or may no longer use it. So damage is
       // reported only if the table is live and fails a second read.
       if (!(await isLive(database, number))) continue;
       const damage = await findTableDamage(database, name, pace);
-      if (await isLive(database, number)) this.#report(damage);
+      if (await isLive(database, number)) this.#reportIfDamaged(damage);
     }
     // All tables are verified, so a later crash must not count towards the startup check's crash loop detection.
     if (!this.#passes.isStopped) await resetUnverifiedRuns(database);
   }
 
-  #report(damage: string | undefined): void {
-    if (damage === undefined || this.#isDamaged) return;
-    this.#isDamaged = true;
+  #reportIfDamaged(damage: string | undefined): void {
+    if (damage === undefined || this.#hasReportedDamage) return;
+    this.#hasReportedDamage = true;
     this.#poller.stop();
     this.#passes.stop();
     this.#modules.onDamage(damage);
   }
 
-  #warn(err: unknown): void {
+  #warnOnce(err: unknown): void {
     if (this.#hasWarned) return;
     this.#hasWarned = true;
     this.#modules.telemetry.log.warn({ err }, "some tables cannot be checked for corruption");
