@@ -7,21 +7,21 @@ import { addressText, type Address } from "../../../core/address.ts";
  */
 export class AddressBook {
   /** From this node's options and the cluster configuration. Never empty. */
-  #listed: readonly Address[];
+  #configured: readonly Address[];
   /** The address that the peer advertises. */
   #advertised: Address | undefined;
   /** The address that another member has gossiped. */
   #gossiped: Address | undefined;
   #next: Address;
-  /** Where to dial once the peer is known to be up: `#found`, or an address that it has newly advertised since. */
+  /** Where to dial once the peer is known to be up: `#lastReachedAt`, or an address that it has newly advertised since. */
   #bestGuess: Address | undefined;
   /** Where the last successful dial reached the peer. Its advertised address may not be reachable from here. */
-  #found: Address | undefined;
+  #lastReachedAt: Address | undefined;
   /** Addresses at which the last dial was refused or the host name did not resolve. */
   readonly #unreachable = new Set<string>();
 
   constructor(listed: readonly Address[]) {
-    this.#listed = listed;
+    this.#configured = listed;
     this.#next = firstOf(listed);
   }
 
@@ -37,7 +37,7 @@ export class AddressBook {
 
   /** Nothing listens where the peer was last reached (or at any address, if it never was), so its process has ended. */
   get hasEnded(): boolean {
-    const places = this.#found === undefined ? this.#all : [this.#found];
+    const places = this.#lastReachedAt === undefined ? this.#candidates : [this.#lastReachedAt];
     return places.every((address) => this.#unreachable.has(addressText(address)));
   }
 
@@ -46,8 +46,8 @@ export class AddressBook {
    * @returns whether they changed
    */
   list(listed: readonly Address[]): boolean {
-    if (listed.map(addressText).join() === this.#listed.map(addressText).join()) return false;
-    this.#listed = listed;
+    if (listed.map(addressText).join() === this.#configured.map(addressText).join()) return false;
+    this.#configured = listed;
     this.#next = listed.at(-1) ?? this.#next;
     return true;
   }
@@ -68,7 +68,7 @@ export class AddressBook {
    * @returns whether it was unknown
    */
   gossip(gossiped: Address): boolean {
-    if (this.#all.some((address) => isSameAddress(address, gossiped))) return false;
+    if (this.#candidates.some((address) => isSameAddress(address, gossiped))) return false;
     this.#gossiped = gossiped;
     this.#next = gossiped;
     return true;
@@ -76,7 +76,7 @@ export class AddressBook {
 
   /** Records a successful dial. */
   found(at: Address): void {
-    this.#found = at;
+    this.#lastReachedAt = at;
     this.#bestGuess = at;
     this.#unreachable.delete(addressText(at));
   }
@@ -86,7 +86,7 @@ export class AddressBook {
    * @param isUnreachable the connection was refused, or the host name did not resolve
    */
   missed(at: Address, { isUnreachable }: { readonly isUnreachable: boolean }): void {
-    const all = this.#all;
+    const all = this.#candidates;
     // After any other failure, such as a timeout, a process may be listening there.
     if (isUnreachable) this.#unreachable.add(addressText(at));
     else this.#unreachable.delete(addressText(at));
@@ -100,9 +100,9 @@ export class AddressBook {
     this.#next = all[index + 1] ?? firstOf(all);
   }
 
-  get #all(): readonly Address[] {
+  get #candidates(): readonly Address[] {
     const all = new Map<string, Address>();
-    for (const address of [...this.#listed, this.#advertised, this.#gossiped]) {
+    for (const address of [...this.#configured, this.#advertised, this.#gossiped]) {
       if (address !== undefined) all.set(addressText(address), address);
     }
     return [...all.values()];

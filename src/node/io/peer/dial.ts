@@ -145,12 +145,13 @@ async function handshake(
   const transcript = { accepted, challenge, headers, run: peerRun };
   const secret = secretBehind(upgrade.headers[PROOF_HEADER], "listener", transcript);
   const peerInfo = nodeInfoIn(upgrade.headers);
-  const rejection =
-    secret === undefined ? "the peer does not know the secret" : refusalOfPeer?.(peer, peerInfo);
-  if (secret === undefined || rejection !== undefined) {
+  const reject = (reason: string): Error => {
     upgrade.socket.destroy();
-    throw new Error(rejection);
-  }
+    return new Error(reason);
+  };
+  if (secret === undefined) throw reject("the peer does not know the secret");
+  const rejection = refusalOfPeer?.(peer, peerInfo);
+  if (rejection !== undefined) throw reject(rejection);
   const others = addressesIn(upgrade.headers);
   return {
     socket: upgrade.socket as Socket,

@@ -41,14 +41,14 @@ export class FrameConnection {
   /** Writers for reuse, whose bytes the operating system has taken. */
   readonly #freeWriters: ByteWriter[] = [];
   /** The queue of large frames that have not started to be written. */
-  #large: LargeFrame[] = [];
-  #largeBytes = 0;
-  #largeInFlight = false;
+  #largeQueue: LargeFrame[] = [];
+  #largeQueueBytes = 0;
+  #isWritingLarge = false;
   readonly #splitter: FrameSplitter;
   readonly #pauseAboveBytes: number;
-  #flushScheduled = false;
-  #paused = false;
-  #closed = false;
+  #isFlushScheduled = false;
+  #isReadingPaused = false;
+  #isClosed = false;
 
   /**
    * Reading pauses while `pauseAboveBytes` are queued, which applies backpressure to a peer that does not read
@@ -74,7 +74,7 @@ export class FrameConnection {
 
   /** Bytes appended that the operating system has not taken yet. */
   get queuedBytes(): number {
-    return this.leavingBytes + this.#largeBytes;
+    return this.leavingBytes + this.#largeQueueBytes;
   }
 
   /** Like {@link queuedBytes}, without the queued large frames: what a new small frame would wait behind. */
@@ -89,18 +89,18 @@ export class FrameConnection {
 
   /** Queues a frame, whose payload `encode` writes during this call. Does nothing on a closed connection. */
   append(correlation: number, encode: (writer: ByteWriter) => void): void {
-    if (this.#closed) return;
+    if (this.#isClosed) return;
     const start = this.#writer.length;
     appendFrame(this.#writer, correlation, encode);
     // A frame's size is known only once it is encoded, so even a large one starts in the writer.
     if (this.#writer.length - start > SMALL_FRAME_BYTES_MAX) this.#queueLarge(correlation, start);
-    if (this.#writer.length >= GATHER_BYTES_MAX) this.#write();
-    if (!this.#paused && this.queuedBytes >= this.#pauseAboveBytes) {
-      this.#paused = true;
+    if (this.#writer.length >= GATHER_BYTES_MAX) this.#writeGathered();
+    if (!this.#isReadingPaused && this.queuedBytes >= this.#pauseAboveBytes) {
+      this.#isReadingPaused = true;
       this.#socket.pause();
     }
-    if (!this.#flushScheduled) {
-      this.#flushScheduled = true;
+    if (!this.#isFlushScheduled) {
+      this.#isFlushScheduled = true;
       setImmediate(() => this.#flushWhenSettled(this.#writer.length, GATHER_TURNS_MAX));
     }
   }
@@ -110,34 +110,43 @@ export class FrameConnection {
    * @returns false if it is not queued, for example because writing has started
    */
   withdraw(correlation: number): boolean {
-    const at = this.#large.findIndex((frame) => frame.correlation === correlation);
+    const at = this.#largeQueue.findIndex((frame) => frame.correlation === correlation);
     if (at === -1) return false;
-    for (const { bytes } of this.#large.splice(at, 1)) this.#largeBytes -= bytes.length;
+    for (const { bytes } of this.#largeQueue.splice(at, 1)) this.#largeQueueBytes -= bytes.length;
     return true;
+  }
+
+  destroy(reason: string): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    // Flush, so that the last responses of a stopping node are not lost.
+    if (!this.#socket.destroyed && this.#writer.length > 0) this.#writeGathered();
+    this.#socket.destroy();
+    this.#handler.onClose(reason);
   }
 
   /** Moves the frame at `start` from the writer to the large queue, and sends it now if no large frame is in flight. */
   #queueLarge(correlation: number, start: number): void {
     const bytes = this.#writer.cut(start);
-    this.#large.push({ correlation, bytes });
-    this.#largeBytes += bytes.length;
-    if (this.#largeInFlight) return;
+    this.#largeQueue.push({ correlation, bytes });
+    this.#largeQueueBytes += bytes.length;
+    if (this.#isWritingLarge) return;
     // The small frames gathered so far go first, so that they do not wait behind the large one.
-    if (this.#writer.length > 0) this.#write();
-    this.#sendLarge();
+    if (this.#writer.length > 0) this.#writeGathered();
+    this.#writeNextLarge();
   }
 
-  #sendLarge(): void {
-    if (this.#largeInFlight || this.#closed) return;
-    const next = this.#large.shift();
+  #writeNextLarge(): void {
+    if (this.#isWritingLarge || this.#isClosed) return;
+    const next = this.#largeQueue.shift();
     if (next === undefined) return;
-    this.#largeBytes -= next.bytes.length;
-    this.#largeInFlight = true;
+    this.#largeQueueBytes -= next.bytes.length;
+    this.#isWritingLarge = true;
     this.#socket.write(next.bytes, (error) => {
       // If the connection is closing, start no further frame. The queued ones can then be withdrawn as never sent.
       if (error || this.#socket.destroyed) return;
-      this.#largeInFlight = false;
-      this.#resume();
+      this.#isWritingLarge = false;
+      this.#resumeReading();
       this.#flush();
     });
   }
@@ -147,7 +156,7 @@ export class FrameConnection {
    * costs a lone frame a few microseconds.
    */
   #flushWhenSettled(lengthBefore: number, turnsLeft: number): void {
-    if (turnsLeft === 0 || this.#closed) return this.#flush();
+    if (turnsLeft === 0 || this.#isClosed) return this.#flush();
     setImmediate(() => {
       const { length } = this.#writer;
       if (length === lengthBefore) this.#flush();
@@ -155,26 +164,17 @@ export class FrameConnection {
     });
   }
 
-  destroy(reason: string): void {
-    if (this.#closed) return;
-    this.#closed = true;
-    // Flush, so that the last responses of a stopping node are not lost.
-    if (!this.#socket.destroyed && this.#writer.length > 0) this.#write();
-    this.#socket.destroy();
-    this.#handler.onClose(reason);
-  }
-
   #flush(): void {
-    this.#flushScheduled = false;
-    if (!this.#closed && this.#writer.length > 0) this.#write();
-    this.#sendLarge();
+    this.#isFlushScheduled = false;
+    if (!this.#isClosed && this.#writer.length > 0) this.#writeGathered();
+    this.#writeNextLarge();
   }
 
-  #write(): void {
+  #writeGathered(): void {
     const writer = this.#writer;
     this.#writer = this.#freeWriters.pop() ?? new ByteWriter();
     this.#socket.write(writer.written(), () => {
-      this.#resume();
+      this.#resumeReading();
       if (writer.length > FREE_WRITER_BYTES_MAX) return;
       if (this.#freeWriters.length >= FREE_WRITERS_MAX) return;
       writer.clear();
@@ -183,16 +183,17 @@ export class FrameConnection {
   }
 
   /** Resumes reading once the send queue is below the limit, starting with the frames that were already received. */
-  #resume(): void {
-    if (!this.#paused || this.#closed || this.queuedBytes >= this.#pauseAboveBytes) return;
-    this.#paused = false;
+  #resumeReading(): void {
+    if (!this.#isReadingPaused || this.#isClosed || this.queuedBytes >= this.#pauseAboveBytes)
+      return;
+    this.#isReadingPaused = false;
     this.#deliverFrames();
     // Responses to the buffered requests may have filled the queue again.
-    if (!this.#paused) this.#socket.resume();
+    if (!this.#isReadingPaused) this.#socket.resume();
   }
 
   #receive(chunk: Uint8Array): void {
-    if (this.#closed) return;
+    if (this.#isClosed) return;
     this.#handler.onBytes?.();
     this.#splitter.push(chunk);
     this.#deliverFrames();
@@ -201,7 +202,7 @@ export class FrameConnection {
   /** Delivers the frames that are complete, until the connection is paused. */
   #deliverFrames(): void {
     try {
-      while (!this.#paused && !this.#closed) {
+      while (!this.#isReadingPaused && !this.#isClosed) {
         const frame = this.#splitter.next();
         if (frame === undefined) return;
         this.#handler.onFrame(frame.correlation, frame.payload);

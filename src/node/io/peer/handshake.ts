@@ -77,7 +77,7 @@ type Headers = Readonly<Record<string, string | string[] | undefined>>;
 /**
  * @returns why this hello is rejected, or undefined. Peers parse the text with `refusalKindOf`, so do not reword it.
  */
-export function refusalOf(headers: Headers, self: PeerIdentity): string | undefined {
+export function helloRefusalOf(headers: Headers, self: PeerIdentity): string | undefined {
   if (headers["kv-peer-version"] !== String(PROTOCOL_VERSION)) {
     return `protocol version ${String(headers["kv-peer-version"])} is not ${PROTOCOL_VERSION}`;
   }

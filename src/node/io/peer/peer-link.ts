@@ -9,7 +9,7 @@ import type { Rng } from "../../../ports/rng.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
 import type { OutgoingRequest, PeerState } from "../../../ports/transport.ts";
 import { hasErrno } from "../files/has-errno.ts";
-import { dial, type DialModules, type DialOptions } from "./dial.ts";
+import { dial, type DialledPeer, type DialModules, type DialOptions } from "./dial.ts";
 import { FrameConnection } from "./frame-connection.ts";
 import { isSameAddress, AddressBook } from "./address-book.ts";
 
@@ -60,13 +60,13 @@ export class PeerLink {
   readonly #options: PeerLinkOptions;
   readonly #modules: PeerLinkModules;
   /** The requests in flight, by correlation id. */
-  readonly #pending = new InFlight<OutgoingRequest>();
+  readonly #inFlight = new InFlight<OutgoingRequest>();
   /** How many of them are long polls, which a healthy peer may hold until their deadline. */
   #longPolls = 0;
   #connection: FrameConnection | undefined;
-  #peerRun = "";
-  #nodeInfo: NodeInfo | undefined;
-  #state: PeerState = { kind: "unreachable", reason: "not connected yet" };
+  /** What the last successful handshake said about the peer. It applies only while there is a connection. */
+  #peerProcess: Pick<DialledPeer, "run" | "nodeInfo"> | undefined;
+  #connectionState: PeerState = { kind: "unreachable", reason: "not connected yet" };
   /** Since when the peer has sent nothing although requests other than long polls are in flight. */
   #silentSince: Instant | undefined;
   #sweepArmedAt: Instant = 0;
@@ -92,10 +92,11 @@ export class PeerLink {
   /** A connected state includes the peer's advertised address only if this node has reached it there. */
   get state(): PeerState {
     const { advertised } = this.#addressBook;
-    if (this.#state.kind !== "connected" || advertised === undefined) return this.#state;
+    if (this.#connectionState.kind !== "connected" || advertised === undefined)
+      return this.#connectionState;
     return isSameAddress(advertised, this.#reachedAt)
       ? { kind: "connected", address: advertised }
-      : this.#state;
+      : this.#connectionState;
   }
 
   /** The address that the peer advertises. */
@@ -105,19 +106,19 @@ export class PeerLink {
 
   /** The random id of the connected peer process. */
   get peerRun(): string | undefined {
-    return this.#connection === undefined ? undefined : this.#peerRun;
+    return this.#connection === undefined ? undefined : this.#peerProcess?.run;
   }
 
   /** The peer's node info on the current connection. */
   get nodeInfo(): NodeInfo | undefined {
-    return this.#connection === undefined ? undefined : this.#nodeInfo;
+    return this.#connection === undefined ? undefined : this.#peerProcess?.nodeInfo;
   }
 
   /** Updates this peer's gauges. */
   showState(): void {
     const { peerInflight, peerQueued } = this.#modules.telemetry.metrics;
     const { id } = this.#options.peer;
-    peerInflight.with(id).set(this.#pending.size);
+    peerInflight.with(id).set(this.#inFlight.size);
     peerQueued.with(id).set(this.#connection?.queuedBytes ?? 0);
   }
 
@@ -125,20 +126,20 @@ export class PeerLink {
     const connection = this.#connection;
     if (connection === undefined) return request.onReply({ kind: "not-sent" });
     const { peerInFlightMax, peerQueueBytesMax } = this.#options;
-    if (this.#pending.size >= peerInFlightMax)
+    if (this.#inFlight.size >= peerInFlightMax)
       return this.#refuseAsBusy("peerInFlightMax", request);
     // `leavingBytes` are being written, and delay every request. `queuedBytes`, below, adds the waiting large frames.
     if (connection.leavingBytes >= peerQueueBytesMax) {
       return this.#refuseAsBusy("peerQueueBytesMax", request);
     }
-    const correlation = this.#pending.add(request);
+    const correlation = this.#inFlight.add(request);
     if (request.isLongPoll === true) this.#longPolls += 1;
     else this.#silentSince ??= this.#modules.clock.now();
     connection.append(correlation, request.encode);
     // A frame's size is known only once it is encoded, so a large one is appended first and withdrawn if it exceeds the
     // limit. A small one cannot be withdrawn, and need not be, because it overtakes the queue.
     if (connection.queuedBytes > peerQueueBytesMax && connection.withdraw(correlation)) {
-      this.#take(correlation);
+      this.#takeInFlight(correlation);
       this.#refuseAsBusy("peerQueueBytesMax", request);
     }
     if (this.#sweepTimer === undefined) this.#armSweep();
@@ -179,7 +180,11 @@ export class PeerLink {
 
   /** Repeats the handshake's check of the peer, and closes the connection if this node would now reject it. */
   closeIfRejected(): void {
-    const refusal = this.#connection && this.#refusalOf(this.#nodeInfo);
+    if (this.#connection === undefined) return;
+    const refusal = this.#modules.refusalOfPeer?.(
+      this.#options.peer.id,
+      this.#peerProcess?.nodeInfo,
+    );
     if (refusal !== undefined) this.#connection?.destroy(refusal);
   }
 
@@ -189,10 +194,6 @@ export class PeerLink {
     this.#sweepTimer?.cancel();
     this.#dialling?.abort();
     this.#connection?.destroy("this node is stopping");
-  }
-
-  #refusalOf(nodeInfo: NodeInfo | undefined): string | undefined {
-    return this.#modules.refusalOfPeer?.(this.#options.peer.id, nodeInfo);
   }
 
   #refuseAsBusy(limit: "peerInFlightMax" | "peerQueueBytesMax", request: OutgoingRequest): void {
@@ -220,8 +221,7 @@ export class PeerLink {
       // Record which cluster secret the peer has. During a rotation, tokens are signed with the previous secret while
       // any member has only that one.
       this.#options.identity.secret.found(peer.id, responder.secret);
-      this.#peerRun = responder.run;
-      this.#nodeInfo = responder.nodeInfo;
+      this.#peerProcess = { run: responder.run, nodeInfo: responder.nodeInfo };
       this.#onConnected(responder.socket);
       this.#modules.onAddresses(responder.others);
     } catch (error) {
@@ -239,7 +239,7 @@ export class PeerLink {
   #onConnected(socket: Socket): void {
     const { telemetry } = this.#modules;
     const { peer } = this.#options;
-    this.#state = { kind: "connected" };
+    this.#connectionState = { kind: "connected" };
     this.#loggedReasons.clear();
     this.#connection = new FrameConnection(socket, this.#options, {
       onBytes: () => {
@@ -251,21 +251,21 @@ export class PeerLink {
     });
     this.#connectedGauge().set(1);
     telemetry.metrics.peerConnections.with(peer.id, "connected").add();
-    const release = this.#nodeInfo?.release;
+    const release = this.#peerProcess?.nodeInfo?.release;
     telemetry.log.info({ peer: peer.id, release }, "peer connected");
     this.#modules.onConnected?.(peer.id);
   }
 
   #receive(correlation: number, payload: Uint8Array): void {
-    const request = this.#take(correlation);
-    // Only long polls are left, so the peer may be silent.
-    if (this.#pending.size === this.#longPolls) this.#silentSince = undefined;
+    const request = this.#takeInFlight(correlation);
+    const hasOnlyLongPolls = this.#inFlight.size === this.#longPolls;
+    if (hasOnlyLongPolls) this.#silentSince = undefined;
     // Undefined if the response arrives after its deadline.
     request?.onReply({ kind: "payload", payload });
   }
 
-  #take(correlation: number): OutgoingRequest | undefined {
-    const request = this.#pending.take(correlation);
+  #takeInFlight(correlation: number): OutgoingRequest | undefined {
+    const request = this.#inFlight.take(correlation);
     if (request?.isLongPoll === true) this.#longPolls -= 1;
     return request;
   }
@@ -279,8 +279,8 @@ export class PeerLink {
     this.#modules.telemetry.metrics.peerConnections.with(this.#options.peer.id, "lost").add();
     this.#markUnreachable(reason);
     // All are removed before any `onReply` runs, so that the callbacks see a consistent link.
-    const unanswered = this.#pending.entries();
-    for (const [correlation] of unanswered) this.#take(correlation);
+    const unanswered = this.#inFlight.entries();
+    for (const [correlation] of unanswered) this.#takeInFlight(correlation);
     for (const [correlation, request] of unanswered) {
       const isUnsent = connection?.withdraw(correlation) === true;
       request.onReply(
@@ -292,7 +292,7 @@ export class PeerLink {
 
   /** `hasEnded`: nothing listens where the peer was last reached, so its process has ended and is not merely slow. */
   #markUnreachable(reason: string, { hasEnded = false } = {}): void {
-    this.#state = { kind: "unreachable", reason, hasEnded };
+    this.#connectionState = { kind: "unreachable", reason, hasEnded };
     if (this.#closed || this.#loggedReasons.has(reason)) return;
     if (this.#loggedReasons.size >= LOGGED_REASONS_MAX) this.#loggedReasons.clear();
     this.#loggedReasons.add(reason);
@@ -330,15 +330,16 @@ export class PeerLink {
     const now = this.#modules.clock.now();
     // A sweep that is a whole interval late means that this node was paused. Responses may be unread in the socket, so
     // nothing is timed out.
-    if (now - this.#sweepArmedAt > 2 * everyMs) return;
+    const wasPaused = now - this.#sweepArmedAt > 2 * everyMs;
+    if (wasPaused) return;
     if (this.#silentSince !== undefined && now - this.#silentSince > peerSilenceMs) {
       this.#connection?.destroy(`no response for ${peerSilenceMs} ms with requests in flight`);
       return;
     }
-    for (const [correlation, request] of this.#pending.entries()) {
+    for (const [correlation, request] of this.#inFlight.entries()) {
       if (request.deadline >= now) continue;
       // The `onReply` of an earlier request may have ended this one already.
-      if (this.#take(correlation) === undefined) continue;
+      if (this.#takeInFlight(correlation) === undefined) continue;
       // A large frame that is still queued has certainly not been sent.
       const isUnsent = this.#connection?.withdraw(correlation) === true;
       request.onReply(
@@ -355,6 +356,7 @@ export class PeerLink {
 function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   if (error.name === "AbortError" && error.cause instanceof Error) return error.cause.message;
-  const { detail = error.message } = tlsFailureOf(error) ?? {};
-  return detail || ("code" in error ? String(error.code) : error.name);
+  const detail = tlsFailureOf(error)?.detail ?? error.message;
+  if (detail) return detail;
+  return "code" in error ? String(error.code) : error.name;
 }

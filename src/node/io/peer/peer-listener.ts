@@ -1,5 +1,5 @@
 import { randomBytes } from "node:crypto";
-import { createServer, type IncomingMessage, type Server } from "node:http";
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { TLSSocket } from "node:tls";
 import type { Address } from "../../../core/address.ts";
@@ -25,7 +25,7 @@ import {
   PROOF_HEADER,
   proofOf,
   REFUSAL_HEADER,
-  refusalOf as misdirectionOf,
+  helloRefusalOf,
   RUN_HEADER,
   secretBehind,
   UPGRADE_PROTOCOL,
@@ -88,6 +88,11 @@ interface PeerListenerModules {
   readonly runAt: (peer: NodeId) => string | undefined;
 }
 
+interface PastRefusal {
+  readonly refusal: string;
+  readonly at: Instant;
+}
+
 interface Inbound {
   readonly connection: FrameConnection;
   readonly run: string;
@@ -112,19 +117,13 @@ export class PeerListener {
   readonly #connections = new Map<NodeId, Inbound>();
   readonly #sockets = new Set<Socket>();
   /** Each member's last refusal that its node info caused, for the method `refusalOf`. */
-  readonly #nodeInfoRefusals = new Map<
-    NodeId,
-    { readonly refusal: string; readonly at: Instant }
-  >();
+  readonly #nodeInfoRefusals = new Map<NodeId, PastRefusal>();
   /** The peers that may connect; none once this node has left the cluster. */
   #members: readonly ReachablePeer[] = [];
   /** The highest epoch (version of the partition layout) that an authenticated non-member has reported. */
   #nonMemberEpoch = 0;
   /** Each member's last logged refusal. A refused member keeps retrying, and each reason is logged once. */
-  readonly #loggedRefusals = new Map<
-    NodeId,
-    { readonly refusal: string; readonly loggedAt: Instant }
-  >();
+  readonly #loggedRefusals = new Map<NodeId, PastRefusal>();
   #nonMemberLoggedAt: Instant = -REFUSED_LOG_MS;
 
   private constructor(options: PeerListenerOptions, modules: PeerListenerModules) {
@@ -152,17 +151,7 @@ export class PeerListener {
     });
     // With TLS the requests come on another socket, which needs a listener of its own.
     this.#server.on("secureConnection", (socket: Socket) => socket.on("error", () => {}));
-    // The first request of the handshake. A sender with a later epoch gets a challenge although it is not a member.
-    this.#server.on("request", (request, response) => {
-      const refusal = this.#hasLaterEpoch(request) ? undefined : this.#checkHandshake(request);
-      if (refusal !== undefined) {
-        response.writeHead(403, { [REFUSAL_HEADER]: encodeURIComponent(refusal) }).end();
-        return;
-      }
-      const challenge = randomBytes(NONCE_BYTES).toString("hex");
-      this.#challenges.set(request.socket, challenge);
-      response.writeHead(200, { [CHALLENGE_HEADER]: challenge }).end();
-    });
+    this.#server.on("request", (request, response) => this.#challenge(request, response));
     this.#server.on("upgrade", (request, _, head) => this.#upgrade(request, head));
   }
 
@@ -204,86 +193,6 @@ export class PeerListener {
     return isRecent ? last.refusal : undefined;
   }
 
-  async close(): Promise<void> {
-    const closed = closeServer(this.#server);
-    for (const { connection } of this.#connections.values())
-      connection.destroy("this node is stopping");
-    // Also close unauthenticated sockets, which could otherwise stay open indefinitely.
-    for (const socket of this.#sockets) socket.destroy();
-    await closed;
-  }
-
-  /** Returns the refusal of a handshake request, and records or logs some. It does not check the proof. */
-  #checkHandshake(request: IncomingMessage): string | undefined {
-    if (request.url !== PEER_PATH) return "this is a peer port";
-    const misdirected = misdirectionOf(request.headers, this.#options.identity);
-    if (misdirected !== undefined) return misdirected;
-    const from = request.headers["kv-peer-from"];
-    const member = this.#members.find(({ id }) => id === from);
-    if (member === undefined) return this.#checkNonMember(request);
-    const { id, addresses } = member;
-    const isPlain = !(request.socket instanceof TLSSocket);
-    // A plaintext socket only gets here if plaintext is allowed.
-    if (!isPlain) {
-      // A member that has moved has a certificate for its new address, which only that member knows so far.
-      const advertised = addressIn(request.headers[ADDRESS_HEADER]);
-      const candidates = advertised === undefined ? addresses : [...addresses, advertised];
-      const rejections = candidates.map((address) => certificateRejection(request.socket, address));
-      // The certificate must be valid for at least one of the addresses.
-      if (!rejections.includes(undefined)) return rejections[0];
-    }
-    const run = this.#modules.runAt(id);
-    // This node's own link has reached another process under that id. The one at the member's address wins.
-    const isDuplicate = run !== undefined && run !== request.headers[RUN_HEADER];
-    const nodeInfo = nodeInfoIn(request.headers);
-    const infoRefusal = this.#modules.refusalOfPeer?.(id, nodeInfo);
-    if (infoRefusal !== undefined) {
-      this.#nodeInfoRefusals.set(id, { refusal: infoRefusal, at: this.#modules.clock.now() });
-    }
-    const refusal = infoRefusal ?? (isDuplicate ? duplicateIdReason(id) : undefined);
-    // A refused first request is normally not logged: this node's outbound link to that process logs the same reason.
-    // But no link goes to a duplicate.
-    if (refusal !== undefined && isDuplicate) this.#logRefused(id, refusal);
-    return refusal;
-  }
-
-  /**
-   * Why a non-member is refused; it may not know yet that it was removed. A coordinator-only node is accepted from any
-   * address, because members never dial it.
-   */
-  #checkNonMember({ headers, socket }: IncomingMessage): string | undefined {
-    if (this.#members.length === 0) return LEFT_CLUSTER_REASON;
-    const from = String(headers["kv-peer-from"]);
-    const nodeInfo = nodeInfoIn(headers);
-    if (isNodeId(from) && isCoordinator(nodeInfo)) {
-      const rejection = socket instanceof TLSSocket ? certificateRejection(socket) : undefined;
-      return rejection ?? this.#modules.refusalOfPeer?.(from, nodeInfo);
-    }
-    if (!isNodeId(from)) return notMemberReason(from);
-    const refusal = this.#modules.refusalOfPeer?.(from, nodeInfo);
-    // A non-member is told only "was removed" or "belongs to another cluster". Any other reason becomes "not a member".
-    return refusal !== undefined && isSentToUnknownPeer(from, refusal)
-      ? refusal
-      : notMemberReason(from);
-  }
-
-  /**
-   * Whether the request shows that this node may have missed a membership change. Say it lost its disk, and restarted
-   * with a `--peers` list from before n4 joined. n4 then dials it as a non-member with a higher epoch. n4 may go on to
-   * prove the secret, and only then is checked like any non-member. So `onLaterEpoch` can trust the epoch, and stop
-   * this node from serving with an outdated member list. `#nonMemberEpoch` makes that happen once per epoch.
-   */
-  #hasLaterEpoch({ headers, url }: IncomingMessage): boolean {
-    const number = parseEpoch(headers["kv-peer-epoch"])?.number ?? 0;
-    const { identity } = this.#options;
-    if (url !== PEER_PATH || misdirectionOf(headers, identity) !== undefined) return false;
-    if (this.#members.some(({ id }) => id === headers["kv-peer-from"])) return false;
-    // The sender must count this node as an established member. One that is only adding it proves nothing: an operator
-    // may have run `kv member add` with this node's address in another cluster.
-    if (!claimsAsMember(nodeInfoIn(headers))) return false;
-    return number > identity.epoch.number && number > this.#nonMemberEpoch;
-  }
-
   /**
    * Called when the outbound link has reached the peer. Closes an inbound connection from a different process with the
    * same id.
@@ -293,6 +202,27 @@ export class PeerListener {
     if (inbound === undefined || inbound.run === this.#modules.runAt(peer)) return;
     this.#logRefused(peer, duplicateIdReason(peer));
     inbound.connection.destroy(duplicateIdReason(peer));
+  }
+
+  async close(): Promise<void> {
+    const closed = closeServer(this.#server);
+    for (const { connection } of this.#connections.values())
+      connection.destroy("this node is stopping");
+    // Also close unauthenticated sockets, which could otherwise stay open indefinitely.
+    for (const socket of this.#sockets) socket.destroy();
+    await closed;
+  }
+
+  /** The first request of the handshake. A sender with a later epoch gets a challenge although it is not a member. */
+  #challenge(request: IncomingMessage, response: ServerResponse): void {
+    const refusal = this.#hasLaterEpoch(request) ? undefined : this.#checkHandshake(request);
+    if (refusal !== undefined) {
+      response.writeHead(403, { [REFUSAL_HEADER]: encodeURIComponent(refusal) }).end();
+      return;
+    }
+    const challenge = randomBytes(NONCE_BYTES).toString("hex");
+    this.#challenges.set(request.socket, challenge);
+    response.writeHead(200, { [CHALLENGE_HEADER]: challenge }).end();
   }
 
   /** The second request of the handshake: checks the dialler's proof, and responds with this node's. */
@@ -310,7 +240,7 @@ export class PeerListener {
       .find((secret) => secret !== undefined);
     const isProven = isUpgrade && secretIndex !== undefined;
     if (isProven && this.#hasLaterEpoch(request)) {
-      this.#nonMemberEpoch = parseEpoch(headers["kv-peer-epoch"])?.number ?? 0;
+      this.#nonMemberEpoch = epochNumberIn(headers);
       this.#modules.onLaterEpoch?.();
     }
     const refusal =
@@ -341,16 +271,88 @@ export class PeerListener {
     this.#modules.onPeer(from, addressIn(headers[ADDRESS_HEADER]));
   }
 
+  /** Returns the refusal of a handshake request, and records or logs some. It does not check the proof. */
+  #checkHandshake(request: IncomingMessage): string | undefined {
+    if (request.url !== PEER_PATH) return "this is a peer port";
+    const helloRefusal = helloRefusalOf(request.headers, this.#options.identity);
+    if (helloRefusal !== undefined) return helloRefusal;
+    const from = request.headers["kv-peer-from"];
+    const member = this.#members.find(({ id }) => id === from);
+    return member === undefined
+      ? this.#checkNonMember(request)
+      : this.#checkMember(member, request);
+  }
+
+  #checkMember(member: ReachablePeer, request: IncomingMessage): string | undefined {
+    const rejection = memberCertificateRejection(member, request);
+    if (rejection !== undefined) return rejection;
+    const { id } = member;
+    const run = this.#modules.runAt(id);
+    // This node's own link has reached another process under that id. The one at the member's address wins.
+    const isDuplicate = run !== undefined && run !== request.headers[RUN_HEADER];
+    const nodeInfo = nodeInfoIn(request.headers);
+    const infoRefusal = this.#modules.refusalOfPeer?.(id, nodeInfo);
+    if (infoRefusal !== undefined) {
+      this.#nodeInfoRefusals.set(id, { refusal: infoRefusal, at: this.#modules.clock.now() });
+    }
+    const refusal = infoRefusal ?? (isDuplicate ? duplicateIdReason(id) : undefined);
+    // A refused first request is normally not logged: this node's outbound link to that process logs the same reason.
+    // But no link goes to a duplicate.
+    if (refusal !== undefined && isDuplicate) this.#logRefused(id, refusal);
+    return refusal;
+  }
+
+  /**
+   * Why a non-member is refused; it may not know yet that it was removed. A coordinator-only node is accepted from any
+   * address, because members never dial it.
+   */
+  #checkNonMember({ headers, socket }: IncomingMessage): string | undefined {
+    if (this.#members.length === 0) return LEFT_CLUSTER_REASON;
+    const from = String(headers["kv-peer-from"]);
+    const nodeInfo = nodeInfoIn(headers);
+    if (!isNodeId(from)) return notMemberReason(from);
+    if (isCoordinator(nodeInfo)) {
+      const rejection = socket instanceof TLSSocket ? certificateRejection(socket) : undefined;
+      return rejection ?? this.#modules.refusalOfPeer?.(from, nodeInfo);
+    }
+    const refusal = this.#modules.refusalOfPeer?.(from, nodeInfo);
+    // A non-member is told only "was removed" or "belongs to another cluster". Any other reason becomes "not a member".
+    return refusal !== undefined && isSentToUnknownPeer(from, refusal)
+      ? refusal
+      : notMemberReason(from);
+  }
+
+  /**
+   * Whether the request shows that this node may have missed a membership change. Say it lost its disk, and restarted
+   * with a `--peers` list from before n4 joined. n4 then dials it as a non-member with a higher epoch. n4 may go on to
+   * prove the secret, and only then is checked like any non-member. So `onLaterEpoch` can trust the epoch, and stop
+   * this node from serving with an outdated member list. `#nonMemberEpoch` makes that happen once per epoch.
+   */
+  #hasLaterEpoch({ headers, url }: IncomingMessage): boolean {
+    const number = epochNumberIn(headers);
+    const { identity } = this.#options;
+    if (url !== PEER_PATH || helloRefusalOf(headers, identity) !== undefined) return false;
+    if (this.#members.some(({ id }) => id === headers["kv-peer-from"])) return false;
+    // The sender must count this node as an established member. One that is only adding it proves nothing: an operator
+    // may have run `kv member add` with this node's address in another cluster.
+    if (!claimsAsMember(nodeInfoIn(headers))) return false;
+    return number > identity.epoch.number && number > this.#nonMemberEpoch;
+  }
+
   #logRefused(from: unknown, refusal: string): void {
     const { clock, telemetry } = this.#modules;
     const member = this.#members.find(({ id }) => id === from);
-    const before = member && this.#loggedRefusals.get(member.id);
-    if (before?.refusal === refusal) return;
-    const now = clock.now();
-    const loggedAt = member === undefined ? this.#nonMemberLoggedAt : before?.loggedAt;
-    if (loggedAt !== undefined && now < loggedAt + REFUSED_LOG_MS) return;
-    if (member === undefined) this.#nonMemberLoggedAt = now;
-    else this.#loggedRefusals.set(member.id, { refusal, loggedAt: now });
+    if (member === undefined) {
+      const now = clock.now();
+      if (now < this.#nonMemberLoggedAt + REFUSED_LOG_MS) return;
+      this.#nonMemberLoggedAt = now;
+    } else {
+      const last = this.#loggedRefusals.get(member.id);
+      if (last?.refusal === refusal) return;
+      const now = clock.now();
+      if (last !== undefined && now < last.at + REFUSED_LOG_MS) return;
+      this.#loggedRefusals.set(member.id, { refusal, at: now });
+    }
     const [name, reason] = [String(from), refusal].map((text) => text.slice(0, LOGGED_LENGTH_MAX));
     telemetry.log.warn({ from: name, refusal: reason }, "peer refused");
   }
@@ -403,6 +405,25 @@ export class PeerListener {
 /** Sent to the members, which log it, if this node is added again without having been restarted. */
 const LEFT_CLUSTER_REASON =
   "this node has left the cluster; to add it again, restart it with an empty data directory";
+
+/** A member's certificate must be valid for at least one of its addresses. */
+function memberCertificateRejection(
+  { addresses }: ReachablePeer,
+  { headers, socket }: IncomingMessage,
+): string | undefined {
+  // A plaintext socket only gets here if plaintext is allowed.
+  if (!(socket instanceof TLSSocket)) return undefined;
+  // A member that has moved has a certificate for its new address, which only that member knows so far.
+  const advertised = addressIn(headers[ADDRESS_HEADER]);
+  const candidates = advertised === undefined ? addresses : [...addresses, advertised];
+  const rejections = candidates.map((address) => certificateRejection(socket, address));
+  return rejections.includes(undefined) ? undefined : rejections[0];
+}
+
+/** The epoch number that a handshake request reports; 0 if it has no valid one. */
+function epochNumberIn(headers: IncomingMessage["headers"]): number {
+  return parseEpoch(headers["kv-peer-epoch"])?.number ?? 0;
+}
 
 function isCoordinator(nodeInfo: NodeInfo | undefined): boolean {
   return nodeInfo?.role === "coordinator";

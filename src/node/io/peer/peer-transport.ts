@@ -134,12 +134,11 @@ export class PeerTransport implements Transport {
 
   /** The addresses that peers have advertised for themselves, which this node gossips to those that dial in. */
   #advertisedAddresses(): ReadonlyMap<NodeId, Address> {
-    const advertised = [...this.#links].map(
-      ([peer, link]) => [peer, link.advertisedAddress] as const,
-    );
-    return new Map(
-      advertised.flatMap(([peer, address]) => (address ? [[peer, address] as const] : [])),
-    );
+    const addresses = new Map<NodeId, Address>();
+    for (const [peer, { advertisedAddress }] of this.#links) {
+      if (advertisedAddress !== undefined) addresses.set(peer, advertisedAddress);
+    }
+    return addresses;
   }
 
   /** The addresses to try: the one in this node's options first, and then the layout's if it differs. */
@@ -206,9 +205,8 @@ export function ownAddressIn(
 ): Address | undefined {
   const address = members.find(({ id }) => id === own)?.address;
   if (address === undefined) return undefined;
-  return isLocal(address) && !members.every((member) => isLocal(member.address))
-    ? undefined
-    : address;
+  const isSingleMachine = members.every((member) => isLocal(member.address));
+  return isLocal(address) && !isSingleMachine ? undefined : address;
 }
 
 /** Whether the address refers to the local machine wherever it is used. */
