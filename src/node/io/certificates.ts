@@ -141,7 +141,7 @@ async function readCredentials(files: Files): Promise<Credentials> {
     try {
       return fileText(await readFile(file));
     } catch (error) {
-      throw refusal(files, name, "cannot be read", error);
+      throw unusableFileError(files, name, "cannot be read", error);
     }
   };
   const { tlsCert, tlsKey, tlsCa } = files;
@@ -155,19 +155,18 @@ async function readCredentials(files: Files): Promise<Credentials> {
 
 /** Validates each file separately, because OpenSSL silently skips an invalid CA file, and its errors name no file. */
 function check({ cert, key, ca }: Credentials, files: Files): void {
-  const trials: readonly (readonly [keyof Files, string, () => unknown])[] = [
-    ["tlsCert", "contains no PEM certificate", () => new X509Certificate(cert)],
-    ["tlsKey", "contains no unencrypted PEM private key", () => createPrivateKey(key)],
-    ["tlsCa", "contains no PEM certificate, or a corrupt one", () => ca && checkCaBundle(ca)],
-    ["tlsKey", "cannot be used with --tls-cert", () => createSecureContext({ cert, key, ca })],
-  ];
-  for (const [name, rejection, attempt] of trials) {
+  const attempt = (name: keyof Files, rejection: string, parse: () => unknown): void => {
     try {
-      attempt();
+      parse();
     } catch (cause) {
-      throw refusal(files, name, rejection, cause);
+      throw unusableFileError(files, name, rejection, cause);
     }
-  }
+  };
+  attempt("tlsCert", "contains no PEM certificate", () => new X509Certificate(cert));
+  attempt("tlsKey", "contains no unencrypted PEM private key", () => createPrivateKey(key));
+  if (ca)
+    attempt("tlsCa", "contains no PEM certificate, or a corrupt one", () => checkCaBundle(ca));
+  attempt("tlsKey", "cannot be used with --tls-cert", () => createSecureContext({ cert, key, ca }));
 }
 
 /** Parses every certificate. OpenSSL would stop at the first corrupt one and trust only those before it. */
@@ -177,7 +176,12 @@ export function checkCaBundle(pem: string): void {
   for (const one of certificates.length === 0 ? [pem] : certificates) new X509Certificate(one);
 }
 
-function refusal(files: Files, name: keyof Files, rejection: string, cause: unknown): KvError {
+function unusableFileError(
+  files: Files,
+  name: keyof Files,
+  rejection: string,
+  cause: unknown,
+): KvError {
   // OpenSSL's errors have a `reason`, which is their message without the error codes.
   const why = cause instanceof Error && "reason" in cause ? cause.reason : cause;
   const detail = `${flagOf(name)} ${files[name]} ${rejection}: ${String(why)}`;

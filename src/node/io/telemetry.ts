@@ -208,71 +208,95 @@ function instruments(
   requests: RequestCounts,
   replaced: ReadonlyMap<string, readonly GaugeSeries[]>,
 ): Metrics & Families {
-  // In each case, `make` creates the instrument for one combination of labels, and prom-client calls `collect`, if
-  // there is one, at each scrape.
   const families = Object.entries(METRICS).map(([name, spec]) => {
     const { name: promName, help, labels } = spec;
     const config = { name: promName, help, labelNames: [...labels], registers: [registry] };
+    const onSeries: OnSeries = (labelValues, read) => requests.add(name, labelValues, read);
     switch (spec.kind) {
-      case "counter": {
-        const publishers: (() => void)[] = [];
-        const collect = (): void => publishers.forEach((publish) => publish());
-        const counter = new Counter({ ...config, collect });
-        const make = (labelValues: readonly string[]) => {
-          const child = counter.labels(...labelValues);
-          let count = 0;
-          let published = 0;
-          publishers.push(() => {
-            child.inc(count - published);
-            published = count;
-          });
-          requests.add(name, labelValues, () => [count]);
-          return {
-            add: (amount = 1) => (count += amount),
-            values: () => [count],
-            merge: ([amount = 0]: readonly number[]) => void (count += amount),
-          };
-        };
-        return [name, family(labels, make)];
-      }
-      case "gauge": {
-        const publishers: (() => void)[] = [];
-        const collect = (): void => {
-          const series = replaced.get(name);
-          if (series === undefined) return publishers.forEach((publish) => publish());
-          gauge.reset();
-          // `reset` leaves a gauge without labels at 0, but it must be absent if there is no series.
-          if (labels.length === 0) gauge.remove();
-          for (const one of series) gauge.labels(...one.labels).set(one.value);
-        };
-        const gauge: Gauge = new Gauge({ ...config, collect });
-        const make = (labelValues: readonly string[]) => {
-          const child = gauge.labels(...labelValues);
-          let current = 0;
-          // The sum of the workers' values. They report changes, so `merge` adds.
-          let ofWorkers = 0;
-          publishers.push(() => child.set(current + ofWorkers));
-          return {
-            set: (value: number) => (current = value),
-            values: () => [current],
-            merge: ([amount = 0]: readonly number[]) => void (ofWorkers += amount),
-          };
-        };
-        return [name, family(labels, make)];
-      }
-      case "histogram": {
-        const histogram = new PlainHistogram({ ...config, buckets: [...spec.buckets] });
-        const make = (labelValues: readonly string[]) => {
-          const series = histogram.series(labelValues);
-          requests.add(name, labelValues, () => series.counts);
-          return series;
-        };
-        return [name, family(labels, make)];
-      }
+      case "counter":
+        return [name, counterFamily(config, onSeries)];
+      case "gauge":
+        return [name, gaugeFamily(config, () => replaced.get(name))];
+      case "histogram":
+        return [name, histogramFamily({ ...config, buckets: [...spec.buckets] }, onSeries)];
     }
   });
   // There is one entry for each of METRICS, so the object has exactly its names.
   return Object.fromEntries(families) as Metrics & Families;
+}
+
+/** A metric's definition, as prom-client takes it. */
+interface FamilyConfig {
+  readonly name: string;
+  readonly help: string;
+  readonly labelNames: string[];
+  readonly registers: Registry[];
+}
+
+/** Called for each new series, with a function that reads its current values. */
+type OnSeries = (labelValues: readonly string[], read: () => ArrayLike<number>) => void;
+
+function counterFamily(config: FamilyConfig, onSeries: OnSeries): Family<Summable> {
+  const publishers: (() => void)[] = [];
+  // prom-client calls `collect` at each scrape.
+  const collect = (): void => publishers.forEach((publish) => publish());
+  const counter = new Counter({ ...config, collect });
+  return family(config.labelNames, (labelValues) => {
+    const child = counter.labels(...labelValues);
+    let count = 0;
+    let published = 0;
+    publishers.push(() => {
+      child.inc(count - published);
+      published = count;
+    });
+    onSeries(labelValues, () => [count]);
+    return {
+      add: (amount = 1) => (count += amount),
+      values: () => [count],
+      merge: ([amount = 0]: readonly number[]) => void (count += amount),
+    };
+  });
+}
+
+/** @param replacement the series from `replaceSeries`, if that was called for this gauge */
+function gaugeFamily(
+  config: FamilyConfig,
+  replacement: () => readonly GaugeSeries[] | undefined,
+): Family<Summable> {
+  const publishers: (() => void)[] = [];
+  const collect = (): void => {
+    const series = replacement();
+    if (series === undefined) return publishers.forEach((publish) => publish());
+    gauge.reset();
+    // `reset` leaves a gauge without labels at 0, but it must be absent if there is no series.
+    if (config.labelNames.length === 0) gauge.remove();
+    for (const one of series) gauge.labels(...one.labels).set(one.value);
+  };
+  const gauge: Gauge = new Gauge({ ...config, collect });
+  return family(config.labelNames, (labelValues) => {
+    const child = gauge.labels(...labelValues);
+    let current = 0;
+    // The sum of the workers' values. They report changes, so `merge` adds.
+    let ofWorkers = 0;
+    publishers.push(() => child.set(current + ofWorkers));
+    return {
+      set: (value: number) => (current = value),
+      values: () => [current],
+      merge: ([amount = 0]: readonly number[]) => void (ofWorkers += amount),
+    };
+  });
+}
+
+function histogramFamily(
+  config: FamilyConfig & { readonly buckets: number[] },
+  onSeries: OnSeries,
+): Family<Summable> {
+  const histogram = new PlainHistogram(config);
+  return family(config.labelNames, (labelValues) => {
+    const series = histogram.series(labelValues);
+    onSeries(labelValues, () => series.counts);
+    return series;
+  });
 }
 
 /** A tree of instruments, with one level for each label. */
@@ -299,7 +323,7 @@ function family<I>(
   };
   if (labels.length === 0) root.instrument = make([]);
   // To find an existing instrument, no array of labels is made and no labels are joined.
-  const at = (parent: Branch<I>, label: string | undefined): Branch<I> => {
+  const childOf = (parent: Branch<I>, label: string | undefined): Branch<I> => {
     if (label === undefined) return parent;
     let child = parent.next.get(label);
     if (child === undefined) {
@@ -311,7 +335,7 @@ function family<I>(
   return {
     all,
     with(first?: string, second?: string, third?: string): I {
-      const leaf = at(at(at(root, first), second), third);
+      const leaf = childOf(childOf(childOf(root, first), second), third);
       leaf.instrument ??= make([first, second, third].filter((label) => label !== undefined));
       return leaf.instrument;
     },

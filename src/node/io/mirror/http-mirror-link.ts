@@ -158,9 +158,7 @@ export class HttpMirrorLink implements MirrorLink {
     } finally {
       silence.cancel();
       deadline.cancel();
-      this.#busy.delete(connection);
-      if (!client.isDestroyed) this.#idle.push(connection);
-      if (this.#idle.length > IDLE_CONNECTIONS_MAX) this.#idle.shift()?.client.destroy();
+      this.#release(connection);
     }
   }
 
@@ -180,7 +178,7 @@ export class HttpMirrorLink implements MirrorLink {
     const at = this.#idle.findLastIndex(
       (idle) => idle.url === url && idle.ca === ca && idle.cert === cert,
     );
-    const [reused] = at < 0 ? [] : this.#idle.splice(at, 1);
+    const reused = at < 0 ? undefined : this.#idle.splice(at, 1)[0];
     const connection = reused ?? {
       url,
       ca,
@@ -189,6 +187,12 @@ export class HttpMirrorLink implements MirrorLink {
     };
     this.#busy.add(connection);
     return connection;
+  }
+
+  #release(connection: Connection): void {
+    this.#busy.delete(connection);
+    if (!connection.client.isDestroyed) this.#idle.push(connection);
+    if (this.#idle.length > IDLE_CONNECTIONS_MAX) this.#idle.shift()?.client.destroy();
   }
 }
 

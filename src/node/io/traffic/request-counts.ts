@@ -31,21 +31,27 @@ export class RequestCounts {
    * @param labels the label values, in the order in which `METRICS` lists their names
    */
   add(metric: string, labels: readonly string[], series: Series): void {
-    if (metric === "requests" || metric === "requestDuration") {
-      const [op = "", , result = ""] = labels;
-      if (metric === "requests") {
-        if (isFailure(result)) this.#clients.failures.push(series);
-      } else if (READS.has(op)) this.#clients.reads.push(series);
-      else if (WRITES.has(op)) this.#clients.writes.push(series);
-    } else if (metric === "replicaAnswers" || metric === "replicaDuration") {
-      const [peer = "", round = "", result = ""] = labels;
-      const sum = this.#replicas.get(peer) ?? new Sum();
-      this.#replicas.set(peer, sum);
-      if (metric === "replicaAnswers") {
-        if (result !== "ok") sum.failures.push(series);
-      } else if (REPLICA_READS.has(round)) sum.reads.push(series);
-      else if (REPLICA_WRITES.has(round)) sum.writes.push(series);
+    if (metric === "requests") {
+      const [, , result = ""] = labels;
+      if (isFailure(result)) this.#clients.failures.push(series);
+    } else if (metric === "requestDuration") {
+      const [op = ""] = labels;
+      if (READS.has(op)) this.#clients.reads.push(series);
+      if (WRITES.has(op)) this.#clients.writes.push(series);
+    } else if (metric === "replicaAnswers") {
+      const [peer = "", , result] = labels;
+      if (result !== "ok") this.#sumOfReplica(peer).failures.push(series);
+    } else if (metric === "replicaDuration") {
+      const [peer = "", round = ""] = labels;
+      if (REPLICA_READS.has(round)) this.#sumOfReplica(peer).reads.push(series);
+      if (REPLICA_WRITES.has(round)) this.#sumOfReplica(peer).writes.push(series);
     }
+  }
+
+  #sumOfReplica(peer: string): Sum {
+    const sum = this.#replicas.get(peer) ?? new Sum();
+    this.#replicas.set(peer, sum);
+    return sum;
   }
 
   /** The client requests since the node started. */

@@ -91,30 +91,42 @@ export class MemberChannel {
     });
   }
 
-  /**
-   * Carries out a request. Those whose names do not explain them:
-   *
-   *     totals  report the metrics since the worker started
-   *     shed    close `count` connections after their next response, so that their clients move to another worker
-   *     file    use a new version of the users, certificates or credentials; only the member reads those files
-   */
   #respond(message: ToWorker, socket: unknown, parts: WorkerParts): WorkerResponse {
-    const { api, hotKeys, segmentsOf, telemetry } = parts;
-    if (message.kind === "totals") return { totals: telemetry.totals() };
-    if (message.kind === "connection") {
-      const onClosed = (): void => void this.send({ kind: "connection-closed" });
-      // If no socket came with the message, the member has counted the connection anyway, and must uncount it.
-      if (socket instanceof Socket) api.adopt(socket.once("close", onClosed), message.arrival);
-      else onClosed();
-    } else if (message.kind === "shed") api.shed(message.count);
-    else if (message.kind === "file") parts.appliedFiles.set(message.what, message.content);
-    else if (message.kind === "announce-stop") parts.onStopAnnounced();
-    else if (message.kind === "begin-hot-keys") {
-      this.#measurements.set(message.measurement, hotKeys.begin(segmentsOf));
-    } else if (message.kind === "end-hot-keys") {
-      const end = this.#measurements.get(message.measurement);
-      this.#measurements.delete(message.measurement);
-      if (end !== undefined) return { hotKeys: end() };
+    const { api, appliedFiles, hotKeys, segmentsOf, telemetry } = parts;
+    switch (message.kind) {
+      case "totals":
+        return { totals: telemetry.totals() };
+      case "connection": {
+        const onClosed = (): void => void this.send({ kind: "connection-closed" });
+        // If no socket came with the message, the member has counted the connection anyway, and must uncount it.
+        if (socket instanceof Socket) api.adopt(socket.once("close", onClosed), message.arrival);
+        else onClosed();
+        break;
+      }
+      case "shed":
+        // Closes connections after their next response, so that their clients move to another worker.
+        api.shed(message.count);
+        break;
+      case "file":
+        // A new version of the users, certificates or credentials. Only the member reads those files.
+        appliedFiles.set(message.what, message.content);
+        break;
+      case "announce-stop":
+        parts.onStopAnnounced();
+        break;
+      case "begin-hot-keys":
+        this.#measurements.set(message.measurement, hotKeys.begin(segmentsOf));
+        break;
+      case "end-hot-keys": {
+        const end = this.#measurements.get(message.measurement);
+        this.#measurements.delete(message.measurement);
+        if (end !== undefined) return { hotKeys: end() };
+        break;
+      }
+      case "start":
+      case "stop":
+        // `serve` handles these.
+        break;
     }
     return {};
   }

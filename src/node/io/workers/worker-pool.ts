@@ -59,6 +59,12 @@ interface Slot {
   failures: number;
 }
 
+interface EndedWorker {
+  readonly id: NodeId;
+  readonly startedAt: number;
+  readonly reason: string;
+}
+
 /**
  * Supervises a member's worker processes, and spreads client connections over them (docs/design/018-workers.md). Once a
  * second it kills the workers that hang, collects metrics, and starts a worker in each empty slot whose backoff has
@@ -76,7 +82,7 @@ export class WorkerPool implements Workers {
    * - `relay`: the address to which workers send the requests that they do not serve.
    * - `onChange`: recomputes the member's share of the byte budget. Call it when the ready workers may have changed.
    */
-  #owner: Parameters<Workers["start"]>[0] | undefined;
+  #httpApi: Parameters<Workers["start"]>[0] | undefined;
   #timer: NodeJS.Timeout | undefined;
   /** The result of `modules.obstacle` at the last tick. */
   #obstacle: string | undefined;
@@ -93,7 +99,7 @@ export class WorkerPool implements Workers {
   }
 
   start(owner: Parameters<Workers["start"]>[0]): void {
-    this.#owner = owner;
+    this.#httpApi = owner;
     // Creates the series, so that the first failure shows as an increase.
     this.#modules.telemetry.metrics.workerFailures.with().add(0);
     this.#modules.appliedFiles.watch((what, content) => {
@@ -132,13 +138,10 @@ export class WorkerPool implements Workers {
     return this.#options.count;
   }
 
-  /** How many slots are in a crash loop. A slot does not count while its worker is ready and has run `STABLE_MS`. */
+  /** How many slots are in a crash loop. */
   get failing(): number {
     if (this.#obstacle !== undefined) return 0;
-    const isStable = ({ worker, startsAt }: Slot): boolean =>
-      worker?.isReady === true && performance.now() - startsAt >= STABLE_MS;
-    return this.#slots.filter((slot) => slot.failures >= CRASH_LOOP.failures && !isStable(slot))
-      .length;
+    return this.#slots.filter(isInCrashLoop).length;
   }
 
   /** The member and its workers. */
@@ -156,12 +159,9 @@ export class WorkerPool implements Workers {
    * workers count as ready, because the member sizes its batch budget then, and that must fit its smallest share.
    */
   operationsLeft(total: number): number {
-    let left = total;
-    for (const { worker } of this.#slots) {
-      if (this.#owner === undefined || worker?.isReady === true)
-        left -= this.#options.config.operationsMax;
-    }
-    return Math.max(1, left);
+    const hasStarted = this.#httpApi !== undefined;
+    const workers = hasStarted ? this.#ready.length : this.#slots.length;
+    return Math.max(1, total - workers * this.#options.config.operationsMax);
   }
 
   /** The worker with the fewest connections gets it. Equal ones take turns. @returns false if none is available */
@@ -229,34 +229,47 @@ export class WorkerPool implements Workers {
   }
 
   #tick(): void {
-    const { release, telemetry } = this.#modules;
     // Each lease is released a second time. A member may have read the worker's last heartbeat after the first release,
     // and so have granted the lease again.
+    const { release } = this.#modules;
     for (const id of this.#toReleaseAgain.splice(0)) void release(id);
-    for (const worker of this.#running) {
-      worker.silentTicks += 1;
-      const ticksMax = SILENT_TICKS_MAX[worker.isReady ? "ready" : "starting"];
-      if (worker.silentTicks <= ticksMax) continue;
-      telemetry.log.warn({ worker: worker.id }, "a worker does not respond; it is being killed");
-      worker.kill();
-    }
+    this.#killSilentWorkers();
     // A worker that gets SIGTERM does not exit, but reports it (`isTerminated`), and is stopped here. If the member got
     // the signal too, `drain` stops it.
     if (!this.#isStopping)
       this.#stopWorkers(this.#ready.filter(({ isTerminated }) => isTerminated));
     void this.collectMetrics();
+    this.#checkObstacle();
+    this.#fillEmptySlots();
+    this.#httpApi?.onChange();
+  }
+
+  #killSilentWorkers(): void {
+    const { log } = this.#modules.telemetry;
+    for (const worker of this.#running) {
+      worker.silentTicks += 1;
+      const ticksMax = SILENT_TICKS_MAX[worker.isReady ? "ready" : "starting"];
+      if (worker.silentTicks <= ticksMax) continue;
+      log.warn({ worker: worker.id }, "a worker does not respond; it is being killed");
+      worker.kill();
+    }
+  }
+
+  /** Stops all workers if there is a new reason why none may run. */
+  #checkObstacle(): void {
     const obstacle = this.#modules.obstacle();
     if (obstacle !== undefined && obstacle !== this.#obstacle) {
-      telemetry.log.info({ reason: obstacle }, "the node runs without workers for now");
+      this.#modules.telemetry.log.info(
+        { reason: obstacle },
+        "the node runs without workers for now",
+      );
       this.#stopWorkers();
     }
     this.#obstacle = obstacle;
-    this.#fill();
-    this.#owner?.onChange();
   }
 
-  #fill(): void {
-    const relay = this.#owner?.relay;
+  #fillEmptySlots(): void {
+    const relay = this.#httpApi?.relay;
     if (relay === undefined || this.#isStopping || this.#obstacle !== undefined) return;
     for (const slot of this.#slots) {
       if (slot.worker === undefined && slot.startsAt <= performance.now()) this.#spawn(slot, relay);
@@ -265,37 +278,13 @@ export class WorkerPool implements Workers {
 
   #spawn(slot: Slot, relay: RelayAddress): void {
     const { config, mainFile } = this.#options;
-    const { appliedFiles, release, telemetry } = this.#modules;
+    const { appliedFiles, telemetry } = this.#modules;
     const id = workerId(config.id, randomBytes(4).toString("hex"));
     const shared = { config, files: appliedFiles.contents, processes: this.processes, relay };
     const start = { kind: "start", version: VERSION, id, ...shared } as const;
     const startedAt = performance.now();
     slot.startsAt = startedAt;
-    const onEnded = (reason: string): void => {
-      const isFailure = slot.worker?.hasStoppedCleanly !== true;
-      const ranMs = performance.now() - startedAt;
-      slot.worker = undefined;
-      if (!isFailure || ranMs >= CRASH_LOOP.runMsMax) slot.failures = 0;
-      this.#owner?.onChange();
-      // `drain` releases the leases of the workers that it stops.
-      if (this.#isStopping) return;
-      // Release only after the exit: a worker that merely hangs could resume, and coordinate under its lease.
-      void release(id);
-      this.#toReleaseAgain.push(id);
-      // It was told to stop, so there is no backoff. A later tick fills the slot.
-      if (this.#obstacle !== undefined || !isFailure) return;
-      slot.failures += 1;
-      // There is no delay after the slot's first failure (`backoffMs` is still 0), or after a stable run.
-      const delayMs = ranMs < STABLE_MS ? slot.backoffMs : 0;
-      slot.backoffMs = Math.min(BACKOFF_MS.max, Math.max(BACKOFF_MS.first, 2 * delayMs));
-      slot.startsAt = performance.now() + delayMs;
-      telemetry.metrics.workerFailures.with().add();
-      telemetry.log.warn(
-        { worker: id, reason, delayMs },
-        "a worker has ended; it will be replaced",
-      );
-      setImmediate(() => this.#fill());
-    };
+    const onEnded = (reason: string): void => this.#onEnded(slot, { id, startedAt, reason });
     try {
       const worker = new WorkerProcess(mainFile, start, {
         telemetry,
@@ -309,14 +298,51 @@ export class WorkerPool implements Workers {
     }
   }
 
+  #onEnded(slot: Slot, { id, startedAt, reason }: EndedWorker): void {
+    const { release, telemetry } = this.#modules;
+    const isFailure = slot.worker?.hasStoppedCleanly !== true;
+    const ranMs = performance.now() - startedAt;
+    slot.worker = undefined;
+    if (!isFailure || ranMs >= CRASH_LOOP.runMsMax) slot.failures = 0;
+    this.#httpApi?.onChange();
+    // `drain` releases the leases of the workers that it stops.
+    if (this.#isStopping) return;
+    // Release only after the exit: a worker that merely hangs could resume, and coordinate under its lease.
+    void release(id);
+    this.#toReleaseAgain.push(id);
+    // It was told to stop, so there is no backoff. A later tick fills the slot.
+    if (this.#obstacle !== undefined || !isFailure) return;
+    const delayMs = backOff(slot, ranMs);
+    telemetry.metrics.workerFailures.with().add();
+    telemetry.log.warn({ worker: id, reason, delayMs }, "a worker has ended; it will be replaced");
+    setImmediate(() => this.#fillEmptySlots());
+  }
+
   /** Clients keep their connections for long, so a new worker would stay idle unless the others give some up. */
   #onReady({ id, pid }: WorkerProcess): void {
     this.#modules.telemetry.log.info({ worker: id, pid }, "a worker is ready");
-    this.#owner?.onChange();
+    this.#httpApi?.onChange();
     const ready = this.#ready;
     const share = Math.ceil(this.connections / ready.length);
     for (const worker of ready) {
       void worker.request({ kind: "shed", count: Math.max(0, worker.connections - share) });
     }
   }
+}
+
+/** Counts a failure, and postpones the slot's next start. @returns the delay */
+function backOff(slot: Slot, ranMs: number): number {
+  slot.failures += 1;
+  // There is no delay after the slot's first failure (`backoffMs` is still 0), or after a stable run.
+  const delayMs = ranMs < STABLE_MS ? slot.backoffMs : 0;
+  slot.backoffMs = Math.min(BACKOFF_MS.max, Math.max(BACKOFF_MS.first, 2 * delayMs));
+  slot.startsAt = performance.now() + delayMs;
+  return delayMs;
+}
+
+/** A slot does not count while its worker is ready and has run `STABLE_MS`. */
+function isInCrashLoop({ failures, worker, startsAt }: Slot): boolean {
+  if (failures < CRASH_LOOP.failures) return false;
+  const isStable = worker?.isReady === true && performance.now() - startsAt >= STABLE_MS;
+  return !isStable;
 }
