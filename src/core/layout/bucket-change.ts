@@ -143,10 +143,9 @@ function withBucket(
   const { replicasMax } = config.layout;
   const before = config.buckets.get(name);
   if (config.removed.has(name)) throw removedError(config, name);
-  if (before === undefined && expect === "present") throw bucketNotFound(name);
-  if (before === undefined && config.buckets.size >= BUCKETS_MAX) {
-    const detail = `there are ${config.buckets.size} buckets already, and a cluster has at most ${BUCKETS_MAX}`;
-    throw new KvError("too-many-buckets", detail);
+  if (before === undefined) {
+    if (expect === "present") throw bucketNotFound(name);
+    checkBucketCount(config);
   }
   // A creation that finds the bucket may be a retry. It is built as new too, and compared with `before` below.
   const isNew = before === undefined || expect === "absent";
@@ -155,15 +154,7 @@ function withBucket(
     ? newBucket(wanted, replicasMax)
     : changedBucket(before, wanted, before.n);
   if (!isNew) checkQuorumsKept(name, before, properties);
-  if (
-    properties.partitionSegments !== undefined &&
-    !isFinal(config, FEATURES["partition-keys"].since)
-  ) {
-    throw notFinal("partition keys are available", "partition-keys");
-  }
-  if (properties.quotaBytes !== undefined && !isFinal(config, FEATURES.quotas.since)) {
-    throw notFinal("quotas are available", "quotas");
-  }
+  checkFeaturesEnabled(config, properties);
   if (mirrorOf(config, name) !== undefined) checkMirrorable(name, properties);
   const after = withChangeFeed(config, before, properties);
   if (before !== undefined && sameProperties(before, after)) return config;
@@ -177,6 +168,24 @@ function withBucket(
   const shared = [...config.buckets.values()].find((one) => sameProperties(one, after));
   const buckets = new Map(config.buckets).set(name, shared ?? after);
   return { ...config, version: config.version + 1, buckets };
+}
+
+function checkBucketCount({ buckets }: ClusterConfig): void {
+  if (buckets.size < BUCKETS_MAX) return;
+  const detail = `there are ${buckets.size} buckets already, and a cluster has at most ${BUCKETS_MAX}`;
+  throw new KvError("too-many-buckets", detail);
+}
+
+function checkFeaturesEnabled(
+  config: ClusterConfig,
+  { partitionSegments, quotaBytes }: BucketProperties,
+): void {
+  if (partitionSegments !== undefined && !isFinal(config, FEATURES["partition-keys"].since)) {
+    throw notFinal("partition keys are available", "partition-keys");
+  }
+  if (quotaBytes !== undefined && !isFinal(config, FEATURES.quotas.since)) {
+    throw notFinal("quotas are available", "quotas");
+  }
 }
 
 function checkMirrorable(name: BucketName, { changes, durability }: BucketProperties): void {
@@ -235,15 +244,9 @@ function withoutBucket(config: ClusterConfig, name: BucketName): ClusterConfig {
   const buckets = new Map(config.buckets);
   buckets.delete(name);
   const removed = new Set(config.removed).add(name);
+  let next: ClusterConfig = { ...config, version: config.version + 1, buckets, removed };
   // An ended mirror may have left an entry in the phase `removed`, which `mirrorOf` ignores. It goes with the bucket.
-  const mirrors = new Map(config.mirrors);
-  const next = {
-    ...config,
-    version: config.version + 1,
-    buckets,
-    removed,
-    ...(mirrors.delete(name) && { mirrors: mirrors.size === 0 ? undefined : mirrors }),
-  };
+  if (config.mirrors?.has(name) === true) next = withMirror(next, name, undefined);
   // How many leading segments of a key chose its partition. A 0.7.0 node needs that to list the remaining records.
   const segments = config.buckets.get(name)?.partitionSegments;
   if (segments === undefined) return next;
@@ -256,39 +259,57 @@ function withoutBucket(config: ClusterConfig, name: BucketName): ClusterConfig {
  *
  * @throws KvError `mirror-refused`, `upgrade-incomplete`, and as `changedBuckets`
  */
-export function changedMirror(
-  config: ClusterConfig,
-  { name, expected, next, create, adopt }: MirrorChange,
-): ClusterConfig {
+export function changedMirror(config: ClusterConfig, change: MirrorChange): ClusterConfig {
+  const { name, expected, next, create } = change;
   if (!isFinal(config, FEATURES.mirrors.since)) throw notFinal("mirrors are available", "mirrors");
   const current = config.mirrors?.get(name);
   // Checked first, because a retry finds `next` instead of `expected`.
   if (canonicalJson(current) === canonicalJson(next)) return config;
-  if (
-    canonicalJson(current) !== canonicalJson(expected) ||
-    (create !== undefined && config.buckets.has(name))
-  )
+  const isAsExpected = canonicalJson(current) === canonicalJson(expected);
+  const isNameTaken = create !== undefined && config.buckets.has(name);
+  if (!isAsExpected || isNameTaken)
     throw new KvError("mirror-refused", `the mirror of '${name}' has just changed; retry`);
+
   const version = config.version + 1;
-  const mirrors = new Map(config.mirrors);
-  if (next === undefined) mirrors.delete(name);
-  else mirrors.set(name, next);
-  const changed = { ...config, mirrors: mirrors.size === 0 ? undefined : mirrors };
+  const changed = withMirror(config, name, next);
   // The mirror has ended, so the bucket needs no change feed for it.
   if (next === undefined || next.phase === "removed") return { ...changed, version };
-  if ([...mirrors.values()].filter(({ phase }) => phase !== "removed").length > MIRRORS_MAX)
-    throw new KvError("mirror-refused", `a cluster has at most ${MIRRORS_MAX} mirrors`);
-  const properties = { ...create, ...(adopt && copiedProperties(adopt)), changes: "on" } as const;
-  const expect = create === undefined ? "present" : "absent";
-  const buckets = new Map(
-    changedBuckets(changed, { kind: "put", name, properties, expect }).buckets,
-  );
+  checkMirrorCount(changed);
+  const buckets = new Map(withMirroredBucket(changed, change).buckets);
   const bucket = buckets.get(name);
   // Before a new copy of the other cluster's bucket (`copying`), the members delete the old one (`clearing`). That
   // leaves no tombstones, so the subscribers of the change feed must start again.
   if (bucket !== undefined && current?.phase === "clearing" && next.phase === "copying")
     buckets.set(name, { ...bucket, changesSince: version });
   return { ...changed, buckets, version };
+}
+
+/** Sets or deletes the bucket's entry in `mirrors`. The caller raises the version. */
+function withMirror(
+  config: ClusterConfig,
+  name: BucketName,
+  mirror: Mirror | undefined,
+): ClusterConfig {
+  const mirrors = new Map(config.mirrors);
+  if (mirror === undefined) mirrors.delete(name);
+  else mirrors.set(name, mirror);
+  return { ...config, mirrors: mirrors.size === 0 ? undefined : mirrors };
+}
+
+function checkMirrorCount({ mirrors }: ClusterConfig): void {
+  const inUse = [...(mirrors?.values() ?? [])].filter(({ phase }) => phase !== "removed");
+  if (inUse.length > MIRRORS_MAX)
+    throw new KvError("mirror-refused", `a cluster has at most ${MIRRORS_MAX} mirrors`);
+}
+
+/** Creates or modifies the mirror's bucket, with its change feed enabled. */
+function withMirroredBucket(
+  config: ClusterConfig,
+  { name, create, adopt }: MirrorChange,
+): ClusterConfig {
+  const properties = { ...create, ...(adopt && copiedProperties(adopt)), changes: "on" } as const;
+  const expect = create === undefined ? "present" : "absent";
+  return withBucket(config, { kind: "put", name, properties, expect });
 }
 
 /**

@@ -22,7 +22,7 @@ import {
   parseFinalisation,
   type FinaliseChange,
 } from "./finalisation.ts";
-import { changedMembers, type MemberChange } from "./member-change.ts";
+import { changedMembers, type AdvanceChange, type MemberChange } from "./member-change.ts";
 import { memberJson, parseMember } from "./member.ts";
 import {
   advanced,
@@ -102,11 +102,13 @@ function changedMirrors(config: ClusterConfig, { changes }: MirrorsChange): Clus
   const { version } = config;
   // The steps are one change, so each starts from the same version. A step that enables a bucket's change feed then
   // records the version of the final result as the feed's start.
-  return changes.reduce((before, change) => {
-    const base = { ...before, version };
-    const after = changedConfig(base, change);
-    return after === base ? before : after;
-  }, config);
+  let result = config;
+  for (const change of changes) {
+    const before = { ...result, version };
+    const after = changedConfig(before, change);
+    if (after !== before) result = after;
+  }
+  return result;
 }
 
 function changedByKind(
@@ -210,37 +212,52 @@ export function changeJson(change: ConfigChange): unknown {
  */
 export function parseChange(json: unknown): ConfigChange | undefined {
   if (typeof json !== "object" || json === null) return undefined;
-  const {
-    kind,
-    member,
-    id,
-    epoch,
-    gone: goneJson,
-    bytesPerSecond,
-  } = json as Readonly<Record<string, unknown>>;
-  if (kind === "add-member") {
-    const parsed = parseMember(member);
-    return parsed && { kind, member: parsed };
+  const fields = json as Readonly<Record<string, unknown>>;
+  const { kind, id } = fields;
+  switch (kind) {
+    case "add-member": {
+      const member = parseMember(fields["member"]);
+      return member && { kind, member };
+    }
+    case "remove-member":
+      return typeof id === "string" ? { kind, id: parseNodeId(id) } : undefined;
+    case "finalise":
+      return parseFinaliseChange(fields);
+    case "advance":
+      return parseAdvanceChange(fields);
+    case "transfer-limit":
+      return transferLimitChange(fields["bytesPerSecond"]);
+    case "mirror":
+    case "mirrors":
+      // Not validated. Only nodes create these changes, never a client.
+      return json as MirrorChange | MirrorsChange;
+    case "plan":
+      return parsePlan(json);
+    case "take-back":
+      return { kind };
+    case "introduce":
+    case "retire":
+    case "settle":
+      return parseVoterChange(json);
+    default:
+      return parseBucketChange(json);
   }
-  if (kind === "remove-member") {
-    return typeof id === "string" ? { kind, id: parseNodeId(id) } : undefined;
-  }
-  if (kind === "finalise") {
-    const parsed = parseFinalisation(json);
-    const voters = parseVoters((json as Readonly<Record<string, unknown>>)["voters"]);
-    return parsed && { kind, ...parsed, ...(voters && { voters: Object.fromEntries(voters) }) };
-  }
-  if (kind === "advance") {
-    // The ids of the leaving members' data directories, which must never be readmitted.
-    const gone = parseDirectoryIds(goneJson) ?? [];
-    if (typeof epoch !== "number") return undefined;
-    return { kind, epoch, ...(goneJson !== undefined && { gone: [...gone] }) };
-  }
-  if (kind === "transfer-limit") return transferLimitChange(bytesPerSecond);
-  // Not validated. Only nodes create these changes, never a client.
-  if (kind === "mirror" || kind === "mirrors") return json as MirrorChange | MirrorsChange;
-  if (kind === "plan") return parsePlan(json);
-  if (kind === "take-back") return { kind };
-  if (kind === "introduce" || kind === "retire" || kind === "settle") return parseVoterChange(json);
-  return parseBucketChange(json);
+}
+
+function parseFinaliseChange(json: Readonly<Record<string, unknown>>): FinaliseChange | undefined {
+  const finalisation = parseFinalisation(json);
+  const voters = parseVoters(json["voters"]);
+  if (finalisation === undefined) return undefined;
+  const change: FinaliseChange = { kind: "finalise", ...finalisation };
+  return voters === undefined ? change : { ...change, voters: Object.fromEntries(voters) };
+}
+
+function parseAdvanceChange({
+  epoch,
+  gone,
+}: Readonly<Record<string, unknown>>): AdvanceChange | undefined {
+  const leavingDirectories = parseDirectoryIds(gone) ?? [];
+  if (typeof epoch !== "number") return undefined;
+  if (gone === undefined) return { kind: "advance", epoch };
+  return { kind: "advance", epoch, gone: [...leavingDirectories] };
 }

@@ -2,7 +2,7 @@ import { isLeftOut, newBucket, parseProperties } from "../buckets/bucket-propert
 import { DEFAULT_BUCKET, type BucketProperties } from "../buckets/bucket.ts";
 import { parseRemovals, removalsJson } from "../buckets/removals.ts";
 import { KvError } from "../errors.ts";
-import { parseBucketName, parseNodeId } from "../ids.ts";
+import { parseBucketName, parseNodeId, type BucketName, type NodeId } from "../ids.ts";
 import { fieldsOf } from "../encoding/json-fields.ts";
 import { addressText } from "../address.ts";
 import { isTransferLimit } from "../limits/transfer-limit.ts";
@@ -131,31 +131,36 @@ export function propertiesJson(
  */
 export function parseClusterConfig(json: unknown, known: Layout): ClusterConfig | undefined {
   const fields = fieldsOf(json);
-  const layoutFields = fields?.has("layout") === true ? fieldsOf(fields.get("layout")) : undefined;
-  // A layout that `parseLayout` rejects does not fall back to `known`, but makes the whole result undefined.
+  if (fields === undefined) return undefined;
+  const layoutFields = fieldsOf(fields.get("layout"));
   const layout = layoutFields === undefined ? known : parseLayout(layoutFields, known);
-  const buckets = fields && layout && parseBuckets(fields.get("buckets"), layout, layoutFields);
-  const [version, removed] = ["version", "removed"].map((name) => fields?.get(name));
+  if (layout === undefined) return undefined;
+  const buckets = parseBuckets(fields.get("buckets"), layout, layoutFields);
+  const version = fields.get("version");
+  const removed = fields.get("removed");
   if (typeof version !== "number" || !Number.isSafeInteger(version) || version < 1)
     return undefined;
-  if (layout === undefined || buckets === undefined || !Array.isArray(removed)) return undefined;
-  const laterFields = parseLaterFields(fields ?? new Map());
+  if (buckets === undefined || !Array.isArray(removed)) return undefined;
+  const laterFields = parseLaterFields(fields);
   if (laterFields === undefined) return undefined;
-  const segments = [...(fieldsOf(fields?.get("removedSegments")) ?? [])].map(
-    ([name, count]) => [parseBucketName(name), Number(count)] as const,
-  );
-  const mirrors = [...(fieldsOf(fields?.get("mirrors")) ?? [])].map(
-    ([name, mirror]) => [parseBucketName(name), mirror as Mirror] as const,
-  );
+  const removedSegments = parseByBucket(fields.get("removedSegments"), Number);
+  const mirrors = parseByBucket(fields.get("mirrors"), (mirror) => mirror as Mirror);
   return {
     version,
     layout,
     buckets,
     removed: new Set(removed.map((name: unknown) => parseBucketName(String(name)))),
-    ...(segments.length > 0 && { removedSegments: new Map(segments) }),
-    ...(mirrors.length > 0 && { mirrors: new Map(mirrors) }),
+    ...(removedSegments.size > 0 && { removedSegments }),
+    ...(mirrors.size > 0 && { mirrors }),
     ...laterFields,
   };
+}
+
+/** Parses an object whose keys are bucket names. Any other JSON gives an empty map. */
+function parseByBucket<T>(json: unknown, parse: (value: unknown) => T): ReadonlyMap<BucketName, T> {
+  const parsed = new Map<BucketName, T>();
+  for (const [name, value] of fieldsOf(json) ?? []) parsed.set(parseBucketName(name), parse(value));
+  return parsed;
 }
 
 /**
@@ -325,14 +330,12 @@ function parseTransfer(json: unknown): Transfer | undefined {
  * members. It needs no validation: a misread value changes the layout's hash, which is checked.
  */
 export function parseKept(json: unknown): KeptOrders {
-  const entries = [...(fieldsOf(json) ?? [])].map(
-    ([partition, order]) =>
-      [
-        Number(partition),
-        Array.isArray(order) ? order.map((id) => parseNodeId(String(id))) : [],
-      ] as const,
-  );
-  return new Map(entries);
+  const kept = new Map<number, readonly NodeId[]>();
+  for (const [partition, order] of fieldsOf(json) ?? []) {
+    const ids = Array.isArray(order) ? order.map((id) => parseNodeId(String(id))) : [];
+    kept.set(Number(partition), ids);
+  }
+  return kept;
 }
 
 function parseMembers(json: unknown): readonly Member[] | undefined {

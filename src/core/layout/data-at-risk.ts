@@ -1,6 +1,7 @@
 import type { BucketName, NodeId } from "../ids.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
-import { quorumMin } from "./replica-set.ts";
+import type { Layout } from "./layout.ts";
+import { quorumMin, type Bucket } from "./replica-set.ts";
 
 // What it costs to declare members dead: which acknowledged writes may be lost, and when the rebalance can no longer be
 // cancelled or restarted. `plan.ts` rejects a plan on these grounds, and `kv status` uses them for its advice.
@@ -22,18 +23,14 @@ export function dataAtRisk(
   dead: readonly NodeId[],
 ): readonly DataRisk[] {
   if (dead.length === 0) return [];
-  const isDead = (node: NodeId): boolean => dead.includes(node) || layout.isDead(node);
-  return [...buckets].flatMap(([bucket, properties]) => {
-    const { w } = properties;
-    const partitions = Array.from({ length: layout.partitionCount }, (_, partition) =>
-      layout.sources(partition, properties),
-    ).filter((replicas) => {
-      const left = replicas.filter((node) => !isDead(node)).length;
-      // Only N − W + 1 replicas are sure to include one of the W that acknowledged a write.
-      return left < properties.n - w + 1;
-    }).length;
-    return partitions === 0 ? [] : [{ bucket, w, partitions }];
-  });
+  const risks: DataRisk[] = [];
+  for (const [name, bucket] of buckets) {
+    const { n, w } = bucket;
+    // Only N − W + 1 replicas are sure to include one of the W that acknowledged a write.
+    const atRisk = liveSourceCounts(layout, bucket, dead).filter((count) => count < n - w + 1);
+    if (atRisk.length > 0) risks.push({ bucket: name, w, partitions: atRisk.length });
+  }
+  return risks;
 }
 
 /**
@@ -45,9 +42,7 @@ export function servesWithoutQuorum({ buckets, layout }: ClusterConfig): boolean
   const { dead = [], stage } = layout.transfer ?? {};
   if (dead.length === 0 || stage !== "moving") return false;
   return [...new Set(buckets.values())].some((bucket) =>
-    Array.from({ length: layout.partitionCount }, (_, partition) =>
-      layout.sources(partition, bucket),
-    ).some((left) => left.length < quorumMin(bucket)),
+    liveSourceCounts(layout, bucket).some((count) => count < quorumMin(bucket)),
   );
 }
 
@@ -58,9 +53,20 @@ export function servesWithoutQuorum({ buckets, layout }: ClusterConfig): boolean
 export function movesWithoutSource({ buckets, layout }: ClusterConfig): boolean {
   if (layout.transfer?.stage !== "moving" || layout.transfer.dead === undefined) return false;
   return [...new Set(buckets.values())].some((bucket) =>
-    Array.from({ length: layout.partitionCount }, (_, partition) =>
-      layout.sources(partition, bucket),
-    ).some((left) => left.length === 0),
+    liveSourceCounts(layout, bucket).includes(0),
+  );
+}
+
+/** For each partition, the number of its sources that are not in `newlyDead`. */
+function liveSourceCounts(
+  layout: Layout,
+  bucket: Bucket,
+  newlyDead: readonly NodeId[] = [],
+): readonly number[] {
+  return Array.from(
+    { length: layout.partitionCount },
+    (_, partition) =>
+      layout.sources(partition, bucket).filter((node) => !newlyDead.includes(node)).length,
   );
 }
 

@@ -40,10 +40,15 @@ export function isFinal(
   if (finalisation === undefined) return false;
   // Every write checks several features, and parsing the two releases each time would cost it 1 % of its CPU time.
   let results = FINAL_RELEASES.get(finalisation);
-  if (results === undefined) FINAL_RELEASES.set(finalisation, (results = new Map()));
+  if (results === undefined) {
+    results = new Map();
+    FINAL_RELEASES.set(finalisation, results);
+  }
   let result = results.get(release);
-  if (result === undefined)
-    results.set(release, (result = !isEarlier(finalisation.release, withoutPatch(release))));
+  if (result === undefined) {
+    result = !isEarlier(finalisation.release, withoutPatch(release));
+    results.set(release, result);
+  }
   return result;
 }
 

@@ -4,7 +4,7 @@ import type { NodeId } from "../ids.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
 import { notFinal } from "./finalisation.ts";
 import { Layout, type Transfer } from "./layout.ts";
-import { isSameMember, type Member } from "./member.ts";
+import { hasMember, isSameMember, type Member } from "./member.ts";
 
 // Membership changes in a cluster that does not yet decide its configuration by majority (it has no `voters`), because
 // release 0.2.0 may still be running. One member joins or leaves at a time. With voters, `plan.ts` handles these
@@ -82,12 +82,11 @@ function withMember(config: ClusterConfig, member: Member): ClusterConfig {
 
 function withoutMember(config: ClusterConfig, id: NodeId): ClusterConfig {
   const { members, fullMembers, transfer } = config.layout;
-  if (!members.some((member) => member.id === id)) {
-    throw memberNotFound(config, id);
-  }
+  if (!hasMember(members, id)) throw memberNotFound(config, id);
   if (transfer !== undefined) {
-    // The member is already leaving (a retry), or is still joining (which cancels the join), or must wait.
-    if (!transfer.to.some((member) => member.id === id)) return config;
+    const isAlreadyLeaving = !hasMember(transfer.to, id);
+    if (isAlreadyLeaving) return config;
+    // Removing the member that is joining cancels its join.
     if (!config.layout.isFullMember(id)) return withLayout(config, fullMembers);
     throw inProgress(config);
   }

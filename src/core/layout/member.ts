@@ -14,6 +14,10 @@ export interface Member {
   readonly address: Address;
 }
 
+export function hasMember(members: readonly Member[], id: NodeId): boolean {
+  return members.some((member) => member.id === id);
+}
+
 export function isSameMember(a: Member, b: Member): boolean {
   const hasSameWeight = (a.weight ?? 1) === (b.weight ?? 1);
   return (

@@ -1,5 +1,5 @@
 import { fieldsOf } from "../encoding/json-fields.ts";
-import { parseBucketName, parseNodeId, parseZone, type NodeId } from "../ids.ts";
+import { parseBucketName, parseNodeId, parseZone, type BucketName, type NodeId } from "../ids.ts";
 import { memberJson, parseMember, parseWeight } from "./member.ts";
 import { NO_PLAN, type Adjustment, type PlanChange } from "./plan.ts";
 import type { WantedSizes } from "./quorum-resize.ts";
@@ -62,18 +62,23 @@ function adjustmentOf(json: unknown): Adjustment | undefined {
 
 function sizesOf(json: unknown): PlanChange["sizes"] | undefined {
   if (json === undefined) return new Map();
-  // JSON that is not an object yields one entry without a name, which makes the result invalid.
-  const entries = [...(fieldsOf(json) ?? [[]])].map(([name, raw]) => {
-    const fields = fieldsOf(raw);
-    const [n, r, w] = ["n", "r", "w"].map((size) => fields?.get(size));
-    if (name === undefined || !isSize(n)) return undefined;
-    if (r !== undefined && !isSize(r)) return undefined;
-    if (w !== undefined && !isSize(w)) return undefined;
-    const sizes: WantedSizes = { n, ...(r !== undefined && { r }), ...(w !== undefined && { w }) };
-    return [parseBucketName(name), sizes] as const;
-  });
-  const known = entries.flatMap((entry) => (entry === undefined ? [] : [entry]));
-  return known.length === entries.length ? new Map(known) : undefined;
+  const byName = fieldsOf(json);
+  if (byName === undefined) return undefined;
+  const sizes = new Map<BucketName, WantedSizes>();
+  for (const [name, raw] of byName) {
+    const wanted = wantedSizesOf(raw);
+    if (wanted !== undefined) sizes.set(parseBucketName(name), wanted);
+  }
+  return sizes.size === byName.size ? sizes : undefined;
+}
+
+function wantedSizesOf(json: unknown): WantedSizes | undefined {
+  const fields = fieldsOf(json);
+  const [n, r, w] = ["n", "r", "w"].map((size) => fields?.get(size));
+  if (!isSize(n)) return undefined;
+  if (r !== undefined && !isSize(r)) return undefined;
+  if (w !== undefined && !isSize(w)) return undefined;
+  return { n, ...(r !== undefined && { r }), ...(w !== undefined && { w }) };
 }
 
 function isSize(value: unknown): value is number {

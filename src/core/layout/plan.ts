@@ -4,7 +4,7 @@ import { KvError } from "../errors.ts";
 import type { BucketName, NodeId, Zone } from "../ids.ts";
 import { dataAtRisk, servesWithoutQuorum, movesWithoutSource, riskText } from "./data-at-risk.ts";
 import type { ClusterConfig } from "./cluster-config.ts";
-import type { Transfer } from "./layout.ts";
+import type { Layout, Transfer } from "./layout.ts";
 import {
   checkAddressFree,
   MEMBERS_MAX,
@@ -13,7 +13,7 @@ import {
   withLayout,
   type AdvanceChange,
 } from "./member-change.ts";
-import { isSameMember, type Member } from "./member.ts";
+import { hasMember, isSameMember, type Member } from "./member.ts";
 import { NOTHING_KEPT, type SizeChange } from "./preference-lists.ts";
 import type { Bucket, ReplicaSizes } from "./replica-set.ts";
 import { sizesAfter, type WantedSizes } from "./quorum-resize.ts";
@@ -64,6 +64,13 @@ export interface PlanChange {
   readonly acceptsLoss: boolean;
 }
 
+/** What a rebalance leads to. */
+interface Target {
+  readonly to: readonly Member[];
+  readonly dead: readonly NodeId[];
+  readonly buckets: ClusterConfig["buckets"];
+}
+
 /** Cancels the rebalance in progress. This is safe because keys stay on their previous replicas until it ends. */
 export interface CancelPlanChange {
   readonly kind: "take-back";
@@ -91,51 +98,33 @@ export function planned(
   change: PlanChange,
   unreachable: readonly NodeId[] = [],
 ): ClusterConfig {
-  // `fullMembers` are those before the rebalance, `to` those after it, and `members` both.
-  const { fullMembers, members, transfer } = config.layout;
-  const leaving = new Set([...change.leave, ...change.dead]);
-  for (const id of leaving) {
-    if (!members.some((member) => member.id === id)) throw memberNotFound(config, id);
-  }
-  // A new plan amends the target of a rebalance in progress.
-  const others = (transfer?.to ?? fullMembers).filter(({ id }) => !leaving.has(id));
-  const joining = change.join.map((member) => withKnownWeight(member, fullMembers));
-  const to = adjusted(joined(others, joining), change.adjust, config);
-  // `dead` lists only current members that are not in the target. A joining member that has died is simply dropped from
-  // the target, and a dead one that the plan adds again counts as alive.
-  const dead = [...new Set([...(transfer?.dead ?? []), ...change.dead])]
-    .filter((id) => fullMembers.some((member) => member.id === id) && !to.some((m) => m.id === id))
-    .toSorted();
-  // A leaving member keeps its address until it has left. A dead member's address can be reused immediately.
-  const listening = [...to, ...fullMembers.filter(({ id }) => !dead.includes(id))];
-  const added = joining.filter(({ id }) => !members.some((member) => member.id === id));
-  for (const member of added) checkAddressFree(member, listening);
+  // `fullMembers` are the members before the rebalance, and `to` those after it.
+  const { fullMembers } = config.layout;
+  const to = targetMembers(config, change);
+  const dead = deadMembers(config.layout, change, to);
+  checkNewAddresses(config.layout, change.join, { to, dead });
   checkMembers(fullMembers, to);
   checkDeadStayDead(config, dead);
+
   const buckets = resized(config, change.sizes, to.length);
-  const needsRebalance =
-    !isSameList(to, fullMembers) || [...buckets.values()].some(({ next }) => next);
-  if (!needsRebalance) return planCancelled(config);
+  const changesN = [...buckets.values()].some(({ next }) => next);
+  if (isSameList(to, fullMembers) && !changesN) return planCancelled(config);
   // A repeated request must not restart the rebalance.
-  const isUnchanged =
-    transfer !== undefined &&
-    isSameList(to, transfer.to) &&
-    dead.join() === (transfer.dead ?? []).join() &&
-    [...buckets].every(([name, bucket]) => config.buckets.get(name) === bucket);
-  if (isUnchanged) return config;
+  if (isInProgress(config, { to, dead, buckets })) return config;
   if (!change.acceptsLoss) checkDataAtRisk(config, change.dead);
+
   // Partitions that would move to a member that is down stay in place (`kept`), or the rebalance would wait for it.
   // Which ones would move depends on the buckets' N, before and after.
   const sizes = [...new Set(buckets.values())].map(({ n, next }): SizeChange => [n, next?.n ?? n]);
-  const stayingUnreachable = unreachable.filter((id) => to.some((member) => member.id === id));
+  const stayingUnreachable = unreachable.filter((id) => hasMember(to, id));
   const kept = config.layout.keptFor(to, { unreachable: stayingUnreachable, sizes });
-  const newTransfer: Transfer = {
+  const transfer: Transfer = {
     stage: "planned",
     to,
     ...(dead.length > 0 && { dead }),
     ...(kept.size > 0 && { kept }),
   };
-  return { ...withLayout(config, fullMembers, newTransfer), buckets };
+  return { ...withLayout(config, fullMembers, transfer), buckets };
 }
 
 /**
@@ -168,7 +157,7 @@ export function advanced(
   }
   // The data directories of the members that leave are recorded, so that they are never readmitted with stale data.
   // Their ids come from the peers' reports, and from the members' votes, each of which is bound to a directory.
-  const left = fullMembers.filter(({ id }) => !transfer.to.some((member) => member.id === id));
+  const left = fullMembers.filter(({ id }) => !hasMember(transfer.to, id));
   const votingDirectories = left.flatMap(({ id }) => config.voters?.get(id) ?? []);
   const buckets = mapBuckets(config.buckets, (bucket) => withFinalSizes(bucket, bucket.next));
   return {
@@ -179,6 +168,18 @@ export function advanced(
       left.length === 0 ? [] : [...reportedDirectories, ...votingDirectories],
     ),
   };
+}
+
+/** The members after the rebalance. A new plan amends the target of a rebalance in progress. */
+function targetMembers(config: ClusterConfig, change: PlanChange): readonly Member[] {
+  const { fullMembers, members, transfer } = config.layout;
+  const leaving = new Set([...change.leave, ...change.dead]);
+  for (const id of leaving) {
+    if (!hasMember(members, id)) throw memberNotFound(config, id);
+  }
+  const staying = (transfer?.to ?? fullMembers).filter(({ id }) => !leaving.has(id));
+  const joining = change.join.map((member) => withKnownWeight(member, fullMembers));
+  return adjusted(joined(staying, joining), change.adjust, config);
 }
 
 /** Keeps a member's weight if it is added again without one, because earlier releases do not know weights. */
@@ -210,21 +211,40 @@ function adjusted(
   adjustments: readonly Adjustment[],
   config: ClusterConfig,
 ): readonly Member[] {
-  const unknown = adjustments.find(({ id }) => !members.some((member) => member.id === id));
+  const unknown = adjustments.find(({ id }) => !hasMember(members, id));
   if (unknown !== undefined) throw memberNotFound(config, unknown.id);
-  return members.map((member) => {
-    const ofMember = adjustments.filter(({ id }) => id === member.id);
-    return ofMember.reduce<Member>((before, { zone, weight }) => {
-      const { zone: previousZone, weight: previousWeight, ...others } = before;
-      const newWeight = weight ?? previousWeight;
-      return {
-        ...others,
-        zone: zone === undefined ? previousZone : (zone ?? undefined),
-        // 1 is the default weight, which is not stored.
-        ...(newWeight !== undefined && newWeight !== 1 && { weight: newWeight }),
-      };
-    }, member);
-  });
+  return members.map((member) =>
+    adjustments.filter(({ id }) => id === member.id).reduce(withAdjustment, member),
+  );
+}
+
+function withAdjustment(member: Member, adjustment: Adjustment): Member {
+  const { zone: previousZone, weight: previousWeight = 1, ...others } = member;
+  const { zone = previousZone, weight = previousWeight } = adjustment;
+  const rezoned = { ...others, zone: zone ?? undefined };
+  // 1 is the default weight, which is not stored.
+  return weight === 1 ? rezoned : { ...rezoned, weight };
+}
+
+/**
+ * The current members that this plan or an earlier one declares dead. A joining member that has died is simply dropped
+ * from the target, and a dead one that the plan adds again counts as alive.
+ */
+function deadMembers(layout: Layout, change: PlanChange, to: readonly Member[]): readonly NodeId[] {
+  const declared = new Set([...(layout.transfer?.dead ?? []), ...change.dead]);
+  return [...declared].filter((id) => layout.isFullMember(id) && !hasMember(to, id)).toSorted();
+}
+
+/** A leaving member keeps its address until it has left. A dead member's address can be reused immediately. */
+function checkNewAddresses(
+  { fullMembers, members }: Layout,
+  joining: readonly Member[],
+  { to, dead }: Pick<Target, "to" | "dead">,
+): void {
+  const listening = [...to, ...fullMembers.filter(({ id }) => !dead.includes(id))];
+  for (const member of joining) {
+    if (!hasMember(members, member.id)) checkAddressFree(member, listening);
+  }
 }
 
 function checkMembers(current: readonly Member[], to: readonly Member[]): void {
@@ -232,11 +252,22 @@ function checkMembers(current: readonly Member[], to: readonly Member[]): void {
     throw refusedMembers(`there would be ${to.length} members, and the limit is ${MEMBERS_MAX}`);
   }
   // A member that stays knows every configuration, and drives the others from one stage to the next.
-  if (!current.some(({ id }) => to.some((member) => member.id === id))) {
+  if (!current.some(({ id }) => hasMember(to, id))) {
     throw refusedMembers(
       "at least one of the current members has to stay; it can leave afterwards",
     );
   }
+}
+
+/** Whether a rebalance with exactly this target is in progress. */
+function isInProgress(config: ClusterConfig, { to, dead, buckets }: Target): boolean {
+  const { transfer } = config.layout;
+  return (
+    transfer !== undefined &&
+    isSameList(to, transfer.to) &&
+    dead.join() === (transfer.dead ?? []).join() &&
+    [...buckets].every(([name, bucket]) => config.buckets.get(name) === bucket)
+  );
 }
 
 /**
@@ -288,7 +319,7 @@ function resized(
         `the bucket '${name}' keeps ${n} replicas, and there would be ${members === 1 ? "one member" : `${members} members`}: ${advice}`,
       );
     }
-    // An unchanged bucket must stay the same object, because `planned` detects a retry by identity.
+    // An unchanged bucket must stay the same object, because `isInProgress` detects a retry by identity.
     if (next === undefined) return pending === undefined ? bucket : current;
     const isSame = pending?.n === next.n && pending.r === next.r && pending.w === next.w;
     return isSame ? bucket : { ...current, next };
@@ -308,8 +339,8 @@ function grownDefault(
   const isGrowing = layout.fullMembers.length < DEFAULT_N && members >= DEFAULT_N;
   if (name !== DEFAULT_BUCKET || bucket === undefined || !isGrowing) return undefined;
   const { n, r, w } = bucket;
-  const hasMajorityQuorums = n < DEFAULT_N && r === majority(n) && w === majority(n);
-  return hasMajorityQuorums ? { n: DEFAULT_N } : undefined;
+  const hasMajorityQuorums = r === majority(n) && w === majority(n);
+  return n < DEFAULT_N && hasMajorityQuorums ? { n: DEFAULT_N } : undefined;
 }
 
 /** The bucket with these sizes and no pending change of them. */

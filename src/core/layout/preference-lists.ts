@@ -90,29 +90,34 @@ export function keptOrders(
   const next = new PreferenceLists(to);
   const zoneOfMember = new Map(to.map(({ id, zone }) => [id, zone]));
   const kept = new Map<number, readonly NodeId[]>();
-  const partitions = Array.from({ length: PARTITION_COUNT }, (_, partition) => partition);
-  for (const partition of partitions) {
-    const movesToUnreachable = (order: readonly NodeId[]): boolean =>
-      sizes.some(([before, after]) => {
-        const previous = current.list(partition, before);
-        return order
-          .slice(0, after)
-          .some((id) => unreachable.includes(id) && !previous.includes(id));
-      });
-    const zoneSpread = (order: readonly NodeId[]): number =>
-      sizes.reduce(
-        (sum, [, after]) =>
-          sum + new Set(order.slice(0, after).map((id) => zoneOfMember.get(id))).size,
-        0,
-      );
+  for (let partition = 0; partition < PARTITION_COUNT; partition++) {
     const fairOrder = next.order(partition);
-    if (!movesToUnreachable(fairOrder)) continue;
+    if (!movesToUnreachable(partition, fairOrder)) continue;
     // The alternative order: the members that are still in the cluster as they stand now, and then the new ones. It may
     // not help either, if a replica leaves and the next in line is down.
     const staying = current.order(partition).filter((id) => zoneOfMember.has(id));
     const order = [...staying, ...fairOrder.filter((id) => !staying.includes(id))];
-    if (!movesToUnreachable(order) && zoneSpread(order) >= zoneSpread(fairOrder))
+    if (!movesToUnreachable(partition, order) && zoneSpread(order) >= zoneSpread(fairOrder))
       kept.set(partition, order);
   }
   return kept;
+
+  /** Whether this order makes an unreachable member a new replica of the partition, for any bucket. */
+  function movesToUnreachable(partition: number, order: readonly NodeId[]): boolean {
+    for (const [nBefore, nAfter] of sizes) {
+      const previous = current.list(partition, nBefore);
+      const added = order.slice(0, nAfter).filter((id) => !previous.includes(id));
+      if (added.some((id) => unreachable.includes(id))) return true;
+    }
+    return false;
+  }
+
+  /** The number of zones that have a replica under this order, summed over `sizes`. */
+  function zoneSpread(order: readonly NodeId[]): number {
+    let spread = 0;
+    for (const [, nAfter] of sizes) {
+      spread += new Set(order.slice(0, nAfter).map((id) => zoneOfMember.get(id))).size;
+    }
+    return spread;
+  }
 }

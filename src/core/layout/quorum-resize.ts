@@ -21,17 +21,17 @@ export type WantedSizes = Pick<ReplicaSizes, "n"> & Partial<ReplicaSizes>;
 export function sizesAfter(name: BucketName, bucket: Bucket, wanted: WantedSizes): ReplicaSizes {
   const { n } = wanted;
   const r = wanted.r ?? scaledQuorum(bucket.r, bucket.n, n);
-  const w = scaledQuorum(bucket.w, bucket.n, n);
+  const scaledW = scaledQuorum(bucket.w, bucket.n, n);
   const quorumsIntersect = bucket.r + bucket.w > bucket.n;
-  const after = { n, r, w: wanted.w ?? (quorumsIntersect ? Math.max(w, n + 1 - r) : w) };
-  const change = n - bucket.n;
+  const w = wanted.w ?? (quorumsIntersect ? Math.max(scaledW, n + 1 - r) : scaledW);
+  const after = { n, r, w };
   for (const size of ["r", "w"] as const) {
-    // The quorum may move in the direction of N, by at most as much as N does.
-    const [least, most] =
-      change < 0 ? [bucket[size] + change, bucket[size]] : [bucket[size], bucket[size] + change];
-    const [from, to] = [Math.max(1, least), Math.min(n, most)];
-    if (after[size] >= from && after[size] <= to) continue;
-    const range = from === to ? `${from}` : `${from} to ${to}`;
+    // The quorum may stay, move by as much as N does, or be anywhere in between.
+    const shifted = bucket[size] + n - bucket.n;
+    const least = Math.max(1, Math.min(bucket[size], shifted));
+    const most = Math.min(n, Math.max(bucket[size], shifted));
+    if (after[size] >= least && after[size] <= most) continue;
+    const range = least === most ? `${least}` : `${least} to ${most}`;
     const detail = `${size}: while n of '${name}' goes from ${bucket.n} to ${n}, ${size} can become ${range}; change it further afterwards`;
     throw new KvError("bucket-property-invalid", detail);
   }

@@ -19,6 +19,9 @@ import type { Member } from "./member.ts";
 const REMOVED_DIRECTORIES_MAX = 4_096;
 const DIRECTORY = /^[0-9a-f]{16}$/;
 
+/** Each voter, with the id of its data directory. */
+type Voters = ReadonlyMap<NodeId, string>;
+
 /** Registers the data directory with which a member votes, its new address, or both. */
 interface IntroduceChange {
   readonly kind: "introduce";
@@ -92,38 +95,53 @@ export function votesNeeded({ size }: ReadonlyMap<NodeId, string>, lost: number)
  * @throws KvError as {@link checkVotesWithout}
  */
 export function changedVoters(config: ClusterConfig, change: VoterChange): ClusterConfig {
-  const { layout, version, voters } = config;
+  const { voters } = config;
   if (voters === undefined) return config;
-  const next = new Map(voters);
-  const removeVote = (id: NodeId): void => {
-    next.delete(id);
-    // Members that an operator declared dead in the current rebalance (`transfer`) stay in `voters` until they retire,
-    // but never respond. So removing a live member's vote could leave no live majority.
-    if (!layout.isDead(id))
-      checkVotesWithout(layout.transfer?.dead ?? [], { layout, voters: next });
-  };
-  if (change.kind === "settle") {
-    const isSettled = config.votedSince === undefined;
-    return isSettled ? config : { ...config, version: version + 1, votedSince: undefined };
+  switch (change.kind) {
+    case "introduce":
+      return introduced(config, voters, change);
+    case "retire":
+      return retired(config, voters, change.id);
+    case "settle":
+      if (config.votedSince === undefined) return config;
+      return { ...config, version: config.version + 1, votedSince: undefined };
   }
-  if (change.kind === "retire") {
-    // A member that stays keeps its vote. So does the last voter, or no further change could be decided.
-    if (remainsMember(layout, change.id) || voters.size === 1 || !voters.has(change.id))
-      return config;
-    removeVote(change.id);
-    return { ...config, version: version + 1, voters: next };
-  }
-  const { claims, directory, id } = change;
-  const oldDirectory = voters.get(id);
-  // Only a member that neither joins nor leaves gets a vote.
-  const hasNewDirectory =
-    oldDirectory !== directory && layout.isFullMember(id) && remainsMember(layout, id);
-  if (hasNewDirectory && (oldDirectory === undefined || claims === true || voters.size === 1)) {
-    next.set(id, directory);
-  } else if (hasNewDirectory) removeVote(id);
-  const moved = withNewAddress(layout, change);
-  if (!hasNewDirectory && moved === layout) return config;
-  return { ...config, version: version + 1, layout: moved, voters: next };
+}
+
+function introduced(config: ClusterConfig, voters: Voters, change: IntroduceChange): ClusterConfig {
+  const nextVoters = withDirectory(config.layout, voters, change);
+  const layout = withNewAddress(config.layout, change);
+  if (nextVoters === voters && layout === config.layout) return config;
+  return { ...config, version: config.version + 1, layout, voters: new Map(nextVoters) };
+}
+
+/** The voters once a member has reported its data directory; the same object if that changes no vote. */
+function withDirectory(
+  layout: Layout,
+  voters: Voters,
+  { id, directory, claims }: IntroduceChange,
+): Voters {
+  const isJoiningOrLeaving = !layout.isFullMember(id) || !remainsMember(layout, id);
+  if (isJoiningOrLeaving || voters.get(id) === directory) return voters;
+  const votesAtOnce = !voters.has(id) || claims === true || voters.size === 1;
+  return votesAtOnce ? new Map(voters).set(id, directory) : withoutVote(layout, voters, id);
+}
+
+function retired(config: ClusterConfig, voters: Voters, id: NodeId): ClusterConfig {
+  const { layout, version } = config;
+  // A member that stays keeps its vote. So does the last voter, or no further change could be decided.
+  if (remainsMember(layout, id) || voters.size === 1 || !voters.has(id)) return config;
+  return { ...config, version: version + 1, voters: withoutVote(layout, voters, id) };
+}
+
+function withoutVote(layout: Layout, voters: Voters, id: NodeId): Voters {
+  const others = new Map(voters);
+  others.delete(id);
+  // Members that an operator declared dead in the current rebalance (`transfer`) stay in `voters` until they retire,
+  // but never respond. So removing a live member's vote could leave no live majority.
+  if (!layout.isDead(id))
+    checkVotesWithout(layout.transfer?.dead ?? [], { layout, voters: others });
+  return others;
 }
 
 /**
@@ -175,13 +193,11 @@ export function nextToRetire(
  * address would be lost.
  */
 function withNewAddress(layout: Layout, { id, address }: IntroduceChange): Layout {
+  if (address === undefined) return layout;
   const isMoved = (member: Member): boolean =>
-    member.id === id &&
-    address !== undefined &&
-    addressText(member.address) !== addressText(address);
+    member.id === id && addressText(member.address) !== addressText(address);
   if (!layout.members.some(isMoved)) return layout;
-  const move = (member: Member): Member =>
-    isMoved(member) && address !== undefined ? { ...member, address } : member;
+  const move = (member: Member): Member => (isMoved(member) ? { ...member, address } : member);
   const { epoch, fullMembers, kept, transfer } = layout;
   return new Layout({
     kept,

@@ -14,32 +14,34 @@ import { leastOf, type Weighted } from "./fair-shares.ts";
 export class Deadlines {
   readonly #zoneOf: readonly (Zone | undefined)[];
   /** The deadline of each member. */
-  readonly #ofMembers: readonly number[];
+  readonly #memberDeadlines: readonly number[];
   /** All members, the earliest deadline first. */
-  readonly #members: readonly number[];
+  readonly #membersByDeadline: readonly number[];
   /** For each zone, the deadlines for its first, second and further members. */
-  readonly #ofZones = new Map<Zone | undefined, readonly number[]>();
+  readonly #zoneDeadlines = new Map<Zone | undefined, readonly number[]>();
 
   /** @param shares `shares[n - 1][member]` is the number of partitions that the member should own with n replicas */
   constructor(members: readonly Weighted[], shares: readonly (readonly number[])[]) {
     this.#zoneOf = members.map(({ zone }) => zone);
-    // The lowest n at which the share that `of` selects, rounded down, is at least this many partitions. There always
+    // The lowest n at which the share that `select` gives, rounded down, is at least this many partitions. There always
     // is one: when n is the number of members, each of them owns all partitions.
-    const firstWith = (partitions: number, of: (share: readonly number[]) => number): number =>
-      1 + shares.findIndex((share) => leastOf(of(share)) >= partitions);
-    this.#ofMembers = members.map((_, member) =>
-      firstWith(PARTITION_COUNT, (share) => share[member] ?? 0),
+    const lowestNWith = (
+      partitions: number,
+      select: (share: readonly number[]) => number,
+    ): number => 1 + shares.findIndex((share) => leastOf(select(share)) >= partitions);
+    this.#memberDeadlines = members.map((_, member) =>
+      lowestNWith(PARTITION_COUNT, (share) => share[member] ?? 0),
     );
-    this.#members = this.#ofMembers
+    this.#membersByDeadline = this.#memberDeadlines
       .map((_, member) => member)
-      .toSorted((a, b) => this.#ofMember(a) - this.#ofMember(b));
+      .toSorted((a, b) => this.#deadlineOf(a) - this.#deadlineOf(b));
     for (const zone of new Set(this.#zoneOf)) {
-      const inZone = this.#members.filter((member) => this.#zoneOf[member] === zone);
+      const inZone = this.#membersByDeadline.filter((member) => this.#zoneOf[member] === zone);
       const zoneShare = (share: readonly number[]): number =>
         inZone.reduce((sum, member) => sum + (share[member] ?? 0), 0);
-      this.#ofZones.set(
+      this.#zoneDeadlines.set(
         zone,
-        inZone.map((_, uses) => firstWith((uses + 1) * PARTITION_COUNT, zoneShare)),
+        inZone.map((_, uses) => lowestNWith((uses + 1) * PARTITION_COUNT, zoneShare)),
       );
     }
   }
@@ -53,32 +55,32 @@ export class Deadlines {
    */
   pressing(candidates: readonly number[], order: readonly number[]): readonly number[] {
     const taken = new Set(order);
-    const free = this.#members.filter((member) => !taken.has(member));
-    const latest = latestPressing(
-      free.map((member) => this.#ofMember(member)),
+    const free = this.#membersByDeadline.filter((member) => !taken.has(member));
+    const tight = firstTightDeadline(
+      free.map((member) => this.#deadlineOf(member)),
       order.length,
     );
     // This can be empty: the members that cannot wait may all be in zones whose turn it is not.
-    const due = candidates.filter((member) => this.#ofMember(member) <= latest);
-    return this.#ofPressingZones(due.length > 0 ? due : candidates, order);
+    const due = candidates.filter((member) => this.#deadlineOf(member) <= tight);
+    return this.#inPressingZones(due.length > 0 ? due : candidates, order);
   }
 
-  #ofPressingZones(candidates: readonly number[], order: readonly number[]): readonly number[] {
+  #inPressingZones(candidates: readonly number[], order: readonly number[]): readonly number[] {
     const zones = [...new Set(candidates.map((member) => this.#zoneOf[member]))];
     if (zones.length === 1) return candidates;
     // How many members each of these zones already has in `order`. That is the same for all, so count the first's.
     const uses = order.filter((member) => this.#zoneOf[member] === zones[0]).length;
     const deadline = (zone: Zone | undefined): number =>
-      this.#ofZones.get(zone)?.[uses] ?? Infinity;
-    const latest = latestPressing(
+      this.#zoneDeadlines.get(zone)?.[uses] ?? Infinity;
+    const tight = firstTightDeadline(
       zones.map(deadline).toSorted((a, b) => a - b),
       order.length,
     );
-    return candidates.filter((member) => deadline(this.#zoneOf[member]) <= latest);
+    return candidates.filter((member) => deadline(this.#zoneOf[member]) <= tight);
   }
 
-  #ofMember(member: number): number {
-    return this.#ofMembers[member] ?? Infinity;
+  #deadlineOf(member: number): number {
+    return this.#memberDeadlines[member] ?? Infinity;
   }
 }
 
@@ -90,6 +92,6 @@ export class Deadlines {
  * @param deadlines in ascending order
  * @param filled the number of positions that are taken
  */
-function latestPressing(deadlines: readonly number[], filled: number): number {
+function firstTightDeadline(deadlines: readonly number[], filled: number): number {
   return deadlines.find((deadline, index) => index + 1 >= deadline - filled) ?? Infinity;
 }

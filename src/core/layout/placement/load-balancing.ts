@@ -32,26 +32,39 @@ export function balanceLoad(
   { least, most }: { readonly least: readonly number[]; readonly most: readonly number[] },
 ): void {
   // The first pass relieves members above their maximum, and the second fills up those below their minimum.
-  for (const bound of [most, least]) {
-    const surplus = loads.map((load, member) => load - (bound[member] ?? 0));
-    for (;;) {
-      const paths = shortestPaths(places, surplus);
-      if (paths.length === 0) break;
-      const moved = new Set<Place>();
-      for (const path of paths) {
-        // A path lists its steps backwards, so the last one takes a position from the overloaded member.
-        const overloaded = path.at(-1)?.place.chosen ?? 0;
-        // An earlier path in this round may have invalidated this one.
-        if (path.some(({ place }) => moved.has(place)) || (surplus[overloaded] ?? 0) <= 0) continue;
-        for (const { place, to } of path) {
-          surplus[place.chosen] = (surplus[place.chosen] ?? 0) - 1;
-          surplus[to] = (surplus[to] ?? 0) + 1;
-          place.chosen = to;
-          moved.add(place);
-        }
-      }
+  balanceTowards(most, places, loads);
+  balanceTowards(least, places, loads);
+}
+
+/** Moves load from members above their target to members below it, for as long as there is a path. */
+function balanceTowards(
+  targets: readonly number[],
+  places: readonly Place[],
+  loads: number[],
+): void {
+  const surplus = loads.map((load, member) => load - (targets[member] ?? 0));
+  let paths = shortestPaths(places, surplus);
+  while (paths.length > 0) {
+    applyPaths(paths, surplus);
+    paths = shortestPaths(places, surplus);
+  }
+  for (const [member, extra] of surplus.entries()) loads[member] = (targets[member] ?? 0) + extra;
+}
+
+/** Reassigns the positions along each path, and updates `surplus`. It skips a path that an earlier one has invalidated. */
+function applyPaths(paths: readonly (readonly Step[])[], surplus: number[]): void {
+  const moved = new Set<Place>();
+  for (const path of paths) {
+    // A path lists its steps backwards, so the last one takes a position from the overloaded member.
+    const overloaded = path.at(-1)?.place.chosen ?? 0;
+    const isRelieved = (surplus[overloaded] ?? 0) <= 0;
+    if (isRelieved || path.some(({ place }) => moved.has(place))) continue;
+    for (const { place, to } of path) {
+      surplus[place.chosen] = (surplus[place.chosen] ?? 0) - 1;
+      surplus[to] = (surplus[to] ?? 0) + 1;
+      place.chosen = to;
+      moved.add(place);
     }
-    for (const [member, it] of surplus.entries()) loads[member] = it + (bound[member] ?? 0);
   }
 }
 

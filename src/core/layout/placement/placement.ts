@@ -37,14 +37,7 @@ export function placeMembers(members: readonly Placeable[]): readonly (readonly 
   );
   const deadlines = isWeighted ? new Deadlines(members, shares) : undefined;
   const orders = Array.from({ length: PARTITION_COUNT }, (): number[] => []);
-  /** By partition and member. The cost is the rendezvous score inverted, so the lowest wins. */
-  const costs = orders.map((_, partition) =>
-    members.map(({ id, weight = 1 }) => {
-      const hash = hash32(utf8(`${partition}/${id}`));
-      // Adding 0.5 maps the hash into (0, 1), without the 0 that has no logarithm.
-      return isWeighted ? minusLog((hash + 0.5) / 2 ** 32) / weight : -hash;
-    }),
-  );
+  const costs = orders.map((_, partition) => rendezvousCosts(members, partition, { isWeighted }));
   /** By member, the index of the first one in the same zone. */
   const zones = members.map(({ zone }) => members.findIndex((other) => other.zone === zone));
   /** By member, the positions that it has so far. It accumulates over the rounds, as `shares` does. */
@@ -54,7 +47,7 @@ export function placeMembers(members: readonly Placeable[]): readonly (readonly 
     // A share may be fractional. `leastOf` and `mostOf` give the whole numbers of partitions that satisfy it.
     const most = share.map(mostOf);
     const places = orders.map((order, partition): Place => {
-      const open = leastUsed(zones, order);
+      const open = inLeastUsedZones(zones, order);
       // With weights, prefer the members that must be placed now if they are to reach their share at a higher n.
       const candidates = deadlines?.pressing(open, order) ?? open;
       const options = { candidates, costs: costs[partition] ?? [] };
@@ -69,8 +62,21 @@ export function placeMembers(members: readonly Placeable[]): readonly (readonly 
   return orders;
 }
 
+/** Each member's rendezvous score for the partition, inverted so that the lowest wins. */
+function rendezvousCosts(
+  members: readonly Placeable[],
+  partition: number,
+  { isWeighted }: { readonly isWeighted: boolean },
+): readonly number[] {
+  return members.map(({ id, weight = 1 }) => {
+    const hash = hash32(utf8(`${partition}/${id}`));
+    // Adding 0.5 maps the hash into (0, 1), without the 0 that has no logarithm.
+    return isWeighted ? minusLog((hash + 0.5) / 2 ** 32) / weight : -hash;
+  });
+}
+
 /** The members not yet in the order, from the zones that it uses least. */
-function leastUsed(zones: readonly number[], order: readonly number[]): readonly number[] {
+function inLeastUsedZones(zones: readonly number[], order: readonly number[]): readonly number[] {
   const uses = zones.map(() => 0);
   const isTaken = zones.map(() => false);
   for (const member of order) {
