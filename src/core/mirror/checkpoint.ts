@@ -104,18 +104,31 @@ export function newestCheckpoint(
     const ceiling = Math.max(newest.ceiling, other.ceiling) as HlcTimestamp;
     newest = { ...(other.sequence > newest.sequence ? other : newest), ceiling };
   }
-  let mark: number | undefined;
-  let storedMark: number | undefined;
-  let peerMark: Checkpoint["peerMark"];
-  for (const other of checkpoints) {
-    if (other?.mirrorId !== id) continue;
-    if ((other.mark ?? -1) > (mark ?? -1)) ({ mark } = other);
-    if ((other.storedMark ?? -1) > (storedMark ?? -1)) ({ storedMark } = other);
-    // The marks of an earlier peer say nothing about the current one.
-    if (other.peerMark?.id === peerId && (other.peerMark?.mark ?? -1) > (peerMark?.mark ?? -1))
-      ({ peerMark } = other);
+  const ofAnyEpoch = checkpoints
+    .filter((each) => each !== undefined)
+    .filter(({ mirrorId }) => mirrorId === id);
+  // The marks of an earlier peer say nothing about the current one.
+  const ofCurrentPeer = ofAnyEpoch.filter(({ peerMark }) => peerMark?.id === peerId);
+  return {
+    ...newest,
+    mark: withHighest(ofAnyEpoch, ({ mark }) => mark)?.mark,
+    storedMark: withHighest(ofAnyEpoch, ({ storedMark }) => storedMark)?.storedMark,
+    peerMark: withHighest(ofCurrentPeer, ({ peerMark }) => peerMark?.mark)?.peerMark,
+  };
+}
+
+/** The first checkpoint with the highest such mark; undefined if none has one. */
+function withHighest(
+  checkpoints: readonly Checkpoint[],
+  markOf: (checkpoint: Checkpoint) => number | undefined,
+): Checkpoint | undefined {
+  let found: Checkpoint | undefined;
+  let highest = -1;
+  for (const checkpoint of checkpoints) {
+    const mark = markOf(checkpoint) ?? -1;
+    if (mark > highest) [found, highest] = [checkpoint, mark];
   }
-  return { ...newest, mark, storedMark, peerMark };
+  return found;
 }
 
 /** Whether a site (first checkpoint) has a lower mark than its peer (second checkpoint) has seen from it. */

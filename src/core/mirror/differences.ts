@@ -52,17 +52,16 @@ export function liveVersions(record: KvRecord | undefined, now: HlcTimestamp): r
 
 /** Compares only live versions, because each site collects tombstones and expired values at its own pace. */
 export function haveSameValues({ local, peer }: RecordPair, now: HlcTimestamp): boolean {
-  const [ours, theirs] = [liveVersions(local, now), liveVersions(peer, now)];
+  const ours = liveVersions(local, now);
+  const theirs = liveVersions(peer, now);
+  return ours.length === theirs.length && ours.every((a) => theirs.some((b) => isSameValue(a, b)));
+}
+
+function isSameValue(a: Version, b: Version): boolean {
   return (
-    ours.length === theirs.length &&
-    ours.every((a) =>
-      theirs.some(
-        (b) =>
-          isSameWrite(a, b) &&
-          a.expiresAt === b.expiresAt &&
-          equalBytes(a.content?.value ?? EMPTY_BYTES, b.content?.value ?? EMPTY_BYTES),
-      ),
-    )
+    isSameWrite(a, b) &&
+    a.expiresAt === b.expiresAt &&
+    equalBytes(a.content?.value ?? EMPTY_BYTES, b.content?.value ?? EMPTY_BYTES)
   );
 }
 

@@ -52,13 +52,11 @@ export function needsLocalRecord(
   { start, fence, pruneUpTo }: InboundLimits,
 ): boolean {
   if (record.mode === "lww") return record.timestamp > start && record.timestamp <= fence;
-  return (
-    record.lastWriteAt > start &&
-    (record.lastWriteAt <= fence ||
-      // Without a local record, this gives all of the record's values up to the fence.
-      staleSiblings(record, undefined, fence).length > 0 ||
-      prunableEntries(record, pruneUpTo).length > 0)
-  );
+  if (record.lastWriteAt <= start) return false;
+  if (record.lastWriteAt <= fence) return true;
+  // Without a local record, `staleSiblings` gives all of the record's values up to the fence.
+  const hasValuesUpToFence = staleSiblings(record, undefined, fence).length > 0;
+  return hasValuesUpToFence || prunableEntries(record, pruneUpTo).length > 0;
 }
 
 /**
@@ -72,15 +70,21 @@ export function filterInbound(
   local: KvRecord | undefined,
   inbound: InboundLimits,
 ): FilteredRecord {
-  if (record.mode === "siblings")
-    return filterSiblings(key, record, local?.mode === "siblings" ? local : undefined, inbound);
-  if (record.timestamp > inbound.fence) return { record, unknown: [] };
+  if (record.mode === "lww") return filterLww(record, local, inbound);
+  return filterSiblings(key, record, local?.mode === "siblings" ? local : undefined, inbound);
+}
+
+function filterLww(
+  record: LwwRecord,
+  local: KvRecord | undefined,
+  { start, fence }: InboundLimits,
+): FilteredRecord {
+  if (record.timestamp > fence) return { record, unknown: [] };
+  if (record.timestamp <= start) return NOTHING;
   // Up to the fence, a tombstone or an expired value is of no use to a site that has no record of the key.
   const isNewer =
-    local === undefined ? !hasNoValue(record, inbound.fence) : record.timestamp > local.timestamp;
-  return isNewer && record.timestamp > inbound.start
-    ? { record, unknown: record.versions }
-    : NOTHING;
+    local === undefined ? !hasNoValue(record, fence) : record.timestamp > local.timestamp;
+  return isNewer ? { record, unknown: record.versions } : NOTHING;
 }
 
 function filterSiblings(
@@ -98,10 +102,8 @@ function filterSiblings(
       !value.isDeadAt(fence) &&
       !isSuperseded(value, local?.entries ?? []),
   );
-  const supersedesLocal = (entries: readonly ActorEntry[]): boolean =>
-    local?.siblings.some((value) => isSuperseded(value, entries)) === true;
   // An old record is dropped unless it brings a value that may be a late write, or supersedes a local one.
-  if (record.lastWriteAt <= fence && unknown.length === 0 && !supersedesLocal(record.entries))
+  if (record.lastWriteAt <= fence && unknown.length === 0 && !supersedesAny(record.entries, local))
     return NOTHING;
   // The other missing values are known to be obsolete, and are left out so that they do not come back.
   const omitted = missing.filter((value) => !unknown.includes(value));
@@ -109,7 +111,10 @@ function filterSiblings(
   // A record without `prunedUpTo` does not say when its entries were superseded, so it cannot be pruned. Nor may
   // pruning remove an entry that is still needed: if a late write B superseded A, and this site still has A, then only
   // the entry of A's actor makes the merge drop A.
-  if (remaining.prunedUpTo === undefined || supersedesLocal(prunableEntries(remaining, pruneUpTo)))
+  if (
+    remaining.prunedUpTo === undefined ||
+    supersedesAny(prunableEntries(remaining, pruneUpTo), local)
+  )
     return { record: remaining, unknown };
   // `prunedUpTo` makes merges leave out the entries superseded by then, so it must be this site's watermark. Client
   // writes normally set it, but a read-only site has none.
@@ -128,6 +133,10 @@ function prunableEntries(
   pruneUpTo: HlcTimestamp = NO_TIMESTAMP,
 ): readonly ActorEntry[] {
   return entries.filter(({ supersededAt }) => (supersededAt ?? Infinity) <= pruneUpTo);
+}
+
+function supersedesAny(entries: readonly ActorEntry[], local: SiblingsRecord | undefined): boolean {
+  return local !== undefined && local.siblings.some((value) => isSuperseded(value, entries));
 }
 
 /** An entry supersedes its actor's versions up to the timestamp `discarded`. */

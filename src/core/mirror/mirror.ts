@@ -259,18 +259,15 @@ export function keyWatermark(
 /** @throws KvError `bucket-not-ready` if the copy is incomplete, so that existing keys would appear absent */
 export function checkReadable({ mirrors }: MirrorConfig, bucket: BucketName): void {
   const mirror = mirrors?.get(bucket);
-  if (mirror === undefined) return;
-  const { phase, collected, peerUrls } = mirror;
-  // Reads fail in `clearing`, in `copying`, and in `joining` for the first time. A site that joins for a reseed
-  // (`collected` is set) can still serve its old copy.
-  if (
-    phase !== "clearing" &&
-    phase !== "copying" &&
-    (phase !== "joining" || collected !== undefined)
-  )
-    return;
-  const detail = `bucket '${bucket}' is still being copied from ${peerUrls.join(", ")}; use that site until 'kv mirror status' shows that the copy is complete`;
+  if (mirror === undefined || hasReadableCopy(mirror)) return;
+  const detail = `bucket '${bucket}' is still being copied from ${mirror.peerUrls.join(", ")}; use that site until 'kv mirror status' shows that the copy is complete`;
   throw new KvError("bucket-not-ready", detail);
+}
+
+function hasReadableCopy({ phase, collected }: Mirror): boolean {
+  // A site that joins for a reseed (`collected` is set) can still serve its old copy. On its first join it has none.
+  if (phase === "joining") return collected !== undefined;
+  return phase !== "clearing" && phase !== "copying";
 }
 
 /** @throws KvError `bucket-read-only` with this outcome */

@@ -38,42 +38,48 @@ export function obstacleOf(
   local: Mirror,
   peer: Mirror | undefined,
 ): string | undefined {
-  // One of the sites was restored from older data directories.
-  const restore = restoreProblem(bucket, local, peer);
-  if (restore !== undefined) return restore;
-  if (peer?.id === local.id) return "the peer's address is this cluster's own";
-  // No `id` matches, and this site does not recognise the peer. If the peer recognises this `site`, the mirror was
-  // added again here.
-  if (peer !== undefined && peer.peerId !== local.id && !isOrigin(local, peer))
-    return isOrigin(peer, local)
-      ? readdedText(bucket, peer, "there")
-      : unrelatedPeerText(bucket, local);
+  const restoreOrWrongPeer =
+    restoreProblem(bucket, local, peer) ?? (peer && wrongPeerProblem(bucket, local, peer));
+  if (restoreOrWrongPeer !== undefined) return restoreOrWrongPeer;
   const reseed = reseedAdvice(bucket);
   if (local.phase === "diverged")
     return `this site may have writes that the peer lacks; ${reseed} here to save them and follow the peer, or 'kv mirror rm ${bucket} --yes' to continue without it`;
-  // This site's join completes by itself, unless the source is paired with a third site.
-  if (local.phase === "joining" && peer?.id === local.peerId)
-    return peer !== undefined && isPairedElsewhere(peer, local)
-      ? pairedElsewhereText(bucket, peer)
-      : undefined;
+  if (local.phase === "joining" && peer?.id === local.peerId) {
+    // This site's join completes by itself, unless the source is paired with a third site.
+    const isBlocked = peer !== undefined && isPairedElsewhere(peer, local);
+    return isBlocked ? pairedElsewhereText(bucket, peer) : undefined;
+  }
   // If the peer's join is blocked, the branch above reports that at the peer.
   if (peer?.phase === "joining") return undefined;
   if (peer?.phase === "diverged") return `the peer has diverged; ${reseed} there`;
-  // A site keeps tombstones until the other one has them. If they take too much space, it discards them (detaches).
-  if (local.isDetached || peer?.isDetached === true) {
-    const site = local.isDetached ? "this site" : "the peer";
-    const where = local.role === "two-way" ? "at one of the sites" : "at the target";
-    return `${site} has discarded tombstones that the other one lacks; ${reseed} ${where}`;
-  }
-  if (peer === undefined) return undefined;
-  // The sites belong together, but one no longer names the other's current `id`. Either the peer's mirror was added
-  // again and has a new one, or (next case) the peer has been paired with another mirror.
+  if (local.isDetached || peer?.isDetached === true) return detachedText(bucket, local);
+  return peer && pairingProblem(bucket, local, peer);
+}
+
+/** The peer's address leads to this cluster itself, or to a mirror that this site does not know. */
+function wrongPeerProblem(bucket: string, local: Mirror, peer: Mirror): string | undefined {
+  if (peer.id === local.id) return "the peer's address is this cluster's own";
+  if (peer.peerId === local.id || isOrigin(local, peer)) return undefined;
+  // If the peer recognises this `site`, although no `id` matches, the mirror was added again here.
+  if (isOrigin(peer, local)) return readdedText(bucket, peer, "there");
+  return unrelatedPeerText(bucket, local);
+}
+
+/** A site keeps tombstones until the other one has them. If they take too much space, it discards them (detaches). */
+function detachedText(bucket: string, local: Mirror): string {
+  const site = local.isDetached ? "this site" : "the peer";
+  const where = local.role === "two-way" ? "at one of the sites" : "at the target";
+  return `${site} has discarded tombstones that the other one lacks; ${reseedAdvice(bucket)} ${where}`;
+}
+
+/** The sites belong together, but one no longer names the other's current `id`, or both are sources. */
+function pairingProblem(bucket: string, local: Mirror, peer: Mirror): string | undefined {
   if (local.peerId !== peer.id) return readdedText(bucket, local, "here");
   if (peer.peerId !== local.id)
     return `the peer's mirror no longer follows this site; its peer is ${peer.peerUrls.join(", ")}. To continue without it, run 'kv mirror rm ${bucket} --yes' here, which keeps the keys`;
   // Every promotion raises the epoch. With equal epochs, neither source supersedes the other.
   if (local.role === "source" && peer.role === "source" && local.epoch === peer.epoch)
-    return `both sites were promoted; ${reseed} at the one that should follow`;
+    return `both sites were promoted; ${reseedAdvice(bucket)} at the one that should follow`;
   return undefined;
 }
 

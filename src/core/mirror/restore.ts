@@ -22,10 +22,10 @@ export function canCatchUp(
   properties: BucketProperties | undefined,
   peer: SiteState,
 ): boolean {
-  if (local.role !== "target" || !isReceiving(local) || !arePaired(local, peer.mirror))
-    return false;
+  if (local.role !== "target" || peer.mirror.role !== "source") return false;
+  if (!isReceiving(local) || !arePaired(local, peer.mirror)) return false;
   // If the restore took this site from revision 7 back to 5, the source would ignore its next two changes as stale.
-  if (local.revision < peer.mirror.peerRevision || peer.mirror.role !== "source") return false;
+  if (local.revision < peer.mirror.peerRevision) return false;
   // The source keeps every tombstone above `peerFence` for this site, and this site has everything up to `watermark`.
   if (watermark >= peer.mirror.peerFence) return true;
   // What follows assumes that this site catches up soon, but an operator may leave the mirror paused for any time.
@@ -70,14 +70,26 @@ export function restoreProblem(
   const isHere = needsOperator(local);
   if (!isHere && local.isPeerRestored !== true) return undefined;
   if (peer !== undefined && peer.id !== local.peerId) return undefined;
-  const [site, atRestored, atOther, other] = isHere
-    ? ["this site", "here", "at the peer", peer]
-    : ["the peer", "at the peer", "here", local];
-  const promote = `'kv mirror promote ${bucket} --force --yes' ${atOther} if that site is read-only, then `;
-  // The usual advice is to reseed the restored site from the other one. That is unsafe if the other one was itself
-  // getting a new copy: it may have only part of the keys, yet still have later writes that it has not deleted.
-  const advice = ["joining", "clearing", "copying"].includes(other?.phase ?? "")
-    ? `the copy ${atOther} was being made or replaced, so either site may lack keys. Run 'kv mirror rm ${bucket} --yes' at both sites, which keeps their keys, compare them, and add the mirror again with --replace at the one that should follow`
-    : `run ${local.role === "two-way" ? "" : promote}'kv mirror reseed ${bucket} --save FILE --yes' ${atRestored}, and re-apply the unreplicated writes from its file`;
+  const site = isHere ? "this site" : "the peer";
+  const atRestored = isHere ? "here" : "at the peer";
+  const atOther = isHere ? "at the peer" : "here";
+  const other = isHere ? peer : local;
+
+  const reseed = `'kv mirror reseed ${bucket} --save FILE --yes' ${atRestored}, and re-apply the unreplicated writes from its file`;
+  let advice: string;
+  if (isGettingNewCopy(other)) {
+    // A reseed from that site is unsafe: it may have only part of the keys, yet still have later writes that it has
+    // not deleted.
+    advice = `the copy ${atOther} was being made or replaced, so either site may lack keys. Run 'kv mirror rm ${bucket} --yes' at both sites, which keeps their keys, compare them, and add the mirror again with --replace at the one that should follow`;
+  } else if (local.role === "two-way") {
+    advice = `run ${reseed}`;
+  } else {
+    advice = `run 'kv mirror promote ${bucket} --force --yes' ${atOther} if that site is read-only, then ${reseed}`;
+  }
   return `${site} was restored from older data directories, and lacks later writes; ${advice}. See 'Restored sites' in docs/operate/failover.md`;
+}
+
+function isGettingNewCopy(mirror: Mirror | undefined): boolean {
+  const phase = mirror?.phase;
+  return phase === "joining" || phase === "clearing" || phase === "copying";
 }

@@ -62,20 +62,25 @@ export function reactionTo(local: Mirror, peer: Mirror): Reaction | undefined {
     return isWritable(local) ? "accept" : undefined;
   }
   if (peer.id !== local.peerId) return undefined;
-  // The peer has become active in reaction to this site's current phase, and not to an earlier one.
-  const isResponse = peer.peerRevision === local.revision && peer.phase === "active";
-  if (local.phase === "joining") return isResponse ? "clear" : undefined;
+  if (local.phase === "joining") return isResponseTo(local, peer) ? "clear" : undefined;
   if (local.phase === "clearing" || local.phase === "diverged") return undefined;
-  if (peer.epoch > local.epoch) {
-    // The peer has moved on. Unless this site has handed over to it, this site may have writes that the peer lacks.
-    const isHandover = local.phase === "demoting" && isResponse && peer.epoch === local.epoch + 1;
-    return isHandover ? "follow" : "diverge";
-  }
+  // The peer has moved on. Unless this site has handed over to it, this site may have writes that the peer lacks.
+  if (peer.epoch > local.epoch) return hasHandedOver(local, peer) ? "follow" : "diverge";
   if (peer.epoch < local.epoch || local.role !== "source") return undefined;
   // This is the source, in the peer's epoch. The peer's state is newer than the one that started a demotion, and has
   // no new epoch, so that promotion did not complete.
   if (local.phase === "demoting") return "cancel-demotion";
   return peer.phase === "promoting" && canReplicate(local, peer) ? "demote" : undefined;
+}
+
+/** Whether the peer has become active in reaction to this site's current phase, and not to an earlier one. */
+function isResponseTo(local: Mirror, peer: Mirror): boolean {
+  return peer.phase === "active" && peer.peerRevision === local.revision;
+}
+
+/** Whether the peer has completed the planned promotion for which this site is demoting. */
+function hasHandedOver(local: Mirror, peer: Mirror): boolean {
+  return local.phase === "demoting" && isResponseTo(local, peer) && peer.epoch === local.epoch + 1;
 }
 
 export function arePaired(local: Mirror, peer: Mirror): boolean {
@@ -164,15 +169,12 @@ function floorAbove(
   { mirror: peer, properties, timestamp: peerTimestamp }: SiteState,
   ceiling?: HlcTimestamp,
 ): HlcTimestamp {
+  let floor = highest(local.timestampFloor);
+  if (properties.mode === "strong") floor = highest(floor, peerTimestamp, ceiling);
   // These peers receive on top of their own writes (`inboundFrom`). A new target's fence starts at 0 instead.
   const peerMayDrop = peer.role === "two-way" || peer.phase === "demoting";
-  const highestToken =
-    properties.mode === "strong" ? highest(peerTimestamp, ceiling) : NO_TIMESTAMP;
-  return highest(
-    local.timestampFloor,
-    highestToken,
-    ...(peerMayDrop ? [peerTimestamp, peer.inbound?.start] : []),
-  );
+  if (peerMayDrop) floor = highest(floor, peerTimestamp, peer.inbound?.start);
+  return floor;
 }
 
 /** Accepts a joining peer in a new epoch. From now on, this site keeps its tombstones until the peer has them. */
