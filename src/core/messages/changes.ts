@@ -2,10 +2,10 @@ import { copyBytes } from "../encoding/bytes.ts";
 import { DecodeError, type ByteReader, type ByteWriter } from "../encoding/codec.ts";
 import type { HlcTimestamp } from "../hlc.ts";
 import { isBucketName, KEY_BYTES_MAX, type Key } from "../ids.ts";
-import { PARTITION_COUNT } from "../partition.ts";
 import { recordKey, type PlacedBucket } from "../record-key.ts";
 import { recordOf, type KvRecord } from "../version/record.ts";
 import { readPartitionSegments } from "./list.ts";
+import { BITMAP_BYTES, partitionsInBitmap, writePartitionBitmap } from "./partition-bitmap.ts";
 
 // The `log` request, with which the coordinator of a change feed reads one member's change log, and its response. Each
 // member numbers its log entries by itself, so a position is valid only for one data directory. See
@@ -79,7 +79,6 @@ export interface LogResponse {
 
 /** By their codes on the wire. */
 const POSITION_KINDS = ["known", "end", "none"] as const;
-const BITMAP_BYTES = PARTITION_COUNT / 8;
 // The request's flags.
 const WITH_METADATA = 1;
 /** Requires the feature `partition-keys`. */
@@ -110,9 +109,8 @@ export function encodeLogRequest(writer: ByteWriter, request: LogRequest): void 
       (partitionSegments === undefined ? 0 : HAS_SEGMENTS),
   );
   if (partitionSegments !== undefined) writer.u8(partitionSegments);
-  // The codes are indices into `POSITION_KINDS`: 0 for a known position, 1 for `end`, and 2 for none.
-  if (typeof position !== "object") return writer.u8(position === "end" ? 1 : 2);
-  writer.u8(0);
+  if (typeof position !== "object") return writer.u8(POSITION_KINDS.indexOf(position ?? "none"));
+  writer.u8(POSITION_KINDS.indexOf("known"));
   writer.shortText(position.directory);
   writer.u64(position.number);
 }
@@ -129,19 +127,14 @@ export function decodeLogRequest(reader: ByteReader): LogRequest {
   const partitionSegments =
     (flags & HAS_SEGMENTS) === 0 ? undefined : readPartitionSegments(reader);
   const kind = POSITION_KINDS[reader.u8()];
-  const position =
-    kind === "known"
-      ? { directory: reader.shortText(), number: reader.u64() }
-      : kind === "end"
-        ? "end"
-        : undefined;
+  let position: LogRequest["position"];
+  if (kind === "known") position = { directory: reader.shortText(), number: reader.u64() };
+  if (kind === "end") position = "end";
   reader.finish();
   if (!isBucketName(bucket) || kind === undefined)
     throw new DecodeError("invalid change log request");
-  if (
-    prefix.length > KEY_BYTES_MAX ||
-    entriesMax > (withMetadata ? LOG_ENTRIES_MAX : LOG_NAMES_MAX)
-  ) {
+  const entriesLimit = withMetadata ? LOG_ENTRIES_MAX : LOG_NAMES_MAX;
+  if (prefix.length > KEY_BYTES_MAX || entriesMax > entriesLimit) {
     throw new DecodeError("invalid page of changes");
   }
   return {
@@ -167,11 +160,7 @@ export function encodeLogPage(writer: ByteWriter, response: LogResponse): void {
     writer.u8(ended ? ENDED : CONTINUES);
     writer.u64(through);
   }
-  const bitmap = new Uint8Array(BITMAP_BYTES);
-  for (const partition of counts) {
-    bitmap[partition >> 3] = (bitmap[partition >> 3] ?? 0) | (1 << (partition & 7));
-  }
-  writer.bytes(bitmap);
+  writePartitionBitmap(writer, counts);
   for (const { number, key, metadata } of entries) {
     writer.u64(number);
     writer.u16(key.length);
@@ -194,11 +183,7 @@ export function decodeLogPage(reader: ByteReader, request: LogRequest): LogRespo
   const kind = reader.u8();
   if (kind !== LOST && kind !== ENDED && kind !== CONTINUES) throw new DecodeError("invalid page");
   const through = kind === LOST ? undefined : reader.u64();
-  const bitmap = reader.bytes(BITMAP_BYTES);
-  const counts = new Set<number>();
-  for (let partition = 0; partition < PARTITION_COUNT; partition++) {
-    if (((bitmap[partition >> 3] ?? 0) >> (partition & 7)) & 1) counts.add(partition);
-  }
+  const counts = new Set(partitionsInBitmap(reader.bytes(BITMAP_BYTES)));
   const entries: LogEntry[] = [];
   while (!reader.ended) {
     const number = reader.u64();

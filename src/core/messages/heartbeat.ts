@@ -132,15 +132,6 @@ const FLAG_CONFIG_IN_EFFECT = 32;
 const FLAG_LAGGING = 64;
 /** Sent only to coordinator-only nodes. */
 const FLAG_WANTS_REPORT = 128;
-const FLAGS_KNOWN =
-  FLAG_RESYNCHRONISING |
-  FLAG_READ_ONLY |
-  FLAG_TRANSFERRING |
-  FLAG_CLAIMS |
-  FLAG_VERSION_WITHHELD |
-  FLAG_CONFIG_IN_EFFECT |
-  FLAG_LAGGING |
-  FLAG_WANTS_REPORT;
 
 /**
  * The encoding, with sizes in bytes. A directory is: directoryId, 8 | startEpoch, 4 | position, 8.
@@ -258,7 +249,6 @@ export function decodeHeartbeatResponse(payload: Uint8Array): HeartbeatResponse 
   const configVersion = reader.u32();
   const wallMs = reader.u64();
   const flags = reader.u8();
-  if ((flags & ~FLAGS_KNOWN) !== 0) throw new DecodeError("unknown flags");
   const read = (): HlcTimestamp => reader.u64() as HlcTimestamp;
   const watermark = { fence: read(), compared: read(), local: read(), highestFence: read() };
   const drain = reader.ended ? undefined : decodeDrainReport(reader);

@@ -3,11 +3,11 @@ import { copyBytes, EMPTY_BYTES } from "../encoding/bytes.ts";
 import { DecodeError, type ByteReader, type ByteWriter } from "../encoding/codec.ts";
 import type { HlcTimestamp } from "../hlc.ts";
 import { isBucketName, KEY_BYTES_MAX, type Key } from "../ids.ts";
-import { PARTITION_COUNT } from "../partition.ts";
 import { isWithin, orderOf, type KeyRange } from "../listing/key-range.ts";
 import { LIST_ENTRIES_MAX, type OrderedPage, type PageEntry } from "../listing/merge-pages.ts";
 import { partitionOfRecordKey, recordKey, type RecordKey } from "../record-key.ts";
 import { recordOf, type KvRecord } from "../version/record.ts";
+import { BITMAP_BYTES, partitionsInBitmap, writePartitionBitmap } from "./partition-bitmap.ts";
 
 // The `list` request, with which the coordinator of a listing reads a range of keys from one replica, and the page that
 // the replica returns. Keys are placed by hash, so a range spans many partitions. The request names those to search.
@@ -81,7 +81,6 @@ const HAS_BEFORE = 16;
 const HAS_SEGMENTS = 32;
 const WITH_WORK = 64;
 const WARMS_CACHE = 128;
-const BITMAP_BYTES = PARTITION_COUNT / 8;
 /** The length fields before an entry's key (2 bytes) and record (4). */
 const LENGTHS_BYTES = 6;
 
@@ -107,11 +106,7 @@ export function encodeList(writer: ByteWriter, request: ListRequest): void {
   );
   if (before !== undefined) writeKey(writer, before);
   if (partitionSegments !== undefined) writer.u8(partitionSegments);
-  const bitmap = new Uint8Array(BITMAP_BYTES);
-  for (const partition of partitions) {
-    bitmap[partition >> 3] = (bitmap[partition >> 3] ?? 0) | (1 << (partition & 7));
-  }
-  writer.bytes(bitmap);
+  writePartitionBitmap(writer, partitions);
   if (aliveAt !== undefined) writer.u64(aliveAt);
   for (const key of keys ?? []) writeKey(writer, key);
 }
@@ -147,7 +142,8 @@ export function decodeList(reader: ByteReader, selection: ListSelection): ListRe
     after: after.length === 0 ? undefined : (after as Key),
     ...extensions,
   };
-  const partitions = partitionsOf(bitmap);
+  const partitions = partitionsInBitmap(bitmap);
+  if (partitions.length === 0) throw new DecodeError("no partitions requested");
   const request = {
     range,
     partitions,
@@ -161,8 +157,7 @@ export function decodeList(reader: ByteReader, selection: ListSelection): ListRe
   if (aliveAt !== undefined) return Object.assign(request, { aliveAt });
   if (keys === undefined) return request;
   if (keys.length !== entriesMax) throw new DecodeError("wrong number of keys");
-  // Only for its check: it throws if a key is outside the range or the partitions.
-  for (const key of keys) addressIn({ range, partitions: new Set(partitions) }, key);
+  for (const key of keys) checkedRecordKey({ range, partitions: new Set(partitions) }, key);
   return { ...request, keys };
 }
 
@@ -185,15 +180,6 @@ export function readPartitionSegments(reader: ByteReader): number {
   throw new DecodeError("invalid number of partition segments");
 }
 
-function partitionsOf(bitmap: Uint8Array): readonly number[] {
-  const partitions: number[] = [];
-  for (let partition = 0; partition < PARTITION_COUNT; partition++) {
-    if (((bitmap[partition >> 3] ?? 0) >> (partition & 7)) & 1) partitions.push(partition);
-  }
-  if (partitions.length === 0) throw new DecodeError("no partitions requested");
-  return partitions;
-}
-
 /** Bytes that an entry takes in a page. */
 export function listEntryBytes({ key, value }: PageEntry<KvRecord>): number {
   return LENGTHS_BYTES + key.length + value.bytes.length;
@@ -206,8 +192,11 @@ export function encodeListPage(
   writer.u64(clock);
   if (scanned !== undefined) writer.u32(scanned);
   if (ended) writer.u8(PAGE_ENDS);
-  else writer.u8(through === undefined ? PAGE_CONTINUES : PAGE_HAS_THROUGH);
-  if (!ended && through !== undefined) writeKey(writer, through);
+  else if (through === undefined) writer.u8(PAGE_CONTINUES);
+  else {
+    writer.u8(PAGE_HAS_THROUGH);
+    writeKey(writer, through);
+  }
   for (const { key, value, valueBytes } of entries) {
     writeKey(writer, key);
     writer.u32(value.bytes.length);
@@ -238,8 +227,8 @@ export function decodeListPage(reader: ByteReader, request: ListRequest): ListRe
   const entries: PageEntry<KvRecord>[] = [];
   while (!reader.ended) {
     const entry = decodeEntry(reader, requested);
-    const before = entries.at(-1)?.key;
-    if (before !== undefined && order(before, entry.key) >= 0) {
+    const previous = entries.at(-1)?.key;
+    if (previous !== undefined && order(previous, entry.key) >= 0) {
       throw new DecodeError("keys out of order");
     }
     entries.push(request.withSizes === true ? { ...entry, valueBytes: reader.u32() } : entry);
@@ -263,14 +252,14 @@ interface RequestedKeys {
 
 function decodeEntry(reader: ByteReader, requested: RequestedKeys): PageEntry<KvRecord> {
   const key = readKey(reader);
-  const address = addressIn(requested, key);
-  return { key, value: recordOf(address, copyBytes(reader.bytes(reader.u32()))) };
+  const storageKey = checkedRecordKey(requested, key);
+  return { key, value: recordOf(storageKey, copyBytes(reader.bytes(reader.u32()))) };
 }
 
-/** @throws DecodeError */
-function addressIn({ range, partitions }: RequestedKeys, key: Key): RecordKey {
-  const address = recordKey(range.bucket, key, range.partitionSegments);
-  if (partitions.has(partitionOfRecordKey(address)) && isWithin(range, key)) return address;
+/** @throws DecodeError if the key is outside the range or the partitions */
+function checkedRecordKey({ range, partitions }: RequestedKeys, key: Key): RecordKey {
+  const storageKey = recordKey(range.bucket, key, range.partitionSegments);
+  if (partitions.has(partitionOfRecordKey(storageKey)) && isWithin(range, key)) return storageKey;
   throw new DecodeError("key that was not requested");
 }
 

@@ -112,9 +112,9 @@ const FLAG_EFFECTS = 128;
  * as in 0.7.0.
  */
 const SECOND_FLAGS_MARK = 128;
-const MORE_SENT_AFTER = 1;
-const MORE_RETRY = 2;
-const MORE_MUST_NOT_GROW = 4;
+const SECOND_FLAG_SENT_AFTER = 1;
+const SECOND_FLAG_RETRY = 2;
+const SECOND_FLAG_MUST_NOT_GROW = 4;
 /** Keeps `sentAfter` positive: a client may have sent its request before the sequencer started. */
 const SENT_AFTER_BIAS_MS = 2 ** 48;
 
@@ -140,7 +140,7 @@ const STEP_MARK = 0xffff;
 /**
  * Appends what follows the key. Sizes are in bytes:
  *
- *     flags, 1 | [more flags, 1] | W, 1 | [sentAfter, 8] | write id | [content type] | [content encoding] |
+ *     flags, 1 | [second flags, 1] | W, 1 | [sentAfter, 8] | write id | [content type] | [content encoding] |
  *     [TTL, 8] | [context] | [condition] | [step] | [update] | [value] | CRC-32 of the key and all of these
  *
  * Flags say which optional fields are present. `FLAG_EFFECTS` announces the update, which may be empty, and `STEP_MARK`
@@ -150,27 +150,14 @@ const STEP_MARK = 0xffff;
  * The checksum is needed because the value is not yet part of a record, which has its own.
  */
 export function encodeSequencerRequest(writer: ByteWriter, request: SequencerRequest): void {
-  const { intent, content, ttlSeconds, context } = request;
+  const { intent, content, ttlSeconds, context, sentAfter } = request;
   const condition = intent === "write" ? request.condition : CONDITIONS[intent];
   const withEffects =
     request.withEffects === true || (request.update ?? request.step) !== undefined;
   const start = writer.length;
-  writer.u8(
-    (content === undefined ? FLAG_NO_CONTENT : 0) |
-      (content?.contentType === undefined ? 0 : FLAG_CONTENT_TYPE) |
-      (content?.contentEncoding === undefined ? 0 : FLAG_CONTENT_ENCODING) |
-      (ttlSeconds === undefined ? 0 : FLAG_TTL) |
-      (request.durability === "async" ? FLAG_ASYNC : 0) |
-      (context === undefined ? 0 : FLAG_CONTEXT) |
-      (condition === undefined ? 0 : FLAG_CONDITION) |
-      (withEffects ? FLAG_EFFECTS : 0),
-  );
-  const { sentAfter } = request;
-  const more =
-    (sentAfter === undefined ? 0 : MORE_SENT_AFTER) |
-    (sentAfter !== undefined && request.isRetry === true ? MORE_RETRY : 0) |
-    (request.mustNotGrow === true ? MORE_MUST_NOT_GROW : 0);
-  if (more !== 0) writer.u8(SECOND_FLAGS_MARK | more);
+  writer.u8(flagsOf(request, condition, withEffects));
+  const secondFlags = secondFlagsOf(request);
+  if (secondFlags !== 0) writer.u8(SECOND_FLAGS_MARK | secondFlags);
   writer.u8(request.w);
   if (sentAfter !== undefined) writer.u64(Math.floor(sentAfter) + SENT_AFTER_BIAS_MS);
   writer.shortText(request.identity.writeId);
@@ -185,31 +172,56 @@ export function encodeSequencerRequest(writer: ByteWriter, request: SequencerReq
   writeChecksum(writer, request.key, start);
 }
 
+function flagsOf(
+  { content, ttlSeconds, durability, context }: SequencerRequest,
+  condition: Condition | undefined,
+  withEffects: boolean,
+): number {
+  return (
+    (content === undefined ? FLAG_NO_CONTENT : 0) |
+    (content?.contentType === undefined ? 0 : FLAG_CONTENT_TYPE) |
+    (content?.contentEncoding === undefined ? 0 : FLAG_CONTENT_ENCODING) |
+    (ttlSeconds === undefined ? 0 : FLAG_TTL) |
+    (durability === "async" ? FLAG_ASYNC : 0) |
+    (context === undefined ? 0 : FLAG_CONTEXT) |
+    (condition === undefined ? 0 : FLAG_CONDITION) |
+    (withEffects ? FLAG_EFFECTS : 0)
+  );
+}
+
+function secondFlagsOf({ sentAfter, isRetry, mustNotGrow }: SequencerRequest): number {
+  return (
+    (sentAfter === undefined ? 0 : SECOND_FLAG_SENT_AFTER) |
+    (sentAfter !== undefined && isRetry === true ? SECOND_FLAG_RETRY : 0) |
+    (mustNotGrow === true ? SECOND_FLAG_MUST_NOT_GROW : 0)
+  );
+}
+
 /** @throws DecodeError */
 export function decodeSequencerRequest(bytes: Uint8Array, key: RecordKey): SequencerRequest {
   if (!hasValidChecksum(key, bytes)) throw new DecodeError("corrupt sequencer request");
   const reader = new ByteReader(bytes, 0, bytes.length - CHECKSUM_BYTES);
   const flags = reader.u8();
-  const second = reader.u8();
-  const more = second & SECOND_FLAGS_MARK ? second : 0;
-  const w = more === 0 ? second : reader.u8();
-  const sentAfter = more & MORE_SENT_AFTER ? reader.u64() - SENT_AFTER_BIAS_MS : undefined;
+  const secondByte = reader.u8();
+  const hasSecondFlags = (secondByte & SECOND_FLAGS_MARK) !== 0;
+  const secondFlags = hasSecondFlags ? secondByte : 0;
+  const w = hasSecondFlags ? reader.u8() : secondByte;
+  const sentAfter =
+    secondFlags & SECOND_FLAG_SENT_AFTER ? reader.u64() - SENT_AFTER_BIAS_MS : undefined;
   const writeId = reader.shortText() as WriteId;
   const contentType = flags & FLAG_CONTENT_TYPE ? reader.shortText() : undefined;
   const contentEncoding = flags & FLAG_CONTENT_ENCODING ? reader.shortText() : undefined;
   const withEffects = (flags & FLAG_EFFECTS) !== 0;
   const ttlSeconds = flags & FLAG_TTL ? (reader.u64() * ttlUnitMs(withEffects)) / 1_000 : undefined;
   const context = flags & FLAG_CONTEXT ? readContext(reader) : undefined;
-  const decoded = flags & FLAG_CONDITION ? (readJson(reader) as Condition) : undefined;
+  const sentCondition = flags & FLAG_CONDITION ? (readJson(reader) as Condition) : undefined;
   const step = withEffects ? readStep(reader) : undefined;
   const update = withEffects ? (readJson(reader) as Update | undefined) : undefined;
-  const intent = decoded === undefined ? "write" : intentOf(decoded);
-  const condition = intent === "write" ? decoded : undefined;
+  const intent = sentCondition === undefined ? "write" : intentOf(sentCondition);
+  const condition = intent === "write" ? sentCondition : undefined;
+  let content: Content | undefined;
   if (flags & FLAG_NO_CONTENT) reader.finish();
-  const content =
-    flags & FLAG_NO_CONTENT
-      ? undefined
-      : { value: copyBytes(reader.rest()), contentType, contentEncoding };
+  else content = { value: copyBytes(reader.rest()), contentType, contentEncoding };
   const durability = flags & FLAG_ASYNC ? "async" : "sync";
   const identity = writeIdentity({ writeId, content, ttlSeconds, update });
   return {
@@ -225,8 +237,8 @@ export function decodeSequencerRequest(bytes: Uint8Array, key: RecordKey): Seque
     update,
     withEffects,
     sentAfter,
-    isRetry: sentAfter === undefined ? undefined : (more & MORE_RETRY) !== 0,
-    mustNotGrow: more & MORE_MUST_NOT_GROW ? true : undefined,
+    isRetry: sentAfter === undefined ? undefined : (secondFlags & SECOND_FLAG_RETRY) !== 0,
+    mustNotGrow: secondFlags & SECOND_FLAG_MUST_NOT_GROW ? true : undefined,
     step,
   };
 }

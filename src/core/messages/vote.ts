@@ -141,18 +141,18 @@ function encodeHistory(writer: ByteWriter, { knownMs, writes }: HistoryReport): 
   writer.u8(VOTE_WITH_HISTORY);
   writer.varint(Math.floor(knownMs));
   writer.varint(writes.length);
-  for (const write of writes) {
-    const state =
-      write === undefined ? WRITE_ABSENT : write.isDecided ? WRITE_DECIDED : WRITE_STORED;
-    const counter = write?.counter;
-    writer.u8(
-      counter === undefined ? state : state | HAS_COUNTER | (counter < 0 ? IS_NEGATIVE : 0),
-    );
-    if (write === undefined) continue;
-    writer.u64(write.timestamp);
-    writer.u32(write.contentHash);
-    if (counter !== undefined) writer.varint(Math.abs(counter));
-  }
+  for (const write of writes) encodePastWrite(writer, write);
+}
+
+function encodePastWrite(writer: ByteWriter, write: PastWrite | undefined): void {
+  if (write === undefined) return writer.u8(WRITE_ABSENT);
+  const { timestamp, contentHash, isDecided, counter } = write;
+  let state = isDecided ? WRITE_DECIDED : WRITE_STORED;
+  if (counter !== undefined) state |= HAS_COUNTER | (counter < 0 ? IS_NEGATIVE : 0);
+  writer.u8(state);
+  writer.u64(timestamp);
+  writer.u32(contentHash);
+  if (counter !== undefined) writer.varint(Math.abs(counter));
 }
 
 /** @throws DecodeError; the request's outcome then counts as unknown */
@@ -180,21 +180,18 @@ function decodeHistory(reader: ByteReader): HistoryReport {
   reader.skip(1);
   const knownMs = reader.varint();
   const writes: (PastWrite | undefined)[] = [];
-  for (let left = reader.varint(); left > 0; left--) {
-    const state = reader.u8();
-    if (state === WRITE_ABSENT) writes.push(undefined);
-    else {
-      const timestamp = reader.u64() as HlcTimestamp;
-      const write = {
-        timestamp,
-        contentHash: reader.u32(),
-        isDecided: (state & WRITE_DECIDED) !== 0,
-      };
-      const sign = state & IS_NEGATIVE ? -1 : 1;
-      writes.push(state & HAS_COUNTER ? { ...write, counter: sign * reader.varint() } : write);
-    }
-  }
+  for (let left = reader.varint(); left > 0; left--) writes.push(decodePastWrite(reader));
   return { knownMs, writes };
+}
+
+function decodePastWrite(reader: ByteReader): PastWrite | undefined {
+  const state = reader.u8();
+  if (state === WRITE_ABSENT) return undefined;
+  const timestamp = reader.u64() as HlcTimestamp;
+  const write = { timestamp, contentHash: reader.u32(), isDecided: (state & WRITE_DECIDED) !== 0 };
+  if ((state & HAS_COUNTER) === 0) return write;
+  const sign = state & IS_NEGATIVE ? -1 : 1;
+  return { ...write, counter: sign * reader.varint() };
 }
 
 /** Reads the register at the end of a message; undefined: there is none. @throws DecodeError */
