@@ -70,7 +70,7 @@ export class FailureDetector {
   #silent = false;
   #lateUntil = Number.NEGATIVE_INFINITY;
   /** When the last stall of the peer, or of this node, ended. Requests sent before that are ignored. */
-  #assessedSince = Number.NEGATIVE_INFINITY;
+  #stallEndedAt = Number.NEGATIVE_INFINITY;
 
   constructor(options: FailureDetectorOptions) {
     this.#options = options;
@@ -125,21 +125,19 @@ export class FailureDetector {
     if (this.#silent) {
       // The peer's stall has ended. Requests that it delayed must not make the peer `late`, or skew the samples.
       this.#silent = false;
-      this.#assessedSince = now;
+      this.#stallEndedAt = now;
       return;
     }
-    if (request.sentAt < this.#assessedSince) return;
+    if (request.sentAt < this.#stallEndedAt) return;
     if (request.waitsFor === undefined) this.#times.add(now - request.sentAt);
-    if (this.#attributableMs(request, now) > this.#options.peerSuspectAfterMaxMs) {
-      this.#lateUntil = now + LATE_MS;
-    }
+    if (this.#isLate(request, now)) this.#lateUntil = now + LATE_MS;
   }
 
   /** The caller has stopped waiting for the response. The request still counts against the peer. */
   recordAbandoned(id: number, now: number): void {
     const request = this.#pending.take(id);
     if (request === undefined) return;
-    if (this.#silent || request.sentAt < this.#assessedSince) return;
+    if (this.#silent || request.sentAt < this.#stallEndedAt) return;
     // A request that may queue is not sampled, so the adaptive limit says nothing about it.
     const overdueAfterMs =
       request.waitsFor === undefined ? this.overdueAfterMs() : this.#options.peerSuspectAfterMaxMs;
@@ -151,7 +149,7 @@ export class FailureDetector {
     if (this.#silentSince !== undefined) {
       this.#silentSince = Math.min(now, this.#silentSince + stalledMs);
     }
-    this.#assessedSince = now;
+    this.#stallEndedAt = now;
   }
 
   /** Must be called frequently, because only this method marks a peer as `silent`. */
@@ -163,14 +161,10 @@ export class FailureDetector {
     }
     // A `silent` peer is not also marked as `late`, so that its next response can make it `prompt` again.
     if (this.#silent) return;
-    const isLate = this.#pending
+    const hasLateRequest = this.#pending
       .entries()
-      .some(
-        ([, request]) =>
-          request.sentAt >= this.#assessedSince &&
-          this.#attributableMs(request, now) > this.#options.peerSuspectAfterMaxMs,
-      );
-    if (isLate) this.#lateUntil = now + LATE_MS;
+      .some(([, request]) => this.#isLate(request, now));
+    if (hasLateRequest) this.#lateUntil = now + LATE_MS;
   }
 
   status(now: number): PeerStatus {
@@ -186,6 +180,11 @@ export class FailureDetector {
     const deviation = Math.max(this.#times.deviation(), mean * DEVIATION_SHARE_MIN);
     const overdue = mean + OVERDUE_DEVIATIONS * deviation;
     return Math.min(peerSuspectAfterMaxMs, Math.max(peerSuspectAfterMinMs, overdue));
+  }
+
+  #isLate(request: Request, now: number): boolean {
+    if (request.sentAt < this.#stallEndedAt) return false;
+    return this.#attributableMs(request, now) > this.#options.peerSuspectAfterMaxMs;
   }
 
   /** The part of the request's wait that is attributable to the peer. */

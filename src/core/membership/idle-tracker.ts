@@ -23,27 +23,27 @@ export class IdleTracker {
   readonly #options: IdleTrackerOptions;
   readonly #lastResponses = new Map<NodeId, HeartbeatResponse>();
   #requests = 0;
-  #since: number;
+  #idleSince: number;
 
   constructor(options: IdleTrackerOptions, now: number) {
     this.#options = options;
-    this.#since = now;
+    this.#idleSince = now;
   }
 
   recordState(node: NodeId, response: HeartbeatResponse, now: number): void {
     const before = this.#lastResponses.get(node);
-    if (before === undefined || !isSameState(before, response)) this.#since = now;
+    if (before === undefined || !isSameState(before, response)) this.#idleSince = now;
     this.#lastResponses.set(node, response);
   }
 
   /** @param requests the total sent by the node so far, excluding heartbeats */
   recordRequestCount(requests: number, now: number): void {
-    if (requests !== this.#requests) this.#since = now;
+    if (requests !== this.#requests) this.#idleSince = now;
     this.#requests = requests;
   }
 
   hasBeenIdleLongEnough(now: number): boolean {
-    return now - this.#since >= this.#options.restAfterMs;
+    return now - this.#idleSince >= this.#options.restAfterMs;
   }
 
   /** The interval between heartbeats to one peer in idle mode. */

@@ -31,10 +31,10 @@ export function removalOf(
   { peer, nodeInfo }: { readonly peer: NodeId; readonly nodeInfo: NodeInfo | undefined },
 ): string | undefined {
   const directory = nodeInfo?.directoryId;
-  // Refused: a peer that is declared dead, and one that returns with a removed directory, even if it is joining again.
-  // A full member, one from before the current rebalance, is never refused for its directory.
   const isDirectoryRemoved = directory !== undefined && removedDirectories?.has(directory) === true;
-  if (!layout.isDead(peer) && (!isDirectoryRemoved || layout.isFullMember(peer))) return undefined;
+  // A full member, one from before the current rebalance, is never refused for its directory. A joining one is.
+  const isRemoved = layout.isDead(peer) || (isDirectoryRemoved && !layout.isFullMember(peer));
+  if (!isRemoved) return undefined;
   return `'${peer}' was removed from the cluster: to add it again, start it with an empty directory`;
 }
 
@@ -69,21 +69,26 @@ export function refusalOfPeer(
 ): string | undefined {
   const { id, finalisation } = local;
   if (nodeInfo !== undefined && isOfOtherCluster(local, nodeInfo)) {
-    const [peerIdentity, ownIdentity] = [nodeInfo.identity, finalisation?.identity].map(
-      (it) => it ?? "still to come",
-    );
+    const peerIdentity = nodeInfo.identity ?? "still to come";
+    const ownIdentity = finalisation?.identity ?? "still to come";
     return `'${peer}' belongs to another cluster of the same name (its identity is ${peerIdentity}, that of '${id}' is ${ownIdentity}): correct --peers, and give each cluster a --cluster-id and a --secret of its own`;
   }
-  // `SILENT_RELEASE` is assumed for a peer that sends no node info. A peer needs the later of two releases: the oldest
-  // that this build supports (`PEER_RELEASE_MIN`), and the finalised one.
-  const running = nodeInfo?.release ?? SILENT_RELEASE;
-  const isSetByFinalisation =
-    finalisation !== undefined && !isEarlier(finalisation.release, PEER_RELEASE_MIN);
-  const required = isSetByFinalisation ? finalisation.release : PEER_RELEASE_MIN;
-  if (!isEarlier(running, required)) return undefined;
-  return isSetByFinalisation
-    ? `'${peer}' runs release ${running}, and this cluster's upgrade to ${required} is final: start '${peer}' with ${required} or a later release`
-    : `'${peer}' runs release ${running}, and '${id}' needs peers on ${required} or later: upgrade the cluster one release at a time, or stop all nodes and start them on the new release`;
+  return releaseRefusal(local, peer, nodeInfo?.release ?? SILENT_RELEASE);
+}
+
+/** A peer needs the later of two releases: the finalised one, and the oldest that this build supports. */
+function releaseRefusal(
+  { id, finalisation }: LocalNode,
+  peer: NodeId,
+  running: string,
+): string | undefined {
+  const finalised = finalisation?.release;
+  if (finalised !== undefined && !isEarlier(finalised, PEER_RELEASE_MIN)) {
+    if (!isEarlier(running, finalised)) return undefined;
+    return `'${peer}' runs release ${running}, and this cluster's upgrade to ${finalised} is final: start '${peer}' with ${finalised} or a later release`;
+  }
+  if (!isEarlier(running, PEER_RELEASE_MIN)) return undefined;
+  return `'${peer}' runs release ${running}, and '${id}' needs peers on ${PEER_RELEASE_MIN} or later: upgrade the cluster one release at a time, or stop all nodes and start them on the new release`;
 }
 
 function isOfOtherCluster(local: LocalNode, nodeInfo: NodeInfo): boolean {
@@ -94,12 +99,12 @@ function isOfOtherCluster(local: LocalNode, nodeInfo: NodeInfo): boolean {
   // One of the two has no cluster identity. It may have missed the finalisation, or have an empty disk.
   const isKnownToBeOfOtherCluster =
     nodeInfo.directoryId !== undefined && nodeInfo.directoryId === local.otherClusterDirectoryId;
+  if (isKnownToBeOfOtherCluster) return true;
   // Each side must be a stranger to the other. If n1 has only lost its disk, n2 does not know n1's new directory, but
   // n1 remembers none for n2. If both remember other directories, they have met other nodes with these ids.
   return (
-    isKnownToBeOfOtherCluster ||
-    (isUnknownDirectory(nodeInfo.directoryId, local) &&
-      isUnknownDirectory(local.directoryId, nodeInfo))
+    isUnknownDirectory(nodeInfo.directoryId, local) &&
+    isUnknownDirectory(local.directoryId, nodeInfo)
   );
 }
 

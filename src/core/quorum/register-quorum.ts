@@ -41,11 +41,10 @@ export class RegisterQuorum {
     const { value } = response;
     if (value.clock > this.#clock) this.#clock = value.clock;
     const digest = "digest" in value ? value.digest : digestOf(value.record);
-    let group = this.#groups.find((other) => other.digest === digest);
-    if (group === undefined) this.#groups.push((group = { digest, size: 0, found: undefined }));
+    const group = this.#groupFor(digest);
     group.size += 1;
     if (!("digest" in value)) group.found ??= value;
-    return group === this.#largest ? response : { kind: "refused", reason: "outbid" };
+    return group === this.#largestGroup ? response : { kind: "refused", reason: "outbid" };
   }
 
   add(node: NodeId, response: ReplicaResponse<unknown>): void {
@@ -59,14 +58,16 @@ export class RegisterQuorum {
 
   verdict(): Verdict {
     const { needed, outstanding } = this.#tally;
-    const size = this.#largest?.size ?? 0;
+    const largest = this.#largestGroup;
+    const agreeing = largest?.size ?? 0;
     // A majority that has sent only digests gives the read no record to return.
-    if (size >= needed) return this.#largest?.found === undefined ? "unreachable" : "met";
+    if (agreeing >= needed) return largest?.found === undefined ? "unreachable" : "met";
     const { responded } = this;
     if (responded + outstanding < needed) return "unreachable";
     // A majority must respond even if it disagrees, because the deciding proposal needs one.
-    const mayAgree = size + outstanding >= needed && !this.#hasWaitedLong;
-    return responded < needed || mayAgree ? "pending" : "unreachable";
+    if (responded < needed) return "pending";
+    const mayStillAgree = agreeing + outstanding >= needed;
+    return mayStillAgree && !this.#hasWaitedLong ? "pending" : "unreachable";
   }
 
   /** The number of replicas that reported their state. */
@@ -81,15 +82,24 @@ export class RegisterQuorum {
 
   /** The latest decided record, and how many replicas reported it. */
   get decided(): { readonly record: KvRecord | undefined; readonly acked: number } {
-    const largest = this.#largest;
+    const largest = this.#largestGroup;
     assert(largest?.found !== undefined, "a majority agrees");
     return { record: largest.found.record, acked: largest.size };
   }
 
-  get #largest(): Group | undefined {
-    return this.#groups.reduce<Group | undefined>(
-      (most, group) => (most === undefined || group.size > most.size ? group : most),
-      undefined,
-    );
+  #groupFor(digest: Digest): Group {
+    const known = this.#groups.find((group) => group.digest === digest);
+    if (known !== undefined) return known;
+    const group: Group = { digest, size: 0, found: undefined };
+    this.#groups.push(group);
+    return group;
+  }
+
+  get #largestGroup(): Group | undefined {
+    let largest: Group | undefined;
+    for (const group of this.#groups) {
+      if (largest === undefined || group.size > largest.size) largest = group;
+    }
+    return largest;
   }
 }

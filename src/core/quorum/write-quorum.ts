@@ -39,9 +39,10 @@ export class WriteQuorum {
    */
   verdict(): Verdict {
     const verdict = this.#tally.verdict();
-    const provable = this.#tally.refused === this.#tally.responded;
-    const waiting = this.#tally.responded < this.#sent;
-    return verdict === "unreachable" && provable && waiting ? "pending" : verdict;
+    if (verdict !== "unreachable") return verdict;
+    const { refused, responded } = this.#tally;
+    const mayProveNotApplied = refused === responded && responded < this.#sent;
+    return mayProveNotApplied ? "pending" : "unreachable";
   }
 
   get acked(): number {

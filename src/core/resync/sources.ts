@@ -33,6 +33,8 @@ export interface Copy {
   readonly isInbound: boolean;
 }
 
+const NOBODY: ReadonlySet<NodeId> = new Set();
+
 /** The sources for all buckets together, in the order of the longest preference list. */
 export function sourcesOf(copy: Copy): readonly NodeId[] {
   const lists = sourcesPerBucket(copy).map(({ others }) => others);
@@ -52,11 +54,12 @@ export function areEnough(
   copy: Copy,
   skippable: ReadonlySet<NodeId> = NOBODY,
 ): boolean {
-  return sourcesPerBucket(copy).every(
-    ({ others, needed }) =>
-      others.filter((other) => copied.has(other)).length >= needed &&
-      (!copy.isInbound || others.every((other) => copied.has(other) || skippable.has(other))),
-  );
+  for (const { others, needed } of sourcesPerBucket(copy)) {
+    const uncopied = others.filter((other) => !copied.has(other));
+    if (others.length - uncopied.length < needed) return false;
+    if (copy.isInbound && uncopied.some((other) => !skippable.has(other))) return false;
+  }
+  return true;
 }
 
 /**
@@ -77,44 +80,49 @@ export function coversCopy(
   return requirementsUnder(after).every((sources) => known.has(sources));
 }
 
-const NOBODY: ReadonlySet<NodeId> = new Set();
-
 /**
  * For each bucket that the node must copy: the other replicas that have it, and how many of them together have every
  * acknowledged write. While the partition is moving, these are its previous replicas, and N and W are the old ones.
  * Buckets with equal properties share one object, and so one result.
  */
-function sourcesPerBucket({
-  clusterConfig: { layout, buckets },
-  partition,
-  node,
-  isInbound,
-}: Copy): readonly { readonly needed: number; readonly others: readonly NodeId[] }[] {
-  return [...new Set(buckets.values())].flatMap((bucket) => {
-    // The nodes that need a copy: those that the rebalance makes copy the partition, or in a resync all its replicas.
-    const replicas = isInbound
-      ? layout.gaining(partition, bucket)
-      : layout.replicaSet(partition, bucket).list;
-    if (!replicas.includes(node)) return [];
-    const sources = layout.sources(partition, bucket);
-    const others = sources.filter((other) => other !== node);
-    // N − W + 1: any this many replicas include one that has each acknowledged write.
-    const coveringCount = recoveryQuorum(bucket);
-    // So many replicas were declared dead that the rest cannot cover every write. The operator has accepted that.
-    if (sources.length < coveringCount) return [{ others, needed: others.length }];
-    // Inbound: the node is its own source only if N is being lowered, when all remaining replicas must copy. From
-    // N = 5 with W = 3, it needs 5 − 3 + 1 = 3 sources: itself and 2 others.
-    // Resync: its own data is incomplete, so `selfCount` only caps the count at the N − 1 others, for W = 1.
-    const selfCount = sources.includes(node) ? 1 : 0;
-    return [
-      {
-        others,
-        needed: isInbound
-          ? coveringCount - selfCount
-          : Math.min(bucket.n - selfCount, coveringCount),
-      },
-    ];
-  });
+function sourcesPerBucket(
+  copy: Copy,
+): readonly { readonly needed: number; readonly others: readonly NodeId[] }[] {
+  const { layout, buckets } = copy.clusterConfig;
+  return [...new Set(buckets.values())]
+    .filter((bucket) => mustCopy(copy, bucket))
+    .map((bucket) => {
+      const sources = layout.sources(copy.partition, bucket);
+      const others = sources.filter((other) => other !== copy.node);
+      return { others, needed: othersNeeded(copy, bucket, sources) };
+    });
+}
+
+/** In an inbound transfer, the nodes that gain the partition need a copy. In a resync, any of its replicas does. */
+function mustCopy(
+  { clusterConfig: { layout }, partition, node, isInbound }: Copy,
+  bucket: Bucket,
+): boolean {
+  if (isInbound) return layout.gaining(partition, bucket).includes(node);
+  return layout.replicaSet(partition, bucket).list.includes(node);
+}
+
+/** From how many of `sources`, other than itself, the node must copy the bucket. */
+function othersNeeded(
+  { node, isInbound }: Copy,
+  bucket: Bucket,
+  sources: readonly NodeId[],
+): number {
+  // N − W + 1: any this many replicas include one that has each acknowledged write.
+  const coveringCount = recoveryQuorum(bucket);
+  const selfCount = sources.includes(node) ? 1 : 0;
+  // So many replicas were declared dead that the rest cannot cover every write. The operator has accepted that.
+  if (sources.length < coveringCount) return sources.length - selfCount;
+  // The node is its own source only if N is being lowered, when all remaining replicas must copy. From N = 5 with
+  // W = 3, it needs 5 − 3 + 1 = 3 sources: itself and 2 others.
+  if (isInbound) return coveringCount - selfCount;
+  // In a resync its own data is incomplete, and does not count. With W = 1, the N − 1 others must do.
+  return Math.min(coveringCount, bucket.n - selfCount);
 }
 
 /** The partitions that a node owns for at least one bucket. */

@@ -45,12 +45,7 @@ export const NO_CHARGE: Charge = { bytes: 0, isLease: false, expiry: undefined }
 export function chargeOf(key: RecordKey, stored: KvRecord | MetadataRecord | undefined): Charge {
   if (stored === undefined) return NO_CHARGE;
   const metadata = stored.kind === "metadata" ? stored : new MetadataRecord(stored);
-  // The value that expires last. A version without content is a tombstone, and counts for nothing.
-  let last: Version | undefined;
-  for (const version of metadata.record.versions) {
-    if (version.content !== undefined && endOf(version) > (last === undefined ? 0 : endOf(last)))
-      last = version;
-  }
+  const last = lastToExpire(metadata.record.versions);
   if (last === undefined) return NO_CHARGE;
   const { expiresAt: atMs, timestamp } = last;
   return {
@@ -60,8 +55,17 @@ export function chargeOf(key: RecordKey, stored: KvRecord | MetadataRecord | und
   };
 }
 
-function endOf({ expiresAt = Infinity }: Version): number {
-  return expiresAt;
+/** undefined if there are only tombstones. */
+function lastToExpire(versions: readonly Version[]): Version | undefined {
+  let last: Version | undefined;
+  let lastExpiresAt = 0;
+  for (const version of versions) {
+    const { content, expiresAt = Infinity } = version;
+    if (content === undefined || expiresAt <= lastExpiresAt) continue;
+    last = version;
+    lastExpiresAt = expiresAt;
+  }
+  return last;
 }
 
 /** @throws KvError `quota-exceeded` if `next` counts for more than `before`, which counts for nothing once expired */
