@@ -70,13 +70,6 @@ export type WindowVerdict =
  * nothing that could be this increment, or if the replicas' write histories, which receive the evicted entries, do not
  * have it either.
  *
- * The window has three tests for that. `isCompleteAfter(t)`: it lists every increment above t. `isComplete`: it lists
- * every one that may still be retried. `isRememberedAfter(t)`: those above t are listed or in the histories.
- *
- * Release 0.7.0 keeps no histories, so the window works alone until the upgrade from it is finalised (can no longer be
- * rolled back). It then pins each entry that a retry applied: it keeps it beyond the last 1,024, in case the delayed
- * first attempt still arrives. Those rules are the last part of the function.
- *
  * @param history what the replicas' write histories say; undefined until the cluster keeps increments in them
  */
 export function lookUp(
@@ -87,63 +80,82 @@ export function lookUp(
   const found = window.find(identity);
   if (found === "reused") return { kind: "reused" };
   if (found !== undefined) return { kind: "known", timestamp: found.timestamp, value: found.value };
-  if (unknownSince !== undefined && !window.isCompleteAfter((unknownSince - 1) as HlcTimestamp)) {
-    // An earlier Paxos round of this attempt may have applied it, at `unknownSince` or later, and the window has
-    // evicted entries from that time. Only a hit in the histories settles the question.
-    const earlier = history?.();
-    if (earlier?.kind !== "applied") return { kind: "evicted" };
-    return lookUpEvicted(window, { identity, increment }, earlier);
+  if (mayHaveEvictedEarlierRound(window, unknownSince)) {
+    // Only a hit in the histories settles the question.
+    const hit = history?.();
+    return hit?.kind === "applied" ? verdictOnApplied(identity, hit) : { kind: "evicted" };
   }
-  const { attempt, after } = increment;
-  // `after` precedes every attempt, so evictions up to it cannot be this increment.
-  const isMissProof = window.isComplete || (after !== undefined && window.isCompleteAfter(after));
-  if (history !== undefined)
-    return isMissProof
-      ? { kind: "new" }
-      : lookUpEvicted(window, { identity, increment }, history());
-  // From here on, this node does not use the histories. But a proposer that learned of the finalisation earlier may
-  // have evicted a retry into them. This node cannot see that retry, and if it added any increment, it would store the
-  // window as one that never used histories. So it adds none.
-  if (window.reliesOnHistory) return { kind: "unverified" };
-  // Only a retry can have overtaken a first attempt, and without histories the window keeps what retries applied.
-  if (attempt === "first") return { kind: "new" };
-  if (!isMissProof) return { kind: "evicted" };
-  // Pinned entries are limited. Retries with `after` have the higher limit, `hasRetryReserve`. The client library's own
-  // retries send it, and calls that the application marks as retries do not. So an application that marks every call
-  // cannot crowd out the library's retries.
-  const hasRoom = after === undefined ? window.acceptsRetries : window.hasRetryReserve;
-  return { kind: attempt === "retry" && !hasRoom ? "retries-full" : "new" };
+  if (history === undefined) return verdictWithoutHistories(window, increment);
+  if (missProvesNew(window, increment)) return { kind: "new" };
+  const earlier = history();
+  if (earlier.kind === "applied") return verdictOnApplied(identity, earlier);
+  return verdictOnUnconfirmed(window, increment, earlier.kind);
+}
+
+/** Whether an earlier Paxos round of this attempt may have applied it, and the window has evicted entries that new. */
+function mayHaveEvictedEarlierRound(
+  window: IncrementWindow,
+  unknownSince: HlcTimestamp | undefined,
+): boolean {
+  return unknownSince !== undefined && !window.isCompleteAfter((unknownSince - 1) as HlcTimestamp);
+}
+
+/** Whether the window has evicted nothing that could be this increment. `after` precedes all of its attempts. */
+function missProvesNew(window: IncrementWindow, { after }: Increment): boolean {
+  return window.isComplete || (after !== undefined && window.isCompleteAfter(after));
+}
+
+/** A write history has the id. It is this increment's if the operands are the same. */
+function verdictOnApplied(
+  identity: WriteIdentity,
+  { write }: Extract<EarlierVerdict, { kind: "applied" }>,
+): WindowVerdict {
+  const { timestamp, contentHash, counter } = write;
+  assert(counter !== undefined, "the history has an increment's result");
+  // For an increment, a history keeps only the 16 bits of the hash that `operandsOf` extracts.
+  const isSame = contentHash === operandsOf(identity.contentHash);
+  return isSame ? { kind: "known", timestamp, value: counter } : { kind: "reused" };
 }
 
 /**
- * The verdict on an increment that the window may have evicted, from what the write histories say (`earlier`):
+ * The window may have evicted the increment, and the write histories do not show it as applied:
  *
- *     earlier                                       first attempt   any other attempt
- *     applied                                       known or reused, by its operands
+ *     the histories say                             first attempt   any other attempt
  *     in-doubt (stored, but perhaps never decided)  evicted         evicted
  *     absent                                        new             new if nothing since `after` is lost, else evicted
- *     forgotten (the histories begin too late)      unverified      evicted
+ *     forgotten (they begin too late)               unverified      evicted
  */
-function lookUpEvicted(
+function verdictOnUnconfirmed(
   window: IncrementWindow,
-  { identity, increment }: Omit<PendingIncrement, "unknownSince">,
-  earlier: EarlierVerdict,
+  { attempt, after = NO_TIMESTAMP }: Increment,
+  earlier: Exclude<EarlierVerdict["kind"], "applied">,
 ): WindowVerdict {
-  if (earlier.kind === "applied") {
-    const { timestamp, contentHash, counter } = earlier.write;
-    assert(counter !== undefined, "the history has an increment's result");
-    // For an increment, a history keeps only the 16 bits of the hash that `operandsOf` extracts.
-    const isSame = contentHash === operandsOf(identity.contentHash);
-    return isSame ? { kind: "known", timestamp, value: counter } : { kind: "reused" };
-  }
-  if (earlier.kind === "in-doubt") return { kind: "evicted" };
+  if (earlier === "in-doubt") return { kind: "evicted" };
   // Only a retry can overtake a first attempt, and no retry was evicted without entering the histories.
-  if (increment.attempt === "first")
-    return { kind: earlier.kind === "absent" ? "new" : "unverified" };
+  if (attempt === "first") return { kind: earlier === "absent" ? "new" : "unverified" };
   // An earlier attempt may also date from before the histories were kept, so they must cover the time since `after`.
-  const isRuledOut =
-    earlier.kind === "absent" && window.isRememberedAfter(increment.after ?? NO_TIMESTAMP);
+  const isRuledOut = earlier === "absent" && window.isRememberedAfter(after);
   return { kind: isRuledOut ? "new" : "evicted" };
+}
+
+/**
+ * Release 0.7.0 keeps no histories, so the window works alone until the upgrade from it is finalised (can no longer be
+ * rolled back). It then pins each entry that a retry applied: it keeps it beyond the last 1,024, in case the delayed
+ * first attempt still arrives.
+ */
+function verdictWithoutHistories(window: IncrementWindow, increment: Increment): WindowVerdict {
+  // A proposer that learned of the finalisation earlier may have evicted a retry into the histories. This node cannot
+  // see that retry, and if it added any increment, it would store the window as one that never used them. So it adds
+  // none.
+  if (window.reliesOnHistory) return { kind: "unverified" };
+  // Only a retry can have overtaken a first attempt, and its entry would be pinned.
+  if (increment.attempt === "first") return { kind: "new" };
+  if (!missProvesNew(window, increment)) return { kind: "evicted" };
+  // Pinned entries are limited, and retries with `after` have the higher limit. The client library's own retries send
+  // it, and calls that the application marks as retries do not. So an application that marks every call cannot crowd
+  // out the library's retries.
+  const canPin = increment.after === undefined ? window.acceptsRetries : window.hasRetryReserve;
+  return { kind: increment.attempt === "retry" && !canPin ? "retries-full" : "new" };
 }
 
 export type Sum =

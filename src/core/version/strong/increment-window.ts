@@ -206,19 +206,11 @@ export class IncrementWindow {
    */
   encode(): Uint8Array {
     if (this.#entries.length === 0 && this.isComplete) return EMPTY_BYTES;
-    const [entries, added] = [this.#entries, this.#addedCount];
-    // Only a proposal that adds increments changes the window's `FLAG_HISTORY`, or evicts entries for room.
+    const entries = this.#entries;
+    const added = this.#addedCount;
+    // Only a proposal that adds increments changes the window's mode.
     const withHistory = added > 0 ? this.#limits.hasHistory === true : this.#wasStoredWithHistory;
-    const excess = added > 0 ? entries.length - this.#limits.entriesMax : 0;
-    // A replica fills its history from the window that it had stored before (`evictedEntries`). So a proposal must not
-    // evict the entries that it adds itself: they would reach no history.
-    const evictable = withHistory ? Math.min(excess, entries.length - added) : excess;
-    // Without histories, a retry's entry must stay: its first attempt may still arrive, and would count again.
-    const isPinned = ({ isRetry }: Entry): boolean => isRetry && !withHistory;
-    const lastEvicted = entries
-      .slice(0, Math.max(0, evictable))
-      .findLast((each) => !isPinned(each));
-    const evictedUpTo = Math.max(this.#evictedUpTo, lastEvicted?.timestamp ?? NO_TIMESTAMP);
+    const evictedUpTo = Math.max(this.#evictedUpTo, this.#newestToEvict(withHistory));
     const writer = new ByteWriter(8 + (entries.length + 1) * ENTRY_BYTES_MAX);
     writer.u64(evictedUpTo);
     let previous: Entry | undefined;
@@ -228,14 +220,26 @@ export class IncrementWindow {
       writeEntry(writer, previous, undefined, FLAG_HISTORY | FLAG_GAP);
     }
     for (const [at, entry] of entries.entries()) {
-      if (entry.timestamp <= evictedUpTo && !isPinned(entry)) continue;
+      if (entry.timestamp <= evictedUpTo && !isPinned(entry, withHistory)) continue;
       // Increments were added to a decided window, so all entries before them are decided.
       const isDecided = entry.isDecided || (added > 0 && at < entries.length - added);
-      const flags = withHistory ? FLAG_HISTORY | (isDecided ? FLAG_DECIDED : 0) : 0;
-      writeEntry(writer, entry, previous, flags);
+      const historyFlags = isDecided ? FLAG_HISTORY | FLAG_DECIDED : FLAG_HISTORY;
+      writeEntry(writer, entry, previous, withHistory ? historyFlags : 0);
       previous = entry;
     }
     return writer.written();
+  }
+
+  /** The timestamp of the newest entry that must make room for the added ones; `NO_TIMESTAMP` if none must. */
+  #newestToEvict(withHistory: boolean): HlcTimestamp {
+    const entries = this.#entries;
+    const excess = entries.length - this.#limits.entriesMax;
+    if (this.#addedCount === 0 || excess <= 0) return NO_TIMESTAMP;
+    // A replica fills its history from the window that it had stored before (`evictedEntries`). So a proposal must not
+    // evict the entries that it adds itself: they would reach no history.
+    const count = withHistory ? Math.min(excess, entries.length - this.#addedCount) : excess;
+    const newest = entries.slice(0, count).findLast((entry) => !isPinned(entry, withHistory));
+    return newest?.timestamp ?? NO_TIMESTAMP;
   }
 
   #append(entry: Entry): void {
@@ -250,6 +254,11 @@ export class IncrementWindow {
   #raiseEvictedUpTo({ timestamp }: Entry): void {
     if (timestamp > this.#evictedUpTo) this.#evictedUpTo = timestamp;
   }
+}
+
+/** Without histories, a retry's entry must stay: its first attempt may still arrive, and would count again. */
+function isPinned({ isRetry }: Entry, withHistory: boolean): boolean {
+  return isRetry && !withHistory;
 }
 
 /** The encoded window without its aged entries. The limits are computed only for a key that has a window. */

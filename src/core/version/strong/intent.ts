@@ -103,8 +103,7 @@ const KIND_COMMITTED = 3;
  * is 0 if nothing is staged.
  */
 export function writeIntent(writer: ByteWriter, intent: Intent): void {
-  const isPending = intent.kind === "pending";
-  writer.u8(isPending ? (intent.writes ? KIND_WRITE : KIND_CHECK) : KIND_COMMITTED);
+  writer.u8(kindByteOf(intent));
   writer.shortText(intent.id);
   writer.u64(intent.overdueAtMs);
   writer.u32(intent.configVersion);
@@ -115,7 +114,7 @@ export function writeIntent(writer: ByteWriter, intent: Intent): void {
     writer.u16(key.length);
     writer.text(key);
   }
-  const staged = isPending ? intent.staged : undefined;
+  const staged = intent.kind === "pending" ? intent.staged : undefined;
   writer.u32(staged?.bytes.length ?? 0);
   if (staged !== undefined) writer.bytes(staged.bytes);
 }
@@ -125,6 +124,11 @@ export function intentBytes(intent: Intent): number {
   const staged = intent.kind === "pending" ? (intent.staged?.bytes.length ?? 0) : 0;
   const keys = keysIn(intent).reduce((sum, key) => sum + 2 + key.length, 0);
   return 1 + 1 + intent.id.length + 8 + 4 + 8 + 1 + keys + 4 + staged;
+}
+
+function kindByteOf(intent: Intent): number {
+  if (intent.kind === "committed") return KIND_COMMITTED;
+  return intent.writes ? KIND_WRITE : KIND_CHECK;
 }
 
 function keysIn(intent: Intent): readonly KeyText[] {

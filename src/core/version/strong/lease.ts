@@ -17,8 +17,14 @@ import type { Lease, Version, VersionIdentity } from "../version.ts";
 //
 // Timers do not survive a restart. The replica must then either count the whole TTL again, or trust the wall clock. The
 // first is right for a lock, which must not end early, but would revive an expired one-time token. So it depends on the
-// {@link LeaseKind}. Two of the kinds, `requested` and `inferred`, are exclusive: they ignore the wall clock while they
-// have a timer.
+// {@link LeaseKind}. "Exclusive" (`Lease.isExclusive`) is not a kind, but covers two of them:
+//
+//     kind        the write                    exclusive   with a timer, it ends by   after a restart
+//     plain       has no condition             no          timer or wall clock        the wall clock ends it
+//     inferred    has a condition              yes         the timer alone            the wall clock ends it
+//     requested   also asks for a lock         yes         the timer alone            its timer is restored
+//
+// A lease of more than 60 s is always `plain`. A renewal may inherit its kind (`coordinator/strong/next-version.ts`).
 
 /**
  * The longest exclusive lease. When all replicas restart, a requested lease may run for its whole TTL again, so this

@@ -121,7 +121,7 @@ export function encodeStrong(key: RecordKey, state: RegisterState): StrongRecord
     registerValue === undefined || accepted !== NO_BALLOT,
     "a value comes with an accepted ballot",
   );
-  const mode = intent ? MODE_INTENT : window.length === 0 ? MODE_STRONG : MODE_COUNTER;
+  const mode = modeOf(window, intent);
   // `STRONG_OVERHEAD_BYTES` includes the window's length, which `MODE_STRONG` does not store.
   const extraBytes =
     mode === MODE_STRONG
@@ -158,6 +158,11 @@ export function encodeStrong(key: RecordKey, state: RegisterState): StrongRecord
     window: window.length === 0 ? undefined : bytes.subarray(windowEnd - window.length, windowEnd),
     intent,
   });
+}
+
+function modeOf(window: Uint8Array, intent: Intent | undefined): number {
+  if (intent !== undefined) return MODE_INTENT;
+  return window.length === 0 ? MODE_STRONG : MODE_COUNTER;
 }
 
 /**
