@@ -40,7 +40,7 @@ interface Queue {
   /** Oldest first. */
   readonly waiters: Waiter[];
   /** The id of the intent that was last seen on the key. */
-  holder: string | undefined;
+  intentId: string | undefined;
 }
 
 /**
@@ -76,12 +76,13 @@ export class IntentQueues {
     const queue = step?.kind === "lock" ? this.#queues.get(keyTextOf(key)) : undefined;
     // A repeated lock must not queue behind those that wait for its own intent. The ids are compared by prefix, because
     // the id on the primary key has a suffix, which keeps a delayed step from reviving an aborted transaction.
-    const isHolder = step?.kind === "lock" && queue?.holder?.startsWith(step.id) === true;
-    const waits = waitsForIntents(step);
+    const isHolder = step?.kind === "lock" && queue?.intentId?.startsWith(step.id) === true;
+    let response: SequencerResponse;
+    if (isHolder) response = await run();
+    else if (waitsForIntents(step)) response = await this.wait(request, deadline, run);
+    else if (queue === undefined) response = await run();
     // A lock that does not wait fails if others are queued, so that it cannot overtake them.
-    if (queue !== undefined && !waits && !isHolder)
-      return { kind: "step", result: { isApplied: false } };
-    const response = await (waits && !isHolder ? this.wait(request, deadline, run) : run());
+    else return { kind: "step", result: { isApplied: false } };
     if (response.kind === "step") this.#wake(key, response.result.intent);
     return response;
   }
@@ -104,7 +105,7 @@ export class IntentQueues {
     const beganAtMs = (step?.kind === "lock" ? step.waitsSinceMs : undefined) ?? PLAIN_WRITE;
     const waiter: Waiter = { beganAtMs, wake: undefined };
     const id = keyTextOf(key);
-    const queue = this.#queues.get(id) ?? { waiters: [], holder: undefined };
+    const queue = this.#queues.get(id) ?? { waiters: [], intentId: undefined };
     const { waiters } = queue;
     const at = waiters.findLastIndex((other) => other.beganAtMs <= beganAtMs) + 1;
     waiters.splice(at, 0, waiter);
@@ -115,7 +116,7 @@ export class IntentQueues {
       const triesAtOnce = at === 0 || beganAtMs === PLAIN_WRITE;
       let response = blocked ?? (triesAtOnce ? await run() : LOCKED);
       while (response.kind === "locked") {
-        queue.holder = response.intent?.id ?? queue.holder;
+        queue.intentId = response.intent?.id ?? queue.intentId;
         if (response.intent !== undefined) this.#resolveIfOverdue(key, response.intent);
         if (!(await this.#sleep(waiter, until))) return LOCKED;
         // Allow this try half of the time until `endsAt`, as for a new request.
@@ -153,7 +154,7 @@ export class IntentQueues {
   #wake(key: RecordKey, intent: Intent | undefined): void {
     const queue = this.#queues.get(keyTextOf(key));
     if (queue === undefined) return;
-    queue.holder = intent?.id;
+    queue.intentId = intent?.id;
     if (locksKey(intent)) return;
     for (const { beganAtMs, wake } of queue.waiters) {
       if (beganAtMs === PLAIN_WRITE || intent === undefined) wake?.();
@@ -167,7 +168,8 @@ export class IntentQueues {
     const id = intent.id + keyTextOf(key);
     const leftMs = intent.overdueAtMs - clock.wallMs();
     // No intent is given more than `PATIENCE_MS_MAX`. If more is left, the clocks were set back: treat it as overdue.
-    if ((leftMs > 0 && leftMs <= PATIENCE_MS_MAX) || this.#resolving.has(id)) return;
+    const isOverdue = leftMs <= 0 || leftMs > PATIENCE_MS_MAX;
+    if (!isOverdue || this.#resolving.has(id)) return;
     const limits = { until: clock.now() + RESOLVE_MS_MAX };
     this.#resolving.add(id);
     // A failure is ignored: the next waiter, or the background recovery, tries again.

@@ -44,16 +44,16 @@ export async function resolveIntent(
 ): Promise<void> {
   const { id, configVersion } = intent;
   const scope = { ...limits, configVersion };
-  // undefined if `key` is itself the primary: only the pending intent of a secondary names another key.
-  const namedPrimary = intent.kind === "pending" ? intent.primary : undefined;
-  const primary = namedPrimary === undefined ? key : keyOfText(namedPrimary);
+  // Only the pending intent of a secondary names another key.
+  const isSecondary = intent.kind === "pending" && intent.primary !== undefined;
+  const primary = isSecondary ? keyOfText(intent.primary) : key;
   // This aborts the transaction if it is undecided, and otherwise leaves the commit record in place and reports it.
   const abort = await runStep({ key: primary, step: { kind: "release", id } }, scope, modules);
   const record = commitRecordOf(id, abort.intent);
   const resolved = modules.telemetry.metrics.resolvedTransactions;
   if (abort.isApplied) resolved.with("aborted").add();
   // A secondary that the commit record does not list has nothing to apply: it was not written, or there is no commit.
-  if (namedPrimary !== undefined && record?.secondaries.includes(keyTextOf(key)) !== true)
+  if (isSecondary && record?.secondaries.includes(keyTextOf(key)) !== true)
     await runStep({ key, step: { kind: "release", id } }, scope, modules);
   if (record !== undefined && (await completeCommit(primary, record, scope, modules)))
     resolved.with("completed").add();
@@ -63,23 +63,23 @@ export async function resolveIntent(
  * For a reader that finds a staged write on a secondary key: applies or drops it if the transaction has ended. A
  * running transaction is left alone.
  *
- * @returns whether the transaction is still undecided. If so, it had not committed when the caller read the key
- * either, so the version that the caller read was current.
+ * @returns `undecided` if the transaction is still running. It had not committed when the caller read the key either,
+ * so the version that the caller read was current.
  * @throws KvError if the key or its primary is unavailable
  */
-export async function isUndecided(
+export async function releaseIfEnded(
   key: RecordKey,
   { id, configVersion, primary = keyTextOf(key) }: PendingIntent,
   limits: Limits,
   modules: StepModules,
-): Promise<boolean> {
+): Promise<"released" | "undecided"> {
   const scope = { ...limits, configVersion };
   const query = { key: keyOfText(primary), step: { kind: "query" } } as const;
   const { intent } = await runStep(query, scope, modules);
-  if (intent?.kind === "pending" && intent.id === id) return true;
+  if (intent?.kind === "pending" && intent.id === id) return "undecided";
   const committedAt = commitRecordOf(id, intent)?.timestamp;
   await runStep({ key, step: { kind: "release", id, committedAt } }, scope, modules);
-  return false;
+  return "released";
 }
 
 /**

@@ -94,13 +94,15 @@ export async function runStep(
   }
 }
 
+interface StepTry {
+  readonly key: RecordKey;
+  readonly step: Step;
+  readonly write: StepWrite;
+  readonly deadline: Deadline;
+}
+
 async function tryStep(
-  {
-    key,
-    step,
-    write,
-    deadline,
-  }: { key: RecordKey; step: Step; write: StepWrite; deadline: Deadline },
+  { key, step, write, deadline }: StepTry,
   { configVersion }: StepScope,
   modules: StepModules,
 ): Promise<StepResult> {
@@ -132,8 +134,8 @@ async function tryStep(
     sentAfter,
     ttlSeconds,
     update,
-    // Not a transaction's intent. After a try without a response, `read` lets `forward` try the next replica, whereas
-    // `write` makes it report an unknown outcome, because the client's write may have been staged.
+    // After a try without a response, `read` lets `forward` try the next replica, whereas `write` makes it report an
+    // unknown outcome, because the client's write may have been staged.
     intent: step.kind === "lock" && step.writes ? "write" : "read",
     attempt: 1,
     context: undefined,

@@ -13,7 +13,7 @@ import { confirmRegister, type RegisterRead } from "./confirm.ts";
 import { queryRegister, type RegisterPlan } from "./query-register.ts";
 import { hidesExpiredLease, isWritable } from "../../core/mirror/mirror.ts";
 import { mayHideWrite } from "../../core/version/strong/intent.ts";
-import { isUndecided } from "../intents/resolve.ts";
+import { releaseIfEnded } from "../intents/resolve.ts";
 
 /**
  * Query twice before proposing. A write in flight has usually arrived by the second query, whereas a proposal queues
@@ -25,8 +25,8 @@ const QUERIES_MAX = 2;
  * Coordinates a read of a `strong` key, which is a Paxos register.
  *
  * If a transaction has staged a write of the key (an intent), it may have committed already. The read then asks the
- * transaction's primary key, which records the outcome. If the transaction has ended, `isUndecided` also applies or
- * drops the staged write, and the key is read once more.
+ * transaction's primary key, which records the outcome. If the transaction has ended, the staged write is applied or
+ * dropped, and the key is read once more.
  */
 export async function read(
   { request, target, deadline }: ReadOperation,
@@ -45,7 +45,7 @@ export async function read(
   // during this operation. The version under it was current at that moment, so returning it is linearizable.
   if (
     mayHideWrite(intent) &&
-    !(await isUndecided(key, intent, limits, modules).catch(throwUnconfirmed))
+    (await releaseIfEnded(key, intent, limits, modules).catch(throwUnconfirmed)) === "released"
   )
     found = await readRegister(plan, target, modules);
   return resultOf(found, target, session, modules.timestamps);

@@ -60,16 +60,7 @@ export interface TransactionPlan extends StepScope {
 
 export type AttemptEnd =
   | { readonly kind: "committed"; readonly timestamp: HlcTimestamp }
-  | {
-      readonly kind: "rejected";
-      readonly index: number;
-      readonly rejection: Rejection;
-      /**
-       * The anchor has ruled out an earlier commit. If false, it has not been asked, so the caller must ask it: the
-       * check may have failed only because of that commit's writes.
-       */
-      readonly isFirst: boolean;
-    }
+  | Rejected
   /** The anchor knows the write id, or cannot rule it out. */
   | { readonly kind: "repeated"; readonly earlier: Exclude<Earlier, "absent"> }
   /** A key was busy. `run` returns this only if the attempt held later keys, so that waiting could have deadlocked. */
@@ -79,6 +70,18 @@ export type AttemptEnd =
    * already completed its commit. Either way no lock is needed any more. The next attempt asks the anchor which it was.
    */
   | { readonly kind: "lost" };
+
+/** The check or the counter's limit of the operation at `index` has failed. */
+export interface Rejected {
+  readonly kind: "rejected";
+  readonly index: number;
+  readonly rejection: Rejection;
+  /**
+   * The anchor has ruled out an earlier commit. If false, it has not been asked, so the caller must ask it: the check
+   * may have failed only because of that commit's writes.
+   */
+  readonly isFirst: boolean;
+}
 
 /** The anchor's record of the write id: the earlier write or `absent`; `in-doubt` or `forgotten` if it cannot tell. */
 export type Earlier = NonNullable<StepResult["earlier"]>;
@@ -159,16 +162,17 @@ export class Attempt {
     let left = this.#plan.participants.slice(1);
     if (order === "parallel" && left.length > 1) {
       const ends = await awaitAll(left.map((participant) => this.#lock(participant, "try")));
-      // An undefined end is a key that this attempt has locked, and `conflict` one that another transaction holds.
-      // `repeated` wins over a rejection, which the earlier attempt's own writes may have caused. `isFirst` is read
-      // again, because the anchor may have responded last.
-      const end = ends.find((one) => one?.kind === "repeated") ?? firstRejection(ends);
-      if (end !== undefined)
-        return end.kind === "rejected" ? { ...end, isFirst: this.#hasNoEarlierCommit } : end;
-      const busyAt = ends.findIndex((one) => one !== undefined);
+      // `repeated` wins over a rejection, which the earlier attempt's own writes may have caused.
+      const repeated = ends.find((end) => end?.kind === "repeated");
+      if (repeated !== undefined) return repeated;
+      const rejected = firstRejection(ends);
+      // The anchor may have responded after the key that was rejected.
+      if (rejected !== undefined) return { ...rejected, isFirst: this.#hasNoEarlierCommit };
+      // Each end is now undefined, for a key that this attempt has locked, or a `conflict`, for a busy one.
+      const busyAt = ends.findIndex((end) => end !== undefined);
       if (busyAt < 0) return undefined;
-      // If it has locked a key that comes after a busy one, it must not wait. Otherwise it waits for the rest in order.
-      if (ends.includes(undefined, busyAt)) return { kind: "conflict" };
+      const holdsLaterKey = ends.includes(undefined, busyAt);
+      if (holdsLaterKey) return { kind: "conflict" };
       left = left.slice(busyAt);
     }
     for (const participant of left) {
@@ -220,7 +224,9 @@ export class Attempt {
   }
 
   async #commit(): Promise<AttemptEnd> {
-    const [plan, id, timestamp] = [this.#plan, this.#id, this.#timestamp];
+    const plan = this.#plan;
+    const id = this.#id;
+    const timestamp = this.#timestamp;
     const { key } = this.#primary;
     const others = plan.participants.slice(1);
     // The commit record lists only the written keys. The locks of keys that were only checked are just released.
@@ -236,10 +242,10 @@ export class Attempt {
     }
     // Listings, the change feed and mirrors do not see versions that are only staged. So the transaction is
     // acknowledged only once every key has its new version.
-    await awaitAll<unknown>([
-      this.#release(others.filter(({ write }) => write === undefined)),
-      ...(record === undefined ? [] : [completeCommit(key, record, plan, this.#modules)]),
-    ]).catch((error: unknown) => {
+    const checkedOnly = others.filter(({ write }) => write === undefined);
+    const finishing: Promise<unknown>[] = [this.#release(checkedOnly)];
+    if (record !== undefined) finishing.push(completeCommit(key, record, plan, this.#modules));
+    await awaitAll(finishing).catch((error: unknown) => {
       if (!(error instanceof KvError)) throw error;
       const detail = `the transaction has committed, but not all of its keys have confirmed it: ${error.message}`;
       throw new KvError("write-unknown", detail, {}, { cause: error });
@@ -259,7 +265,7 @@ export class Attempt {
 }
 
 /** The rejection that comes first in the request. */
-function firstRejection(ends: readonly (AttemptEnd | undefined)[]): AttemptEnd | undefined {
+function firstRejection(ends: readonly (AttemptEnd | undefined)[]): Rejected | undefined {
   const rejected = ends.filter((end) => end?.kind === "rejected");
   return rejected.toSorted((a, b) => a.index - b.index)[0];
 }

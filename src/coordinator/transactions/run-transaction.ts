@@ -3,8 +3,8 @@ import type { HlcTimestamp } from "../../core/hlc.ts";
 import { inDoubt } from "../../core/in-doubt.ts";
 import { REJECTION_REASONS, type Rejection } from "../../core/messages/transaction-step.ts";
 import { mayHideWrite, PATIENCE_MS_MAX } from "../../core/version/strong/intent.ts";
-import { Attempt, type AttemptEnd, type Earlier, type TransactionPlan } from "./attempt.ts";
-import { awaitAll, isUndecided } from "../intents/resolve.ts";
+import { Attempt, type Earlier, type Rejected, type TransactionPlan } from "./attempt.ts";
+import { awaitAll, releaseIfEnded } from "../intents/resolve.ts";
 import { runStep, type StepModules } from "../intents/steps.ts";
 import type { ProtocolModules } from "../protocol.ts";
 
@@ -45,8 +45,9 @@ export async function runTransaction(
 ): Promise<Committed> {
   let mayHaveCommitted = false;
   let patienceMs = PATIENCE_MS;
+  let order: "parallel" | "sequential" = "parallel";
   try {
-    for (let order: "parallel" | "sequential" = "parallel"; ;) {
+    for (;;) {
       const attempt = new Attempt({ name: modules.generateWriteId(), patienceMs }, plan, modules);
       const end = await attempt.run(order, whileLocked).finally(() => {
         // A transaction without an anchor writes nothing, so its outcome is never in doubt.
@@ -109,20 +110,16 @@ class EarlierAttemptError extends KvError {
  * @throws KvError otherwise
  */
 async function reject(
-  { index, rejection, isFirst }: Extract<AttemptEnd, { kind: "rejected" }>,
+  { index, rejection, isFirst }: Rejected,
   plan: TransactionPlan,
   modules: StepModules,
 ): Promise<Committed> {
   const { anchor } = plan;
   const isRetry = anchor?.write?.isRetry === true;
-  // `isFirst` is not the opposite of `isRetry`: it means that the anchor was already asked, and knew of no earlier
-  // attempt. The extra step is then needed only to record the rejection of a retry.
+  // If the anchor has already ruled out an earlier commit, the step is needed only to record a retry's rejection.
   if (anchor?.write !== undefined && (isRetry || !isFirst)) {
-    // The anchor stores only a hash per write id, so the rejection is encoded as an offset from the transaction's hash.
-    // 0 stands for a commit. `earlierOutcome` decodes it.
-    const code = 1 + index * REJECTION_REASONS.length + REJECTION_REASONS.indexOf(rejection.reason);
     // Without a hash, the step only looks the write id up, and records nothing.
-    const contentHash = isRetry ? (plan.contentHash + code) >>> 0 : undefined;
+    const contentHash = isRetry ? hashOfRejection(plan, index, rejection) : undefined;
     const write = { ...anchor.write, content: undefined, update: undefined };
     const step = { kind: "reject", contentHash } as const;
     const { earlier = "absent" } = await runStep({ key: anchor.key, step, write }, plan, modules);
@@ -131,11 +128,7 @@ async function reject(
   throw rejectionError(index, rejection);
 }
 
-/**
- * The outcome of the earlier attempt. The anchor lists a commit under the transaction's hash, and a rejection under
- * that hash plus a code of its index and reason. If another transaction reuses the id, its 32-bit hash can be mistaken
- * for one of these, with a chance of five in 2^32 per key.
- */
+/** The outcome of the earlier attempt, which the anchor lists under the transaction's hash if it has committed. */
 async function earlierOutcome(
   earlier: Exclude<Earlier, "absent">,
   plan: TransactionPlan,
@@ -151,21 +144,40 @@ async function earlierOutcome(
       ? new EarlierAttemptError(detail)
       : new KvError("write-unavailable", detail);
   }
-  const code = (earlier.contentHash - plan.contentHash) >>> 0;
-  if (code === 0) {
+  const offset = (earlier.contentHash - plan.contentHash) >>> 0;
+  if (offset === 0) {
     await finishEarlierCommit(plan, modules);
     modules.telemetry.metrics.knownWrites.with().add();
     return { timestamp: earlier.timestamp, isRepeated: true };
   }
-  const index = Math.floor((code - 1) / REJECTION_REASONS.length);
-  const reason = REJECTION_REASONS[(code - 1) % REJECTION_REASONS.length];
-  if (reason !== undefined && index < plan.participants.length)
-    throw rejectionError(index, { reason }, "earlier");
-  // The difference is not a valid code, so the hash is that of other operations.
+  const rejected = rejectionAt(offset, plan);
+  if (rejected !== undefined)
+    throw rejectionError(rejected.index, { reason: rejected.reason }, "earlier");
+  // The hash is that of other operations.
   throw new KvError(
     "write-id-reused",
     "a different write or transaction already has this id; send a new one",
   );
+}
+
+/**
+ * The anchor stores only a hash per write id, so a rejection is recorded as the transaction's hash plus an offset: 1 to
+ * 5 for the five reasons of operation 0, 6 to 10 for those of operation 1, and so on. If another transaction reuses the
+ * id, its 32-bit hash can be mistaken for one of these, with a chance of five in 2^32 per key.
+ */
+function hashOfRejection(plan: TransactionPlan, index: number, { reason }: Rejection): number {
+  const offset = 1 + index * REJECTION_REASONS.length + REJECTION_REASONS.indexOf(reason);
+  return (plan.contentHash + offset) >>> 0;
+}
+
+/** Decodes the offset of {@link hashOfRejection}; undefined if it stands for no rejection of this transaction. */
+function rejectionAt(
+  offset: number,
+  { participants }: TransactionPlan,
+): { readonly index: number; readonly reason: Rejection["reason"] } | undefined {
+  const index = Math.floor((offset - 1) / REJECTION_REASONS.length);
+  const reason = REJECTION_REASONS[(offset - 1) % REJECTION_REASONS.length];
+  return reason !== undefined && index < participants.length ? { index, reason } : undefined;
 }
 
 /** A retry, too, is acknowledged only when every key has its new version. */
@@ -175,9 +187,8 @@ async function finishEarlierCommit(plan: TransactionPlan, modules: StepModules):
     await awaitAll(
       written.map(async ({ key }) => {
         const { intent } = await runStep({ key, step: { kind: "query" } }, plan, modules);
-        // The key's lock (intent) may still hold the new version. `isUndecided` is called for its side effect: it
-        // applies that version if the lock's transaction has committed.
-        if (mayHideWrite(intent)) await isUndecided(key, intent, plan, modules);
+        // The key's lock (intent) may still hold the new version, which releasing it applies.
+        if (mayHideWrite(intent)) await releaseIfEnded(key, intent, plan, modules);
       }),
     );
   } catch (error) {

@@ -89,43 +89,53 @@ export class Transactions {
     // A delayed request may be meant for a removed bucket of the same name. If it could be that old, wait briefly, so
     // that `checkNotDelayed` below sees whether the client has closed the connection.
     for (const write of writes) await this.#modules.reusedNames.settled(write);
-    // `admitted` is `writes`, in the same order, after the quota check. That sets `mustNotGrow` on a write to a full
-    // bucket.
-    const runAdmitted = async (
+    // The request passes three gates, each of which passes on the time that is left: the buckets' quotas, the limit on
+    // the keys of running transactions, and the memory for values being written.
+    const afterQuotas = (admitted: readonly WriteRequest[], timeoutMs: number | undefined) =>
+      this.#queue.run({ size: operations.length, timeoutMs, refused, user }, (leftMs) =>
+        afterQueue(admitted, leftMs),
+      );
+    const afterQueue = (admitted: readonly WriteRequest[], timeoutMs: number | undefined) =>
+      writeBudget.run({ size, timeoutMs, refused, user }, (leftMs) =>
+        afterBudget(admitted, leftMs),
+      );
+    const afterBudget = async (
       admitted: readonly WriteRequest[],
       timeoutMs: number | undefined,
     ) => {
       // Again, because the configuration may have changed while the request was queued.
       const placed = place(operations, clusterConfig());
-      // An operation that only checks its key has no entry in `admitted`, so only one that writes takes the next.
-      const admittedWrites = admitted.values();
-      const stepWrites = placed.map(({ write }): StepWrite | undefined => {
-        const next = write && admittedWrites.next().value;
-        if (next === undefined) return undefined;
-        checkNotDelayed(next, this.#modules);
-        const { content, update, ttlSeconds, mustNotGrow } = next;
-        const identity = writeIdentity({ writeId, content, ttlSeconds, update });
-        const isRetry = request.attempt > 1;
-        return { content, update, ttlSeconds, mustNotGrow, identity, sentAfter, isRetry };
-      });
+      const isRetry = request.attempt > 1;
+      const stepWrites = this.#stepWritesOf(placed, admitted, { writeId, sentAfter, isRetry });
       return this.#run(placed, stepWrites, { ...request, timeoutMs, refused });
     };
-    // Three gates, each of which passes on the time that is left: the buckets' quotas, the limit on the keys of running
-    // transactions, and the memory for values being written.
     const { timestamp, isRepeated } = await quotas
-      .transaction(writes, Math.max(1, until - clock.now()), (admitted, afterQuotaMs) =>
-        this.#queue.run(
-          { size: operations.length, timeoutMs: afterQuotaMs, refused, user },
-          (afterQueueMs) =>
-            writeBudget.run({ size, timeoutMs: afterQueueMs, refused, user }, (leftMs) =>
-              runAdmitted(admitted, leftMs),
-            ),
-        ),
-      )
+      .transaction(writes, Math.max(1, until - clock.now()), afterQuotas)
       .catch((error: unknown) => {
         throw withWriteId(error, writeId);
       });
     return { writeId, version: writes.length > 0 ? { timestamp, writeId } : undefined, isRepeated };
+  }
+
+  /**
+   * What each operation writes; undefined for one that only checks its key.
+   *
+   * @param admitted the writes alone, in the same order. The quota check has set `mustNotGrow` if a bucket is full.
+   */
+  #stepWritesOf(
+    operations: readonly TransactionOperation[],
+    admitted: readonly WriteRequest[],
+    { writeId, sentAfter, isRetry }: { writeId: WriteId; sentAfter: Instant; isRetry: boolean },
+  ): (StepWrite | undefined)[] {
+    const remaining = admitted.values();
+    return operations.map((operation) => {
+      const write = operation.write === undefined ? undefined : remaining.next().value;
+      if (write === undefined) return undefined;
+      checkNotDelayed(write, this.#modules);
+      const { content, update, ttlSeconds, mustNotGrow } = write;
+      const identity = writeIdentity({ writeId, content, ttlSeconds, update });
+      return { content, update, ttlSeconds, mustNotGrow, identity, sentAfter, isRetry };
+    });
   }
 
   /**
@@ -142,11 +152,10 @@ export class Transactions {
     const checkedKeys = place(keys, clusterConfig()).filter(
       ({ target: { mirror } }) => mirror?.role !== "target" || isWritable(mirror),
     );
+    const first = await this.#readAll(request, until);
+    if (checkedKeys.length <= 1) return first;
     let last = await this.#readAll(request, until);
-    if (checkedKeys.length <= 1) return last;
-    const before = last;
-    last = await this.#readAll(request, until);
-    if (checkedKeys.every(({ index }) => isSameVersion(before[index], last[index]))) return last;
+    if (checkedKeys.every(({ index }) => isSameVersion(first[index], last[index]))) return last;
     const refused = "not-applied";
     // The third read runs inside a transaction that locks the keys and writes nothing.
     const waits = {
@@ -155,7 +164,9 @@ export class Transactions {
       refused,
       user,
     } as const;
-    const readAgain = async (): Promise<void> => void (last = await this.#readAll(request, until));
+    const readAgain = async (): Promise<void> => {
+      last = await this.#readAll(request, until);
+    };
     await this.#queue
       .run(waits, (timeoutMs) =>
         this.#run(checkedKeys, [], { ...request, timeoutMs, refused }, readAgain),
@@ -180,15 +191,13 @@ export class Transactions {
       // A busy replica may refuse some of many keys. Repeating them all together would meet the same limit.
       const shouldRetry =
         first.kind === "failed" && first.error.retry !== "no" && clock.now() < until;
-      // Without a retry the array is empty, so `result` is `first`.
-      const [result = first] = shouldRetry ? await readBatch(items.slice(at, at + 1)) : [];
+      let result = first;
+      if (shouldRetry) result = (await readBatch(items.slice(at, at + 1)))[0] ?? first;
       if (result.kind === "failed" && result.error.code !== "batch-too-large") throw result.error;
       // The only failure left is `batch-too-large`: the value did not fit into the batch's response.
-      bytes += result.kind === "read" ? sizeOf(result.result) : Infinity;
-      if (result.kind !== "read" || bytes > RESPONSE_BYTES_MAX) {
-        const detail = `the values of an atomic read may have at most ${RESPONSE_BYTES_MAX} bytes`;
-        throw new KvError("batch-too-large", detail);
-      }
+      if (result.kind !== "read") throw readTooLarge();
+      bytes += sizeOf(result.result);
+      if (bytes > RESPONSE_BYTES_MAX) throw readTooLarge();
       results.push(result.result);
     }
     return results;
@@ -359,6 +368,11 @@ function tracedOf({ user, requestId, traceparent, span }: Traced): Traced {
 /** Tombstones count, because a key that was written and deleted in between has changed. */
 function isSameVersion(a: ReadResult | undefined, b: ReadResult | undefined): boolean {
   return a?.version?.timestamp === b?.version?.timestamp;
+}
+
+function readTooLarge(): KvError {
+  const detail = `the values of an atomic read may have at most ${RESPONSE_BYTES_MAX} bytes`;
+  return new KvError("batch-too-large", detail);
 }
 
 function withWriteId(error: unknown, writeId: WriteId): unknown {
