@@ -48,8 +48,7 @@ interface Group {
  * until it has the lock. One that does not fit leads a new group, which takes the joiners from then on. Nothing waits
  * for a group to fill. A joiner never times out by itself, or it could report "not applied" and still be proposed.
  *
- * A plan describes one operation. Its `intent` is `write`, `read`, or `repair` (propose the current value again to all
- * replicas), and is unrelated to a transaction's intents.
+ * A plan describes one operation: a write, a read, or a repair (propose the current value again to all replicas).
  *
  * Deadlines: a wait for the lock, or a proposal before its accept phase, gives up after half of the remaining time, so
  * that the coordinator can still try another replica. With 2 s left, `halve` makes a deadline pass in 1 s and `extend`
@@ -68,17 +67,8 @@ export class Combiner {
 
   /** Runs the operation, alone or in a group, and resolves to its response. */
   sequence(plan: SequencerPlan): Promise<SequencerResponse> {
-    const isIncrementing = isIncrement(plan);
-    // Repairs and the steps of transactions are never combined. Nor is a conditional increment: its response reports
-    // the register, which other increments in the proposal would change.
-    if (
-      plan.intent === "repair" ||
-      plan.step !== undefined ||
-      (isIncrementing && plan.condition !== undefined)
-    ) {
-      return this.#runAlone(plan);
-    }
-    const group = this.#openFor(plan).get(plan.keyId);
+    if (!isCombinable(plan)) return this.#runAlone(plan);
+    const group = this.#openGroupsFor(plan).get(plan.keyId);
     if (group === undefined || !this.#canJoin(group, plan)) return this.#lead(plan);
     if (plan.intent === "write") group.writes += 1;
     plan.deadline.extend();
@@ -109,14 +99,14 @@ export class Combiner {
 
   async #lead(leader: SequencerPlan): Promise<SequencerResponse> {
     const group: Group = { leader, joined: [], writes: leader.intent === "write" ? 1 : 0 };
-    this.#openFor(leader).set(leader.keyId, group);
+    this.#openGroupsFor(leader).set(leader.keyId, group);
     let unlock: () => void;
     try {
       unlock = await this.#modules.lock(leader);
     } catch (error) {
       this.#close(group);
       // The others may have more time left than their leader had.
-      for (const { plan, resolve } of this.#inTime(group.joined)) {
+      for (const { plan, resolve } of this.#dropOverdue(group.joined)) {
         plan.deadline.halve();
         resolve(this.sequence(plan));
       }
@@ -125,23 +115,25 @@ export class Combiner {
     this.#close(group);
     let response: SequencerResponse;
     try {
-      const joined = this.#inTime(group.joined);
+      const joined = this.#dropOverdue(group.joined);
       const proposed = this.#propose([leader, ...joined.map(({ plan }) => plan)]);
       joined.forEach(({ plan, resolve }, at) =>
-        resolve(proposed.then((all) => this.#finish(plan, responseAt(all, at + 1), group))),
+        resolve(
+          proposed.then((all) => this.#retryFailedRead(plan, responseAt(all, at + 1), group)),
+        ),
       );
       response = responseAt(await proposed, 0);
     } finally {
       unlock();
     }
-    return this.#finish(leader, response, group);
+    return this.#retryFailedRead(leader, response, group);
   }
 
   /**
    * Returns the response, but retries a failed read alone. It may have failed only because of the writes in its group,
    * which a nearly full disk refuses.
    */
-  #finish(
+  #retryFailedRead(
     plan: SequencerPlan,
     response: SequencerResponse,
     { writes }: Group,
@@ -152,17 +144,17 @@ export class Combiner {
     return this.#runAlone(plan);
   }
 
-  #openFor(plan: SequencerPlan): Map<string, Group> {
+  #openGroupsFor(plan: SequencerPlan): Map<string, Group> {
     return isIncrement(plan) ? this.#openIncrements : this.#openOthers;
   }
 
   #close(group: Group): void {
-    const open = this.#openFor(group.leader);
+    const open = this.#openGroupsFor(group.leader);
     if (open.get(group.leader.keyId) === group) open.delete(group.leader.keyId);
   }
 
   /** Rejects the operations whose deadline has passed, and returns the others. */
-  #inTime(joined: readonly Joiner[]): readonly Joiner[] {
+  #dropOverdue(joined: readonly Joiner[]): readonly Joiner[] {
     if (joined.length === 0) return joined;
     const now = this.#modules.clock.now();
     return joined.filter(({ plan, resolve }) => {
@@ -194,6 +186,15 @@ export class Combiner {
       : new WriteBatch(plans, this.#modules);
     return proposer.propose(plan, batch);
   }
+}
+
+/**
+ * Repairs and the steps of transactions are never combined. Nor is a conditional increment: its response reports the
+ * register, which other increments in the proposal would change.
+ */
+function isCombinable(plan: SequencerPlan): boolean {
+  if (plan.intent === "repair" || plan.step !== undefined) return false;
+  return plan.condition === undefined || !isIncrement(plan);
 }
 
 function isIncrement(plan: SequencerPlan): plan is IncrementPlan {

@@ -26,39 +26,48 @@ export function incrementError(
   expiresAt: number | undefined,
 ): KvError {
   const { writeId } = identity;
-  // `overflow`, `above-max` or `below-min`.
-  if ("value" in rejection) {
-    const { kind, value } = rejection;
-    const data = { writeId, value, ...(expiresAt !== undefined && { expiresAt }) };
-    const sum = `adding ${update.delta} to ${value}`;
-    if (kind === "overflow") {
-      return new KvError("counter-overflow", `${sum} exceeds ±${Number.MAX_SAFE_INTEGER}`, data);
+  switch (rejection.kind) {
+    case "overflow":
+    case "above-max":
+    case "below-min": {
+      const { kind, value } = rejection;
+      const data = expiresAt === undefined ? { writeId, value } : { writeId, value, expiresAt };
+      const sum = `adding ${update.delta} to ${value}`;
+      if (kind === "overflow") {
+        return new KvError("counter-overflow", `${sum} exceeds ±${Number.MAX_SAFE_INTEGER}`, data);
+      }
+      const bound =
+        kind === "above-max" ? `more than max=${update.max}` : `less than min=${update.min}`;
+      return new KvError("counter-limit", `${sum} gives ${bound}`, data);
     }
-    const bound =
-      kind === "above-max" ? `more than max=${update.max}` : `less than min=${update.min}`;
-    return new KvError("counter-limit", `${sum} gives ${bound}`, data);
+    case "bucket-full":
+      return growthError();
+    case "not-a-counter": {
+      const detail = `only decimal text within ±${Number.MAX_SAFE_INTEGER}, such as 42, can be incremented`;
+      return new KvError("not-a-counter", detail, { writeId });
+    }
+    case "reused": {
+      const detail = `the write id '${writeId}' was already used for a different write of this key`;
+      return new KvError("write-id-reused", detail, { writeId });
+    }
+    case "unverified": {
+      const detail =
+        "the key's replicas cannot tell whether a retry of this increment was applied, so this attempt was not; send it again";
+      return new KvError("write-unavailable", detail, { writeId });
+    }
+    case "retries-full": {
+      const detail = `this key has reached its limit on increments that were applied by retries; ${NEW_ID_ADVICE}`;
+      return new KvError("increment-unknown", detail, { writeId });
+    }
+    case "evicted":
+      return evictedError(identity, update);
   }
-  if (rejection.kind === "bucket-full") return growthError();
-  if (rejection.kind === "not-a-counter") {
-    const detail = `only decimal text within ±${Number.MAX_SAFE_INTEGER}, such as 42, can be incremented`;
-    return new KvError("not-a-counter", detail, { writeId });
-  }
-  if (rejection.kind === "reused") {
-    const detail = `the write id '${writeId}' was already used for a different write of this key`;
-    return new KvError("write-id-reused", detail, { writeId });
-  }
-  if (rejection.kind === "unverified") {
-    const detail =
-      "the key's replicas cannot tell whether a retry of this increment was applied, so this attempt was not; send it again";
-    return new KvError("write-unavailable", detail, { writeId });
-  }
-  if (rejection.kind === "retries-full") {
-    const detail = `this key has reached its limit on increments that were applied by retries; ${NEW_ID_ADVICE}`;
-    return new KvError("increment-unknown", detail, { writeId });
-  }
-  // Only `evicted` is left: the counter no longer remembers enough write ids to rule out an earlier attempt.
+}
+
+/** The counter no longer remembers enough write ids to rule out an earlier attempt. */
+function evictedError({ writeId }: WriteIdentity, { attempt }: Increment): KvError {
   // `unmarked`: the client chose the id but did not say whether this is a retry, and saying so may be enough.
-  if (update.attempt === "unmarked") {
+  if (attempt === "unmarked") {
     const detail =
       "this counter's replicas cannot recognise every retry at the moment, so KV-Write-Id needs KV-Attempt: send 'KV-Attempt: 1' with a first attempt, and 2 with a retry";
     return new KvError("header-invalid", detail, { writeId, outcome: "unknown" });

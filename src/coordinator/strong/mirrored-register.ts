@@ -8,8 +8,9 @@ import type { Applied, OperationBatch } from "./operation-batch.ts";
  * The Paxos proposal that stores a `strong` key received from the other site of a mirror, if its version is newer than
  * the local one.
  *
- * Up to the bucket's inbound `fence`, this site may have garbage-collected tombstones, so a value that old could
- * resurrect a deleted key. Say the fence is 30, and a value with timestamp 10 arrives. What the key has here decides:
+ * Up to the bucket's inbound fence, a timestamp, this site may have garbage-collected tombstones, so a value that old
+ * could resurrect a deleted key. Say the fence is 30, and a value with timestamp 10 arrives. What the key has here
+ * decides:
  *
  * - Nothing: drop it. The key may have been deleted at 20, and that tombstone collected.
  * - A value from 5: store it. A delete at 20 would have replaced that value, so there was none.
@@ -23,7 +24,7 @@ import type { Applied, OperationBatch } from "./operation-batch.ts";
  */
 export function mirroredRegister(
   { registerValue, window: received }: StrongRecord,
-  fence: () => HlcTimestamp,
+  inboundFence: () => HlcTimestamp,
   limits: () => WindowLimits,
 ): OperationBatch {
   // A counter's window lists the write ids of its latest increments. A flag in it says that the replicas' write
@@ -31,17 +32,14 @@ export function mirroredRegister(
   // would rely on it after a promotion has made this site writable.
   const window = received && (limits().hasHistory === true ? received : withoutHistory(received));
   const apply = (prepared: Prepared): Applied | undefined => {
-    const fencedUpTo = fence();
-    if (
-      registerValue === undefined ||
-      registerValue.timestamp <= (prepared.registerValue?.timestamp ?? NO_TIMESTAMP)
-    )
-      return undefined;
-    return registerValue.isDeleted ||
-      registerValue.timestamp > fencedUpTo ||
-      prepared.registerValue?.isDeleted === false
-      ? { registerValue, ...(window && { window }) }
-      : undefined;
+    const fencedUpTo = inboundFence();
+    const local = prepared.registerValue;
+    if (registerValue === undefined) return undefined;
+    if (registerValue.timestamp <= (local?.timestamp ?? NO_TIMESTAMP)) return undefined;
+    const isOldValue = !registerValue.isDeleted && registerValue.timestamp <= fencedUpTo;
+    const hasLocalValue = local !== undefined && !local.isDeleted;
+    if (isOldValue && !hasLocalValue) return undefined;
+    return window === undefined ? { registerValue } : { registerValue, window };
   };
   return {
     purpose: "repair",

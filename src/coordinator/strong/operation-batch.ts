@@ -51,8 +51,8 @@ export interface OperationBatch {
   readonly preparePurpose?: WritePurpose;
   /** The members that are added to the key's recent writes if they are applied. */
   readonly writes?: readonly ForwardPlan[];
-  /** Whether the batch may add a recent write that is not among `writes`, as the commit of a transaction does. */
-  readonly listsWrite?: boolean;
+  /** Whether the batch may apply a transaction's write. That adds one recent write, which is not among `writes`. */
+  readonly commitsStagedWrite?: boolean;
   /** Like `writes`, for a counter's window. Undefined until the cluster keeps increments in the write history. */
   readonly increments?: readonly ForwardPlan[] | undefined;
   /**
@@ -99,16 +99,11 @@ export function failureOf(
   { code, message, data }: KvError,
   outcome: Outcome = timestamp === undefined ? "not-applied" : "unknown",
 ): SequencerResponse {
+  if (outcome === "not-applied") {
+    const { writeId } = plan.identity;
+    return { kind: "failed", error: new KvError(code, message, { ...data, writeId }) };
+  }
   const { needed = plan.w, acked = 0 } = data;
-  const error =
-    outcome === "not-applied"
-      ? new KvError(code, message, { ...data, writeId: plan.identity.writeId })
-      : writeFailure(plan, {
-          outcome,
-          needed,
-          acked,
-          detail: message,
-          ...(timestamp && { timestamp }),
-        });
-  return { kind: "failed", error };
+  const facts = { outcome, needed, acked, detail: message, ...(timestamp && { timestamp }) };
+  return { kind: "failed", error: writeFailure(plan, facts) };
 }

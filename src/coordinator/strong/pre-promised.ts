@@ -11,6 +11,7 @@ import {
 } from "../../core/version/strong/ballot.ts";
 import { kindOfLease } from "../../core/version/strong/lease.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
+import type { Version } from "../../core/version/version.ts";
 import type { SequencerPlan } from "../key-sequencer.ts";
 import type { Decided } from "./proposal.ts";
 import type { BatchModules } from "./operation-batch.ts";
@@ -75,25 +76,36 @@ export class PrePromisedBallots {
     this.#configVersion = configVersion;
     const last = this.#cache.take(keyId);
     if (last === undefined) return undefined;
-    const { clock, timestamps, windowLimits } = this.#modules;
-    // The cached `leaseEndsAt` may be late: if a replica reports "10 s left" and its response takes 2 s, the value
-    // lives 2 s too long. That is safe for a lock, which only must not end early. But an ordinary conditional write
-    // with a TTL (`inferred`) may be a one-time token, which must not be prolonged. So once the wall clock says that it
-    // has expired, a prepare phase asks the replicas' timers again.
     const expiring = versionWithTtl(last.record);
-    const isPastExpiry = expiring?.expiresAt !== undefined && expiring.expiresAt <= clock.wallMs();
-    if (isPastExpiry && kindOfLease(expiring.lease) === "inferred") return undefined;
+    if (expiring !== undefined && this.#isInferredLeaseOverdue(expiring)) return undefined;
+    const { windowLimits } = this.#modules;
     const promisedAt = timestampOfBallot(last.record.promised);
     // Acceptors reject timestamps up to their write fence, which tombstone GC raises. Some member's fence has reached
     // `agedUpTo` (which is not only for counters' windows), so a ballot that old is not worth trying.
     if (promisedAt <= windowLimits().agedUpTo) return undefined;
-    const isOld = (timestamp: HlcTimestamp): boolean =>
-      msOfTimestamp(timestamps.reading()) - msOfTimestamp(timestamp) > AGE_MS_MAX;
     const { intent } = last.record;
     // Old versions (see `AGE_MS_MAX`) come from an expiry, from a mirrored cluster, or from an overdue transaction.
     const mayStoreOldVersion =
-      (expiring ?? mirror) !== undefined || (intent && isOld(intent.timestamp));
-    return mayStoreOldVersion === true && isOld(promisedAt) ? undefined : last;
+      expiring !== undefined ||
+      mirror !== undefined ||
+      (intent !== undefined && this.#isOld(intent.timestamp));
+    return mayStoreOldVersion && this.#isOld(promisedAt) ? undefined : last;
+  }
+
+  /**
+   * The cached `leaseEndsAt` may be late: if a replica reports "10 s left" and its response takes 2 s, the value lives
+   * 2 s too long. That is safe for a lock, which only must not end early. But an ordinary conditional write with a TTL
+   * (`inferred`) may be a one-time token, which must not be prolonged. So once the wall clock says that it has expired,
+   * a prepare phase asks the replicas' timers again.
+   */
+  #isInferredLeaseOverdue({ expiresAt, lease }: Version): boolean {
+    const isPastExpiry = expiresAt !== undefined && expiresAt <= this.#modules.clock.wallMs();
+    return isPastExpiry && kindOfLease(lease) === "inferred";
+  }
+
+  #isOld(timestamp: HlcTimestamp): boolean {
+    const now = this.#modules.timestamps.reading();
+    return msOfTimestamp(now) - msOfTimestamp(timestamp) > AGE_MS_MAX;
   }
 
   /** Returns a ballot that was taken but not used. */

@@ -24,13 +24,13 @@ import {
 import { writeFailure } from "../rounds/replicate.ts";
 import { quorumFailure } from "../rounds/replica-selector.ts";
 import { expiryOf, nextTimestamp, withoutCollectable, type Prepared } from "./prepared.ts";
-import type { BatchModules, OperationBatch } from "./operation-batch.ts";
+import type { Applied, BatchModules, OperationBatch } from "./operation-batch.ts";
 import type { VoteRounds } from "./vote-rounds.ts";
 import { bucketWatermark, isWritable } from "../../core/mirror/mirror.ts";
 import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";
 import { hasRoomFor, isFull } from "../../core/version/recent-writes.ts";
 import type { EvictedWrites } from "../../ports/write-history.ts";
-import { reportedHistory, reportedIncrements } from "./register-history.ts";
+import { reportedHistory } from "./register-history.ts";
 import { locksKey } from "../../core/version/strong/intent.ts";
 import type { VoteRequest } from "../../core/messages/vote.ts";
 
@@ -120,23 +120,13 @@ export class Proposal {
    * @throws KvError if no majority responds
    */
   async prepare(last?: Pick<Decided, "proposerSince" | "record">): Promise<Prepared | undefined> {
-    const { clock, highestWatermark, timestamps } = this.#modules;
+    const { clock, timestamps } = this.#modules;
     this.#assigned = await assignTimestamp(this.#plan, timestamps);
-    const { timestamp: own } = this.#assigned;
-    // The new ballot must exceed the one that was promised with the last proposal, and any that preempted this one.
-    const prePromised = last?.record.promised ?? NO_BALLOT;
-    const toExceed = timestampOfBallot(
-      prePromised > this.#preemptedBy ? prePromised : this.#preemptedBy,
-    );
-    const timestamp = timestampAfter({ own, newest: toExceed });
-    const ballot = ballotOf({ timestamp, actor: timestamps.actor });
-    const { key, mirror } = this.#plan;
-    const { preparePurpose: purpose = this.#batch.purpose, writes = [], increments } = this.#batch;
-    // The acceptors look up these write ids in their write histories. A write without a send time, such as an internal
-    // one, is left out: nothing says how far back a history must reach. `every` usually saves a copy of the array.
-    const lookedUp =
-      increments ?? (writes.every(hasSendTime) ? writes : writes.filter(hasSendTime));
-    const areIncrements = increments !== undefined;
+    const ballot = this.#ballotAbove(last?.record.promised ?? NO_BALLOT, this.#assigned.timestamp);
+    const { key } = this.#plan;
+    const purpose = this.#batch.preparePurpose ?? this.#batch.purpose;
+    const lookedUp = writesToLookUp(this.#batch);
+    const areIncrements = this.#batch.increments !== undefined;
     const idHashes =
       lookedUp.length === 0 ? undefined : lookedUp.map(({ identity }) => identity.idHash);
     const quorum = await this.#vote({
@@ -149,34 +139,26 @@ export class Proposal {
     });
     if (quorum === undefined) return undefined;
     const { newest: found, leaseLeftMs } = quorum;
-    const recent = found?.recent ?? EMPTY_BYTES;
-    const window = found?.window;
-    // Whether some write id may have left the register, and so be only in the write histories.
-    const hasEvicted = isFull(recent) || evictedUpToOf(window) > NO_TIMESTAMP;
+    const hasEvicted = mayHaveEvictedIds(found);
     const now = clock.now();
     // No other proposer has changed the register since this node's last decided proposal.
     const isStillLast = last !== undefined && found?.accepted === last.record.accepted;
+    // If it has evicted no id yet, this node has missed none, however far back.
+    const newProposerSince = hasEvicted ? now : Number.NEGATIVE_INFINITY;
     const prepared = {
       ballot,
-      // A value that had expired by the GC watermark becomes its tombstone, unless a transaction has locked it.
-      registerValue: locksKey(found?.intent)
-        ? found.registerValue
-        : withoutCollectable(
-            key,
-            found?.registerValue,
-            bucketWatermark(mirror, highestWatermark()),
-          ),
-      window,
+      registerValue: this.#valueIn(found),
+      window: found?.window,
       intent: found?.intent,
       leaseEndsAt: leaseLeftMs === undefined ? undefined : awakeNow(clock) + leaseLeftMs,
       // The value found is known to be on a majority: this node decided it, or every promise has reported it.
       isDecided: isStillLast || quorum.isUnanimous,
-      history: areIncrements
-        ? reportedIncrements(lookedUp, quorum.histories, { window, clock })
-        : reportedHistory(lookedUp, quorum.histories, { recent, clock }),
-      // If the last proposal was this node's, its unbroken series goes on. Otherwise a new one starts now, unless no id
-      // has been evicted yet: this node has then missed none, however far back.
-      proposerSince: isStillLast ? last.proposerSince : hasEvicted ? now : Number.NEGATIVE_INFINITY,
+      history: reportedHistory(
+        { lookedUp, areIncrements, reports: quorum.histories },
+        found,
+        clock,
+      ),
+      proposerSince: isStillLast ? last.proposerSince : newProposerSince,
     };
     if (!hasEvicted) return prepared;
     // A replica that has just resynced has too short a history, but one that has yet to respond may have enough. Late
@@ -187,6 +169,21 @@ export class Proposal {
     for (let left = LATE_PROMISE_POLLS; left > 0 && needsMoreHistories(); left--)
       await sleep(clock, LATE_PROMISE_POLL_MS);
     return prepared;
+  }
+
+  /** A new ballot, above the one that came with this node's last proposal and any that has preempted this one. */
+  #ballotAbove(prePromised: Ballot, own: HlcTimestamp): Ballot {
+    const highest = prePromised > this.#preemptedBy ? prePromised : this.#preemptedBy;
+    const timestamp = timestampAfter({ own, newest: timestampOfBallot(highest) });
+    return ballotOf({ timestamp, actor: this.#modules.timestamps.actor });
+  }
+
+  /** A value that had expired by the GC watermark becomes its tombstone, unless a transaction has locked it. */
+  #valueIn(found: StrongRecord | undefined): LwwRecord | undefined {
+    if (locksKey(found?.intent)) return found.registerValue;
+    const { key, mirror } = this.#plan;
+    const watermark = bucketWatermark(mirror, this.#modules.highestWatermark());
+    return withoutCollectable(key, found?.registerValue, watermark);
   }
 
   /**
@@ -200,17 +197,9 @@ export class Proposal {
     const { buggify, clock, evictedWrites } = this.#modules;
     const { key, deadline } = this.#plan;
     const recent = prepared.registerValue?.recent ?? EMPTY_BYTES;
-    const { writes = [], increments, listsWrite } = this.#batch;
-    // `listsWrite`: the batch is one step that commits a transaction's write, and so adds one id, although `writes` is
-    // empty.
-    const addedWrites = listsWrite === true ? 1 : writes.length;
     // A write id may leave the register only once a majority has stored it, or no majority of write histories would
     // know it. So if the value found may be undecided, it is first proposed unchanged.
-    const mayEvict =
-      increments === undefined
-        ? addedWrites > 0 && !hasRoomFor(recent, addedWrites)
-        : prepared.window !== undefined;
-    if (!prepared.isDecided && mayEvict) {
+    if (!prepared.isDecided && mayEvictIds(this.#batch, prepared)) {
       const confirmation = this.#acceptOf(prepared.ballot, prepared);
       if ((await this.#vote(confirmation)) === undefined) return undefined;
       // Accepting has also promised the next ballot, so no second prepare phase is needed.
@@ -234,8 +223,7 @@ export class Proposal {
     // The window outlives the counter: a retry must be recognised after a PUT, a DELETE or the expiry, too. Aged
     // entries need no history, because no attempt of them is expected any more.
     const window = applied?.window ?? withoutAged(prepared.window, this.#modules.windowLimits);
-    // The batch removes the intent with `none`, and keeps it by returning no `intent` field.
-    const intent = applied?.intent === "none" ? undefined : (applied?.intent ?? prepared.intent);
+    const intent = intentAfter(applied, prepared);
     const leaseEndsAt = leaseEndOf(next, prepared, awakeNow(clock));
     if (buggify("pause-before-write")) await sleep(clock, BUGGIFY_PAUSE_MS);
     // Before its first accept, a proposal has only half of the timeout, so that another replica can be tried. `extend`
@@ -315,7 +303,8 @@ export class Proposal {
     // a preemption the proposal runs alone, because a contended key would delay the others. A replica whose promise is
     // too large for a shared response also reports a preemption, to get the request again on its own.
     const sharing = this.#preemptedBy === NO_BALLOT ? votes.runShared(vote) : undefined;
-    const { end, failed } = (sharing && (await sharing)) ?? (await votes.runAlone(vote));
+    const shared = sharing === undefined ? undefined : await sharing;
+    const { end, failed } = shared ?? (await votes.runAlone(vote));
     // `met`: a majority has voted in favour.
     if (end === "met") return quorum;
     if (request.kind === "accept" && quorum.failedOutcome() === "unknown")
@@ -345,8 +334,36 @@ export class Proposal {
   }
 }
 
+/**
+ * The writes whose ids the acceptors look up in their write histories. A write without a send time, such as an internal
+ * one, is left out: nothing says how far back a history must reach.
+ */
+function writesToLookUp({ writes = [], increments }: OperationBatch): readonly ForwardPlan[] {
+  if (increments !== undefined) return increments;
+  // `every` usually saves a copy of the array.
+  return writes.every(hasSendTime) ? writes : writes.filter(hasSendTime);
+}
+
 function hasSendTime({ sentAfter }: ForwardPlan): boolean {
   return sentAfter !== undefined;
+}
+
+/** Whether some write id may have left the register, and so be only in the write histories. */
+function mayHaveEvictedIds(found: StrongRecord | undefined): boolean {
+  if (found === undefined) return false;
+  return isFull(found.recent) || evictedUpToOf(found.window) > NO_TIMESTAMP;
+}
+
+/** Whether the ids that the batch adds may push older ones out of the register. */
+function mayEvictIds(batch: OperationBatch, { registerValue, window }: Prepared): boolean {
+  if (batch.increments !== undefined) return window !== undefined;
+  const addedIds = batch.commitsStagedWrite === true ? 1 : (batch.writes?.length ?? 0);
+  return addedIds > 0 && !hasRoomFor(registerValue?.recent ?? EMPTY_BYTES, addedIds);
+}
+
+function intentAfter(applied: Applied | undefined, prepared: Prepared): Prepared["intent"] {
+  if (applied?.intent === undefined) return prepared.intent;
+  return applied.intent === "none" ? undefined : applied.intent;
 }
 
 /** By when the lease in the proposed value ends. A new one starts now, and an existing one keeps its end. */

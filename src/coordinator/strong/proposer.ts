@@ -14,8 +14,7 @@ import { queryRegister } from "./query-register.ts";
 import { Proposal, type ProposalModules } from "./proposal.ts";
 import type { OperationBatch } from "./operation-batch.ts";
 import { VoteRounds } from "./vote-rounds.ts";
-import { isFull } from "../../core/version/recent-writes.ts";
-import { NOTHING_EVICTED, localHistory, localIncrementHistory } from "./register-history.ts";
+import { localHistory } from "./local-history.ts";
 import { PrePromisedBallots, type PrePromised } from "./pre-promised.ts";
 
 /** Limit on proposals per operation. A preempted operation retries on top of what the other proposer wrote. */
@@ -95,41 +94,22 @@ export class Proposer {
   /**
    * What a prepare phase would find, taken from this node's last proposal for the key.
    *
-   * A prepare phase also finds out whether a write is a retry that was already applied. The register lists only the
-   * latest write ids: in `recent`, or in `window` for increments. Each replica keeps the evicted ids locally. This node
-   * has made every proposal since `proposerSince`, so its own `evictedWrites` has all ids evicted since then.
-   *
-   * @returns undefined if an earlier attempt may be older than that, for example, so that the acceptors must be asked
+   * @returns undefined if only the acceptors can tell whether one of the batch's writes was applied before
    */
-  #preparedOf(
-    last: PrePromised,
-    { writes = [], increments }: OperationBatch,
-  ): Prepared | undefined {
-    const { clock, evictedWrites, windowLimits } = this.#modules;
+  #preparedOf(last: PrePromised, batch: OperationBatch): Prepared | undefined {
+    const history = localHistory(batch, last, this.#modules);
+    if (history === undefined) return undefined;
     const { record, leaseEndsAt, proposerSince } = last;
-    const [operations, historyOf] = increments
-      ? [increments, localIncrementHistory]
-      : [writes, localHistory];
-    // `history` is a function that says whether an unlisted write was applied. A batch has only increments or none.
-    // Ids up to the timestamp `agedUpTo` may have been garbage-collected, so `evictedWrites` reaches no further back.
-    const history =
-      increments !== undefined || isFull(record.recent)
-        ? historyOf(operations, last, { evictedWrites, clock, fence: windowLimits().agedUpTo })
-        : NOTHING_EVICTED;
-    // The rest carries over: `intent` is a transaction's lock on the key, and `leaseEndsAt` the end of the value's TTL.
-    const { promised: ballot, registerValue, window, intent } = record;
-    return (
-      history && {
-        ballot,
-        registerValue,
-        window,
-        intent,
-        leaseEndsAt,
-        isDecided: true,
-        history,
-        proposerSince,
-      }
-    );
+    return {
+      ballot: record.promised,
+      registerValue: record.registerValue,
+      window: record.window,
+      intent: record.intent,
+      leaseEndsAt,
+      isDecided: true,
+      history,
+      proposerSince,
+    };
   }
 }
 

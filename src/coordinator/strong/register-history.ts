@@ -3,19 +3,16 @@ import {
   earliestAttemptOf,
   type HistoryReport,
 } from "../../core/attempts/attempt.ts";
-import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
+import { NO_TIMESTAMP } from "../../core/hlc.ts";
 import {
   isFull,
   listedAfter,
   RECENT_MS,
   type EarlierVerdict,
-  type RecentWrites,
 } from "../../core/version/recent-writes.ts";
-import { namesVersion } from "../../core/version/strong/condition.ts";
 import { evictedUpToOf } from "../../core/version/strong/increment-window.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
-import type { EvictedWrites } from "../../ports/write-history.ts";
+import type { Clock } from "../../ports/clock.ts";
 import type { ForwardPlan } from "../rounds/forward.ts";
 
 /**
@@ -40,48 +37,39 @@ import type { ForwardPlan } from "../rounds/forward.ts";
  * No attempt can be applied between the lookup and the write, because both belong to one ballot. Another proposal in
  * between preempts that ballot, and the next round looks the id up again.
  *
- * A counter lists its increments separately, in a longer list called its window. A retried increment is marked by
- * `update.attempt`, which is separate from `isRetry`.
+ * A counter lists its increments separately, in a longer list called its window. The same rules apply to that list.
+ *
+ * {@link reportedHistory} builds this function from a prepare phase. `local-history.ts` builds it for a proposal that
+ * skips that phase.
  */
 export type RegisterHistory = (plan: ForwardPlan) => EarlierVerdict;
 
 type WallAndNow = Pick<Clock, "now" | "wallMs">;
 
-const ABSENT: EarlierVerdict = { kind: "absent" };
+export const ABSENT: EarlierVerdict = { kind: "absent" };
 
 export const NOTHING_EVICTED: RegisterHistory = () => ABSENT;
 
+/** What a prepare phase has asked the replicas' write histories, and what they have reported. */
+interface HistoryLookup {
+  readonly lookedUp: readonly ForwardPlan[];
+  readonly areIncrements: boolean;
+  /** One per promise, with its writes in the order of `lookedUp`. It may still grow, as late promises arrive. */
+  readonly reports: readonly HistoryReport[];
+}
+
 /**
- * The history according to the promises of a prepare phase that looked up these writes, in this order.
+ * The history according to the promises of a prepare phase.
  *
- * @param reports may still grow, as late promises arrive
+ * @param found the newest register among the promises
  */
 export function reportedHistory(
-  lookedUp: readonly ForwardPlan[],
-  reports: readonly HistoryReport[],
-  { recent, clock }: { readonly recent: RecentWrites; readonly clock: WallAndNow },
+  { lookedUp, areIncrements, reports }: HistoryLookup,
+  found: StrongRecord | undefined,
+  clock: WallAndNow,
 ): RegisterHistory {
-  if (!isFull(recent)) return NOTHING_EVICTED;
-  // `listedAfter` is the timestamp of the list's oldest entry.
-  return fromReports(lookedUp, reports, { evictedBelow: listedAfter(recent), clock });
-}
-
-/** Like {@link reportedHistory}, for the increments that a counter's write-id window does not list. */
-export function reportedIncrements(
-  lookedUp: readonly ForwardPlan[],
-  reports: readonly HistoryReport[],
-  { window, clock }: { readonly window: Uint8Array | undefined; readonly clock: WallAndNow },
-): RegisterHistory {
-  const evictedUpTo = evictedUpToOf(window);
-  if (evictedUpTo === NO_TIMESTAMP) return NOTHING_EVICTED;
-  return fromReports(lookedUp, reports, { evictedBelow: evictedUpTo + 1, clock });
-}
-
-function fromReports(
-  lookedUp: readonly ForwardPlan[],
-  reports: readonly HistoryReport[],
-  { evictedBelow, clock }: { readonly evictedBelow: number; readonly clock: WallAndNow },
-): RegisterHistory {
+  const evictedBelow = areIncrements ? incrementsEvictedBelow(found) : writesEvictedBelow(found);
+  if (evictedBelow === undefined) return NOTHING_EVICTED;
   return (plan) => {
     const at = lookedUp.indexOf(plan);
     // Not looked up: a read, or a write without a send time (an internal one, or one from before an upgrade enabled
@@ -103,63 +91,20 @@ function fromReports(
   };
 }
 
-/**
- * The history according to this node alone, for a proposal that skips the prepare phase. This node has made every
- * proposal for the key since `proposerSince`, so its own write history has all ids that were evicted since then.
- *
- * @returns undefined if that does not answer for all of the writes, so that they need a prepare phase
- */
-export function localHistory(
-  writes: readonly ForwardPlan[],
-  { record, proposerSince }: { readonly record: StrongRecord; readonly proposerSince: Instant },
-  local: {
-    readonly evictedWrites: EvictedWrites;
-    readonly clock: WallAndNow;
-    /** The write fence. Ids up to this timestamp may have been garbage-collected, so it limits `knownMs`. */
-    readonly fence: HlcTimestamp;
-  },
-): RegisterHistory | undefined {
-  const key = writes[0]?.key;
-  if (key === undefined) return NOTHING_EVICTED;
-  const { evictedWrites, clock, fence } = local;
-  const since = Math.max(proposerSince, clock.now() - evictedWrites.knownMs(key, record, fence));
-  const applied = new Map<ForwardPlan, EarlierVerdict>();
-  for (const plan of writes) {
-    const write = evictedWrites.find(key, plan.identity.idHash);
-    if (write?.isDecided === true) applied.set(plan, { kind: "applied", write });
-    else if (write !== undefined || mayPredatePromotion(plan, clock)) return undefined;
-    // Another attempt may have been applied before the period that this node's history covers.
-    else if (earliestAttemptOf(plan) < since && !isProvenByCondition(plan)) return undefined;
-  }
-  return (plan) => applied.get(plan) ?? ABSENT;
+/** Every increment that has left the window has a lower timestamp than this; undefined if none has left. */
+function incrementsEvictedBelow(register: StrongRecord | undefined): number | undefined {
+  const evictedUpTo = evictedUpToOf(register?.window);
+  return evictedUpTo === NO_TIMESTAMP ? undefined : evictedUpTo + 1;
 }
 
-/** Like {@link localHistory}, for the increments that a counter's write-id window does not list. */
-export function localIncrementHistory(
-  increments: readonly ForwardPlan[],
-  { record, proposerSince }: Parameters<typeof localHistory>[1],
-  { evictedWrites, clock, fence }: Parameters<typeof localHistory>[2],
-): RegisterHistory | undefined {
-  const key = increments[0]?.key;
-  // If all evicted increments are at or below the fence, they are older than the period in which a retry is
-  // recognised (`attemptAgeMsMax`), so the window alone decides.
-  if (key === undefined || evictedUpToOf(record.window) <= fence) return NOTHING_EVICTED;
-  const knownMs = Math.min(
-    clock.now() - proposerSince,
-    evictedWrites.incrementsKnownMs(key, fence),
-  );
-  const applied = new Map<ForwardPlan, EarlierVerdict>();
-  for (const plan of increments) {
-    const write = evictedWrites.findIncrement(key, plan.identity.idHash);
-    if (write?.isDecided === true) applied.set(plan, { kind: "applied", write });
-    else if (write !== undefined || mayPredatePromotion(plan, clock)) return undefined;
-    else if (lookBackMs(plan, clock) > knownMs) return undefined;
-  }
-  return (plan) => applied.get(plan) ?? ABSENT;
+/** The timestamp of the oldest of the last 16 writes; undefined if the register lists fewer. */
+function writesEvictedBelow(register: StrongRecord | undefined): number | undefined {
+  if (register === undefined || !isFull(register.recent)) return undefined;
+  return listedAfter(register.recent);
 }
 
 /** How long ago another attempt of the write may have been applied. */
-function lookBackMs(plan: ForwardPlan, clock: WallAndNow): number {
+export function lookBackMs(plan: ForwardPlan, clock: WallAndNow): number {
   const ms = clock.now() - earliestAttemptOf(plan);
   // A retried increment is checked against the entire history (`RECENT_MS`), because a client's message queue may
   // redeliver it minutes later. So is one without `sentAfter`, the lower bound on when the client sent it.
@@ -168,6 +113,7 @@ function lookBackMs(plan: ForwardPlan, clock: WallAndNow): number {
   return needsAll ? Math.max(ms, RECENT_MS) : ms;
 }
 
+/** An increment is marked as a retry by `update.attempt`, any other write by `isRetry`. */
 function isRetriedIncrement({ update }: ForwardPlan): boolean {
   return update?.kind === "increment" && update.attempt !== "first";
 }
@@ -177,15 +123,10 @@ function isRetriedIncrement({ update }: ForwardPlan): boolean {
  * one writable. A mirror sends only the latest state of a key, so the replicas here have never seen the ids that the
  * source evicted between two pulls. Only a retry has an earlier attempt.
  */
-function mayPredatePromotion(plan: ForwardPlan, clock: WallAndNow): boolean {
+export function mayPredatePromotion(plan: ForwardPlan, clock: WallAndNow): boolean {
   const promotedAtMs = plan.mirror?.promotedAtMs;
   if (promotedAtMs === undefined) return false;
   if (plan.isRetry !== true && !isRetriedIncrement(plan)) return false;
   // The margin allows for the offset between this node's clock and the one that dated the promotion.
   return clock.wallMs() - lookBackMs(plan, clock) < promotedAtMs + CLOCK_MARGIN_MS;
-}
-
-/** A first attempt with `If-Match` and an ETag: if the condition holds, no other attempt has been applied. */
-function isProvenByCondition(plan: ForwardPlan): boolean {
-  return plan.isRetry !== true && namesVersion(plan.condition);
 }

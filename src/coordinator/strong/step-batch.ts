@@ -83,16 +83,15 @@ export class StepBatch implements OperationBatch {
   readonly preparePurpose: WritePurpose;
   /** The write ids that the prepare phase looks up in the write histories. Unrelated to the boolean `step.writes`. */
   readonly writes: readonly ForwardPlan[];
-  /** The step may add a recent write although `writes` is empty, so the proposer must allow for an eviction. */
-  readonly listsWrite: boolean;
+  readonly commitsStagedWrite: boolean;
   readonly #plan: ForwardPlan;
   readonly #step: Step;
   readonly #stagesWrite: boolean;
   readonly #modules: BatchModules;
   /** The effect in the latest round. */
   #effect: Effect = {};
-  /** Used as a flag: set once a replica may have accepted a change. It is a timestamp only for `failureOf`. */
-  #unknownSince: HlcTimestamp | undefined;
+  /** Set once a replica may have accepted a change. */
+  #mayBeApplied = false;
 
   constructor(plan: ForwardPlan, step: Step, modules: BatchModules) {
     this.#plan = plan;
@@ -105,8 +104,10 @@ export class StepBatch implements OperationBatch {
     this.#stagesWrite = step.kind === "lock" && step.writes;
     this.preparePurpose =
       this.#stagesWrite && reserveWriteOf(plan) === undefined ? "client" : "repair";
-    this.writes = step.kind === "reject" || (step.kind === "lock" && step.isAnchor) ? [plan] : [];
-    this.listsWrite = step.kind === "commit" || (step.kind === "release" && !!step.committedAt);
+    const looksUpWriteId = step.kind === "reject" || (step.kind === "lock" && step.isAnchor);
+    this.writes = looksUpWriteId ? [plan] : [];
+    this.commitsStagedWrite =
+      step.kind === "commit" || (step.kind === "release" && !!step.committedAt);
   }
 
   /**
@@ -139,7 +140,7 @@ export class StepBatch implements OperationBatch {
 
   /** Called if a replica may have accepted the proposal, so that a failure must report an unknown outcome. */
   markUnknown(): void {
-    if (this.#effect.change !== undefined) this.#unknownSince = NO_TIMESTAMP;
+    if (this.#effect.change !== undefined) this.#mayBeApplied = true;
   }
 
   responses({ intent }: StrongRecord): readonly SequencerResponse[] {
@@ -154,7 +155,8 @@ export class StepBatch implements OperationBatch {
   }
 
   failures(error: KvError): readonly SequencerResponse[] {
-    return [failureOf({ plan: this.#plan, unknownSince: this.#unknownSince }, error)];
+    const outcome = this.#mayBeApplied ? "unknown" : "not-applied";
+    return [failureOf({ plan: this.#plan, unknownSince: undefined }, error, outcome)];
   }
 
   #effectOn(prepared: Prepared, live: Version | undefined): Effect {
@@ -183,14 +185,11 @@ export class StepBatch implements OperationBatch {
     // A register holds one intent, so even a commit record blocks. If the intent is this attempt's own, the step is a
     // repetition. An id on the primary key has a suffix (see below).
     if (intent !== undefined) return { isBlocked: !intent.id.startsWith(step.id) };
-    // Only the anchor, one written key of the transaction, looks the write id up in the write history. The other keys
-    // check their recent writes, which costs nothing and may show that the id was used for something else.
-    const listed =
-      step.writes && registerValue
-        ? findRecent(registerValue.recent, this.#plan.identity.idHash)
-        : undefined;
-    // undefined: not looked up, or not listed. An earlier attempt, or one that cannot be ruled out, prevents the lock.
-    const earlier = step.isAnchor ? this.#earlierAttemptIn(prepared) : listed;
+    // Only the anchor looks the write id up in the write histories. An earlier attempt, or one that cannot be ruled
+    // out, prevents the lock.
+    const earlier = step.isAnchor
+      ? this.#earlierAttemptIn(prepared)
+      : this.#listedAttempt(step, registerValue);
     if (earlier !== undefined && earlier !== "absent") return { earlier };
     const rejection = this.#rejectionOf(step, live);
     if (rejection !== undefined) return { earlier, rejection };
@@ -220,6 +219,15 @@ export class StepBatch implements OperationBatch {
       return { registerValue, intent: placed };
     };
     return { earlier, change };
+  }
+
+  /** Checking a written key's recent writes costs nothing, and may show that the id was used for something else. */
+  #listedAttempt(
+    { writes }: LockStep,
+    registerValue: LwwRecord | undefined,
+  ): StepResult["earlier"] {
+    if (!writes || registerValue === undefined) return undefined;
+    return findRecent(registerValue.recent, this.#plan.identity.idHash);
   }
 
   #rejectionOf({ condition }: LockStep, live: Version | undefined): Rejection | undefined {

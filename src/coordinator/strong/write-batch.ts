@@ -50,9 +50,9 @@ type Outcome =
   | { readonly kind: "failed"; readonly error: KvError };
 
 /**
- * One client request (`plan`) in the batch. Its `plan.intent` is `write`, `read` or `repair` (a read that always
- * proposes the value again), and is unrelated to a transaction's `Intent`. `unknownSince` is set once a round may have
- * applied it: from then on, a failure must be reported as "outcome unknown".
+ * One client request (`plan`) in the batch: a write, a read, or a repair (a read that always proposes the value again).
+ * `unknownSince` is set once a round may have applied it: from then on, a failure must be reported as "outcome
+ * unknown".
  */
 interface Member extends BatchMember {
   readonly plan: ForwardPlan;
@@ -71,9 +71,9 @@ interface Member extends BatchMember {
  */
 export class WriteBatch implements OperationBatch {
   /**
-   * The class of the accept request, unrelated to `plan.intent`. A nearly full disk and a read-only mirror (the copy of
-   * another cluster's bucket) refuse `client`, but not `repair`. It is `client` whenever a write is applied, so that a
-   * mirror refuses deletes too. A full disk still takes deletes and leases, which it recognises by the record.
+   * The class of the accept request. A nearly full disk and a read-only mirror (the copy of another cluster's bucket)
+   * refuse `client`, but not `repair`. It is `client` whenever a write is applied, so that a mirror refuses deletes
+   * too. A full disk still takes deletes and leases, which it recognises by the record.
    */
   purpose: WritePurpose;
   readonly preparePurpose: WritePurpose;
@@ -81,7 +81,7 @@ export class WriteBatch implements OperationBatch {
   readonly #members: readonly Member[];
   readonly #modules: BatchModules;
 
-  constructor(plans: readonly Member["plan"][], modules: BatchModules) {
+  constructor(plans: readonly ForwardPlan[], modules: BatchModules) {
     this.writes = plans.filter(({ intent }) => intent === "write");
     // A prepare request does not show that a delete or a lease will follow. So those, and batches of only reads,
     // prepare as `repair`, which a nearly full disk still accepts.
@@ -98,27 +98,23 @@ export class WriteBatch implements OperationBatch {
    */
   changesNothing(prepared: Prepared, live: Version | undefined): boolean {
     const locked = lockedOutcome(prepared);
-    const isUnchanged = this.#members.every(
-      ({ plan }) =>
-        plan.intent !== "repair" &&
-        (locked !== undefined || !wouldWrite(plan, live)) &&
-        findEarlierAttempt(prepared, plan) === undefined,
-    );
+    for (const { plan } of this.#members) {
+      if (plan.intent === "repair") return false;
+      if (locked === undefined && wouldWrite(plan, live)) return false;
+      if (findEarlierAttempt(prepared, plan) !== undefined) return false;
+    }
     // Without a transaction's lock the outcome stays undefined, which `responses` reports as `unmet`.
-    if (isUnchanged) for (const member of this.#members) member.outcome = locked;
-    return isUnchanged;
+    for (const member of this.#members) member.outcome = locked;
+    return true;
   }
 
   /**
-   * Sets each write's outcome. The first of these cases decides it:
+   * Sets each write's outcome. A write is `written` if it passes these checks, in this order:
    *
-   * 1. Its write id was applied before: `known`, or `failed` if that write had other content.
-   * 2. An earlier round of this batch may have applied it, and the register can no longer tell: `failed`. This precedes
-   *    4, because the write's own effect could make its condition fail.
-   * 3. A transaction holds the key: `locked`.
-   * 4. Its condition does not hold: `unmet`.
-   * 5. Another attempt by the client may have been applied, or it would exceed the quota: `failed`.
-   * 6. Otherwise: `written`.
+   * 1. It is not a repetition (`repetitionOutcome`). This comes first, because its own effect could fail its condition.
+   * 2. No transaction holds the key.
+   * 3. Its condition holds.
+   * 4. Any other attempt by the client is ruled out, and it stays within the quota.
    *
    * @param initial `live` before the first write
    * @param assigned the first version's timestamp, and `latest`, a cap on the time from which a TTL counts
@@ -137,15 +133,8 @@ export class WriteBatch implements OperationBatch {
     for (const member of this.#members) {
       const { plan } = member;
       if (plan.intent !== "write") continue;
-      // Look for the write id in the register as it was found, because earlier members may have evicted it since. Then
-      // look in the current value, because an earlier member may be another attempt of the same write.
-      const known =
-        findEarlierAttempt(prepared, plan) ??
-        (registerValue === prepared.registerValue ? undefined : knownIn(registerValue, plan));
-      member.outcome = known
-        ? knownOutcome(member, known, live)
-        : earlierRoundFailure(member, prepared);
-      member.outcome ??= lockedOutcome(prepared);
+      member.outcome =
+        repetitionOutcome(member, prepared, registerValue, live) ?? lockedOutcome(prepared);
       if (member.outcome !== undefined) continue;
       if (!wouldWrite(plan, live)) {
         member.outcome = { kind: "unmet", found: registerValue };
@@ -166,10 +155,9 @@ export class WriteBatch implements OperationBatch {
       // One timestamp was assigned to the batch. Each further version takes the next, so that they stay in order.
       timestamp = (timestamp + 1) as HlcTimestamp;
     }
-    this.purpose = registerValue === prepared.registerValue ? this.preparePurpose : "client";
-    return registerValue === prepared.registerValue
-      ? undefined
-      : registerValue && { registerValue };
+    const hasWritten = registerValue !== prepared.registerValue;
+    this.purpose = hasWritten ? "client" : this.preparePurpose;
+    return hasWritten ? { registerValue } : undefined;
   }
 
   /** Called if a replica may have accepted the proposal, which another proposer could then complete. */
@@ -189,8 +177,7 @@ export class WriteBatch implements OperationBatch {
       }
       if (outcome.kind === "failed" || outcome.kind === "locked") return outcome;
       if (outcome.kind === "known") this.#modules.telemetry.metrics.knownWrites.with().add();
-      const { effects } = outcome;
-      const { timestamp } = outcome;
+      const { timestamp, effects } = outcome;
       return { kind: "written", timestamp, acked, context: NOTHING_SEEN, effects };
     });
   }
@@ -200,43 +187,32 @@ export class WriteBatch implements OperationBatch {
   }
 }
 
-function wouldWrite(plan: ForwardPlan, live: Version | undefined): boolean {
-  if (plan.update?.kind === "touch" && live === undefined) return false;
-  return plan.intent === "write" && isMet(plan.condition, live);
-}
-
-function knownIn(
+/**
+ * The outcome of a write that was applied before, or that an earlier round may have applied; otherwise undefined.
+ *
+ * @param registerValue the register's value after the members before this one
+ */
+function repetitionOutcome(
+  member: Member,
+  prepared: Prepared,
   registerValue: LwwRecord | undefined,
+  live: Version | undefined,
+): Outcome | undefined {
+  const { plan } = member;
+  // The register as it was found comes first, because the members before this one may have evicted the id since.
+  const known = findEarlierAttempt(prepared, plan) ?? findInBatch(plan, prepared, registerValue);
+  if (known !== undefined) return knownOutcome(member, known, live);
+  return earlierRoundFailure(member, prepared);
+}
+
+/** Another attempt of the same write among the members that this round has applied so far. */
+function findInBatch(
   { identity }: ForwardPlan,
+  prepared: Prepared,
+  registerValue: LwwRecord | undefined,
 ): KnownWrite | undefined {
-  return registerValue && findRecent(registerValue.recent, identity.idHash);
-}
-
-/**
- * Fails a write if the replicas cannot rule out that another attempt of it was applied. A write with `If-Match` needs
- * no such proof: its condition holds, so the key has not changed since the client read it.
- */
-function otherAttemptFailure(plan: ForwardPlan, { history }: Prepared): Outcome | undefined {
-  const { kind } = history(plan);
-  if (kind === "absent" || namesVersion(plan.condition)) return undefined;
-  const detail =
-    "the key's replicas cannot tell whether another attempt of this write was applied, so this one was not; read the key to find out";
-  // `in-doubt`: a replica has stored the id, but perhaps in an abandoned proposal. Otherwise the write histories do not
-  // reach back far enough. `not-applied` describes only this attempt: for a retry, `writeFailure` reports "unknown".
-  const outcome = kind === "in-doubt" ? "unknown" : "not-applied";
-  return {
-    kind: "failed",
-    error: writeFailure(plan, { outcome, needed: plan.w, acked: 0, detail }),
-  };
-}
-
-/**
- * A bucket that has reached its quota accepts only writes that do not enlarge their key (`mustNotGrow`). The
- * coordinator has checked that, but the key may have changed since.
- */
-function quotaFailure(plan: ForwardPlan, live: Version | undefined): Outcome | undefined {
-  if (plan.mustNotGrow !== true || addsNothing(plan, live)) return undefined;
-  return { kind: "failed", error: growthError() };
+  if (registerValue === undefined || registerValue === prepared.registerValue) return undefined;
+  return findRecent(registerValue.recent, identity.idHash);
 }
 
 function knownOutcome(member: Member, known: KnownWrite, live: Version | undefined): Outcome {
@@ -266,17 +242,45 @@ function earlierRoundFailure(
   { plan, unknownSince: timestamp }: Member,
   { registerValue }: Prepared,
 ): Outcome | undefined {
-  if (
-    timestamp === undefined ||
-    registerValue === undefined ||
-    !hasEvicted(registerValue.recent, timestamp)
-  )
-    return undefined;
+  if (timestamp === undefined || registerValue === undefined) return undefined;
+  if (!hasEvicted(registerValue.recent, timestamp)) return undefined;
   const detail =
     "later writes evicted this write id from the key's history, so its outcome is unknown";
   const facts = { outcome: "unknown", needed: plan.w, acked: 0, timestamp, detail } as const;
   const error = writeFailure(plan, facts);
   return { kind: "failed", error };
+}
+
+function wouldWrite(plan: ForwardPlan, live: Version | undefined): boolean {
+  if (plan.update?.kind === "touch" && live === undefined) return false;
+  return plan.intent === "write" && isMet(plan.condition, live);
+}
+
+/**
+ * Fails a write if the replicas cannot rule out that another attempt of it was applied. A write with `If-Match` needs
+ * no such proof: its condition holds, so the key has not changed since the client read it.
+ */
+function otherAttemptFailure(plan: ForwardPlan, { history }: Prepared): Outcome | undefined {
+  const { kind } = history(plan);
+  if (kind === "absent" || namesVersion(plan.condition)) return undefined;
+  const detail =
+    "the key's replicas cannot tell whether another attempt of this write was applied, so this one was not; read the key to find out";
+  // `in-doubt`: a replica has stored the id, but perhaps in an abandoned proposal. Otherwise the write histories do not
+  // reach back far enough. `not-applied` describes only this attempt: for a retry, `writeFailure` reports "unknown".
+  const outcome = kind === "in-doubt" ? "unknown" : "not-applied";
+  return {
+    kind: "failed",
+    error: writeFailure(plan, { outcome, needed: plan.w, acked: 0, detail }),
+  };
+}
+
+/**
+ * A bucket that has reached its quota accepts only writes that do not enlarge their key (`mustNotGrow`). The
+ * coordinator has checked that, but the key may have changed since.
+ */
+function quotaFailure(plan: ForwardPlan, live: Version | undefined): Outcome | undefined {
+  if (plan.mustNotGrow !== true || addsNothing(plan, live)) return undefined;
+  return { kind: "failed", error: growthError() };
 }
 
 /** What a failed condition found. Its coordinator needs the ETag and the recent writes, but not the value. */

@@ -50,7 +50,7 @@ function forwardPlanOf(operation: WriteOperation, modules: ProtocolModules): For
   const lease = request.wait !== undefined || request.lease === true;
   const condition = request.condition && { ...request.condition, lease };
   // `kv key repair` sends `If-Match: "none"`, which no version matches. The proposer then proposes the current value
-  // again, so that stale replicas catch up. (This `intent` is unrelated to a transaction's lock.)
+  // again, so that stale replicas catch up.
   const intent = isRepair(condition) ? "repair" : "write";
   // No object spread here: on Node 20, it took a tenth of the coordinator's time.
   return Object.assign(writePlanOf(operation, modules), {
