@@ -59,10 +59,10 @@ export class KeyLocks {
       let timer: Timer | undefined;
       const leave = (unlock: (() => void) | undefined): void => {
         timer?.cancel();
-        lock.waiting?.delete(next);
+        lock.waiting?.delete(acquire);
         resolve(unlock);
       };
-      const next = (): void => {
+      const acquire = (): void => {
         lock.begunAt = this.#clock.now();
         leave(() => this.#release(id, lock));
       };
@@ -71,7 +71,7 @@ export class KeyLocks {
         if (leftMs <= 0) leave(undefined);
         else timer = this.#clock.after(leftMs, checkTimeout);
       };
-      (lock.waiting ??= new Set()).add(next);
+      (lock.waiting ??= new Set()).add(acquire);
       checkTimeout();
     });
   }

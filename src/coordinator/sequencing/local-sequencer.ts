@@ -48,6 +48,7 @@ const CLOSE_MS_MAX = 2_000;
 const LAST_RESPONSES_MS = 50;
 /** An operation proceeds only if its remaining time is at least this fraction of its wait for the lock. */
 const LEFT_SHARE_MIN = 0.25;
+const KEY_BUSY = "is still busy with earlier writes of the key";
 
 interface LocalSequencerModules
   extends SiblingsSequencerModules, ProposerModules, Pick<WaitQueuesModules, "leaseLeftMs"> {
@@ -252,16 +253,16 @@ export class LocalSequencer implements Sequencer {
   /**
    * Stores a `strong` record from a mirror's other site by a Paxos proposal. This node need not be one of its replicas.
    *
-   * @param fence the mirror's inbound fence, up to which this site already has the other's writes
+   * @param inboundFence the timestamp up to which this site already has the other's writes
    */
   async proposeMirrored(
     plan: SequencerPlan,
     register: StrongRecord,
-    fence: () => HlcTimestamp,
+    inboundFence: () => HlcTimestamp,
   ): Promise<void> {
     if (this.#isStopping) throw notSequenced(plan, "is stopping");
     const unlock = await this.#lock(plan);
-    const batch = mirroredRegister(register, fence, this.#modules.windowLimits);
+    const batch = mirroredRegister(register, inboundFence, this.#modules.windowLimits);
     const [response] = await this.#proposer.propose(plan, batch).finally(unlock);
     if (response?.kind === "failed") throw response.error;
   }
@@ -270,7 +271,8 @@ export class LocalSequencer implements Sequencer {
   #run(request: SequencerRequest, deadline: Deadline): Promise<SequencerResponse> {
     this.#modules.checkClock();
     const configWait = this.#modules.caughtUp("not-applied", deadline.at);
-    return configWait?.then(() => this.#start(request, deadline)) ?? this.#start(request, deadline);
+    if (configWait === undefined) return this.#start(request, deadline);
+    return configWait.then(() => this.#start(request, deadline));
   }
 
   #start(request: SequencerRequest, deadline: Deadline): Promise<SequencerResponse> {
@@ -296,20 +298,7 @@ export class LocalSequencer implements Sequencer {
       ? modules.awaitLease("not-applied", deadline.at)
       : undefined;
     if (leaseWait !== undefined) return leaseWait.then(() => this.#run(request, deadline));
-    // The partition has moved away, and the coordinator does not know that yet. A `siblings` version created here would
-    // not be on the local disk, yet this actor's next version would appear to supersede it.
-    if (!plan.preferenceList.includes(modules.replicas.self)) {
-      throw notSequenced(plan, "no longer owns the key's partition");
-    }
-    // `plan.intent` is the kind of operation (write, read or repair), and is unrelated to a transaction's intent.
-    if (plan.intent === "write" && !this.#hasSpaceFor(plan)) {
-      throw notSequenced(plan, reasonText("no-space"));
-    }
-    if (!isWritable(plan.mirror) && plan.intent === "write") {
-      throw notSequenced(plan, "has the bucket as a read-only mirror");
-    }
-    if (this.#isTooOld(plan))
-      throw notSequenced(plan, "got it too late to rule out that a retry was applied");
+    this.#checkMaySequence(plan);
     if (properties.mode === "strong") return this.#strong.sequence(plan);
     // Steps belong to transactions, which only `strong` buckets have.
     if (plan.step !== undefined) throw notSequenced(plan, "has the bucket in another mode");
@@ -317,6 +306,21 @@ export class LocalSequencer implements Sequencer {
     return acquired instanceof Promise
       ? acquired.then((unlock) => this.#siblings.sequence(plan, unlock))
       : this.#siblings.sequence(plan, acquired);
+  }
+
+  /** @throws KvError if this node must not run the operation */
+  #checkMaySequence(plan: SequencerPlan): void {
+    // The partition has moved away, and the coordinator does not know that yet. A `siblings` version created here would
+    // not be on the local disk, yet this actor's next version would appear to supersede it.
+    if (!plan.preferenceList.includes(this.#modules.replicas.self))
+      throw notSequenced(plan, "no longer owns the key's partition");
+    if (plan.intent === "write") {
+      if (!this.#hasSpaceFor(plan)) throw notSequenced(plan, reasonText("no-space"));
+      if (!isWritable(plan.mirror))
+        throw notSequenced(plan, "has the bucket as a read-only mirror");
+    }
+    if (this.#isTooOld(plan))
+      throw notSequenced(plan, "got it too late to rule out that a retry was applied");
   }
 
   /** A nearly full disk rejects ordinary writes, but keeps a reserve for deletes and leases. */
@@ -425,16 +429,19 @@ async function awaitLock(
   const begun = clock.now();
   // Undo `halve`: leaving a queue that advances would only put the write at the end of another replica's queue.
   plan.deadline.extend();
+  // `"turn"` only labels the wait in the log.
   const unlock = await plan.deadline.race(acquired, "turn");
-  // `"turn"` only labels the wait in the log. Anything but the release function means that the wait has failed, and a
-  // lock granted after that is released at once.
-  if (typeof unlock === "function") {
-    const now = clock.now();
-    if (plan.deadline.endsAt - now >= (now - begun) * LEFT_SHARE_MIN) {
-      plan.deadline.halve();
-      return unlock;
-    }
+  if (typeof unlock !== "function") {
+    // The wait has failed. A lock that is granted later is released at once.
+    void acquired.then((lateUnlock) => lateUnlock?.());
+    throw notSequenced(plan, KEY_BUSY);
+  }
+  const now = clock.now();
+  const hasTimeLeft = plan.deadline.endsAt - now >= (now - begun) * LEFT_SHARE_MIN;
+  if (!hasTimeLeft) {
     unlock();
-  } else void acquired.then((end) => end?.());
-  throw notSequenced(plan, "is still busy with earlier writes of the key");
+    throw notSequenced(plan, KEY_BUSY);
+  }
+  plan.deadline.halve();
+  return unlock;
 }

@@ -34,8 +34,8 @@ export class WritePause {
   readonly #closed = new Map<BucketName, { until: Instant; generation: number | undefined }>();
   readonly #waiters = new Set<() => void>();
   /** The start and the end of the latest pause. */
-  #since = 0;
-  #until = 0;
+  #pauseBegunAt = 0;
+  #pauseEndsAt = 0;
 
   constructor(clock: Clock, clusterConfig: () => ClusterConfig) {
     this.#clock = clock;
@@ -49,14 +49,16 @@ export class WritePause {
    */
   start(): boolean {
     const now = this.#clock.now();
-    if (now < this.#until + (this.#until - this.#since)) return false;
-    [this.#since, this.#until] = [now, now + PAUSE_MS_MAX];
+    const lastPauseMs = this.#pauseEndsAt - this.#pauseBegunAt;
+    if (now < this.#pauseEndsAt + lastPauseMs) return false;
+    this.#pauseBegunAt = now;
+    this.#pauseEndsAt = now + PAUSE_MS_MAX;
     return true;
   }
 
   /** Ends the pause early. A closed bucket stays closed. */
   end(): void {
-    this.#until = Math.min(this.#until, this.#clock.now());
+    this.#pauseEndsAt = Math.min(this.#pauseEndsAt, this.#clock.now());
     for (const wake of this.#waiters) wake();
   }
 
@@ -68,7 +70,7 @@ export class WritePause {
 
   /** @returns undefined if the request may run; otherwise a short wait, after which its coordinator must ask again */
   hold(request: SequencerRequest, { begunAt: now, endsAt }: Deadline): Promise<void> | undefined {
-    if (now >= this.#until && this.#closed.size === 0) return undefined;
+    if (now >= this.#pauseEndsAt && this.#closed.size === 0) return undefined;
     const leftMs = Math.max(this.#pausedUntil(request), this.#closedUntil(request, now)) - now;
     if (leftMs <= 0) return undefined;
     return new Promise((resolve) => {
@@ -91,12 +93,12 @@ export class WritePause {
    */
   #pausedUntil({ intent, key, step, ttlSeconds }: SequencerRequest): Instant {
     if (step !== undefined)
-      return step.kind === "lock" && step.primary === undefined ? this.#until : 0;
+      return step.kind === "lock" && step.primary === undefined ? this.#pauseEndsAt : 0;
     const bucket = this.#clusterConfig().buckets.get(bucketOfRecordKey(key));
     if (intent !== "write" || bucket?.mode !== "strong") return 0;
     // The share counts from the start of the pause, because a write that is held arrives again after each short wait.
     const ttlMs = 1_000 * (ttlSeconds ?? bucket.ttlSeconds ?? Infinity);
-    return Math.min(this.#until, this.#since + ttlMs * TTL_SHARE_MAX);
+    return Math.min(this.#pauseEndsAt, this.#pauseBegunAt + ttlMs * TTL_SHARE_MAX);
   }
 
   /** Until when the request's bucket is closed to it; 0 if it is not. Also drops the closures that have ended. */

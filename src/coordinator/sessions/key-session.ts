@@ -47,10 +47,8 @@ export class KeySession {
    * @throws KvError as `read` does
    */
   async read(plan: ReadPlan, modules: ReadModules): Promise<Read> {
-    const quorum = Math.min(
-      Math.max(this.#session.replicasToRead(this.#key), majority(this.#n)),
-      this.#n,
-    );
+    const sessionNeeds = this.#session.replicasToRead(this.#key);
+    const quorum = Math.min(Math.max(sessionNeeds, majority(this.#n)), this.#n);
     // Without a remembered version, R replicas cannot be enough, so start with the quorum.
     let r = this.#session.knowsVersionOf(this.#key) ? plan.r : Math.max(plan.r, quorum);
     for (;;) {

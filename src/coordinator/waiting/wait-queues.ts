@@ -17,6 +17,8 @@ export const WAITERS_MAX = 10_000;
 const READ_TIMEOUT_MS = 2_000;
 /** A timer cannot run for the ten years that a TTL may last. */
 const EXPIRY_TIMER_MS_MAX = 3_600_000;
+/** This node does not own the key or cannot read its record. The coordinators then try another replica. */
+const CANNOT_PROPOSE = { kind: "refused", reason: "not-minted" } as const;
 
 export interface WaitQueuesModules {
   readonly clock: Clock;
@@ -31,10 +33,10 @@ interface Entry {
   readonly key: RecordKey;
   readonly queue: WaitQueue;
   /**
-   * One read of the local record runs at a time. `none`: no read is due. `current`: one is running. `stale`: one is
-   * scheduled, or the record may have changed since the running one began, so that another must follow.
+   * One read of the local record runs at a time. `due`: one is scheduled, or the record may have changed since the
+   * running one began, so that another must follow.
    */
-  read: "none" | "current" | "stale";
+  read: "idle" | "running" | "due";
 }
 
 /**
@@ -103,32 +105,30 @@ export class WaitQueues {
       },
     });
     // A copy, so that the queue does not pin the network buffer in which the request arrived.
-    const entry: Entry = { key: Uint8Array.from(key) as RecordKey, queue, read: "none" };
+    const entry: Entry = { key: Uint8Array.from(key) as RecordKey, queue, read: "idle" };
     this.#entries.set(id, entry);
     return queue;
   }
 
   #refresh(entry: Entry): void {
     // Not at once, because a commit announces a change before it updates the cache.
-    if (entry.read === "none") this.#modules.clock.soon(() => this.#read(entry));
-    entry.read = "stale";
+    if (entry.read === "idle") this.#modules.clock.soon(() => this.#read(entry));
+    entry.read = "due";
   }
 
   #read(entry: Entry): void {
     const { clock, replicas } = this.#modules;
     const { key, queue } = entry;
     if (queue.size === 0) return;
-    // `not-minted` means that this node cannot act as the key's proposer. The coordinators then try another replica.
-    // The same goes for a node that cannot read its record, below.
-    if (!this.#owns(key)) return queue.refuseAll({ kind: "refused", reason: "not-minted" });
-    entry.read = "current";
+    if (!this.#owns(key)) return queue.refuseAll(CANNOT_PROPOSE);
+    entry.read = "running";
     replicas.of(replicas.self).read(key, clock.now() + READ_TIMEOUT_MS, (response) => {
-      const isStale = entry.read === "stale";
-      entry.read = "none";
+      const isDueAgain = entry.read === "due";
+      entry.read = "idle";
       if (queue.size === 0) return;
       if (response.kind === "ok") queue.advance(this.#stateOf(key, response.value.record));
-      else queue.refuseAll({ kind: "refused", reason: "not-minted" });
-      if (isStale) this.#refresh(entry);
+      else queue.refuseAll(CANNOT_PROPOSE);
+      if (isDueAgain) this.#refresh(entry);
     });
   }
 

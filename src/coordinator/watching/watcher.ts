@@ -120,7 +120,10 @@ class SharedReads<T> {
   /** The result of a read that begins after this call. */
   read(id: string, begin: () => Promise<T>): Promise<T> {
     let next = this.#next.get(id);
-    if (next === undefined) this.#next.set(id, (next = this.#afterCurrent(id, begin)));
+    if (next === undefined) {
+      next = this.#afterCurrent(id, begin);
+      this.#next.set(id, next);
+    }
     return next;
   }
 
