@@ -201,12 +201,12 @@ export class ChangeLog {
   }
 
   /**
-   * The entry after which to resume for a subscriber that has received everything up to the timestamp `fence`.
+   * The entry after which to resume for a subscriber that has every change up to the timestamp `receivedUpTo`.
    * @returns undefined if the log does not go back that far.
    */
-  resumeAfter({ from, stamp }: BucketLog, fence: HlcTimestamp): number | undefined {
-    if (stamp > fence) return undefined;
-    return Math.max(from - 1, this.#marks.before(fence) ?? 0);
+  resumeAfter({ from, stamp }: BucketLog, receivedUpTo: HlcTimestamp): number | undefined {
+    if (stamp > receivedUpTo) return undefined;
+    return Math.max(from - 1, this.#marks.before(receivedUpTo) ?? 0);
   }
 
   /**
@@ -222,8 +222,12 @@ export class ChangeLog {
     }
     for (const [name, { changesSince: since }] of buckets) {
       if (since === undefined || this.#logged.get(name)?.since === since) continue;
-      const before = { from: this.#lastAssigned + 1, stamp: this.#timestampUpperBound() };
-      this.#logged.set(name, { since, ...before, knowsExpiries: false });
+      this.#logged.set(name, {
+        since,
+        from: this.#lastAssigned + 1,
+        stamp: this.#timestampUpperBound(),
+        knowsExpiries: false,
+      });
       this.#ready.delete(name);
       hasChanged = true;
     }
@@ -280,23 +284,23 @@ export class ChangeLog {
     let skipped = this.#skippedUpTo;
     for (const commit of commits) {
       const { key, isCopy, isVisibleChange, merged } = commit;
-      if (!isVisibleChange || merged === undefined) continue;
-      // A Paxos promise or a transaction's lock creates a record for a key that was never written. Logging that would
-      // report a delete.
-      if (merged.mode === "strong" && merged.registerValue === undefined) continue;
+      if (!isVisibleChange || merged === undefined || wasNeverWritten(merged)) continue;
       const bucket = bucketOfRecordKey(key);
       if (!this.#logged.has(bucket)) continue;
       writes.push(...expiriesOf(key, merged));
-      // Only in an `lww` bucket does every change increase the record's timestamp. Other changes are dated `now`.
       const isLww = merged.mode === "lww";
       const mirror = this.#mirrorOf(bucket);
-      // In a two-way mirror both sites take writes. The flag keeps a change from being sent back to where it came from.
-      const isMirrored = mirror?.role === "two-way" && commit.isMirrored === true;
       // Skip a copied version that is so old that the other replicas have logged it. In a bucket that receives mirrored
       // records (`inbound`), age proves nothing: they can arrive with any timestamp.
-      if (isCopy && isLww && merged.timestamp <= othersWatermark && mirror?.inbound === undefined)
+      if (isCopy && isLww && merged.timestamp <= othersWatermark && mirror?.inbound === undefined) {
         skipped = othersWatermark;
-      else writes.push(this.#entry(bucket, key, isLww ? merged.timestamp : now, isMirrored));
+        continue;
+      }
+      // Only in an `lww` bucket does every change increase the record's timestamp.
+      const changedAt = isLww ? merged.timestamp : now;
+      // In a two-way mirror both sites take writes. The flag keeps a change from being sent back to where it came from.
+      const isMirrored = mirror?.role === "two-way" && commit.isMirrored === true;
+      writes.push(this.#entry(bucket, key, changedAt, isMirrored));
     }
     for (const key of expired) {
       const bucket = bucketOfRecordKey(key);
@@ -304,11 +308,12 @@ export class ChangeLog {
       const isMirrored = this.#mirrorOf(bucket)?.role === "two-way";
       if (this.#logged.has(bucket)) writes.push(this.#entry(bucket, key, now, isMirrored));
     }
-    // The state joins the batch, with fsync, if the entries need more numbers than are reserved on disk, if `skipped`
-    // has risen, or if the batch has a state already: that one waited in the queue, and may reserve fewer numbers.
     const needsNumbers = this.#lastAssigned > this.#storedReservedTo;
-    const hasState = metadata.some((put) => put.writes.some(({ key }) => key === STATE_KEY));
-    if (!needsNumbers && !hasState && skipped <= this.#skippedUpTo) return { writes, sync: false };
+    const hasSkippedMore = skipped > this.#skippedUpTo;
+    // A state that is in the batch already has waited in the queue, and may reserve fewer numbers.
+    const hasOlderState = metadata.some((put) => put.writes.some(({ key }) => key === STATE_KEY));
+    const needsStateWrite = needsNumbers || hasSkippedMore || hasOlderState;
+    if (!needsStateWrite) return { writes, sync: false };
     this.#skippedUpTo = Math.max(this.#skippedUpTo, skipped) as HlcTimestamp;
     writes.push(this.#stateWrite());
     this.#stagedReservedTo = this.#reservedTo;
@@ -352,6 +357,11 @@ export class ChangeLog {
     };
     return { key: STATE_KEY, value: encodeMeta(STATE_KEY, state) };
   }
+}
+
+/** A Paxos promise or a transaction's lock creates a record for such a key. Logging that would report a delete. */
+function wasNeverWritten(record: KvRecord): boolean {
+  return record.mode === "strong" && record.registerValue === undefined;
 }
 
 const NO_VALUE = new Uint8Array();

@@ -1,12 +1,10 @@
 import type { ReplicaResponse, Failure, OnResponse, Refusal } from "../../core/response.ts";
 import type { MaintenanceWrite, WritePurpose } from "../../core/limits/free-space.ts";
-import { LogRateLimiter } from "../../core/limits/log-rate-limiter.ts";
 import { reserveWriteIn } from "../../core/usage/reserve-writes.ts";
 import { NO_HASH } from "../../core/merkle/record-hash.ts";
 import { compareBytes, concatBytes, latin1Text } from "../../core/encoding/bytes.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import { traceFields } from "../../core/trace-context.ts";
 import { NO_CHARGE } from "../../core/usage/quota.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { ReplicaWrite } from "../../ports/peer-handler.ts";
@@ -20,7 +18,13 @@ import {
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Span } from "../../ports/tracing.ts";
 import { BatchBudget } from "./batch-budget.ts";
-import { bufferedAfter, planBatch, type BufferedWrites } from "./batch-durability.ts";
+import {
+  bufferedAfter,
+  planBatch,
+  type BatchDurability,
+  type BufferedWrites,
+} from "./batch-durability.ts";
+import { BatchMerger } from "./batch-merger.ts";
 import type { ChangeLog } from "./change-log.ts";
 import {
   queuedMaintenanceOf,
@@ -32,6 +36,7 @@ import {
   type RegisterWrite,
   type QueuedWrite,
 } from "./commit-requests.ts";
+import { CommitReporter } from "./commit-reporter.ts";
 import type { GcWatermark } from "./gc-watermark.ts";
 import { KeyCommit } from "./key-commit.ts";
 import { indexWritesOf } from "./indexes/key-index.ts";
@@ -40,12 +45,7 @@ import type { LeaseTimers } from "./leases/lease-timers.ts";
 import type { Quarantine } from "./quarantine.ts";
 import type { RecordCache } from "./record-cache.ts";
 import type { SpaceWatch } from "./space-watch.ts";
-import {
-  KEYS_AT_A_TIME,
-  NEWER,
-  type StoredMetadata,
-  type StoredRecords,
-} from "./stored-records.ts";
+import type { StoredRecords } from "./stored-records.ts";
 import type { RecordChange, TreeStore } from "./trees/tree-store.ts";
 import { sizeOf, WaitingWrites } from "./waiting-writes.ts";
 import { StoredSizes } from "./quotas/stored-sizes.ts";
@@ -69,16 +69,20 @@ interface WaitingCopy extends CopiedRange {
   readonly onDone: (rest: CopiedRange["entries"]) => void;
 }
 
-interface CommitPhases {
-  /** The writes left the queue. */
-  readonly takenAt: Instant;
-  /** The old records were read and merged, and the write to the storage began. */
-  readonly readAt: Instant;
-  readonly sync: boolean;
+/** All that one write to the storage contains. It has either `commits` or `copied` records, never both. */
+interface Batch {
+  /** The keys that queued writes were merged into. */
+  readonly commits: readonly KeyCommit[];
+  readonly copied: readonly CopiedRecord[];
+  /** Whichever of `commits` and `copied` the batch has. */
+  readonly records: readonly (KeyCommit | CopiedRecord)[];
+  /** Keys whose TTL has ended. Their records do not change, but change feeds must report them. */
+  readonly expired: readonly RecordKey[];
+  readonly puts: readonly WaitingPut[];
+  readonly durability: BatchDurability;
+  readonly writes: readonly StorageWrite[];
 }
 
-/** A shorter merge read nothing from disk, and is not worth a span. */
-const TRACED_MERGE_MS_MIN = 1;
 const NO_BACKLOG: Backlog = { count: 0, bytes: 0 };
 /** Appended to a key, it gives the next possible key. */
 const ZERO = Uint8Array.of(0);
@@ -132,12 +136,8 @@ type ProposedWrite = Pick<QueuedWrite, "record"> & Partial<Pick<QueuedWrite, "ke
  * There are four entry points: `write` for requests from coordinators, `maintain` for background work on a record,
  * `put` for metadata, and `copy` for bulk loads. `#commit` shows the steps of a batch.
  *
- * A filling disk refuses writes in this order: `client` writes; `repair` writes and leases; deletes; and last `upkeep`
- * (metadata and the removal of records). The space that ordinary client writes may not use is the reserve.
- *
- * A batch is `buffered` (no fsync), `synced` (fsync, for local metadata) or `tracked`. A tracked batch has an fsync and
- * also advances the commit position, a counter that peers remember, so that they notice if this node comes back with
- * less data than it had. A `KeyCommit` is one key's part of a batch, and its `writers` are the queued requests.
+ * A `KeyCommit` is one key's part of a batch, and its `writers` are the queued requests for that key. A `tracked` batch
+ * advances the commit position, a counter by which peers notice if this node comes back with less data than it had.
  *
  * What must hold:
  *
@@ -161,15 +161,17 @@ export class CommitQueue {
   readonly sizes: StoredSizes;
   readonly #options: CommitQueueOptions;
   readonly #modules: CommitQueueModules;
-  readonly #slowLogBudget = new LogRateLimiter({ perSecond: 1, burst: 5 });
-  #waiting = new WaitingWrites();
-  #puts: WaitingPut[] = [];
+  readonly #merger: BatchMerger;
+  readonly #reporter: CommitReporter;
+  #waitingWrites = new WaitingWrites();
+  #waitingPuts: WaitingPut[] = [];
   /** At most one for each partition that is being copied. */
-  #copies: WaitingCopy[] = [];
+  #waitingCopies: WaitingCopy[] = [];
   /** At most one for each caller of `betweenCommits`. */
-  readonly #reads: (() => Promise<void>)[] = [];
+  readonly #waitingReads: (() => Promise<void>)[] = [];
+  /** The current call of `#run`; undefined while the queue is idle. */
   #running: Promise<void> | undefined;
-  #scheduled = false;
+  #isRunScheduled = false;
   #state: "open" | "closing" | "failed" = "open";
   /**
    * Whether any batch since opening had no fsync. If so, a record that looks stored may not be durable, so `planBatch`
@@ -182,6 +184,8 @@ export class CommitQueue {
     this.#options = options;
     this.#modules = modules;
     this.sizes = new StoredSizes(modules.clock);
+    this.#merger = new BatchMerger(modules, this.sizes);
+    this.#reporter = new CommitReporter(options, modules);
   }
 
   /** Calls the listener whenever a read of the key may return something new. */
@@ -191,11 +195,15 @@ export class CommitQueue {
 
   /** The number of record writes that wait for the next commit. */
   get length(): number {
-    return this.#waiting.length;
+    return this.#waitingWrites.length;
   }
 
   /**
    * Why a write of this record would be refused now; undefined if it would be accepted.
+   *
+   * A filling disk refuses writes in this order: `client` writes; `repair` writes and leases; deletes; and last
+   * `upkeep` (metadata and the removal of records). The space that ordinary client writes may not use is the reserve.
+   *
    * @param ahead the writes that will be queued before it
    */
   refusalOf(
@@ -206,10 +214,14 @@ export class CommitQueue {
     const { space, telemetry } = this.#modules;
     if (this.#state !== "open") return "stopping";
     const hasSpace = space.admits(purpose) || this.#mayUseReserve(write, purpose);
-    const limit = hasSpace ? this.#limitExceededBy(write, ahead) : "diskFreeBytesMin";
+    if (!hasSpace) {
+      telemetry.metrics.refused.with("diskFreeBytesMin").add();
+      return "no-space";
+    }
+    const limit = this.#limitExceededBy(write, ahead);
     if (limit === undefined) return undefined;
     telemetry.metrics.refused.with(limit).add();
-    return limit === "diskFreeBytesMin" ? "no-space" : "overloaded";
+    return "overloaded";
   }
 
   /** Merges a record into the stored one, or updates the key's consensus register. */
@@ -241,7 +253,7 @@ export class CommitQueue {
       return Promise.reject(new StorageError("no-space", "the disk is full"));
     }
     return new Promise((resolve, reject) => {
-      this.#puts.push({
+      this.#waitingPuts.push({
         ...metadata,
         onDone: (error) => (error === undefined ? resolve() : reject(error)),
       });
@@ -260,29 +272,29 @@ export class CommitQueue {
       return Promise.resolve(range.entries);
     }
     return new Promise((resolve) => {
-      this.#copies.push({ ...range, onDone: resolve });
+      this.#waitingCopies.push({ ...range, onDone: resolve });
       this.#schedule();
     });
   }
 
   /** Refuses the queued writes that `admits` no longer allows. Once it has resolved, none of them is being stored. */
   rejectUnadmitted(): Promise<void> {
-    const waiting = this.#waiting;
-    this.#waiting = new WaitingWrites();
+    const waiting = this.#waitingWrites;
+    this.#waitingWrites = new WaitingWrites();
     const refused: QueuedWrite[] = [];
     for (const write of waiting.all()) {
-      if (this.#isAdmitted(write)) this.#waiting.push(write);
+      if (this.#isAdmitted(write)) this.#waitingWrites.push(write);
       else refused.push(write);
     }
     for (const { onResponse } of refused) onResponse(NO_BUCKET);
-    for (const { entries, onDone } of this.#copies.splice(0)) onDone(entries);
+    for (const { entries, onDone } of this.#waitingCopies.splice(0)) onDone(entries);
     return this.betweenCommits(() => Promise.resolve());
   }
 
   /** Runs a short read while no commit is in progress, so that it sees exactly the commits that have finished. */
   betweenCommits<T>(read: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
-      this.#reads.push(() => read().then(resolve, reject));
+      this.#waitingReads.push(() => read().then(resolve, reject));
       this.#schedule();
     });
   }
@@ -309,7 +321,7 @@ export class CommitQueue {
     if (!this.#isAdmitted(write)) return write.onResponse(NO_BUCKET);
     const reason = this.refusalOf(write, purpose);
     if (reason !== undefined) return write.onResponse({ kind: "refused", reason });
-    this.#waiting.push(write);
+    this.#waitingWrites.push(write);
     this.#schedule();
   }
 
@@ -343,27 +355,31 @@ export class CommitQueue {
     ahead: Backlog,
   ): "commitQueueMax" | "commitQueueBytesMax" | undefined {
     const { commitQueueMax, commitQueueBytesMax } = this.#options;
-    const count = this.#waiting.length + ahead.count;
+    const count = this.#waitingWrites.length + ahead.count;
     if (count >= commitQueueMax) return "commitQueueMax";
-    const bytes = this.#waiting.bytes + ahead.bytes + sizeOf(write);
+    const bytes = this.#waitingWrites.bytes + ahead.bytes + sizeOf(write);
     if (bytes > commitQueueBytesMax && count > 0) return "commitQueueBytesMax";
     return undefined;
   }
 
   #hasWork(): boolean {
-    return this.#hasWrites() || this.#reads.length > 0;
+    return this.#hasWrites() || this.#waitingReads.length > 0;
   }
 
   #hasWrites(): boolean {
-    return this.#waiting.length > 0 || this.#puts.length > 0 || this.#copies.length > 0;
+    return (
+      this.#waitingWrites.length > 0 ||
+      this.#waitingPuts.length > 0 ||
+      this.#waitingCopies.length > 0
+    );
   }
 
   /** Starts the loop soon instead of now, so that writes that arrive together share a batch. */
   #schedule(): void {
-    if (this.#scheduled || this.#running !== undefined) return;
-    this.#scheduled = true;
+    if (this.#isRunScheduled || this.#running !== undefined) return;
+    this.#isRunScheduled = true;
     this.#modules.clock.soon(() => {
-      this.#scheduled = false;
+      this.#isRunScheduled = false;
       // `close` may have done the work. `#run` would then clear `#running` before this line sets it, and it would stay
       // set.
       if (this.#hasWork()) this.#running ??= this.#run();
@@ -373,35 +389,44 @@ export class CommitQueue {
   /** Each round runs at most one read, one copy and one batch of writes, so that none of them starves the others. */
   async #run(): Promise<void> {
     while (this.#hasWork()) {
-      const read = this.#reads.shift();
+      const read = this.#waitingReads.shift();
       if (read !== undefined) await read();
       if (!this.#hasWrites()) continue;
-      const copy = this.#copies.shift();
+      const copy = this.#waitingCopies.shift();
       if (copy !== undefined) await this.#commitCopy(copy);
-      const [writers, puts] = [this.#takeWriters(), this.#takePuts()];
-      // Skip the batch if the copy was the only work.
-      if (copy === undefined || writers.length > 0 || puts.length > 0) {
-        await this.#commit(writers, puts);
-      }
+      const writers = this.#takeWriters();
+      const puts = this.#takePuts();
+      const wasOnlyCopy = copy !== undefined && writers.length === 0 && puts.length === 0;
+      if (!wasOnlyCopy) await this.#commit(writers, puts);
     }
     this.#running = undefined;
   }
 
-  /** A copy gets its own batch, so nothing can be written into the range between the check and the write. */
+  /**
+   * A copy gets its own batch, so nothing can be written into the range between the check and the write. `onDone` hands
+   * back the entries that were not stored, for the caller to write one by one.
+   */
   async #commitCopy({ after, entries, onDone }: WaitingCopy): Promise<void> {
-    const { intents, leases, quarantine, storage } = this.#modules;
-    const stored = await keysInRange(storage, after, entries);
-    // `onDone(entries)` hands everything back for the slow path. A quarantined (corrupt) key may look absent here, and
-    // only a merge handles it correctly.
-    if (stored === undefined || !quarantine.isEmpty) return onDone(entries);
-    const isStored = (key: RecordKey): boolean => stored.size > 0 && stored.has(latin1Text(key));
-    const rest = entries.filter(({ key }) => isStored(key));
-    if (rest.length === entries.length) return onDone(entries);
+    const { quarantine, storage } = this.#modules;
+    const storedKeys = await keysInRange(storage, after, entries);
+    // A quarantined (corrupt) key may look absent here, and only a merge handles it correctly.
+    if (storedKeys === undefined || !quarantine.isEmpty) return onDone(entries);
+    const isStored = (key: RecordKey): boolean =>
+      storedKeys.size > 0 && storedKeys.has(latin1Text(key));
+    const existing = entries.filter(({ key }) => isStored(key));
+    const absent = entries.filter(({ key }) => !isStored(key));
+    if (absent.length === 0) return onDone(entries);
+    const { writes, copied } = this.#stageAbsent(absent);
+    const onWritten = (error: unknown): void => onDone(error === undefined ? existing : entries);
+    await this.#commit([], [{ kind: "tracked", writes, copied, onDone: onWritten }]);
+  }
+
+  /** Does what `KeyCommit` would do for keys without an old record. */
+  #stageAbsent(entries: CopiedRange["entries"]): Pick<Batch, "copied" | "writes"> {
+    const { intents, leases } = this.#modules;
     const writes: StorageWrite[] = [];
     const copied: CopiedRecord[] = [];
     for (const { key, record } of entries) {
-      if (isStored(key)) continue;
-      // What `KeyCommit` would do for a key without an old record.
       intents.note(key, undefined, record);
       leases.note(key, undefined, record);
       writes.push({ key, value: record.bytes, replacedBytes: 0 });
@@ -414,95 +439,73 @@ export class CommitQueue {
         isVisibleChange: true,
       });
     }
-    const onWritten = (error: unknown): void => onDone(error === undefined ? rest : entries);
-    await this.#commit([], [{ kind: "tracked", writes, copied, onDone: onWritten }]);
-  }
-
-  #takePuts(): readonly WaitingPut[] {
-    const puts = this.#puts;
-    this.#puts = [];
-    return puts;
+    return { writes, copied };
   }
 
   #takeWriters(): readonly QueuedWrite[] {
     const { clock, telemetry } = this.#modules;
     const now = clock.now();
-    const { first } = this.#waiting;
+    const { first } = this.#waitingWrites;
     if (first === undefined) return [];
     telemetry.metrics.commitWait.with().observe((now - first.queuedAt) / 1_000);
-    const writers = this.#waiting.take(this.#options.commitBatchBytesMax, now);
+    const writers = this.#waitingWrites.take(this.#options.commitBatchBytesMax, now);
     // Refuses, for example, client writes to a bucket that is a read-only mirror of another cluster's.
     return allowedByMirrors(writers, this.#modules.clusterConfig?.() ?? {});
   }
 
-  /**
-   * Stores one batch. The order matters in three places. The change log is staged before `planBatch`, because it may
-   * need an fsync. The trees and the history append to `writes` after it, and so never cause one. And each key's cache
-   * entry is updated before its writers get their response.
-   *
-   * A failed batch skips `cache.endWrite`, because the storage may still differ from the cache.
-   */
-  async #commit(writers: readonly QueuedWrite[], puts: readonly WaitingPut[]): Promise<void> {
-    const { cache, changeLog, clock, commitPosition, space, storage, telemetry } = this.#modules;
-    const takenAt = clock.now();
+  #takePuts(): readonly WaitingPut[] {
+    const puts = this.#waitingPuts;
+    this.#waitingPuts = [];
+    return puts;
+  }
 
-    // Merge the writes, and assemble the batch. The budget limits the disk space that its large records may take. A
-    // batch has either `copied` records or `commits`, never both (see `#commitCopy`).
+  /** Stores one batch: merge, assemble, write, respond. */
+  async #commit(writers: readonly QueuedWrite[], puts: readonly WaitingPut[]): Promise<void> {
+    const { cache, clock, space, storage, telemetry } = this.#modules;
+    const takenAt = clock.now();
     const budget = new BatchBudget(space.largeBytesMax, telemetry);
-    const commits = await this.#merge(KeyCommit.group(writers, this.#modules), budget);
-    // An `expiry` put lists keys whose TTL has ended. Their records do not change, but change feeds must report them.
+    const commits = await this.#merger.merge(KeyCommit.group(writers, this.#modules), budget);
+    const batch = this.#assemble(writers, commits, puts);
+
+    const sync = batch.durability !== "buffered";
+    const readAt = clock.now();
+    // From here until `endWrite`, the storage may already show records that the cache does not reflect. That stays true
+    // if the batch fails, so `#fail` does not call `endWrite`.
+    cache.beginWrite(batch.records);
+    try {
+      if (batch.writes.length > 0) await storage.batch(batch.writes, { sync });
+    } catch (error) {
+      this.#fail(batch, error);
+      return;
+    }
+
+    this.#markStored(batch);
+    space.spent(sizeOfBatch(batch.writes), budget.spentBytes);
+    this.#reporter.report(writers, { takenAt, readAt, sync });
+    this.#respond(batch);
+  }
+
+  /**
+   * Collects the storage writes of the records, and of all that describes them. The change log is staged before
+   * `planBatch`, because it may need an fsync. The trees and the history come after it, and so never cause one.
+   */
+  #assemble(
+    writers: readonly QueuedWrite[],
+    commits: readonly KeyCommit[],
+    puts: readonly WaitingPut[],
+  ): Batch {
+    const { changeLog, commitPosition, history } = this.#modules;
     const expired = flatten(puts.map((put) => (put.kind === "expiry" ? put.expired : undefined)));
     const copied = flatten(puts.map((put) => put.copied));
-    const logEntries = changeLog.stage(copied.length > 0 ? copied : commits, expired, puts);
+    const records = copied.length > 0 ? copied : commits;
+    const logEntries = changeLog.stage(records, expired, puts);
     const content = { writers, commits, metadata: puts, changeLog: logEntries };
     const { durability, writes } = planBatch(content, this.#buffered);
     if (durability === "tracked") writes.push(commitPosition.positionWrite());
     writes.push(...logEntries.writes);
     this.#updateTrees(commits, copied, writes);
-    this.#modules.history.stage(writes);
-
-    // Store it.
-    const sync = durability !== "buffered";
-    const startedAt = clock.now();
-    // From here until `endWrite`, the storage may already show records that the cache does not reflect.
-    cache.beginWrite(copied.length > 0 ? copied : commits);
-    try {
-      if (writes.length > 0) await storage.batch(writes, { sync });
-    } catch (error) {
-      // It is unknown whether these records changed, so their partitions are counted again for the quotas.
-      for (const { key } of [...commits, ...copied]) this.sizes.changed(key, undefined, undefined);
-      this.#fail(
-        error,
-        commits.flatMap((commit) => commit.writers),
-        puts,
-      );
-      return;
-    }
-
-    // Update what is kept in memory, and respond.
-    if (durability === "tracked") commitPosition.advance();
-    changeLog.stored();
-    this.#modules.trees.stored();
-    this.#modules.history.stored();
-    if (writes.length > 0) this.#buffered = bufferedAfter(this.#buffered, durability);
-    space.spent(sizeOfBatch(writes), budget.spentBytes);
-    // A batch of metadata alone would distort the histogram of batch sizes.
-    if (writers.length > 0) telemetry.metrics.commitBatch.with().observe(writers.length);
-    telemetry.metrics.commitDuration
-      .with(sync ? "sync" : "async")
-      .observe((clock.now() - startedAt) / 1000);
-    const phases = { takenAt, readAt: startedAt, sync };
-    if (telemetry.tracer !== undefined) traceCommit(writers, phases, clock);
-    this.#logIfSlow(writers, phases);
-    for (const commit of commits) this.#finish(commit);
-    for (const { key, merged } of copied) {
-      this.sizes.changed(key, merged, NO_CHARGE);
-      cache.drop(key);
-      for (const listener of this.#listeners) listener(key);
-    }
-    cache.endWrite();
-    for (const key of expired) for (const listener of this.#listeners) listener(key);
-    for (const { onDone } of puts) onDone(undefined);
+    history.stage(writes);
+    return { commits, copied, records, expired, puts, durability, writes };
   }
 
   /**
@@ -524,81 +527,28 @@ export class CommitQueue {
     }
   }
 
-  /** Logs the duration of each phase if the first writer of a commit had to wait too long. */
-  #logIfSlow(writers: readonly QueuedWrite[], { takenAt, readAt, sync }: CommitPhases): void {
-    const { clock, telemetry } = this.#modules;
-    const now = clock.now();
-    const queuedAt = writers[0]?.queuedAt ?? takenAt;
-    if (now - queuedAt < this.#options.slowOperationMs) return;
-    const suppressed = this.#slowLogBudget.take(now);
-    if (suppressed === undefined) {
-      telemetry.metrics.refused.with("commitLinesMax").add();
-      return;
-    }
-    const phases = {
-      queueMs: Math.round(takenAt - queuedAt),
-      readMs: Math.round(readAt - takenAt),
-      [sync ? "fsyncMs" : "writeMs"]: Math.round(now - readAt),
-    };
-    const traced = traceFields(writers.find(({ span }) => span !== undefined)?.span);
-    telemetry.log.info(
-      { ...phases, ...traced, writes: writers.length, suppressed },
-      "a commit was slow",
-    );
+  /** Tells the parts that `#assemble` has staged that their writes are now stored. */
+  #markStored({ durability, writes }: Batch): void {
+    const { changeLog, commitPosition, history, trees } = this.#modules;
+    if (durability === "tracked") commitPosition.advance();
+    changeLog.stored();
+    trees.stored();
+    history.stored();
+    if (writes.length > 0) this.#buffered = bufferedAfter(this.#buffered, durability);
   }
 
-  /** Merges each key with its stored record. Omits unreadable or over-budget keys, and fails their writers. */
-  async #merge(commits: readonly KeyCommit[], budget: BatchBudget): Promise<readonly KeyCommit[]> {
-    const { cache, watermark, stored } = this.#modules;
-    const merged: KeyCommit[] = [];
-    const uncached: KeyCommit[] = [];
-    // Keys whose merge needs the stored values, not only the record metadata.
-    const needingValues: KeyCommit[] = [];
-    for (const commit of commits) {
-      const cached = cache.lookUpMetadata(commit.key, commit.id);
-      if (cached === undefined) uncached.push(commit);
-      else if (budget.charge(commit, cached)) {
-        // The fence is the timestamp that every new write must exceed, so that old tombstones can be collected.
-        commit.merge(cached, watermark.fence, this.sizes);
-        (commit.needsValues ? needingValues : merged).push(commit);
-      }
+  /** Each key's cache entry is updated before its writers get their response. */
+  #respond({ commits, copied, expired, puts }: Batch): void {
+    const { cache } = this.#modules;
+    for (const commit of commits) this.#finish(commit);
+    for (const { key, merged } of copied) {
+      this.sizes.changed(key, merged, NO_CHARGE);
+      cache.drop(key);
+      this.#notifyListeners(key);
     }
-    for (let at = 0; at < uncached.length; at += KEYS_AT_A_TIME) {
-      const chunk = uncached.slice(at, at + KEYS_AT_A_TIME);
-      const storedRecords = await stored.getMetadata(chunk.map(({ key }) => key));
-      for (const commit of this.#mergeWith(chunk, storedRecords, budget)) {
-        (commit.needsValues ? needingValues : merged).push(commit);
-      }
-    }
-    for (let at = 0; at < needingValues.length; at += KEYS_AT_A_TIME) {
-      const chunk = needingValues.slice(at, at + KEYS_AT_A_TIME);
-      merged.push(...this.#mergeWith(chunk, await stored.getMany(chunk.map(({ key }) => key))));
-    }
-    return merged;
-  }
-
-  /**
-   * @param budget undefined if the commits have been charged
-   * @returns the commits that were merged; the writers of the others have been given a failure
-   */
-  #mergeWith(
-    commits: readonly KeyCommit[],
-    storedRecords: readonly StoredMetadata[],
-    budget?: BatchBudget,
-  ): readonly KeyCommit[] {
-    const { watermark } = this.#modules;
-    return commits.filter((commit, i) => {
-      const old = storedRecords[i];
-      // `newer`: a newer release wrote the stored record, so this one cannot merge it and must not replace it.
-      if (old === undefined || old.kind === "failed" || old.kind === "newer") {
-        for (const { onResponse } of commit.writers)
-          onResponse(old?.kind === "newer" ? NEWER : OUTCOME_UNKNOWN);
-        return false;
-      }
-      if (budget?.charge(commit, old) === false) return false;
-      commit.merge(old, watermark.fence, this.sizes);
-      return true;
-    });
+    cache.endWrite();
+    for (const key of expired) this.#notifyListeners(key);
+    for (const { onDone } of puts) onDone(undefined);
   }
 
   /** Updates the key's quota, quarantine and cache entry after its batch was stored, and responds to its writers. */
@@ -608,7 +558,7 @@ export class CommitQueue {
     if (commit.isConfirmed && commit.isChanged)
       this.sizes.changed(key, merged, commit.replacedCharge);
     if (commit.endsQuarantine) quarantine.release(key);
-    if (commit.isVisibleChange) for (const listener of this.#listeners) listener(key);
+    if (commit.isVisibleChange) this.#notifyListeners(key);
     // Quarantined records are not cached, and the tombstones of a bulk delete would push out live ones. `commit.id` is
     // the key as text, and only saves converting it again.
     if (!commit.isConfirmed || merged === undefined || quarantine.has(key)) cache.drop(key);
@@ -617,51 +567,38 @@ export class CommitQueue {
     for (const writer of commit.writers) writer.onResponse(commit.responseTo(writer));
   }
 
+  #notifyListeners(key: RecordKey): void {
+    for (const listener of this.#listeners) listener(key);
+  }
+
   /**
    * The writes of the failed batch get an unknown outcome, and the writes that are still queued are refused. After a full
    * disk, `space` admits nothing until the storage has been reopened. After any other failure the queue stays closed.
    */
-  #fail(error: unknown, writers: readonly QueuedWrite[], puts: readonly WaitingPut[]): void {
-    const isFull = storageErrorKind(error) === "no-space";
+  #fail({ commits, puts, records }: Batch, error: unknown): void {
+    const { intents, leases, space, trees } = this.#modules;
+    // It is unknown whether these records changed, so their partitions are counted again for the quotas.
+    for (const { key } of records) this.sizes.changed(key, undefined, undefined);
     // These three already reflect the batch, which may not be on disk. They are rebuilt from the storage.
-    this.#modules.intents.isComplete = false;
-    this.#modules.leases.reset();
-    this.#modules.trees.suspend();
-    if (isFull) this.#modules.space.filled(error);
+    intents.isComplete = false;
+    leases.reset();
+    trees.suspend();
+    const isFull = storageErrorKind(error) === "no-space";
+    if (isFull) space.filled(error);
     else this.#state = "failed";
-    for (const { onResponse } of writers) onResponse(OUTCOME_UNKNOWN);
+    for (const { onResponse } of commits.flatMap(({ writers }) => writers))
+      onResponse(OUTCOME_UNKNOWN);
     for (const { onDone } of puts) onDone(error);
-    const waiting = this.#waiting;
-    this.#waiting = new WaitingWrites();
-    const reason = isFull ? "no-space" : "stopping";
-    for (const { onResponse } of waiting.all()) onResponse({ kind: "refused", reason });
-    for (const { entries, onDone } of this.#copies.splice(0)) onDone(entries);
-    const waitingPuts = this.#puts;
-    this.#puts = [];
-    for (const { onDone } of waitingPuts) onDone(error);
+    this.#refuseWaiting(isFull ? "no-space" : "stopping", error);
     if (!isFull) this.#modules.onStorageError(error);
   }
-}
 
-/** Adds the phases of a commit that has just ended to each traced write in it. */
-function traceCommit(
-  writers: readonly QueuedWrite[],
-  { takenAt, readAt, sync }: CommitPhases,
-  clock: Clock,
-): void {
-  for (const { span, queuedAt } of writers) {
-    if (span === undefined) continue;
-    const now = clock.now();
-    span.record("commit queue", { startedAgoMs: now - queuedAt, endedAgoMs: now - takenAt });
-    if (readAt - takenAt >= TRACED_MERGE_MS_MIN) {
-      span.record("merge", { startedAgoMs: now - takenAt, endedAgoMs: now - readAt });
-    }
-    const batch = { "quorate.commit.writes": writers.length };
-    span.record(
-      sync ? "fsync" : "buffered write",
-      { startedAgoMs: now - readAt, endedAgoMs: 0 },
-      batch,
-    );
+  #refuseWaiting(reason: Refusal, error: unknown): void {
+    const waiting = this.#waitingWrites;
+    this.#waitingWrites = new WaitingWrites();
+    for (const { onResponse } of waiting.all()) onResponse({ kind: "refused", reason });
+    for (const { entries, onDone } of this.#waitingCopies.splice(0)) onDone(entries);
+    for (const { onDone } of this.#takePuts()) onDone(error);
   }
 }
 

@@ -193,48 +193,50 @@ export function queuedMaintenanceOf(
   };
   switch (task.kind) {
     case "purge":
-      return {
-        ...common,
-        next: (stored) => (stored !== undefined && task.canPurge(stored) ? undefined : stored),
-      };
+      return { ...common, next: (stored) => afterPurge(stored, task) };
     case "discard":
-      return {
-        ...common,
-        next: (stored) =>
-          stored?.mode === "strong" && task.canDiscard(stored)
-            ? encodeStrong(task.key, {
-                promised: stored.promised,
-                accepted: NO_BALLOT,
-                registerValue: undefined,
-                intent: undefined,
-              })
-            : stored,
-      };
+      return { ...common, next: (stored) => afterDiscard(stored, task) };
     case "revert":
-      return {
-        ...common,
-        next: (stored) =>
-          stored?.mode === "lww" &&
-          stored.timestamp > task.record.timestamp &&
-          stored.timestamp <= task.watermark
-            ? task.record
-            : stored,
-      };
+      return { ...common, next: (stored) => afterRevert(stored, task) };
     case "correct":
-      return {
-        ...common,
-        next: (stored) => {
-          if (stored?.mode !== "siblings") return stored;
-          const left = corrected(task.key, stored, task.correction, task.watermark);
-          // `entries` is the version vector. If it is empty, nothing is left to store.
-          return left.entries.length === 0 ? undefined : left;
-        },
-      };
+      return { ...common, next: (stored) => afterCorrection(stored, task) };
     case "rewrite":
       return { ...common, next: (stored) => stored, rewrites: true };
     case "restore":
       return { ...common, record: task.record, isRestore: true, deadline: task.deadline };
   }
+}
+
+type Task<Kind> = Extract<MaintenanceTask, { readonly kind: Kind }>;
+
+function afterPurge(stored: KvRecord | undefined, task: Task<"purge">): KvRecord | undefined {
+  return stored !== undefined && task.canPurge(stored) ? undefined : stored;
+}
+
+function afterDiscard(stored: KvRecord | undefined, task: Task<"discard">): KvRecord | undefined {
+  if (stored?.mode !== "strong" || !task.canDiscard(stored)) return stored;
+  return encodeStrong(task.key, {
+    promised: stored.promised,
+    accepted: NO_BALLOT,
+    registerValue: undefined,
+    intent: undefined,
+  });
+}
+
+function afterRevert(stored: KvRecord | undefined, task: Task<"revert">): KvRecord | undefined {
+  if (stored?.mode !== "lww") return stored;
+  const isStale = stored.timestamp > task.record.timestamp && stored.timestamp <= task.watermark;
+  return isStale ? task.record : stored;
+}
+
+function afterCorrection(
+  stored: KvRecord | undefined,
+  task: Task<"correct">,
+): KvRecord | undefined {
+  if (stored?.mode !== "siblings") return stored;
+  const left = corrected(task.key, stored, task.correction, task.watermark);
+  // `entries` is the version vector. If it is empty, nothing is left to store.
+  return left.entries.length === 0 ? undefined : left;
 }
 
 /**

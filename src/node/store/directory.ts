@@ -111,7 +111,7 @@ export class Directory {
   readonly isNew: boolean;
   readonly #modules: DirectoryModules;
   /** Writes directly to the storage. Use only while nothing else writes to it. */
-  readonly #storeDirectly: WriteDurably = (writes) =>
+  readonly #writeDirectly: WriteDurably = (writes) =>
     this.#modules.storage.batch(writes, { sync: true });
   #identity: Identity;
   /** Cached from the identity, because every write needs it. */
@@ -155,24 +155,17 @@ export class Directory {
     const placement = placementOf(layout);
     const hasOtherLayout =
       (found?.placement?.hash ?? placement.hash) !== placement.hash && !acceptLayout;
-    // A wrong initial peer list can be corrected: a data directory without records is reinitialised. So `found` is the
-    // identity on disk, and `before` is the one that this run continues, if any:
-    //
-    //     found                     records      result
-    //     none                      no           created (`isNew`, `startsEmpty`)
-    //     none                      yes          salvaged from a damaged database (`isNew`)
-    //     same or accepted layout   not checked  continued
-    //     other layout              no           reinitialised (`isNew`, `startsEmpty`)
-    //     other layout              yes          refused
     const startsEmpty = (hasOtherLayout || found === undefined) && !(await hasRecords(storage));
-    const before = hasOtherLayout && startsEmpty ? undefined : found;
-    if (before?.placement !== undefined && hasOtherLayout)
-      refuseOtherLayout(before.placement, placement);
+    if (hasOtherLayout && !startsEmpty && found?.placement !== undefined)
+      refuseOtherLayout(found.placement, placement);
+    const start = startOf(found, startsEmpty);
+    const isNew = start !== "continued";
+    // The identity that this run continues.
+    const before = isNew ? undefined : found;
     const lease = leaseBytes === undefined ? NO_TIMESTAMP : parseLease(leaseBytes);
-    const isNew = before === undefined;
     const position = isNew || positionBytes === undefined ? 0 : parsePosition(positionBytes);
     // A reinitialised data directory loses the metadata of its previous cluster below, including finalisation.
-    const isFinal = modules.isFinal === true && (found === undefined || !isNew);
+    const isFinal = modules.isFinal === true && start !== "reinitialised";
     const identity: Identity = {
       format: isFinal ? FINAL_FORMAT : (before?.format ?? FORMAT),
       clusterId,
@@ -187,15 +180,13 @@ export class Directory {
       // A salvaged data directory has no identity, but has records that another release may have written.
       since: startsEmpty ? 0 : sinceOf(found, nowMs),
     };
-    assert(
-      found === undefined || !isNew || startsEmpty,
-      "only an empty directory is reinitialised",
-    );
-    const staleMetadata = isNew && found !== undefined ? await metadataDeletions(storage) : [];
+    assert(start !== "reinitialised" || startsEmpty, "only an empty directory is reinitialised");
+    const staleMetadata = start === "reinitialised" ? await metadataDeletions(storage) : [];
     const writes = [...staleMetadata, identityWrite(identity), ...(isNew ? firstEntries : [])];
     // The stored Merkle trees do not match records that were salvaged, or written by a release that did not maintain
     // them.
-    if (found === undefined ? !startsEmpty : found.keepsTrees !== true) writes.push(STALE_TREES);
+    const wereTreesIgnored = found !== undefined && found.keepsTrees !== true;
+    if (start === "salvaged" || wereTreesIgnored) writes.push(STALE_TREES);
     // Uses fsync, because a new database fails to open if it loses power before its first synced write.
     await storage.batch(writes, { sync: true });
     return new Directory(modules, { identity, lease, position, isNew });
@@ -274,7 +265,7 @@ export class Directory {
    *
    * @param store must be the commit queue once that is running, because the queue has to see every failed batch.
    */
-  async renewActor(store: WriteDurably = this.#storeDirectly): Promise<void> {
+  async renewActor(store: WriteDurably = this.#writeDirectly): Promise<void> {
     const { rng } = this.#modules;
     await this.#update((current) => ({ ...current, actorEpoch: nextEpoch(current, rng) }), {
       store,
@@ -290,7 +281,7 @@ export class Directory {
    */
   async replaceId(
     entries: readonly StorageWrite[],
-    store: WriteDurably = this.#storeDirectly,
+    store: WriteDurably = this.#writeDirectly,
     { claims }: { readonly claims?: true } = {},
   ): Promise<void> {
     this.#isAwaitingNewId = true;
@@ -364,6 +355,23 @@ export class Directory {
   }
 }
 
+/** What a start does with the data directory that it finds. */
+type Start =
+  /** It has no identity and no records. */
+  | "created"
+  /** It has records but no identity, because they were salvaged from a damaged database. */
+  | "salvaged"
+  /** It has an identity for another layout, but no records. This lets an operator correct a wrong initial peer list. */
+  | "reinitialised"
+  /** It has an identity for this layout, or for one that is accepted. */
+  | "continued";
+
+/** @param startsEmpty the directory has no records, and has either no identity or one for another layout */
+function startOf(found: Identity | undefined, startsEmpty: boolean): Start {
+  if (found === undefined) return startsEmpty ? "created" : "salvaged";
+  return startsEmpty ? "reinitialised" : "continued";
+}
+
 type Epochs = Pick<Identity, "startEpoch" | "actorEpoch" | "runs">;
 
 const FIRST_EPOCHS: Epochs = { startEpoch: 1, actorEpoch: 1, runs: [] };
@@ -380,9 +388,9 @@ function epochsAfter(before: Identity, position: number, rng: Rng): Epochs {
 
 /** The next value of `Identity.since`: unchanged if this release also ran last, and otherwise now. */
 function sinceOf(found: Identity | undefined, nowMs: number): number {
-  const isSame = found?.release === FORMAT_RELEASE;
+  if (found?.release !== FORMAT_RELEASE) return nowMs;
   // A time in the future means that the clock was wrong when it was stored.
-  return Math.min(isSame ? (found.since ?? nowMs) : nowMs, nowMs);
+  return Math.min(found.since ?? nowMs, nowMs);
 }
 
 function nextEpoch(current: Identity, rng: Rng): number {

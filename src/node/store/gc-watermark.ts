@@ -130,11 +130,8 @@ const NOTHING = [NO_TIMESTAMP, NO_TIMESTAMP] as const;
 
 function parse(bytes: Uint8Array): Stored {
   const value = decodeMeta(WATERMARK_KEY, bytes);
-  const [fence, local, registersAbove, siblingsAbove, flushed]: readonly unknown[] = Array.isArray(
-    value,
-  )
-    ? value
-    : [];
+  const fields: readonly unknown[] = Array.isArray(value) ? value : [];
+  const [fence, local, registersAbove, siblingsAbove, flushed] = fields;
   if (!isStoredTimestamp(fence) || !isStoredTimestamp(local)) throw damagedEntry("GC watermark");
   if (!isStoredTimestamp(registersAbove)) return [fence, local];
   if (!isStoredTimestamp(siblingsAbove)) return [fence, local, registersAbove];

@@ -63,7 +63,7 @@ export class KeyCommit {
   isVisibleChange = false;
   /** The stored bytes must be replaced or removed. */
   isChanged = false;
-  #storedState: "intact" | "quarantined" = "intact";
+  #wasQuarantined = false;
   /** The size of the stored record; undefined if it is corrupt or is being rewritten. */
   #replacedBytes: number | undefined;
   /** What the stored record contributes to its Merkle tree; undefined if it is corrupt. */
@@ -103,58 +103,66 @@ export class KeyCommit {
    * The stored record is not retained, because a batch of small writes may replace many large values.
    */
   merge(stored: Mergeable, fence: HlcTimestamp, sizes: Pick<StoredSizes, "covers">): void {
-    const { history } = this.#modules;
     const before = stored.kind === "metadata" ? stored.metadata.record : stored.record;
-    this.#storedState = stored.kind === "quarantined" ? "quarantined" : "intact";
-    this.#replacedBytes = storedBytesOf(stored);
-    this.replacedHash =
-      stored.kind === "quarantined"
-        ? undefined
-        : recordHash(this.key, stored.kind === "metadata" ? stored.metadata : before);
-    this.replacedCharge =
-      stored.kind !== "quarantined" && sizes.covers(this.key)
-        ? chargeOf(this.key, stored.kind === "metadata" ? stored.metadata : before)
-        : undefined;
+    this.#describeReplaced(stored, sizes);
     this.merged = before;
     this.#fencedWrites = undefined;
-    for (const writer of this.writers) {
-      const { record, next } = writer;
-      // On a quarantined key, `responseTo` refuses such a write.
-      if (next !== undefined) {
-        if (stored.kind !== "quarantined") this.#setMerged(next(this.merged));
-        continue;
-      }
-      // A restore discards a quarantined register, because a merge could keep a value whose tombstone the others have
-      // collected. No Paxos vote is lost: the replica casts none during a quarantine.
-      if (writer.isRestore && stored.kind === "quarantined" && this.merged?.mode === "strong")
-        this.merged = undefined;
-      if (record === undefined) continue;
-      if (this.#isFenced(writer, record, fence)) {
-        this.#fencedWrites ??= new Set();
-        this.#fencedWrites.add(writer);
-        continue;
-      }
-      this.#setMerged(merge(this.key, this.#baseFor(writer), record));
-      // The write history remembers the ids of applied writes, even if their record loses the merge. A register is left
-      // out: one that loses may hold an abandoned proposal, whose writes were never applied.
-      if (record.mode !== "strong") history.noteArrived(this.key, record, this.merged);
-    }
+    for (const writer of this.writers) this.#apply(writer, fence);
     // The ids of the writes in the corrupt record are lost, so the write history is no longer complete.
-    if (this.endsQuarantine) history.noteGap(partitionOfRecordKey(this.key));
+    if (this.endsQuarantine) this.#modules.history.noteGap(partitionOfRecordKey(this.key));
+    this.#describeChange(before);
+    this.needsValues = needsUnreadValues(stored, this.merged);
+  }
+
+  /** Keeps what the storage, the Merkle trees and the quotas need to know of the stored record. */
+  #describeReplaced(stored: Mergeable, sizes: Pick<StoredSizes, "covers">): void {
+    this.#wasQuarantined = stored.kind === "quarantined";
+    this.#replacedBytes = storedBytesOf(stored);
+    if (stored.kind === "quarantined") {
+      this.replacedHash = undefined;
+      this.replacedCharge = undefined;
+      return;
+    }
+    const replaced = stored.kind === "metadata" ? stored.metadata : stored.record;
+    this.replacedHash = recordHash(this.key, replaced);
+    this.replacedCharge = sizes.covers(this.key) ? chargeOf(this.key, replaced) : undefined;
+  }
+
+  /** Applies one write to `merged`. */
+  #apply(writer: QueuedWrite, fence: HlcTimestamp): void {
+    const { record, next } = writer;
+    if (next !== undefined) {
+      // On a quarantined key, `responseTo` refuses such a write.
+      if (!this.#wasQuarantined) this.#setMerged(next(this.merged));
+      return;
+    }
+    // A restore discards a quarantined register, because a merge could keep a value whose tombstone the others have
+    // collected. No Paxos vote is lost: the replica casts none during a quarantine.
+    if (writer.isRestore && this.#wasQuarantined && this.merged?.mode === "strong")
+      this.merged = undefined;
+    if (record === undefined) return;
+    if (this.#isFenced(writer, record, fence)) {
+      this.#fencedWrites ??= new Set();
+      this.#fencedWrites.add(writer);
+      return;
+    }
+    this.#setMerged(merge(this.key, this.#baseFor(writer), record));
+    // The write history remembers the ids of applied writes, even if their record loses the merge. A register is left
+    // out: one that loses may hold an abandoned proposal, whose writes were never applied.
+    if (record.mode !== "strong") this.#modules.history.noteArrived(this.key, record, this.merged);
+  }
+
+  /** Compares `merged` with the stored record, `before`. */
+  #describeChange(before: KvRecord | undefined): void {
     // The maintenance task `rewrite` stores the record as if the old one were unknown, which removes any orphaned value
     // or index entry. It skips a quarantined key: without its corrupt bytes, the key would look absent after a restart.
     const isRewritten =
-      stored.kind !== "quarantined" && this.writers.some(({ rewrites }) => rewrites === true);
+      !this.#wasQuarantined && this.writers.some(({ rewrites }) => rewrites === true);
     if (isRewritten) this.#replacedBytes = undefined;
     this.isChanged = this.merged !== before || this.endsQuarantine || isRewritten;
     this.isVisibleChange = this.isChanged && !isSameToReaders(before, this.merged);
-    this.indexWrites = this.isChanged
-      ? indexWritesOf(this.key, isRewritten ? "unknown" : before, this.merged)
-      : undefined;
-    this.needsValues =
-      stored.kind === "metadata"
-        ? !replaces(this.merged, stored.metadata.record)
-        : stored.kind === "quarantined" && stored.isUnread === true;
+    const indexed = isRewritten ? "unknown" : before;
+    this.indexWrites = this.isChanged ? indexWritesOf(this.key, indexed, this.merged) : undefined;
   }
 
   /**
@@ -194,20 +202,31 @@ export class KeyCommit {
    * - A register is not checked here: `Replica` rejects its ballots up to the fence.
    */
   #isFenced({ above, isClientWrite }: QueuedWrite, record: KvRecord, fence: HlcTimestamp): boolean {
-    const limit = isClientWrite === true ? fence : above;
-    if (limit !== undefined && record.mode === "siblings") {
-      // A `siblings` write carries a whole record, old versions included. `lastWriteAt` is the timestamp of its latest
-      // write. A repair is judged by the siblings that it would add.
-      const merged = (): KvRecord => merge(this.key, this.merged, record);
-      if (isClientWrite === true) return record.lastWriteAt <= limit && merged() !== this.merged;
-      return resurrectsSibling(this.merged, merged(), limit);
-    }
-    if (limit === undefined || record.timestamp > limit || record.mode !== "lww") return false;
-    // The stored record is at least as new, so the write resurrects nothing.
-    if (record.timestamp <= (this.merged?.timestamp ?? NO_TIMESTAMP)) return false;
-    // A repair with a collectable record, such as a tombstone, resurrects nothing. It must succeed, because read repair
+    if (isClientWrite === true) return this.#isFencedClientWrite(record, fence);
+    return above !== undefined && this.#isFencedRepair(record, above);
+  }
+
+  #isFencedClientWrite(record: KvRecord, fence: HlcTimestamp): boolean {
+    if (record.mode === "lww") return record.timestamp <= fence && this.#isNewerThanStored(record);
+    if (record.mode !== "siblings") return false;
+    // A `siblings` write carries a whole record, old versions included. `lastWriteAt` is the timestamp of the latest.
+    return record.lastWriteAt <= fence && merge(this.key, this.merged, record) !== this.merged;
+  }
+
+  #isFencedRepair(record: KvRecord, limit: HlcTimestamp): boolean {
+    if (record.mode === "siblings")
+      return resurrectsSibling(this.merged, merge(this.key, this.merged, record), limit);
+    if (record.mode !== "lww") return false;
+    // A collectable record, such as a tombstone, resurrects nothing. Its repair must succeed, because read repair
     // writes back a tombstone that this replica has collected and others still have.
-    return isClientWrite === true || !isCollectable(record, limit);
+    return (
+      record.timestamp <= limit && this.#isNewerThanStored(record) && !isCollectable(record, limit)
+    );
+  }
+
+  /** An `lww` record that is not newer resurrects nothing. */
+  #isNewerThanStored({ timestamp }: KvRecord): boolean {
+    return timestamp > (this.merged?.timestamp ?? NO_TIMESTAMP);
   }
 
   /** All writes to the key in this batch come from the transfer of its partition, in a resync or a rebalance. */
@@ -232,18 +251,18 @@ export class KeyCommit {
   }
 
   get endsQuarantine(): boolean {
-    return this.#storedState === "quarantined" && this.writers.some(({ isRestore }) => isRestore);
+    return this.#wasQuarantined && this.writers.some(({ isRestore }) => isRestore);
   }
 
   /** The record is not quarantined after this commit. */
   get isConfirmed(): boolean {
-    return this.#storedState === "intact" || this.endsQuarantine;
+    return !this.#wasQuarantined || this.endsQuarantine;
   }
 
   /** A corrupt register rejects promises and accepts, because its earlier promises are unknown. */
   responseTo(writer: QueuedWrite): ReplicaResponse<"applied"> {
     if (this.#fencedWrites?.has(writer) === true) return FENCED;
-    return writer.next === undefined || this.#storedState === "intact" ? APPLIED : DAMAGED;
+    return writer.next === undefined || !this.#wasQuarantined ? APPLIED : DAMAGED;
   }
 
   /** The storage write for `merged`. If a restore found that the key is absent, this removes the corrupt bytes. */
@@ -278,6 +297,12 @@ function resurrectsSibling(
 export function storedBytesOf(stored: Mergeable): number | undefined {
   if (stored.kind === "metadata") return stored.metadata.recordBytes;
   return stored.kind === "full" ? (stored.record?.bytes.length ?? 0) : undefined;
+}
+
+/** Whether the stored record has values that were not read, and that may be part of the merge's result. */
+function needsUnreadValues(stored: Mergeable, merged: KvRecord | undefined): boolean {
+  if (stored.kind === "metadata") return !replaces(merged, stored.metadata.record);
+  return stored.kind === "quarantined" && stored.isUnread === true;
 }
 
 /** Whether `merged` keeps nothing of `before` except its list of recent writes, so the old value need not be read. */

@@ -33,8 +33,8 @@ interface SpaceWatchModules {
  */
 export class SpaceWatch extends Worker {
   readonly #modules: SpaceWatchModules;
-  readonly #space: FreeSpace;
-  #last: StorageSpace | undefined;
+  readonly #freeSpace: FreeSpace;
+  #lastMeasured: StorageSpace | undefined;
   #isFull = false;
   #loggedReadOnly = false;
   #isMeasurable = true;
@@ -42,7 +42,7 @@ export class SpaceWatch extends Worker {
   private constructor(opts: SpaceWatchOptions, modules: SpaceWatchModules) {
     super(modules.clock, { run: () => this.#poll(), everyMs: opts.diskPollMs });
     this.#modules = modules;
-    this.#space = new FreeSpace(opts);
+    this.#freeSpace = new FreeSpace(opts);
   }
 
   /** Measures once before returning, so that a node on a full disk accepts no write at all. */
@@ -54,16 +54,16 @@ export class SpaceWatch extends Worker {
 
   /** The last measurement; undefined if none has succeeded. */
   get last(): StorageSpace | undefined {
-    return this.#last;
+    return this.#lastMeasured;
   }
 
   get readOnly(): boolean {
-    return this.#isFull || this.#space.readOnly;
+    return this.#isFull || this.#freeSpace.readOnly;
   }
 
   /** Whether the disk is short of bytes (`space`) or of inodes; undefined if it accepts writes. */
   get lacks(): DiskLack | undefined {
-    return this.readOnly ? this.#space.scarcest : undefined;
+    return this.readOnly ? this.#freeSpace.scarcest : undefined;
   }
 
   /** A batch failed for lack of space, and the storage has not been reopened since. */
@@ -73,12 +73,14 @@ export class SpaceWatch extends Worker {
 
   /** As the disk fills, client writes are refused first. Repairs, deletes and metadata may use some of what is left. */
   admits(write: WriteClass): boolean {
-    return !this.#isFull && this.#space.admits(write);
+    return !this.#isFull && this.#freeSpace.admits(write);
   }
 
   /** How many bytes must be freed; undefined if the disk accepts writes, or lacks inodes rather than bytes. */
   get shortfall(): DiskShortfall | undefined {
-    return this.lacks === "space" ? this.#space.shortfall({ mustReopen: this.#isFull }) : undefined;
+    return this.lacks === "space"
+      ? this.#freeSpace.shortfall({ mustReopen: this.#isFull })
+      : undefined;
   }
 
   /**
@@ -86,12 +88,12 @@ export class SpaceWatch extends Worker {
    * such as tombstones.
    */
   get largeBytesMax(): number {
-    return this.#space.largeBytesMax;
+    return this.#freeSpace.largeBytesMax;
   }
 
   /** Accounts for a stored batch until the next measurement. `largeBytes` is what it used of `largeBytesMax`. */
   spent(bytes: number, largeBytes: number): void {
-    this.#space.spent(bytes, largeBytes);
+    this.#freeSpace.spent(bytes, largeBytes);
     this.#reportState();
   }
 
@@ -104,15 +106,15 @@ export class SpaceWatch extends Worker {
 
   async #poll(): Promise<void> {
     await this.#measure();
-    if (this.#isFull && this.#space.mayReopen && !this.isStopped) await this.#recover();
+    if (this.#isFull && this.#freeSpace.mayReopen && !this.isStopped) await this.#recover();
   }
 
   async #measure(): Promise<void> {
     const { storage, telemetry } = this.#modules;
     try {
       const space = await storage.space();
-      this.#space.measured(space);
-      this.#last = space;
+      this.#freeSpace.measured(space);
+      this.#lastMeasured = space;
       telemetry.metrics.diskFree.with().set(space.freeBytes);
       telemetry.metrics.diskSize.with().set(space.totalBytes);
       this.#isMeasurable = true;
@@ -127,7 +129,7 @@ export class SpaceWatch extends Worker {
     const { recover, telemetry, onStorageError } = this.#modules;
     try {
       await recover();
-      this.#space.reopened();
+      this.#freeSpace.reopened();
       this.#isFull = false;
       this.#reportState();
     } catch (error) {

@@ -88,10 +88,11 @@ export class StoredRecords {
     const { clock, quarantine, telemetry } = this.#modules;
     const startedAt = clock.now();
     let found: readonly Found[] = [];
-    // `quarantine.released` counts repaired keys. Read again if it changes during the read; see `READS_MAX`.
-    for (let tries = 0, seen = -1; tries < READS_MAX && seen !== quarantine.released; tries++) {
-      seen = quarantine.released;
+    for (let attempt = 1; attempt <= READS_MAX; attempt++) {
+      const repairsBefore = quarantine.released;
       found = await this.#find(keys, read);
+      // Otherwise a key was repaired during the read, which may have returned its old, corrupt bytes.
+      if (quarantine.released === repairsBefore) break;
     }
     telemetry.metrics.readDuration.with().observe((clock.now() - startedAt) / 1_000);
     const classified = keys.map((key, i) =>

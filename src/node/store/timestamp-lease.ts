@@ -58,11 +58,11 @@ export class TimestampLease implements Timestamps {
   readonly #directory: { readonly actor: ActorId };
   readonly #modules: TimestampLeaseModules;
   readonly #hlc: Hlc;
-  #lease: HlcTimestamp;
+  #storedLease: HlcTimestamp;
   #renewal: Promise<void> | undefined;
   /** When the current renewal started. */
   #renewingSince: Instant = 0;
-  #waiting = 0;
+  #waiterCount = 0;
   /** The temporary actor for versions created without a lease. It is random, so no other run or node uses it. */
   #temporaryActor: ActorId | undefined;
 
@@ -72,7 +72,7 @@ export class TimestampLease implements Timestamps {
   ) {
     this.#directory = opts;
     this.#modules = modules;
-    this.#lease = opts.lease;
+    this.#storedLease = opts.lease;
     this.#hlc = new Hlc(opts.lease);
   }
 
@@ -174,33 +174,33 @@ export class TimestampLease implements Timestamps {
 
   /** Assigns after renewing the lease. If the clock has passed the new lease by then, the timestamp lags behind it. */
   async #assignAfterRenewal(): Promise<HlcTimestamp> {
-    if (this.#waiting >= WAITING_MAX) {
+    if (this.#waiterCount >= WAITING_MAX) {
       throw new StorageError(
         "io",
         "too many writes are waiting for the timestamp lease to be stored",
       );
     }
-    this.#waiting += 1;
+    this.#waiterCount += 1;
     try {
       // A renewal that was already running may not reach far enough, or other waiters may have used it up.
       do await this.#renew();
-      while (this.#hlc.last + 1 >= this.#lease);
+      while (this.#hlc.last + 1 >= this.#storedLease);
     } finally {
-      this.#waiting -= 1;
+      this.#waiterCount -= 1;
     }
     this.#modules.checkClock();
-    const lastMs = msOfTimestamp((this.#lease - 1) as HlcTimestamp);
+    const lastMs = msOfTimestamp((this.#storedLease - 1) as HlcTimestamp);
     const timestamp = this.#hlc.assign(Math.min(this.#modules.clock.wallMs(), lastMs));
-    assert(timestamp < this.#lease, "a timestamp is below the stored lease");
+    assert(timestamp < this.#storedLease, "a timestamp is below the stored lease");
     return timestamp;
   }
 
   /** The number of timestamps left before the lease runs out. */
   #headroom(wallMs: number): number {
-    return this.#lease - this.#next(wallMs);
+    return this.#storedLease - this.#nextTimestamp(wallMs);
   }
 
-  #next(wallMs: number): number {
+  #nextTimestamp(wallMs: number): number {
     return Math.max(timestampOfMs(wallMs), this.#hlc.last + 1);
   }
 
@@ -215,8 +215,9 @@ export class TimestampLease implements Timestamps {
 
   async #persistLease(): Promise<void> {
     this.#modules.checkClock();
-    const lease = (this.#next(this.#modules.clock.wallMs()) + LEASE_TIMESTAMPS) as HlcTimestamp;
+    const lease = (this.#nextTimestamp(this.#modules.clock.wallMs()) +
+      LEASE_TIMESTAMPS) as HlcTimestamp;
     await this.#modules.persist(lease);
-    this.#lease = lease;
+    this.#storedLease = lease;
   }
 }

@@ -102,7 +102,7 @@ export class WriteHistory implements EvictedWrites {
   #latestGap = Number.NEGATIVE_INFINITY;
   /** The ids that `noteArrived` hides, with the number of their batch. Those of a failed batch stay hidden. */
   readonly #hiddenIds = new Map<string, number>();
-  #batch = 0;
+  #batchNumber = 0;
   #gapCount = 0;
   /** Converts the monotonic clock to the history's time, which continues from the last stored page. */
   #timeOffsetMs: number;
@@ -180,7 +180,8 @@ export class WriteHistory implements EvictedWrites {
     if (merged === undefined) return;
     // An id that is still hidden is moved to this batch, because its earlier batch may have failed.
     const hide = (id: KeyedId, isNew: boolean): void => {
-      if (isNew || this.#hiddenIds.has(textOf(id))) this.#hiddenIds.set(textOf(id), this.#batch);
+      if (isNew || this.#hiddenIds.has(textOf(id)))
+        this.#hiddenIds.set(textOf(id), this.#batchNumber);
     };
     if (arrived !== merged) this.#addEvicted(key, arrived.recent, merged.recent, hide);
     if (arrived.mode === "siblings") this.#addUnlistedSiblings(key, arrived, hide);
@@ -203,7 +204,7 @@ export class WriteHistory implements EvictedWrites {
         const idHash = hash64(version.writeId) as WriteIdHash;
         if (version.content === undefined || findRecent(recent, idHash) !== undefined) continue;
         const id = this.#scopedToGeneration(key, keyedIdOf(key, idHash));
-        const isNew = !this.#table.find(id).some((entry) => entry.timestamp === timestamp);
+        const isNew = this.#isNew(id, timestamp, false);
         if (isNew)
           this.#table.add(
             id,
@@ -241,31 +242,34 @@ export class WriteHistory implements EvictedWrites {
     const evictions = evictionsOf(before, after);
     if (evictions === undefined) return;
     const agedUpTo = this.#agedUpTo();
-    const flag = evictions.areConsecutive;
+    const isDecided = evictions.areConsecutive;
     for (const { idAt, timestamp, contentHash } of evictions.writes) {
       // The writes are sorted newest first, so the remaining ones are too old as well.
       if (timestamp <= agedUpTo) return;
       const id = this.#scopedToGeneration(key, keyedIdAt(key, before, idAt));
-      // A write is added a second time only to record that it is now known to be decided.
-      const isNoted = this.#table
-        .find(id)
-        .some((entry) => entry.timestamp === timestamp && (entry.flag || !flag));
-      if (!isNoted) this.#table.add(id, { timestamp, tag: contentHash, flag }, this.#now());
-      onEvicted?.(id, !isNoted);
+      const isNew = this.#isNew(id, timestamp, isDecided);
+      if (isNew) this.#table.add(id, { timestamp, tag: contentHash, flag: isDecided }, this.#now());
+      onEvicted?.(id, isNew);
     }
+  }
+
+  /** Whether the table lacks the write, or has it but does not know yet that it is decided. */
+  #isNew(id: KeyedId, timestamp: HlcTimestamp, isDecided: boolean): boolean {
+    for (const entry of this.#table.find(id)) {
+      if (entry.timestamp === timestamp && (entry.flag || !isDecided)) return false;
+    }
+    return true;
   }
 
   /** Like `noteEvicted`, for a counter. It lists its increments in a longer window, each with the resulting value. */
   noteEvictedIncrements(key: RecordKey, before: Uint8Array, after: Uint8Array): void {
     const [agedUpTo, now] = [this.#agedUpTo(), this.#now()];
     for (const evicted of evictedEntries(before, after)) {
-      const { timestamp, operands: tag, isDecided: flag, value: counter } = evicted;
+      const { timestamp, operands: tag, isDecided, value: counter } = evicted;
       if (timestamp <= agedUpTo) continue;
       const id = this.#scopedToGeneration(key, keyedIncrementId(key, evicted));
-      const isNoted = this.#table
-        .find(id)
-        .some((entry) => entry.timestamp === timestamp && (entry.flag || !flag));
-      if (!isNoted) this.#table.add(id, { timestamp, tag, flag, counter }, now);
+      if (this.#isNew(id, timestamp, isDecided))
+        this.#table.add(id, { timestamp, tag, flag: isDecided, counter }, now);
     }
   }
 
@@ -323,18 +327,21 @@ export class WriteHistory implements EvictedWrites {
 
   /** Adds to a batch all that has changed since the last batch that was stored. */
   stage(writes: StorageWrite[]): void {
-    const [table, stored, gapCount] = [this.#table, this.#onDisk, this.#gapCount];
+    const table = this.#table;
+    const onDisk = this.#onDisk;
+    const gapCount = this.#gapCount;
     const { first, end } = table;
     this.#onDiskAfterBatch = undefined;
-    this.#batch += 1;
-    if ((stored.end === end && stored.gapCount === gapCount) || !this.#modules.isStored()) return;
+    this.#batchNumber += 1;
+    const hasChanged = onDisk.end !== end || onDisk.gapCount !== gapCount;
+    if (!hasChanged || !this.#modules.isStored()) return;
     const completeSince = Math.max(this.#latestGap, table.droppedUpTo);
     const header = { time: this.#now(), completeSince };
-    for (let page = pageOfEntry(Math.max(first, stored.end)); page <= pageOfEntry(end); page++)
+    for (let page = pageOfEntry(Math.max(first, onDisk.end)); page <= pageOfEntry(end); page++)
       writes.push(pageWrite(page, table, header));
     // Removes the pages whose entries the table has dropped.
-    const firstPage = Math.min(pageOfEntry(first), stored.firstPage + PAGES_REMOVED_MAX);
-    for (let page = stored.firstPage; page < firstPage; page++) writes.push(pageRemoval(page));
+    const firstPage = Math.min(pageOfEntry(first), onDisk.firstPage + PAGES_REMOVED_MAX);
+    for (let page = onDisk.firstPage; page < firstPage; page++) writes.push(pageRemoval(page));
     this.#onDiskAfterBatch = { firstPage, end, gapCount };
   }
 
@@ -342,9 +349,9 @@ export class WriteHistory implements EvictedWrites {
   stored(): void {
     this.#onDisk = this.#onDiskAfterBatch ?? this.#onDisk;
     if (this.#hiddenIds.size === 0) return;
-    // `stage` has already advanced `#batch`, so the batch that was just written is the previous one.
+    // `stage` has already advanced `#batchNumber`, so the batch that was just written is the previous one.
     for (const [id, batch] of this.#hiddenIds)
-      if (batch === this.#batch - 1) this.#hiddenIds.delete(id);
+      if (batch === this.#batchNumber - 1) this.#hiddenIds.delete(id);
   }
 
   /** Mixes the bucket's generation into the id's hash. Generation 0, the first bucket of a name, changes nothing. */

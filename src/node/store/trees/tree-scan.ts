@@ -60,6 +60,7 @@ export function scanTrees(
     return tree;
   };
   let cursor = range.after;
+  let hasReadAll = false;
   // The updates ahead of the cursor while a page is being read; undefined between pages.
   let concurrent: KeyUpdate[] | undefined;
   // False once a record has changed in an unknown way, as when a corrupt one is replaced.
@@ -74,12 +75,13 @@ export function scanTrees(
   };
   return trees.observe({ partition, indexes, onUpdate, onInvalidated }, async () => {
     while (isValid && !scan.isEnded()) {
-      // Checked here, so that `isValid` is tested after the last `onPage`. The last page assigns this very object.
-      if (cursor === range.before) return scan.onDone(built);
+      // Checked here, so that `isValid` is tested after the last `onPage`.
+      if (hasReadAll) return scan.onDone(built);
       // The batch that is being committed has already announced its updates, but the read may or may not see them.
       concurrent = trees.inFlight(partition);
       const page = await storage.scanMetadata({ after: cursor, before: range.before }, TREE_PAGE);
-      const through = (page.ended ? undefined : page.entries.at(-1)?.key) ?? range.before;
+      const continuesAfter = page.ended ? undefined : page.entries.at(-1)?.key;
+      const through = continuesAfter ?? range.before;
       const updates = concurrent.filter(({ key }) => isWithin(key, cursor, through));
       const records = overridden(hashRecords(page.entries), updates);
       // Each record adds its hash and one key at its slot, the key's position in the tree.
@@ -87,6 +89,7 @@ export function scanTrees(
         treeOf(bucketOfRecordKey(key)).update(slotOf(key), hash, 1);
       concurrent = undefined;
       cursor = through;
+      hasReadAll = continuesAfter === undefined;
       await scan.onPage(records.map(({ key }) => key));
     }
   });
