@@ -129,13 +129,19 @@ export class DeadRuns implements WriteObserver {
       if (isWorthSkipping(old, aliveAt)) return;
     }
     const [before, after] = [runs[at - 1], runs[end]];
-    const follows = before !== undefined && compareBytes(before.high, run.low) === 0;
-    const precedes = after !== undefined && compareBytes(run.high, after.low) === 0;
+    const touchesBefore = before !== undefined && compareBytes(before.high, run.low) === 0;
+    const touchesAfter = after !== undefined && compareBytes(run.high, after.low) === 0;
     // A short run is useful only where skipping it starts no extra scan: at the start of a listing, or next to another.
-    if (run.records < RUN_RECORDS_MIN && !run.isEdge && !follows && !precedes) return;
+    if (run.records < RUN_RECORDS_MIN && !run.isEdge && !touchesBefore && !touchesAfter) return;
     let merged = run;
-    if (follows && canMerge(before, merged)) [merged, at] = [joined(before, merged), at - 1];
-    if (precedes && canMerge(merged, after)) [merged, end] = [joined(merged, after), end + 1];
+    if (touchesBefore && canMerge(before, merged)) {
+      merged = joined(before, merged);
+      at -= 1;
+    }
+    if (touchesAfter && canMerge(merged, after)) {
+      merged = joined(merged, after);
+      end += 1;
+    }
     this.#replace(runs, { at, count: end - at }, merged);
     this.#runs.set(partition, runs);
     if (this.#bytes > BYTES_MAX) this.#evict();
@@ -187,17 +193,17 @@ export class DeadScan {
   readonly #facts: ScanFacts;
   readonly #isReverse: boolean;
   readonly #range: Interval;
-  /** The scan's position. It is out of date while `#last` is set; `#here` updates it. */
+  /** The scan's position. It is out of date while `#lastKey` is set; `#here` updates it. */
   #position: Uint8Array;
   /** The last key reported, until it is folded into `#position`. */
-  #last: Uint8Array | undefined;
+  #lastKey: Uint8Array | undefined;
   /** Where the current gap meets the next run; undefined if it extends to the end of the range. */
   #gapEnd: Uint8Array | undefined;
   /** Nothing has been passed or skipped yet, so a run that opens now is an edge (`Run.isEdge`). */
   #isAtStart = true;
-  #open: OpenRun | undefined;
+  #openRun: OpenRun | undefined;
   /** The keys in the range that got a value during the scan; undefined if any key may have. */
-  #written: Uint8Array[] | undefined = [];
+  #writtenKeys: Uint8Array[] | undefined = [];
 
   constructor(cache: DeadRuns, facts: ScanFacts) {
     const { after, before, reverse = false } = facts.range;
@@ -205,43 +211,37 @@ export class DeadScan {
     this.#facts = facts;
     this.#isReverse = reverse;
     this.#range = { low: successor(after), high: before };
-    this.#position = reverse ? before : this.#range.low;
+    this.#position = this.#entranceOf(this.#range);
   }
 
   /** Skips the runs at the current position. @returns what to read next; undefined at the end of the range */
   nextGap(): ScanRange | undefined {
     const { partition, aliveAt, number } = this.#facts;
-    const reverse = this.#isReverse;
-    // In the direction of the scan, `near` is the bound at which it enters an interval, and `far` the one where it
-    // leaves.
-    const [step, near, far] = reverse
-      ? ([-1, "high", "low"] as const)
-      : ([1, "low", "high"] as const);
-    const isBefore = (a: Uint8Array, b: Uint8Array): boolean => step * compareBytes(a, b) < 0;
-    const end = this.#range[far];
+    const end = this.#exitOf(this.#range);
     // This may merge runs, so it comes before they are looked up.
     this.endRun();
     const runs = this.#cache.runsOf(partition);
     this.#gapEnd = undefined;
+    const step = this.#isReverse ? -1 : 1;
     // `at` may start one past the last run. A reverse scan then steps back to the runs below its position.
     for (let at = firstEndingAbove(runs, this.#here()); at >= 0 && at <= runs.length; at += step) {
       const run = runs[at];
-      if (run === undefined || !isBefore(this.#position, run[far])) continue;
-      if (!isBefore(run[near], end)) break;
+      if (run === undefined || this.#hasReached(this.#exitOf(run))) continue;
+      if (!this.#comesBefore(this.#entranceOf(run), end)) break;
       // A usable run that contains the position is skipped, however short. Otherwise the gap ends at the next run that
       // is worth skipping, and includes any shorter ones before that.
-      if (!isBefore(this.#position, run[near]) && run.deadSince <= aliveAt) {
-        this.#position = run[far];
+      if (this.#hasReached(this.#entranceOf(run)) && run.deadSince <= aliveAt) {
+        this.#position = this.#exitOf(run);
         this.#isAtStart = false;
         run.usedBy = number;
       } else if (isWorthSkipping(run, aliveAt)) {
-        this.#gapEnd = run[near];
+        this.#gapEnd = this.#entranceOf(run);
         break;
       }
     }
-    if (!isBefore(this.#position, end)) return undefined;
+    if (this.#hasReached(end)) return undefined;
     const { low, high } = this.#between(this.#position, this.#gapEnd ?? end);
-    return { after: justBelow(low), before: high, reverse };
+    return { after: justBelow(low), before: high, reverse: this.#isReverse };
   }
 
   /** Call this when all records of the gap have been reported. */
@@ -250,37 +250,37 @@ export class DeadScan {
     // The empty space up to the next run becomes part of a run, so that the two touch. The space at the end of the
     // range is left out: a queue gets its new keys there, and each would drop the run.
     if (gapEnd === undefined) this.endRun();
-    else this.#openRun();
-    this.#last = undefined;
-    this.#position = gapEnd ?? (this.#isReverse ? this.#range.low : this.#range.high);
+    else this.#ensureOpenRun();
+    this.#lastKey = undefined;
+    this.#position = gapEnd ?? this.#exitOf(this.#range);
   }
 
   passLive(key: Uint8Array): void {
     this.endRun();
     this.#isAtStart = false;
-    this.#last = key;
+    this.#lastKey = key;
   }
 
   /** @param deadSince when the value expired; for a tombstone, `NO_TIMESTAMP`, the lowest timestamp */
   passDead(key: Uint8Array, deadSince: HlcTimestamp): void {
-    const open = this.#openRun();
+    const open = this.#ensureOpenRun();
     if (deadSince > open.deadSince) open.deadSince = deadSince;
     open.records += 1;
-    this.#last = key;
+    this.#lastKey = key;
     // An edge ends with its first record, so that the following ones form a run that a push does not drop.
     if (open.isEdge || open.records === RUN_RECORDS_MAX) this.endRun();
   }
 
   /** Offers the open run to the cache, unless it is empty or a concurrent write may have put a value into it. */
   endRun(): void {
-    if (this.#open === undefined) return;
-    const { from, deadSince, records, isEdge } = this.#open;
+    if (this.#openRun === undefined) return;
+    const { from, deadSince, records, isEdge } = this.#openRun;
     const { partition, aliveAt, number: usedBy } = this.#facts;
-    this.#open = undefined;
+    this.#openRun = undefined;
     const { low, high } = this.#between(from, this.#here());
     const order = compareBytes(low, high);
     assert(order <= 0, "a scan passes its records in order");
-    const isOutdated = this.#written?.some((key) => contains({ low, high }, key)) ?? true;
+    const isOutdated = this.#writtenKeys?.some((key) => contains({ low, high }, key)) ?? true;
     if (isOutdated || order === 0) return;
     // Copied, because the keys may be views that would keep a large pooled buffer alive.
     const bounds = { low: Uint8Array.from(low), high: Uint8Array.from(high) };
@@ -291,27 +291,47 @@ export class DeadScan {
   overlap(written: WrittenRecord): void {
     if (partitionOfRecordKey(written.key) !== this.#facts.partition) return;
     if (!contains(this.#range, written.key) || !hasValue(written)) return;
-    if (this.#written?.length === OVERLAPPING_WRITES_MAX) this.invalidate();
-    this.#written?.push(written.key);
+    if (this.#writtenKeys?.length === OVERLAPPING_WRITES_MAX) this.invalidate();
+    this.#writtenKeys?.push(written.key);
   }
 
   /** From now on, this scan adds no runs. */
   invalidate(): void {
-    this.#written = undefined;
+    this.#writtenKeys = undefined;
   }
 
-  #openRun(): OpenRun {
+  #ensureOpenRun(): OpenRun {
     const isEdge = this.#isAtStart;
     this.#isAtStart = false;
-    return (this.#open ??= { from: this.#here(), isEdge, deadSince: NO_TIMESTAMP, records: 0 });
+    return (this.#openRun ??= { from: this.#here(), isEdge, deadSince: NO_TIMESTAMP, records: 0 });
   }
 
   /** The position just past the last reported key. It is computed only on demand, because that can allocate. */
   #here(): Uint8Array {
-    if (this.#last !== undefined)
-      this.#position = this.#isReverse ? this.#last : successor(this.#last);
-    this.#last = undefined;
+    if (this.#lastKey !== undefined)
+      this.#position = this.#isReverse ? this.#lastKey : successor(this.#lastKey);
+    this.#lastKey = undefined;
     return this.#position;
+  }
+
+  /** The bound at which this scan enters the interval. */
+  #entranceOf({ low, high }: Interval): Uint8Array {
+    return this.#isReverse ? high : low;
+  }
+
+  /** The bound at which this scan leaves the interval. */
+  #exitOf({ low, high }: Interval): Uint8Array {
+    return this.#isReverse ? low : high;
+  }
+
+  #hasReached(position: Uint8Array): boolean {
+    return !this.#comesBefore(this.#position, position);
+  }
+
+  /** In the direction of the scan. */
+  #comesBefore(a: Uint8Array, b: Uint8Array): boolean {
+    const order = compareBytes(a, b);
+    return this.#isReverse ? order > 0 : order < 0;
   }
 
   #between(from: Uint8Array, to: Uint8Array): Interval {

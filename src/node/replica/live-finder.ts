@@ -28,7 +28,7 @@ import { NEWER, type StoredRecords } from "../store/stored-records.ts";
 const PAGE_RECORDS_MAX = 32 * 1024;
 /** The same limit for one partition. Processing its records blocks the event loop. */
 const RUN_RECORDS_MAX = 2_048;
-/** A probe (see `#readPartition`) looks for this multiple of its share of the page's keys, and at least this many. */
+/** A probe (see `runLimitsOf`) looks for this multiple of its share of the page's keys, and at least this many. */
 const PROBE_SLACK = 1.25;
 const PROBE_RECORDS_MIN = 128;
 /** After dead records, the next scan reads this many times the records read so far. */
@@ -121,20 +121,17 @@ export class LiveFinder {
     const cost = new PageCost(this.#modules.clock, query.deadline);
     // The batches of partitions start at one and double, so that most are read when the end of the page is known.
     let done = 0;
-    for (
-      let count = 1;
-      done < partitions.length;
-      count = Math.min(2 * count, cost.scansMax(done))
-    ) {
+    let batchSize = 1;
+    while (done < partitions.length) {
       // The replica may have to refuse the request at any point, so this is checked before each batch.
       const failure = refusal();
       if (failure !== undefined) return failure;
-      const some = partitions.slice(done, done + count);
+      const batch = partitions.slice(done, done + batchSize);
       const { through } = keys;
       // Most listings end with their first page, so only later pages read ahead.
       const readsAhead = range.after !== undefined && cost.hasFewSmallRecords;
       const runs = await Promise.all(
-        some.map((partition) => this.#readPartition({ partition, through, readsAhead }, query)),
+        batch.map((partition) => this.#readPartition({ partition, through, readsAhead }, query)),
       );
       for (const run of runs) {
         // Only a `Failure` has a `kind`.
@@ -143,13 +140,14 @@ export class LiveFinder {
         cost.add(run.entries);
       }
       if (cost.isHeavy) return "heavy";
-      done += some.length;
+      done += batch.length;
       // Move the end of the page to an earlier key if it is on course to have too many keys, or to cost too much.
       // `fit` extrapolates from the share of partitions done. With 1, it counts only the keys found so far.
       const share = done / partitions.length;
       keys.fit(isUniform ? share : 1);
       const end = cost.isOverBudget(share) ? cost.halfway() : undefined;
       if (end !== undefined) keys.shorten(end);
+      batchSize = Math.min(2 * batchSize, cost.scansMax(done));
     }
     return { ...keys.page(listEntryBytes, responseBytesMax), scanned: cost.records };
   }
@@ -159,48 +157,26 @@ export class LiveFinder {
    * between the stretches that are known to be dead (deleted or expired). `dead` supplies those gaps, and is told about
    * each record so that it learns new stretches.
    *
-   * A listing is spread if it ascends and whole keys are hashed, so that each partition has about the same share of the
-   * page. How much is read depends on that:
-   *
-   * - A spread listing whose page has no end yet (`through`): this partition is a probe. It reads only about its share
-   *   of the page's keys and records, and the key at which it stops becomes the end.
-   * - A spread listing whose page has an end: the scan stops at that key, so it may ask for `RUN_RECORDS_MAX` at once.
-   * - Any other listing: this partition may have the whole page. The scan asks for `keysMax` records, which suffice if
-   *   all are live, and for more only after dead ones.
-   *
    * @returns a run whose `reach` is the last key scanned if it is incomplete, and undefined if it is complete
    */
   async #readPartition(scan: PartitionScan, query: LiveKeyQuery): Promise<ReadRun | Failure> {
-    const { range, aliveAt, keysMax, partitions } = query;
+    const { range, aliveAt } = query;
     const { partition, through } = scan;
-    const isSpread = range.partitionSegments === undefined && range.reverse !== true;
-    // A probe keeps to its share of the records. Later partitions then have about as many up to the same key.
-    const probeRecordsMax =
-      isSpread && through === undefined ? PAGE_RECORDS_MAX / partitions.length : Infinity;
-    const runRecordsMax = Math.min(Math.ceil(probeRecordsMax), RUN_RECORDS_MAX);
-    const isProbe = probeRecordsMax !== Infinity;
-    const probeKeysMax = Math.max(
-      PROBE_RECORDS_MIN,
-      Math.ceil((PROBE_SLACK * keysMax) / partitions.length),
-    );
-    const runKeysMax = isProbe ? Math.min(keysMax, probeKeysMax) : keysMax;
+    const limits = runLimitsOf(query, through);
     const live: PageEntry<KvRecord>[] = [];
     const entries: StoragePage["entries"][number][] = [];
     const dead = this.#deadRuns.begin(partition, boundsIn(range, partition, through), aliveAt);
     try {
       // Terminates because each scan adds entries or ends a gap.
       for (let gap = dead.nextGap(); gap !== undefined; gap = dead.nextGap()) {
-        if (live.length >= runKeysMax || entries.length >= runRecordsMax)
+        if (live.length >= limits.keysMax || entries.length >= limits.recordsMax)
           return { live, entries, reach: keyOf(entries.at(-1)) };
-        // Of the three cases above, the second asks for `runRecordsMax`. The others start small and grow.
-        const firstScanSize = isProbe ? Math.max(runKeysMax, PROBE_RECORDS_MIN) : keysMax;
-        const scanSize =
-          isSpread && !isProbe ? runRecordsMax : Math.max(firstScanSize, GROWTH * entries.length);
-        const entriesMax = Math.min(scanSize, runRecordsMax - entries.length);
+        const scanSize = Math.max(limits.firstScanSize, GROWTH * entries.length);
+        const entriesMax = Math.min(scanSize, limits.recordsMax - entries.length);
         // Taken before the read. The cache accepts a record only if its ticket shows that no write has come since.
         const tickets = query.warmsCache === true ? this.#modules.cache.tickets() : undefined;
         // A read-ahead hit has the whole gap, so it is always `ended`, and may exceed `entriesMax`.
-        const ahead = isSpread ? await this.#fromReadAhead(scan, gap, query) : undefined;
+        const ahead = isSpread(query) ? await this.#fromReadAhead(scan, gap, query) : undefined;
         const page =
           ahead ??
           (await this.#modules.storage.scanMetadata(gap, { entriesMax, bytesMax: RUN_BYTES_MAX }));
@@ -289,6 +265,40 @@ export class LiveFinder {
     if (stored?.kind === "newer") return NEWER;
     return stored?.kind === "full" ? stored.record : DAMAGED;
   }
+}
+
+/** How much of one partition is read for a page. */
+interface RunLimits {
+  /** The run ends once it has this many live keys, or this many records including the dead ones. */
+  readonly keysMax: number;
+  readonly recordsMax: number;
+  /** How many records the first scan asks for. Later scans grow by `GROWTH`. */
+  readonly firstScanSize: number;
+}
+
+/** @param through the last key of the page; undefined if it is not known yet */
+function runLimitsOf(query: KeyQuery, through: Key | undefined): RunLimits {
+  const { keysMax, partitions } = query;
+  // This partition may have the whole page. `keysMax` records suffice if all are live.
+  if (!isSpread(query)) return { keysMax, recordsMax: RUN_RECORDS_MAX, firstScanSize: keysMax };
+  // The scan stops at `through`, so it may ask for all records at once.
+  if (through !== undefined)
+    return { keysMax, recordsMax: RUN_RECORDS_MAX, firstScanSize: RUN_RECORDS_MAX };
+  // The page has no end yet, so this partition is a probe: it reads only about its share of the page, and the key at
+  // which it stops becomes the end. Later partitions then have about as many records up to that key.
+  const keysShare = Math.ceil((PROBE_SLACK * keysMax) / partitions.length);
+  const recordsShare = Math.ceil(PAGE_RECORDS_MAX / partitions.length);
+  const probeKeysMax = Math.min(keysMax, Math.max(PROBE_RECORDS_MIN, keysShare));
+  return {
+    keysMax: probeKeysMax,
+    recordsMax: Math.min(recordsShare, RUN_RECORDS_MAX),
+    firstScanSize: Math.max(probeKeysMax, PROBE_RECORDS_MIN),
+  };
+}
+
+/** Whether the listing ascends and whole keys are hashed, so that each partition has about the same share of a page. */
+function isSpread({ range }: KeyQuery): boolean {
+  return range.partitionSegments === undefined && range.reverse !== true;
 }
 
 /** Tracks the cost of a page, and finds an earlier key at which it could end. */

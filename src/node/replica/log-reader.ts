@@ -6,7 +6,6 @@ import {
   mirroredName,
 } from "../../core/changes/log-key.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
-import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { LogResponse, LogEntry, LogRequest } from "../../core/messages/changes.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import { recordKey } from "../../core/record-key.ts";
@@ -86,18 +85,13 @@ export class LogReader {
     const begin = this.#startNumber(request, logged);
     // The reported watermark becomes the subscriber's fence. It is raised to `copiedTo`, which was the other members'
     // watermark, or `#coveredPartitions` would exclude the copied partitions from the subscriber's next request.
-    const copiedTo = Array.from({ length: PARTITION_COUNT }, (_, at) =>
-      changeLog.copiedTo(at, request.bucket),
-    );
-    const common = {
-      clusterWatermark: Math.max(
-        changeLog.watermarkOf(request.bucket, clusterWatermark()),
-        ...copiedTo,
-      ) as HlcTimestamp,
-      directory: directoryId,
-      // The partitions for which this response counts towards the coordinator's quorum.
-      counts: covered,
-    };
+    let watermark = changeLog.watermarkOf(request.bucket, clusterWatermark());
+    for (let partition = 0; partition < PARTITION_COUNT; partition++) {
+      const copiedTo = changeLog.copiedTo(partition, request.bucket);
+      if (copiedTo > watermark) watermark = copiedTo;
+    }
+    // `counts` has the partitions for which this response counts towards the coordinator's quorum.
+    const common = { clusterWatermark: watermark, directory: directoryId, counts: covered };
     // `through`, the position after the page, is undefined to report that the log does not reach back far enough.
     if (begin === undefined) {
       return { ...common, clock: clockReading(), through: undefined, ended: false, entries: [] };
@@ -164,8 +158,8 @@ export class LogReader {
         const key = unflaggedKey ?? parseChangeValue(mirroredName(storageKey), value);
         if (number === undefined || key === undefined) throw new Error(DAMAGED);
         through = number;
-        if (!beginsWith(key, prefix) || (unflaggedKey === undefined && withoutMirrored === true))
-          continue;
+        const isFlagged = unflaggedKey === undefined;
+        if (!beginsWith(key, prefix) || (isFlagged && withoutMirrored === true)) continue;
         const id = latin1Text(key);
         if (!entries.has(id)) entries.set(id, { number, key });
       }

@@ -1,6 +1,7 @@
 import type { RecordKey } from "../../core/record-key.ts";
 import { metadataOf, MetadataRecord, valueBytesOf } from "../../core/version/metadata-record.ts";
 import { MetadataCache, type CachedMetadata } from "./metadata-cache.ts";
+import type { KnownRecord } from "../store/record-cache.ts";
 import type { Stored } from "../store/stored-records.ts";
 import type { ReplicaModules } from "./replica-modules.ts";
 
@@ -54,29 +55,40 @@ export class MetadataReader {
     withRecent: boolean,
   ): Promise<readonly MetadataResult[]> {
     const { cache, stored } = this.#modules;
-    const known = keys.map((key) => this.#metadataCache.lookUp(key, withRecent));
-    const missing = keys.filter((_, i) => known[i] === undefined);
+    const cached = keys.map((key) => this.#metadataCache.lookUp(key, withRecent));
+    const missing = keys.filter((_, i) => cached[i] === undefined);
     // A ticket is taken before the read, and invalidates the cached result if the key is written from then on.
     const tickets = missing.map((key) => cache.ticket(key));
     const found = missing.length === 0 ? [] : await stored.getMetadata(missing);
     const read = found.map((each, i): MetadataResult => {
       if (each.kind !== "full" && each.kind !== "metadata") return each;
-      const [key, record] = [missing[i], each.kind === "full" ? each.record : each.metadata.record];
-      if (key === undefined || record === undefined) return "nothing";
-      const metadata = {
-        key,
-        record: metadataOf(key, record, withRecent),
-        withRecent,
-        recordBytes: record.bytes.length,
-        valueBytes: valueBytesOf(each.kind === "full" ? new MetadataRecord(record) : each.metadata),
-      };
+      const key = missing[i];
+      const metadata = key && summaryOf(key, each, withRecent);
+      if (metadata === undefined) return "nothing";
       this.#metadataCache.add(metadata, tickets[i] ?? 0);
       return metadata;
     });
     // Fill the cache misses, in order, with the results of the read.
-    const rest = read.values();
-    return known.map((metadata) => metadata ?? rest.next().value ?? "nothing");
+    let nextRead = 0;
+    return cached.map((metadata) => metadata ?? read[nextRead++] ?? "nothing");
   }
+}
+
+/** @returns undefined if the key has no record */
+function summaryOf(
+  key: RecordKey,
+  known: KnownRecord,
+  withRecent: boolean,
+): CachedMetadata | undefined {
+  const record = known.kind === "full" ? known.record : known.metadata.record;
+  if (record === undefined) return undefined;
+  return {
+    key,
+    record: metadataOf(key, record, withRecent),
+    withRecent,
+    recordBytes: record.bytes.length,
+    valueBytes: valueBytesOf(known.kind === "full" ? new MetadataRecord(record) : known.metadata),
+  };
 }
 
 function recordBytesOf(decoded: MetadataResult): number {

@@ -70,21 +70,21 @@ const GROUP_RESPONSE_BYTES_MAX = 1024 * 1024;
  *
  * - The record lists the key's latest writes in `recent`, and a counter's latest increments in `window`.
  * - `history` has the ids that were evicted from those lists.
- * - `#attempts` has the attempts that have only queried so far. Each announces the timestamp that it means to use.
+ * - `#attemptLog` has the attempts that have only queried so far. Each announces the timestamp that it means to use.
  */
 export class Replica implements PeerHandler {
   readonly #modules: ReplicaModules;
   readonly #reads: ReadQueue;
   readonly #lister: Lister;
   readonly #logReader: LogReader;
-  readonly #attempts: AttemptLog;
+  readonly #attemptLog: AttemptLog;
 
   constructor(options: { readonly readQueueMax: number }, modules: ReplicaModules) {
     this.#modules = modules;
     this.#reads = new ReadQueue(options, modules);
     this.#lister = new Lister(modules);
     this.#logReader = new LogReader(modules);
-    this.#attempts = new AttemptLog(modules.clock);
+    this.#attemptLog = new AttemptLog(modules.clock);
   }
 
   /** The number of storage reads that are queued or in progress. */
@@ -132,7 +132,7 @@ export class Replica implements PeerHandler {
     span?: Span,
   ): void {
     // Noted before the read. Another attempt of this write may be committed during the read, and not show in its result.
-    this.#attempts.note(query);
+    this.#attemptLog.note(query);
     this.#read({ key: query.key, withValues: false, span }, deadline, (response) => {
       if (response.kind !== "ok") return onResponse(response);
       const found = response.value;
@@ -146,7 +146,7 @@ export class Replica implements PeerHandler {
     const { history } = this.#modules;
     const fence = this.#modules.fence();
     // The highest timestamp that another attempt of the same write has announced. That attempt may still arrive.
-    const rival = this.#attempts.rivalOf(query);
+    const rival = this.#attemptLog.rivalOf(query);
     const recent = record?.recent;
     // The list can be ahead of the record: a retry adds a placeholder at its rival's timestamp (`placeholderEntry`).
     const inRecord = Math.max(
@@ -156,13 +156,13 @@ export class Replica implements PeerHandler {
     const newest = Math.max(inRecord, fence, rival) as HlcTimestamp;
     const applied = recent && (findRecent(recent, idHash) ?? history.find(key, idHash));
     // An attempt that announced 100 will write at 151 if `newest` is 150. Its rivals must learn of that timestamp.
-    if (applied === undefined) this.#attempts.noteAbove(query, newest);
+    if (applied === undefined) this.#attemptLog.noteAbove(query, newest);
     // "Write id not found" proves something only as far back as this replica remembers ids (`knownMs`). Likewise, "no
     // rival" proves nothing if a restart or an overflow has just lost attempts (`hasAllAttempts`).
     const report = attempt && {
       knownMs: history.knownMs(key, record, fence),
       rival,
-      hasAllAttempts: this.#attempts.isComplete,
+      hasAllAttempts: this.#attemptLog.isComplete,
     };
     // A `siblings` write needs the versions that this replica has seen. An `lww` write copies `recent` into its record.
     const seen = record?.mode === "siblings" ? record.context : undefined;
@@ -217,22 +217,15 @@ export class Replica implements PeerHandler {
       bytesLeft -= bytes;
       return { record, clock: this.#clockFor(key, record) };
     };
-    gather<RecordKey, ReadResponse | DigestResponse>(
-      keys,
-      (key, onKey) =>
-        // `withValues: false` only permits metadata in place of a large record. A small one still comes in full.
-        this.#read(
-          { key, withValues: false, span: key === keys[0] ? span : undefined },
-          deadline,
-          (response) =>
-            onKey(
-              response.kind === "ok"
-                ? { kind: "ok", value: respond(key, response.value) }
-                : response,
-            ),
-        ),
-      onResponse,
-    );
+    const readOne = (key: RecordKey, onKey: OnResponse<ReadResponse | DigestResponse>): void => {
+      // `withValues: false` only permits metadata in place of a large record. A small one still comes in full.
+      const read = { key, withValues: false, span: key === keys[0] ? span : undefined };
+      this.#read(read, deadline, (response) => {
+        if (response.kind !== "ok") return onKey(response);
+        onKey({ kind: "ok", value: respond(key, response.value) });
+      });
+    };
+    gather(keys, readOne, onResponse);
   }
 
   digestMany(
@@ -342,7 +335,7 @@ export class Replica implements PeerHandler {
   }
 
   list(request: ListRequest, deadline: Instant, onResponse: OnResponse<ListResponse>): void {
-    const { clockReading, isInSync, leases, soleCopies } = this.#modules;
+    const { clockReading, isInSync, soleCopies } = this.#modules;
     // No resync can bring back the lost writes of a bucket whose only copy was here.
     if (soleCopies.refuses(request.range.bucket)) return onResponse(DATA_LOST);
     const areInSync = (): boolean => request.partitions.every(isInSync);
@@ -350,17 +343,7 @@ export class Replica implements PeerHandler {
     this.#lister.page(request, deadline, (response) => {
       if (!areInSync()) return onResponse(RESYNCHRONISING);
       if (response.kind !== "ok") return onResponse(response);
-      // A lock that a client asked for (`requested`) ends by a timer, not by the wall clock, so without one it would
-      // stay in listings. A restart restores the timers from an index on disk. That index lacks the leases that release
-      // 0.6.0 stored, or that were salvaged from a corrupt database, so start their timers here.
-      for (const { key, value } of response.value.entries) {
-        const version = versionWithTtl(value);
-        if (version === undefined || kindOfLease(version.lease) !== "requested") continue;
-        leases.restore(
-          recordKey(request.range.bucket, key, request.range.partitionSegments),
-          version,
-        );
-      }
+      this.#restoreLeaseTimers(request, response.value.entries);
       const { entries, ended, through } = response.value;
       // `through` is the last key examined, and `scanned` the number of records read. Both can include dead keys.
       const scanned = request.withWork ? (response.value.scanned ?? entries.length) : undefined;
@@ -369,6 +352,19 @@ export class Replica implements PeerHandler {
         value: { entries, ended, through, scanned, clock: clockReading() },
       });
     });
+  }
+
+  /**
+   * A lock that a client asked for (`requested`) ends by a timer, not by the wall clock, so without one it would stay
+   * in listings. A restart restores the timers from an index on disk. That index lacks the leases that release 0.6.0
+   * stored, or that were salvaged from a corrupt database, so their timers start when they are listed.
+   */
+  #restoreLeaseTimers({ range }: ListRequest, entries: ListResponse["entries"]): void {
+    for (const { key, value } of entries) {
+      const version = versionWithTtl(value);
+      if (version === undefined || kindOfLease(version.lease) !== "requested") continue;
+      this.#modules.leases.restore(recordKey(range.bucket, key, range.partitionSegments), version);
+    }
   }
 
   /** Returns a page of this replica's change log. */
@@ -397,12 +393,13 @@ export class Replica implements PeerHandler {
     const next = (stored: KvRecord | undefined): KvRecord | undefined => {
       const register = asRegister(stored);
       const granted = timestampOfBallot(ballot) > fence() ? decide(register) : undefined;
+      if (granted === undefined) {
+        vote = preemption(register, fence());
+        return stored;
+      }
       // Only phase 1, which has no proposal (`record`), returns the register.
-      vote =
-        granted === undefined
-          ? preemption(register, fence())
-          : this.#granted(key, record === undefined ? granted : undefined, promiseRequest);
-      return granted ?? stored;
+      vote = this.#grantedVote(key, record === undefined ? granted : undefined, promiseRequest);
+      return granted;
     };
     commits.write(
       { key, record, next, purpose },
@@ -418,19 +415,25 @@ export class Replica implements PeerHandler {
   }
 
   /** @param register the stored one in phase 1; undefined in phase 2, whose response needs none */
-  #granted(
+  #grantedVote(
     key: RecordKey,
     register: StrongRecord | undefined,
     promiseRequest: VoteStep["promiseRequest"],
   ): Vote {
     const leaseLeftMs = this.#modules.leases.leftMs(key, register?.version);
-    const history =
-      register &&
-      promiseRequest?.idHashes &&
-      (promiseRequest.areIncrements === true
-        ? this.#incrementsOf(key, register, promiseRequest.idHashes)
-        : this.#historyOf(key, register, promiseRequest.idHashes));
+    const history = register && this.#lookUpWriteIds(key, register, promiseRequest);
     return { kind: "granted", record: register, leaseLeftMs, history };
+  }
+
+  #lookUpWriteIds(
+    key: RecordKey,
+    register: StrongRecord,
+    request: VoteStep["promiseRequest"],
+  ): HistoryReport | undefined {
+    if (request?.idHashes === undefined) return undefined;
+    return request.areIncrements === true
+      ? this.#incrementsOf(key, register, request.idHashes)
+      : this.#historyOf(key, register, request.idHashes);
   }
 
   /** Which of the write ids this replica has seen for the key, and how far back its memory of write ids reaches. */
