@@ -164,13 +164,13 @@ export class Copier extends Worker {
       "copying from other replicas",
     );
     let pauseMs = PASS_PAUSE_MS;
-    let delayedGeneration: number | undefined;
-    let lastLogged = "";
+    let startedGeneration: number | undefined;
+    let loggedBlockers = "";
     let isLossAccepted = false;
     while (!this.isStopped && missingPartitions.checkToCopy().length > 0) {
       // Each new generation starts afresh, and a resync first waits for the writes in flight (see the class comment).
-      if (delayedGeneration !== missingPartitions.generation) {
-        delayedGeneration = missingPartitions.generation;
+      if (startedGeneration !== missingPartitions.generation) {
+        startedGeneration = missingPartitions.generation;
         this.#blockedSince.clear();
         this.#progress = undefined;
         if (!missingPartitions.areInbound) await this.pause(this.#options.requestTimeoutMaxMs);
@@ -185,8 +185,8 @@ export class Copier extends Worker {
       if (this.isStopped) return;
       const madeProgress = missingPartitions.checkToCopy().length < before;
       const waitsFor = [...this.#blockerReasons].map((blocker) => blocker.join(" "));
-      if (!madeProgress && waitsFor.join() !== lastLogged) {
-        lastLogged = waitsFor.join();
+      if (!madeProgress && waitsFor.join() !== loggedBlockers) {
+        loggedBlockers = waitsFor.join();
         telemetry.log.warn({ for: waitsFor }, "copying partitions is blocked");
       }
       pauseMs = madeProgress ? PASS_PAUSE_MS : Math.min(2 * pauseMs, PASS_PAUSE_MS_MAX);
@@ -259,20 +259,17 @@ export class Copier extends Worker {
     const blockedNow = new Map<NodeId, Instant>();
     // If an earlier attempt failed on some sources, those go first. While they keep failing, the attempt ends early,
     // instead of reading the healthy sources again in every pass.
-    const rank = (peer: NodeId): number => (blockedBefore?.has(peer) === true ? 0 : 1);
-    const untried = sources.toSorted((a, b) => rank(a) - rank(b));
-    while (untried.length > 0 && !areEnough(copied, copy, skippable)) {
+    const hasFailedBefore = (peer: NodeId): boolean => blockedBefore?.has(peer) === true;
+    const untried = [
+      ...sources.filter(hasFailedBefore),
+      ...sources.filter((peer) => !hasFailedBefore(peer)),
+    ];
+    const suffice = (peers: ReadonlySet<NodeId>): boolean => areEnough(peers, copy, skippable);
+    while (untried.length > 0 && !suffice(copied)) {
       // Give up a repeated attempt as soon as the sources that have not failed can no longer be enough.
-      if (blockedBefore !== undefined && !areEnough(without(blockedNow, sources), copy, skippable))
-        break;
-      // The next group ends at a source that failed before, which is thus tried alone, or else where it would be
-      // enough. If n2 and n3 suffice out of [n2, n3, n4], they are read together, and n4 only if one of them fails.
-      const groupEnd = untried.findIndex(
-        (peer, i) =>
-          rank(peer) === 0 ||
-          areEnough(new Set([...copied, ...untried.slice(0, i + 1)]), copy, skippable),
-      );
-      const peers = untried.splice(0, groupEnd < 0 ? untried.length : groupEnd + 1);
+      if (blockedBefore !== undefined && !suffice(without(blockedNow, sources))) break;
+      const peers = nextGroup(untried, { copied, hasFailedBefore, suffice });
+      untried.splice(0, peers.length);
       const reasons = await this.#copyFrom(peers, partition, localOnly);
       for (const peer of peers) if (!reasons.has(peer)) copied.add(peer);
       for (const [peer, reason] of reasons) {
@@ -281,17 +278,17 @@ export class Copier extends Worker {
       }
       if (this.isStopped) return undefined;
     }
-    if (!areEnough(copied, copy, skippable)) {
-      this.#blockedSince.set(
-        partition,
-        new Map([...(blockedBefore ?? []), ...blockedNow].filter(([peer]) => !copied.has(peer))),
-      );
+    if (suffice(copied)) return copied;
+    const stillBlocked = [...(blockedBefore ?? []), ...blockedNow].filter(
+      ([peer]) => !copied.has(peer),
+    );
+    this.#blockedSince.set(partition, new Map(stillBlocked));
+    if (blockedNow.size === 0) {
       // All live sources were copied, so only dead members may have had the rest. An operator must accept the loss.
-      const dead = blockedNow.size === 0 ? copy.clusterConfig.layout.transfer?.dead : undefined;
-      for (const peer of dead ?? []) this.#blockerReasons.set(peer, "declared dead");
-      return undefined;
+      const dead = copy.clusterConfig.layout.transfer?.dead ?? [];
+      for (const peer of dead) this.#blockerReasons.set(peer, "declared dead");
     }
-    return copied;
+    return undefined;
   }
 
   /**
@@ -476,6 +473,28 @@ export class Copier extends Worker {
       else fail(peer, "resynchronising");
     }
   }
+}
+
+interface GroupCriteria {
+  readonly copied: ReadonlySet<NodeId>;
+  readonly hasFailedBefore: (peer: NodeId) => boolean;
+  readonly suffice: (peers: ReadonlySet<NodeId>) => boolean;
+}
+
+/**
+ * The first sources of `untried`, to be read together: as many as suffice, but none after one that has failed before.
+ * If n2 and n3 suffice out of [n2, n3, n4], they are the group, and n4 is read only if one of them fails.
+ */
+function nextGroup(
+  untried: readonly NodeId[],
+  { copied, hasFailedBefore, suffice }: GroupCriteria,
+): readonly NodeId[] {
+  const group: NodeId[] = [];
+  for (const peer of untried) {
+    group.push(peer);
+    if (hasFailedBefore(peer) || suffice(new Set([...copied, ...group]))) break;
+  }
+  return group;
 }
 
 function without(

@@ -146,7 +146,8 @@ export class LocalOnlyKeys {
    * The caller then treats the source as failed.
    */
   async comparePage(page: Page, { peer, watermark }: Source): Promise<boolean> {
-    for await (const { key, correction, older } of this.#differences(page)) {
+    for await (const difference of this.#differences(page)) {
+      const { key, older } = difference;
       const clusterConfig = this.#modules.clusterConfig();
       // The peer should already have the key, and both nodes must be its replicas. Otherwise a gap means nothing.
       if (!isSourceOf(clusterConfig, key, peer)) continue;
@@ -157,21 +158,31 @@ export class LocalOnlyKeys {
       // An out-of-sync source proves nothing. Its older version is ignored, but a key that it lacks fails the page.
       if (watermark === undefined && older !== undefined) continue;
       if (watermark === undefined) return false;
-      const id = latin1Text(key);
-      const known: Candidate = this.#candidates.get(id) ?? {
-        key,
-        mode,
-        lackedBy: new Set(),
-        watermark,
-      };
-      // A `siblings` value is removed only if every source so far lacks it.
-      known.correction = correction && mergeCorrections(known.correction ?? correction, correction);
-      if (older !== undefined) known.older = merge(key, known.older, older);
-      known.lackedBy.add(peer);
-      known.watermark = Math.max(known.watermark, watermark) as HlcTimestamp;
-      this.#candidates.set(id, known);
+      this.#addCandidate(difference, mode, { peer, watermark });
     }
     return true;
+  }
+
+  /** Combines what one more source lacks of a key with what the earlier ones lack. */
+  #addCandidate(
+    { key, correction, older }: Difference,
+    mode: Mode,
+    { peer, watermark }: Source & { readonly watermark: HlcTimestamp },
+  ): void {
+    const id = latin1Text(key);
+    const candidate: Candidate = this.#candidates.get(id) ?? {
+      key,
+      mode,
+      lackedBy: new Set(),
+      watermark,
+    };
+    // A `siblings` value is removed only if every source so far lacks it.
+    candidate.correction =
+      correction && mergeCorrections(candidate.correction ?? correction, correction);
+    if (older !== undefined) candidate.older = merge(key, candidate.older, older);
+    candidate.lackedBy.add(peer);
+    candidate.watermark = Math.max(candidate.watermark, watermark) as HlcTimestamp;
+    this.#candidates.set(id, candidate);
   }
 
   /**
@@ -192,7 +203,7 @@ export class LocalOnlyKeys {
     copied: ReadonlySet<NodeId>,
     { isInbound }: Pick<Copy, "isInbound">,
   ): Promise<boolean> {
-    const { commits, clusterConfig, siblingsLimit } = this.#modules;
+    const { commits, clusterConfig } = this.#modules;
     for (const candidate of this.#candidates.values()) {
       const { key, mode, lackedBy } = candidate;
       // A register may be discarded only if the sources that lack it overlap every majority. They may not if this node
@@ -201,13 +212,9 @@ export class LocalOnlyKeys {
       if (mode === "strong" && isInbound && isSourceOf(clusterConfig(), key, this.#self)) continue;
       const sources = [...copied].filter((peer) => isSourceOf(clusterConfig(), key, peer));
       if (!sources.every((peer) => lackedBy.has(peer))) continue;
-      // The purge reaches up to the sources' watermark, as far as that applies to this mode and to a mirrored bucket,
-      // or up to the bucket's creation if that is later. The latter undoes a salvage, so it applies only to a resync.
+      // Purging up to the bucket's creation undoes a salvage, so it applies only to a resync.
       const createdAt = isInbound ? NO_TIMESTAMP : creationOf(clusterConfig(), key);
-      const modeWatermark =
-        mode === "siblings" ? siblingsLimit.applied(candidate.watermark) : candidate.watermark;
-      const bucketWatermark = keyWatermark(clusterConfig(), key, modeWatermark);
-      const watermark = Math.max(bucketWatermark, createdAt) as HlcTimestamp;
+      const watermark = Math.max(this.#watermarkFor(candidate), createdAt) as HlcTimestamp;
       if (createdAt > NO_TIMESTAMP) {
         // A record of another mode can only belong to an earlier bucket of the same name.
         const canPurge = (record: KvRecord): boolean => record.mode !== mode;
@@ -218,6 +225,13 @@ export class LocalOnlyKeys {
       if (response.kind !== "ok" && !TOLERATED_FAILURES.has(response.reason)) return false;
     }
     return true;
+  }
+
+  /** The sources' GC watermark, as far as it applies to the key's mode and, if it has one, its bucket's mirror. */
+  #watermarkFor({ key, mode, watermark }: Candidate): HlcTimestamp {
+    const { clusterConfig, siblingsLimit } = this.#modules;
+    const modeWatermark = mode === "siblings" ? siblingsLimit.applied(watermark) : watermark;
+    return keyWatermark(clusterConfig(), key, modeWatermark);
   }
 
   /** The local keys in the page's range that the page lacks, and that are old enough to have been garbage-collected. */
@@ -240,44 +254,63 @@ export class LocalOnlyKeys {
         const key = parseRecordKey(bytes);
         if (key === undefined) continue;
         const remote = remoteRecords.get(latin1Text(key));
+        if (remote !== undefined && this.#rulesOutRemoval(key, remote)) continue;
+        const decoded = decodeMetadataRecord(key, value);
+        const local = decoded.kind === "metadata" ? decoded.record : undefined;
         // A first filter: nothing newer can have been removed. `purge` applies the exact limit.
         const removedUpTo = Math.max(
           highestFence(),
           creationOf(clusterConfig(), key),
         ) as HlcTimestamp;
-        // A key that the source has is skipped, with three exceptions:
-        // - A `siblings` record is compared value by value.
-        // - A mirrored `lww` record may be reverted to the source's older version (see `purge`).
-        // - A register that has no value on the source counts as absent there.
-        const hasNonSiblingsRecord = remote !== undefined && remote.mode !== "siblings";
-        const mayRevert = remote?.mode === "lww" && mirrorOfKey(clusterConfig(), key) !== undefined;
-        if (hasNonSiblingsRecord && !mayRevert && !isEmptyRegister(remote, highestFence()))
-          continue;
-        const decoded = decodeMetadataRecord(key, value);
-        const local = decoded.kind === "metadata" ? decoded.record : undefined;
-        if (mayRevert) {
+        if (remote?.mode === "lww") {
           // The bytes are copied, so that the record does not keep its whole page in memory.
-          if (
-            local?.mode === "lww" &&
-            local.timestamp > remote.timestamp &&
-            local.timestamp <= removedUpTo
-          )
+          if (isRevertible(local, remote, removedUpTo))
             yield { key, older: recordOf(key, copyBytes(remote.bytes)) };
-          continue;
-        }
-        if (local?.mode === "siblings") {
+        } else if (local?.mode === "siblings") {
           const correction = correctionOf(local, remote, removedUpTo);
           if (correction !== undefined) yield { key, correction };
-          continue;
+        } else if (isLocalOnly(local, remote, removedUpTo)) {
+          yield { key };
         }
-        // A register is local-only if the source has not accepted its ballot or a later one. An unreadable local
-        // record has no timestamp to test, so it is a candidate too.
-        const isLocalOnly =
-          local?.mode === "strong" ? local.accepted > acceptedBy(remote) : remote === undefined;
-        if (isLocalOnly && (local === undefined || changedAt(local) <= removedUpTo)) yield { key };
       }
     }
   }
+
+  /** Whether the source's record shows, without a comparison, that nothing of the local one is to be removed. */
+  #rulesOutRemoval(key: RecordKey, remote: KvRecord): boolean {
+    const { clusterConfig, highestFence } = this.#modules;
+    // A `siblings` record is compared value by value.
+    if (remote.mode === "siblings") return false;
+    // A mirrored `lww` record may be reverted to the source's older version (see `purge`).
+    if (remote.mode === "lww") return mirrorOfKey(clusterConfig(), key) === undefined;
+    // A register that has no value on the source counts as absent there.
+    return !isEmptyRegister(remote, highestFence());
+  }
+}
+
+/** Whether the local `lww` version is newer than the source's, and yet old enough to have been removed there. */
+function isRevertible(
+  local: KvRecord | undefined,
+  remote: KvRecord,
+  removedUpTo: HlcTimestamp,
+): boolean {
+  return (
+    local?.mode === "lww" && local.timestamp > remote.timestamp && local.timestamp <= removedUpTo
+  );
+}
+
+/** Whether the source lacks the local record, and may have removed it. `local` is undefined if it is unreadable. */
+function isLocalOnly(
+  local: KvRecord | undefined,
+  remote: KvRecord | undefined,
+  removedUpTo: HlcTimestamp,
+): boolean {
+  // An unreadable record has no timestamp to test.
+  if (local === undefined) return remote === undefined;
+  // The source lacks a register if it has not accepted its ballot or a later one.
+  const isLacked =
+    local.mode === "strong" ? local.accepted > acceptedBy(remote) : remote === undefined;
+  return isLacked && changedAt(local) <= removedUpTo;
 }
 
 /**

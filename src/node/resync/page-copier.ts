@@ -14,7 +14,7 @@ import { recordOf } from "../../core/version/record.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { SerialQueue } from "../serial-queue.ts";
-import type { Pacer } from "../background/pacer.ts";
+import type { Pacer, StepCost } from "../background/pacer.ts";
 import type { Worker } from "../background/worker.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
 import type { CopiedRange } from "../store/commit-requests.ts";
@@ -109,16 +109,7 @@ export class PageCopier {
   /** Fetches and stores one page. Retries a few times after a transient failure. */
   async copy(request: PageRequest): Promise<ReplicaResponse<CopiedPage>> {
     for (let attempt = 1; ; attempt++) {
-      const response = await this.pacer.step(
-        () => this.#page(request),
-        (copied) => {
-          // The page's cost to the pacer. Its size decides the pause for busy clients, but only bytes that were sent
-          // count towards the rate limit.
-          if (copied.kind !== "ok") return pageCost(0);
-          const { bytes, wasSent } = copied.value;
-          return pageCost(bytes, wasSent ? bytes : 0);
-        },
-      );
+      const response = await this.pacer.step(() => this.#copyOnce(request), costOf);
       const result = response.kind === "ok" ? "ok" : response.reason;
       this.#modules.telemetry.metrics.resyncPages.with(request.peer, result).add();
       if (result === "overloaded") this.pacer.onBusy();
@@ -128,7 +119,7 @@ export class PageCopier {
     }
   }
 
-  async #page(request: PageRequest): Promise<ReplicaResponse<CopiedPage>> {
+  async #copyOnce(request: PageRequest): Promise<ReplicaResponse<CopiedPage>> {
     const { metrics } = this.#modules.telemetry;
     const { peer, expected, isWanted } = request;
     const { version } = this.#modules.clusterConfig();
@@ -148,11 +139,10 @@ export class PageCopier {
     const entries = notYetMerged(expected?.merged ?? [], merged);
     // The key after which the page begins; for the first page, the start of the partition or bucket.
     const after = request.after ?? rangeOf(request.partition, request.bucket).after;
-    const failure =
-      entries.length === 0
-        ? undefined
-        : await this.#merge({ after, entries }, { deadline, version });
-    if (failure !== undefined) return failure;
+    if (entries.length > 0) {
+      const failure = await this.#merge({ after, entries }, { deadline, version });
+      if (failure !== undefined) return failure;
+    }
     if (wasSent) {
       metrics.resyncRecords.with().add(page.entries.length);
       metrics.resyncBytes.with().add(page.bytes);
@@ -198,10 +188,14 @@ export class PageCopier {
       if (isOutdated()) return OUTDATED;
       const chunk = rest.slice(at, at + this.#options.commitQueueMax);
       const failure = await this.#storeAll(chunk, deadline);
-      if (failure === undefined) at += chunk.length;
-      else if (failure.reason !== "overloaded" || clock.now() >= deadline) return failure;
-      else if (this.#worker.isStopped) return failure;
-      else await this.#worker.pause(PAGE_PAUSE_MS);
+      if (failure === undefined) {
+        at += chunk.length;
+        continue;
+      }
+      const mayRetry =
+        failure.reason === "overloaded" && clock.now() < deadline && !this.#worker.isStopped;
+      if (!mayRetry) return failure;
+      await this.#worker.pause(PAGE_PAUSE_MS);
     }
     return undefined;
   }
@@ -247,6 +241,13 @@ export class PageCopier {
       );
     });
   }
+}
+
+/** A page's size decides the pause for busy clients, but only bytes that were sent count towards the rate limit. */
+function costOf(response: ReplicaResponse<CopiedPage>): StepCost {
+  if (response.kind !== "ok") return pageCost(0);
+  const { bytes, wasSent } = response.value;
+  return pageCost(bytes, wasSent ? bytes : 0);
 }
 
 /** The entries that are not in `previous` with the same record. Both lists are in key order. */

@@ -60,13 +60,6 @@ export interface ResyncStateModules {
  *   only other copy of a write. The exception is a node that is still joining (`#isConfirmedAsJoining`).
  * - Otherwise the directory is in sync at once, because a restarted node must serve while another one is down.
  *
- * The phases of the state machine:
- *
- *     unconfirmed   the directory is new, and peers have yet to confirm it   → confirming, copying
- *     confirming    they have, and that result is being written to disk      → in-sync, unconfirmed, copying
- *     copying       data was lost, and missing partitions are being copied   → in-sync
- *     in-sync       no partition is known to be missing                      → copying
- *
  * The "entry" is the part of the state that is stored: the missing partitions, their cause, and the `predecessors`, the
  * ids of the directories that this one replaces. `#writer` stores the steps away from `in-sync` in the background.
  * The steps towards it await `modules.put` instead.
@@ -92,9 +85,9 @@ export class ResyncState {
   /** The cluster configuration under which the partitions copied so far are complete. */
   #configuration: ClusterConfig;
   /** Peers that have reported what they remember of this node. */
-  readonly #reported = new Set<NodeId>();
+  readonly #reportingPeers = new Set<NodeId>();
   /** Peers that know this data directory, and no other one of this node. */
-  readonly #confirmed = new Set<NodeId>();
+  readonly #confirmingPeers = new Set<NodeId>();
   #onChange: () => void = () => {};
 
   private constructor(
@@ -198,7 +191,7 @@ export class ResyncState {
   /** Peers that have yet to report whether they know an earlier data directory of this node. */
   get yetToConfirm(): readonly NodeId[] {
     if (!awaitsConfirmation(this.#state)) return [];
-    const pending = this.#peers().filter((peer) => !this.#confirmed.has(peer));
+    const pending = this.#peers().filter((peer) => !this.#confirmingPeers.has(peer));
     return pending.length > 0 && this.#isConfirmedAsJoining ? [] : pending;
   }
 
@@ -210,19 +203,19 @@ export class ResyncState {
   get #isConfirmedAsJoining(): boolean {
     const { layout, voters } = this.#modules.clusterConfig();
     if (voters === undefined || layout.isFullMember(this.#options.id)) return false;
-    const confirmed = [...voters.keys()].filter((voter) => this.#confirmed.has(voter));
+    const confirmed = [...voters.keys()].filter((voter) => this.#confirmingPeers.has(voter));
     return confirmed.length >= majority(voters.size);
   }
 
   /** Every peer has reported what it remembers of this node. */
   get hasAllPeerReports(): boolean {
-    return this.#peers().every((peer) => this.#reported.has(peer));
+    return this.#peers().every((peer) => this.#reportingPeers.has(peer));
   }
 
   /** This node and the peers that have reported form a majority. `Resync` lists which caller needs which evidence. */
   get hasMajorityOfReports(): boolean {
     const peers = this.#peers();
-    const reported = peers.filter((peer) => this.#reported.has(peer));
+    const reported = peers.filter((peer) => this.#reportingPeers.has(peer));
     return reported.length + 1 >= majority(peers.length + 1);
   }
 
@@ -243,7 +236,7 @@ export class ResyncState {
     const partitions = this.#state.phase === "in-sync" ? [] : this.#outdatedSince(before);
     if (partitions.length > 0) {
       this.#apply({ kind: "copies-outdated", partitions });
-      this.#publish();
+      this.#publishMissing();
       this.#writer.write("entry");
     }
     this.#confirmIfReady();
@@ -261,22 +254,14 @@ export class ResyncState {
 
   /** Compares the data directory with what a peer remembers of it. Call this before responding to the heartbeat. */
   onHeartbeatRequest({ from, remembered }: Heartbeat): void {
-    const { directory, clusterConfig } = this.#modules;
-    this.#reported.add(from);
+    this.#reportingPeers.add(from);
     // This peer is up after all, so a resync that may skip lost peers must not skip this one.
     if (this.acceptedLoss?.survivors.includes(from) === false) {
       this.#apply({ kind: "survivor-found", peer: from });
       this.#writer.write("entry");
     }
     // A peer that remembers nothing confirms only later, once it has recorded this directory.
-    if (remembered !== undefined) {
-      const { directoryId } = remembered;
-      // The node was decommissioned with that directory and has joined again since, so nothing depends on its data.
-      const isRetired = clusterConfig().removedDirectories?.has(directoryId) === true;
-      // A peer that remembers a predecessor does not confirm. It contradicts only if it is ahead of `renamed`.
-      if (!isRetired && this.#isContradictedBy(remembered)) this.#onContradiction(from, remembered);
-      else if (isRetired || directoryId === directory.state.directoryId) this.#confirmed.add(from);
-    }
+    if (remembered !== undefined) this.#checkAgainst(from, remembered);
     this.#confirmIfReady();
     this.#writer.retryFailed();
     this.#onChange();
@@ -295,6 +280,18 @@ export class ResyncState {
     }
     // The copy may have become invalid during the write.
     if (generation === this.#state.generation) this.#applyWritten(event, before);
+  }
+
+  /** What a peer remembers contradicts this data directory, confirms it, or does neither. */
+  #checkAgainst(peer: NodeId, remembered: RememberedDirectory): void {
+    const { directory, clusterConfig } = this.#modules;
+    const { directoryId } = remembered;
+    // The node was decommissioned with that directory and has joined again since, so nothing depends on its data.
+    const isRetired = clusterConfig().removedDirectories?.has(directoryId) === true;
+    // A peer that remembers a predecessor does not confirm. It contradicts only if it is ahead of `renamed`.
+    if (!isRetired && this.#isContradictedBy(remembered)) this.#onContradiction(peer, remembered);
+    else if (isRetired || directoryId === directory.state.directoryId)
+      this.#confirmingPeers.add(peer);
   }
 
   #isContradictedBy(remembered: RememberedDirectory): boolean {
@@ -320,7 +317,7 @@ export class ResyncState {
     // The resync may skip dead peers if `--accept-data-loss` was given at this start, or replaced the remembered id.
     const isAccepted =
       this.#options.acceptDataLoss || this.#progressUnderOldId(remembered) !== undefined;
-    const survivors = new Set([...(this.acceptedLoss?.survivors ?? []), ...this.#reported]);
+    const survivors = new Set([...(this.acceptedLoss?.survivors ?? []), ...this.#reportingPeers]);
     this.#apply({
       kind: "contradicted",
       rememberedIds: idsOf(remembered),
@@ -334,7 +331,7 @@ export class ResyncState {
       this.#writer.write("entry");
     } else {
       telemetry.log.warn({ peer, remembered, own }, DATA_MISSING);
-      this.#publish();
+      this.#publishMissing();
       // The node needs a new actor (writer identity) too: the directory is missing versions that the old one generated.
       this.#writer.write("new-identity");
     }
@@ -355,7 +352,7 @@ export class ResyncState {
       await this.#modules.put(resyncWrite(nextState(before, event).entry));
     } catch (error) {
       // The peers' next heartbeats confirm again, which retries the write.
-      this.#confirmed.clear();
+      this.#confirmingPeers.clear();
       this.#logWriteFailure(error);
       return;
     }
@@ -375,7 +372,7 @@ export class ResyncState {
   #applyWritten(event: ResyncEvent, before: MachineState): void {
     const hasRaced = this.#state.entry !== before.entry;
     this.#apply(event);
-    this.#publish();
+    this.#publishMissing();
     if (hasRaced) this.#writer.write("entry");
   }
 
@@ -384,7 +381,7 @@ export class ResyncState {
   }
 
   /** Must follow every event that changes which partitions are missing. */
-  #publish(): void {
+  #publishMissing(): void {
     this.#missing = new Set(this.#state.entry.missing);
     this.#updateGauge();
     this.#onChange();

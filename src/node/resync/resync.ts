@@ -63,9 +63,9 @@ export class Resync {
   readonly #resyncState: ResyncState;
   readonly #openedAt: Instant;
   readonly #scans: ScanServer;
-  #hasWaitedForPeers = false;
+  #isPeerWaitOver = false;
   #onMissing = (): void => {};
-  #onDirectoryChecked: (() => void)[] = [];
+  #startupCheckWaiters: (() => void)[] = [];
 
   private constructor(
     modules: ResyncModules,
@@ -112,10 +112,10 @@ export class Resync {
    * a member that joins later does not stop reads.
    */
   get hasWaitedForPeers(): boolean {
-    this.#hasWaitedForPeers ||=
+    this.#isPeerWaitOver ||=
       this.#resyncState.isDirectoryChecked ||
       this.#modules.clock.now() - this.#openedAt >= PEER_REPORTS_MS_MAX;
-    return this.#hasWaitedForPeers;
+    return this.#isPeerWaitOver;
   }
 
   /** Every peer has reported what it remembers of this node's data directory. There is no timeout. */
@@ -145,7 +145,7 @@ export class Resync {
   startupChecked(): Promise<void> {
     if (this.#resyncState.isDirectoryChecked) return Promise.resolve();
     return new Promise((resolve) => {
-      this.#onDirectoryChecked.push(resolve);
+      this.#startupCheckWaiters.push(resolve);
     });
   }
 
@@ -195,6 +195,6 @@ export class Resync {
   #changed(): void {
     this.#onMissing();
     if (this.#resyncState.isDirectoryChecked)
-      for (const resolve of this.#onDirectoryChecked.splice(0)) resolve();
+      for (const resolve of this.#startupCheckWaiters.splice(0)) resolve();
   }
 }

@@ -148,12 +148,15 @@ export class SoleCopies {
     this.#refused = new Set(refusedBuckets);
     const affected = new Set([...refusedBuckets, ...undefinedBuckets.map(({ name }) => name)]);
     this.#modules.telemetry.metrics.dataLossBuckets.with().set(affected.size);
-    // Nothing is stored in two cases:
-    // - Already assessed, and unchanged. The lists only shrink, so it is enough to compare sizes.
-    // - Not yet assessed, and a peer has a newer configuration, which may have more buckets. The next call tries again.
-    if (wasAssessed ? sizeOf(this.#loss) === sizeOf(before) : isBehind()) return;
-    this.#isAssessed = true;
-    if (!wasAssessed) this.#logLoss();
+    if (wasAssessed) {
+      // The lists only shrink, so equal sizes mean that nothing has changed.
+      if (sizeOf(this.#loss) === sizeOf(before)) return;
+    } else {
+      // A peer's newer configuration may have more buckets. The next call tries again.
+      if (isBehind()) return;
+      this.#isAssessed = true;
+      this.#logLoss();
+    }
     await put(assessedLossWrite(this.#loss));
   }
 
