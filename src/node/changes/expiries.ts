@@ -12,7 +12,7 @@ import { metadataPages } from "../replica/metadata-pages.ts";
 import type { ChangeLog } from "../store/change-log.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
 import { decodeMeta, encodeMeta, metaKey } from "../store/meta.ts";
-import type { StoredRecords } from "../store/stored-records.ts";
+import type { StoredMetadata, StoredRecords } from "../store/stored-records.ts";
 
 /** The wall clock time at which expired values were last logged, in milliseconds since 1970. */
 const LOGGED_UP_TO_KEY = metaKey("expired");
@@ -54,9 +54,12 @@ export class Expiries {
     await this.#logExpired();
     // A bucket that had values before its change feed was enabled needs their expiry times indexed. One per call.
     const unindexed = [...changeLog.buckets].find(([, { knowsExpiries }]) => !knowsExpiries);
+    if (unindexed === undefined) return;
+    const [bucket] = unindexed;
     // `loggedUpToMs` is 0, because none of the bucket's expiries has been logged yet.
-    if (unindexed === undefined || !(await this.#index(unindexed[0], 0))) return;
-    const write = changeLog.update(unindexed[0], { knowsExpiries: true });
+    const isIndexed = await this.#index(bucket, 0);
+    if (!isIndexed) return;
+    const write = changeLog.update(bucket, { knowsExpiries: true });
     if (write !== undefined) await commits.put({ kind: "local", writes: [write] });
   }
 
@@ -85,26 +88,9 @@ export class Expiries {
       const nowMs = clock.wallMs();
       const { entries, ended } = await storage.scan(expiriesUntil(nowMs), PAGE);
       if (entries.length === 0) return;
-      // The record keys that the index entries name. A key can have several entries, so the map removes duplicates.
-      const keys = [
-        ...new Map(
-          entries.flatMap(({ key }) => {
-            const recordKey = recordOfExpiry(key);
-            return recordKey === undefined ? [] : [[latin1Text(recordKey), recordKey] as const];
-          }),
-        ).values(),
-      ];
+      const keys = recordKeysIn(entries);
       const found = await stored.getMetadata(keys);
-      const expired = keys.filter((_, at) => {
-        const each = found[at];
-        // Check the record, because the key may have been overwritten since it was indexed. If the read failed, or a
-        // newer release wrote the record, log it anyway: a needless log entry is harmless.
-        if (each === undefined || each.kind === "failed" || each.kind === "newer") return true;
-        const record = each.kind === "metadata" ? each.metadata.record : each.record;
-        return (
-          record?.versions.some((version) => isExpired(version, timestampOfMs(nowMs))) ?? false
-        );
-      });
+      const expired = keys.filter((_, at) => mayHaveExpired(found[at], nowMs));
       const removals = entries.map(({ key }) => ({ key, value: undefined }));
       await commits.put({ kind: "expiry", expired, writes: [...removals, loggedUpToWrite(nowMs)] });
       this.#loggedUpToMs = nowMs;
@@ -135,6 +121,26 @@ export class Expiries {
     }
     return true;
   }
+}
+
+/** The record keys that these entries of the expiry index name, each once. */
+function recordKeysIn(entries: readonly { readonly key: Uint8Array }[]): readonly RecordKey[] {
+  const keys = new Map<string, RecordKey>();
+  for (const entry of entries) {
+    const key = recordOfExpiry(entry.key);
+    if (key !== undefined) keys.set(latin1Text(key), key);
+  }
+  return [...keys.values()];
+}
+
+/**
+ * An index entry proves nothing, because the key may have been overwritten since. If the read failed, or a newer
+ * release wrote the record, it counts as expired: a needless log entry is harmless.
+ */
+function mayHaveExpired(stored: StoredMetadata | undefined, nowMs: number): boolean {
+  if (stored === undefined || stored.kind === "failed" || stored.kind === "newer") return true;
+  const record = stored.kind === "metadata" ? stored.metadata.record : stored.record;
+  return record?.versions.some((version) => isExpired(version, timestampOfMs(nowMs))) ?? false;
 }
 
 function loggedUpToWrite(nowMs: number): StorageWrite {

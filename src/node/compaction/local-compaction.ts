@@ -7,7 +7,7 @@ import type {
 import { messageOf } from "../../core/errors.ts";
 import { msOfTimestamp } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { Clock } from "../../ports/clock.ts";
+import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { Worker } from "../background/worker.ts";
 import type { Scrub } from "../repair/scrub.ts";
@@ -100,15 +100,18 @@ export class LocalCompaction extends Worker {
     const { scrub, store, telemetry } = this.#modules;
     telemetry.log.info({}, "an operator requested a compaction");
     this.#phase = "scrubbing";
-    [this.#sweep, this.#bytesBefore, this.#bytesAfter] = [undefined, undefined, undefined];
-    [this.#kept, this.#blockers] = [new Map(), new Set()];
+    this.#sweep = undefined;
+    this.#bytesBefore = undefined;
+    this.#bytesAfter = undefined;
+    this.#kept = new Map();
+    this.#blockers = new Set();
     this.#bytesBefore = await store.storage.sizeBytes();
     scrub.isUrgent = true;
     try {
       // A nearly full disk must not wait for the scrub, so compact it first. The result is ignored: if the obstacle
       // remains, the second `#compact` below reports it.
       if (store.space.readOnly) await this.#compact();
-      const blocker = await this.#raiseWatermark();
+      const blocker = await this.#waitForWatermark();
       if (blocker !== undefined) this.#blockers.add(`the GC watermark cannot advance: ${blocker}`);
     } finally {
       scrub.isUrgent = false;
@@ -135,13 +138,15 @@ export class LocalCompaction extends Worker {
    *
    * @returns why it gave up; undefined on success, or if the node is stopping
    */
-  async #raiseWatermark(): Promise<string | undefined> {
+  async #waitForWatermark(): Promise<string | undefined> {
     const { clock, scrub, tombstoneGc } = this.#modules;
     // Set again, because an early `#compact` may have changed it.
     this.#phase = "scrubbing";
-    const [target, begun, passesBefore] = [tombstoneGc.lowestFence, clock.now(), scrub.passes];
+    const target = tombstoneGc.lowestFence;
+    const begun = clock.now();
+    const passesBefore = scrub.passes;
     let unblockedAt = begun;
-    let deadline = Infinity;
+    let peersDeadline: number | undefined;
     let requestedPass: number | undefined;
     for (; !this.isStopped; await this.pause(POLL_MS)) {
       const { blocker, lowestWatermark, state } = tombstoneGc;
@@ -155,16 +160,9 @@ export class LocalCompaction extends Worker {
       // `compared` is the timestamp up to which this member's scrub has compared the replicas.
       const isOwnPassComplete = state.compared >= target;
       if (isOwnPassComplete) {
-        // Wait for the other members' scrubs. After the last of them, each member also waits out the longest request
-        // timeout before it raises its watermark. `Math.min` keeps the first deadline.
-        deadline = Math.min(
-          deadline,
-          now +
-            PEERS_WAIT_FACTOR * (now - begun) +
-            PEERS_WAIT_BASE_MS +
-            this.#options.requestTimeoutMaxMs,
-        );
-        if (now >= deadline) return `it waits for ${tombstoneGc.membersBehind(target).join(", ")}`;
+        peersDeadline ??= this.#peersDeadline(begun, now);
+        if (now >= peersDeadline)
+          return `it waits for ${tombstoneGc.membersBehind(target).join(", ")}`;
       } else if (scrub.passes - passesBefore >= PASSES_MAX) {
         return "the scrub could not compare or repair some keys; a disk may be full or have corrupt records";
       } else if (requestedPass !== scrub.passes) {
@@ -175,9 +173,18 @@ export class LocalCompaction extends Worker {
     return undefined;
   }
 
+  /**
+   * Until when to wait for the other members' scrubs. After the last of them, each member also waits out the longest
+   * request timeout before it raises its watermark.
+   */
+  #peersDeadline(begun: Instant, ownPassEndedAt: Instant): Instant {
+    const scaledWaitMs = PEERS_WAIT_FACTOR * (ownPassEndedAt - begun);
+    return ownPassEndedAt + scaledWaitMs + PEERS_WAIT_BASE_MS + this.#options.requestTimeoutMaxMs;
+  }
+
   async #collect(): Promise<void> {
     this.#phase = "collecting";
-    const sweep = this.#modules.sweeper.sweepNow((record) => this.#count(record));
+    const sweep = this.#modules.sweeper.sweepNow((record) => this.#countKept(record));
     this.#sweep = sweep;
     while (!sweep.isDone && !this.isStopped) await this.pause(POLL_MS);
     if (sweep.failure !== undefined)
@@ -188,18 +195,19 @@ export class LocalCompaction extends Worker {
    * Adds a tombstone or expired value that the sweep had to keep to the report. `heldBy` is set if the watermark has
    * passed it, but its bucket's change feed (`changes`) or the other cluster of its mirror still needs it.
    */
-  #count({ bucket, bytes, deadSince, heldBy, heldForMs }: KeptRecord): void {
+  #countKept({ bucket, bytes, deadSince, heldBy, heldForMs }: KeptRecord): void {
     const { clock, tombstoneGc } = this.#modules;
     const agedAtMs = tombstoneGc.agedAtMs(deadSince);
     const cause = heldBy ?? (agedAtMs > clock.wallMs() ? "age" : "watermark");
     // When the record can be collected: once it is old enough, or once the change feed has kept it for `heldForMs`. No
     // time is known if it waits for a mirror or for the watermark.
-    const atMs = {
+    const collectableAtByCause = {
       age: agedAtMs,
       changes: msOfTimestamp(deadSince) + heldForMs,
       mirror: null,
       watermark: null,
-    }[cause];
+    };
+    const atMs = collectableAtByCause[cause];
     const id = heldBy === undefined ? cause : `${cause} ${bucket}`;
     const before = this.#kept.get(id);
     this.#kept.set(id, {

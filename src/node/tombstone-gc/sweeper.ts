@@ -23,6 +23,7 @@ import { Pacer } from "../background/pacer.ts";
 import { ResumableScan } from "../resumable-scan.ts";
 import { Worker } from "../background/worker.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
+import type { MaintenanceTask } from "../store/commit-requests.ts";
 import { nextMetadataPage, type KeyCursor } from "../replica/metadata-pages.ts";
 import type { TombstoneGc, TombstoneGcOptions } from "./tombstone-gc.ts";
 import { bucketWatermark, retainsTombstones, type Mirror } from "../../core/mirror/mirror.ts";
@@ -47,6 +48,13 @@ interface SweeperModules {
 
 /** The size of the records that a sweep has kept only for the peer of a mirror, by {@link retentionId}. */
 type Retained = Map<string, number>;
+
+interface StoredEntry {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+}
+
+type Purge = Extract<MaintenanceTask, { readonly kind: "purge" }>;
 
 interface Cursor extends KeyCursor {
   /** The GC watermark and the configuration version with which the sweep began. */
@@ -112,8 +120,7 @@ export class Sweeper extends Worker {
   #versionSwept = 0;
   #retained: Retained = new Map();
   #nextRequest: SweepRequest | undefined;
-  /** The request that the current sweep serves. */
-  #request: SweepRequest | undefined;
+  #currentRequest: SweepRequest | undefined;
 
   constructor(options: TombstoneGcOptions, modules: SweeperModules) {
     super(modules.clock, {
@@ -125,7 +132,7 @@ export class Sweeper extends Worker {
     });
     this.#options = options;
     this.#modules = modules;
-    const isUrgent = (): boolean => this.#request !== undefined;
+    const isUrgent = (): boolean => this.#currentRequest !== undefined;
     const perSecond = (): number =>
       isUrgent() ? Infinity : Math.max(1, this.#options.antiEntropyKeysPerSecond);
     this.#pacer = new Pacer(this, { clientLoad: modules.clientLoad, isUrgent, perSecond });
@@ -149,7 +156,8 @@ export class Sweeper extends Worker {
 
   async #run(): Promise<void> {
     const request = this.#nextRequest;
-    [this.#request, this.#nextRequest] = [request, undefined];
+    this.#currentRequest = request;
+    this.#nextRequest = undefined;
     if (request === undefined) return this.#sweep();
     try {
       // Discard the stored cursor, so that the sweep starts at the first record.
@@ -168,8 +176,9 @@ export class Sweeper extends Worker {
     // Besides a higher watermark, a removed bucket or the progress of a mirror can make records collectable.
     const hasConfigWork =
       (removed.size > 0 || mirrors !== undefined) && version > this.#versionSwept;
-    if (clusterWatermark <= this.#sweptUpTo && !hasConfigWork && this.#request === undefined)
-      return;
+    const isDue =
+      clusterWatermark > this.#sweptUpTo || hasConfigWork || this.#currentRequest !== undefined;
+    if (!isDue) return;
     const range = { after: recordKeyPrefix(0), before: recordKeyPrefix(PARTITION_COUNT) };
     const first = { watermark: clusterWatermark, version, retained: [], hasGaps: false };
     const swept = await this.#scan.run(first, async (cursor) => {
@@ -198,46 +207,55 @@ export class Sweeper extends Worker {
 
   /** Deletes the collectable records of one page, and adds to `retained` those that only a mirror keeps. */
   async #deleteCollectable(
-    entries: readonly { readonly key: Uint8Array; readonly value: Uint8Array }[],
+    entries: readonly StoredEntry[],
     clusterWatermark: HlcTimestamp,
     retained: Retained,
   ): Promise<{ collected: number; failures: number }> {
-    const purges = entries.flatMap(({ key: bytes, value }) => {
-      const key = parseRecordKey(bytes);
-      if (key === undefined) return [];
-      const bucket = bucketOfRecordKey(key);
-      // Each step can only lower the limit: the cluster GC watermark, then the bucket's mode and change feed
-      // (`unmirrored`), then its mirror (`purgeUpTo`; see the class comment).
-      const unmirrored = this.#collectableUpTo(bucket, clusterWatermark);
-      const mirror = this.#modules.clusterConfig().mirrors?.get(bucket);
-      const peerFence =
-        mirror !== undefined && retainsTombstones(mirror) ? mirror.peerFence : unmirrored;
-      const purgeUpTo = Math.min(bucketWatermark(mirror, unmirrored), peerFence) as HlcTimestamp;
-      assert(purgeUpTo <= clusterWatermark, "no tombstone above the GC watermark is deleted");
-      const canPurge = (record: KvRecord): boolean =>
-        this.#isOrphan(key, { record, clusterWatermark }) || isCollectable(record, purgeUpTo);
-      const decoded = decodeMetadataRecord(key, value);
-      if (decoded.kind !== "metadata") return [];
-      if (canPurge(decoded.record)) return [{ key, canPurge }];
-      if (this.#request !== undefined)
-        this.#reportKept(key, decoded, { clusterWatermark, unmirrored });
-      if (mirror !== undefined && isCollectable(decoded.record, unmirrored)) {
-        const id = retentionId(mirror);
-        retained.set(id, (retained.get(id) ?? 0) + key.length + decoded.recordBytes);
-      }
-      return [];
-    });
+    const purges: Purge[] = [];
+    for (const entry of entries) {
+      const purge = this.#examine(entry, clusterWatermark, retained);
+      if (purge !== undefined) purges.push(purge);
+    }
     const { commits } = this.#modules;
-    const responses = await Promise.all(
-      purges.map(({ key, canPurge }) => commits.maintain({ kind: "purge", key, canPurge })),
-    );
+    const responses = await Promise.all(purges.map((purge) => commits.maintain(purge)));
     const collected = responses.filter(({ kind }) => kind === "ok").length;
-    if (this.#request !== undefined) {
-      this.#request.collected += collected;
+    if (this.#currentRequest !== undefined) {
+      this.#currentRequest.collected += collected;
       const failed = responses.find((response) => response.kind !== "ok");
-      if (failed !== undefined) this.#request.failure = `the member ${reasonText(failed.reason)}`;
+      if (failed !== undefined)
+        this.#currentRequest.failure = `the member ${reasonText(failed.reason)}`;
     }
     return { collected, failures: purges.length - collected };
+  }
+
+  /** @returns the task that deletes the record; undefined if it must stay, in which case it is accounted for */
+  #examine(
+    entry: StoredEntry,
+    clusterWatermark: HlcTimestamp,
+    retained: Retained,
+  ): Purge | undefined {
+    const key = parseRecordKey(entry.key);
+    if (key === undefined) return undefined;
+    const bucket = bucketOfRecordKey(key);
+    // Each step can only lower the limit: the cluster GC watermark, then the bucket's mode and change feed
+    // (`unmirrored`), then its mirror (`purgeUpTo`).
+    const unmirrored = this.#collectableUpTo(bucket, clusterWatermark);
+    const mirror = this.#modules.clusterConfig().mirrors?.get(bucket);
+    const purgeUpTo = limitedByMirror(unmirrored, mirror);
+    assert(purgeUpTo <= clusterWatermark, "no tombstone above the GC watermark is deleted");
+    const canPurge = (record: KvRecord): boolean =>
+      this.#isOrphan(key, record, clusterWatermark) || isCollectable(record, purgeUpTo);
+    const decoded = decodeMetadataRecord(key, entry.value);
+    if (decoded.kind !== "metadata") return undefined;
+    if (canPurge(decoded.record)) return { kind: "purge", key, canPurge };
+
+    if (this.#currentRequest !== undefined)
+      this.#reportKept(key, decoded, { clusterWatermark, unmirrored });
+    if (mirror !== undefined && isCollectable(decoded.record, unmirrored)) {
+      const id = retentionId(mirror);
+      retained.set(id, (retained.get(id) ?? 0) + key.length + decoded.recordBytes);
+    }
+    return undefined;
   }
 
   /** Tells the operator's request why a record without a live value is still there. */
@@ -259,7 +277,7 @@ export class Sweeper extends Worker {
     const expiries = record.versions.map(({ expiresAt = 0 }) => timestampOfMs(expiresAt));
     const promised = record.mode === "strong" ? timestampOfBallot(record.promised) : NO_TIMESTAMP;
     const writtenAt = record.mode === "siblings" ? record.lastWriteAt : record.timestamp;
-    this.#request?.onKept({
+    this.#currentRequest?.onKept({
       bucket,
       bytes: key.length + recordBytes,
       deadSince: Math.max(writtenAt, promised, ...expiries) as HlcTimestamp,
@@ -296,25 +314,26 @@ export class Sweeper extends Worker {
    * created, whose records are all above it. A bucket whose definition was lost has older records, so `isBehind` stops
    * the deletion altogether.
    */
-  #isOrphan(
-    key: RecordKey,
-    {
-      record,
-      clusterWatermark,
-    }: { readonly record: KvRecord; readonly clusterWatermark: HlcTimestamp },
-  ): boolean {
+  #isOrphan(key: RecordKey, record: KvRecord, clusterWatermark: HlcTimestamp): boolean {
     const { buckets, removed } = this.#modules.clusterConfig();
     const bucket = bucketOfRecordKey(key);
     // An outdated configuration, such as one salvaged from a corrupt disk, may list a name that has since been reused.
     if (removed.has(bucket)) return !this.#modules.isBehind();
     const properties = buckets.get(bucket);
-    if ((properties !== undefined && isPlacedBy(key, properties)) || this.#modules.isBehind())
-      return false;
+    const fitsBucket = properties !== undefined && isPlacedBy(key, properties);
+    if (fitsBucket || this.#modules.isBehind()) return false;
     const intent = record.mode === "strong" ? record.intent : undefined;
     const timestamp = Math.max(record.timestamp, intent?.timestamp ?? NO_TIMESTAMP);
     // A transaction's lock (`intent`) counts as a write. A register with only a promise has no known age, so it stays.
     return timestamp > NO_TIMESTAMP && timestamp <= clusterWatermark;
   }
+}
+
+/** Lowers a bucket's limit for collecting tombstones to what its mirror allows; see {@link Sweeper}. */
+function limitedByMirror(unmirrored: HlcTimestamp, mirror: Mirror | undefined): HlcTimestamp {
+  const peerFence =
+    mirror !== undefined && retainsTombstones(mirror) ? mirror.peerFence : unmirrored;
+  return Math.min(bucketWatermark(mirror, unmirrored), peerFence) as HlcTimestamp;
 }
 
 /**

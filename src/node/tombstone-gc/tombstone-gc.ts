@@ -3,12 +3,13 @@ import type { Mode } from "../../core/buckets/bucket.ts";
 import { msOfTimestamp, NO_TIMESTAMP, timestampOfMs, type HlcTimestamp } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { WatermarkState, HeartbeatResponse } from "../../core/messages/heartbeat.ts";
-import { awakeNow, type Clock, type Instant } from "../../ports/clock.ts";
+import { awakeNow, type Clock } from "../../ports/clock.ts";
 import type { StorageWrite } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import { Worker } from "../background/worker.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
 import type { GcWatermark } from "../store/gc-watermark.ts";
+import { ClockHistory } from "./clock-history.ts";
 import { SiblingsLimit } from "./siblings-limit.ts";
 
 /**
@@ -16,8 +17,6 @@ import { SiblingsLimit } from "./siblings-limit.ts";
  * fsync, and wakes an idle cluster.
  */
 const FENCE_STEPS = 12;
-/** The clock readings kept per `forgetAfterMs`. */
-const READINGS = 120;
 /** The interval at which a node checks whether it can advance. */
 const TICK_MS_MIN = 250;
 const TICK_MS_MAX = 1_000;
@@ -139,17 +138,17 @@ export class TombstoneGc extends Worker {
   /** The three timestamps that this member reports. */
   #announced: Omit<WatermarkState, "highestFence" | "siblingsAbove"> = NO_PROGRESS;
   #clusterWatermark = NO_TIMESTAMP;
-  /** The highest fence of any member as of the last `#recompute`. The getter adds this node's current values. */
-  #highestFence: HlcTimestamp;
-  /** Readings of the slowest member's clock since this process started, oldest first. */
-  #readings: readonly { readonly at: Instant; readonly timestamp: HlcTimestamp }[] = [];
+  /** The highest fence of any member as of the last `#recompute`. `highestFence` adds this node's current values. */
+  #highestReportedFence: HlcTimestamp;
+  /** Readings of the slowest member's clock since this process started. */
+  readonly #clockHistory: ClockHistory;
   /** The first fence that this process has raised in this generation. A pass up to it began after the last restart. */
-  #firstFence: HlcTimestamp | undefined;
+  #firstFenceOfRun: HlcTimestamp | undefined;
   #generation: string;
   /** The generation in which the current pass began. */
   #passGeneration: string | undefined;
   /** The next local watermark, and for how much longer copies of older versions may be in flight. */
-  #pending: { readonly compared: HlcTimestamp; leftMs: number } | undefined;
+  #nextWatermark: { readonly compared: HlcTimestamp; leftMs: number } | undefined;
   /** The work of the latest tick. */
   #tickWork: Promise<void> | undefined;
   /** The last fence that `adoptFence` has stored. `watermark.fence` rises before it is on disk, so it cannot tell. */
@@ -165,13 +164,14 @@ export class TombstoneGc extends Worker {
     });
     this.#options = options;
     this.#modules = modules;
+    this.#clockHistory = new ClockHistory(options);
     this.#generation = modules.generation();
-    this.#highestFence = modules.watermark.fence;
+    this.#highestReportedFence = modules.watermark.fence;
     this.siblingsLimit.note(modules.watermark.siblingsAbove);
     const { fence, flushed, local } = modules.watermark;
     // Reporting the stored fence lets passes up to it begin. They count for this node only if `flushed` is set; see
     // `#stillHasCompared`.
-    this.#announce({ ...NO_PROGRESS, local, ...(flushed && { fence }) });
+    this.#announce({ ...NO_PROGRESS, local, fence: flushed === undefined ? NO_TIMESTAMP : fence });
   }
 
   /** What this member reports in its heartbeat responses. */
@@ -181,7 +181,11 @@ export class TombstoneGc extends Worker {
     const isStale = generation() !== this.#generation;
     const known = isStale ? { ...NO_PROGRESS, local: this.#announced.local } : this.#announced;
     const state = isFullyInSync() ? known : NO_PROGRESS;
-    return { ...state, highestFence: this.#highestFence, siblingsAbove: this.siblingsLimit.above };
+    return {
+      ...state,
+      highestFence: this.#highestReportedFence,
+      siblingsAbove: this.siblingsLimit.above,
+    };
   }
 
   /** Why the watermark cannot advance now; undefined if it can. */
@@ -191,8 +195,10 @@ export class TombstoneGc extends Worker {
     if (forgetAfterMs === 0) return "--forget-after-ms is 0";
     if (antiEntropyKeysPerSecond === 0) return "--anti-entropy-keys-per-second is 0";
     const peer = peers().find((one) => !isInSync(one));
-    if (peer !== undefined)
-      return `${peer} is ${this.#peerStates.get(peer)?.isResyncing === true ? "resyncing" : "down or not responding"}`;
+    if (peer !== undefined) {
+      const isResyncing = this.#peerStates.get(peer)?.isResyncing === true;
+      return isResyncing ? `${peer} is resyncing` : `${peer} is down or not responding`;
+    }
     if (!isFullyInSync())
       return "this member is resyncing, or lacks the newest cluster configuration";
     // A member with a different layout would compare different keys, so some keys might not be compared at all.
@@ -204,7 +210,7 @@ export class TombstoneGc extends Worker {
     const peerState = this.#peerStates.get(peer);
     const isUnknown = peerState === undefined || peerState.isResyncing;
     // While no member has a fence, no member has a watermark either, so the peer need not have reported it.
-    return isUnknown && this.#highestFence > NO_TIMESTAMP
+    return isUnknown && this.#highestReportedFence > NO_TIMESTAMP
       ? undefined
       : (peerState?.state.local ?? NO_TIMESTAMP);
   }
@@ -212,7 +218,7 @@ export class TombstoneGc extends Worker {
   /** No replica's write fence rejects a timestamp above this. */
   get highestFence(): HlcTimestamp {
     const { fence, local } = this.#modules.watermark;
-    return Math.max(this.#highestFence, fence, local) as HlcTimestamp;
+    return Math.max(this.#highestReportedFence, fence, local) as HlcTimestamp;
   }
 
   /**
@@ -221,7 +227,7 @@ export class TombstoneGc extends Worker {
    */
   get agedUpTo(): HlcTimestamp {
     const earlierMs = Math.max(0, this.#modules.clock.wallMs() - this.#options.forgetAfterMs);
-    return Math.min(this.#highestFence, timestampOfMs(earlierMs)) as HlcTimestamp;
+    return Math.min(this.#highestReportedFence, timestampOfMs(earlierMs)) as HlcTimestamp;
   }
 
   onHeartbeatResponse(
@@ -262,9 +268,10 @@ export class TombstoneGc extends Worker {
       this.#modules
         .peers()
         .filter((peer) => (this.#peerStates.get(peer)?.state[which] ?? NO_TIMESTAMP) < timestamp);
-    return (
-      [behind("compared"), behind("local")].find(({ length }) => length > 0) ?? ["this member"]
-    );
+    const withoutPass = behind("compared");
+    if (withoutPass.length > 0) return withoutPass;
+    const withoutWatermark = behind("local");
+    return withoutWatermark.length > 0 ? withoutWatermark : ["this member"];
   }
 
   /** By when the write fence will pass the timestamp if nothing blocks it, in Unix milliseconds; 0 if it has. */
@@ -272,7 +279,7 @@ export class TombstoneGc extends Worker {
     const { forgetAfterMs } = this.#options;
     if (timestamp <= this.lowestFence) return 0;
     // The fence rises only to clock readings of the current run, and in steps, so it may be one step late.
-    const firstReading = this.#readings[0]?.timestamp ?? NO_TIMESTAMP;
+    const firstReading = this.#clockHistory.oldest;
     return (
       msOfTimestamp(Math.max(timestamp, firstReading) as HlcTimestamp) +
       forgetAfterMs * (1 + 1 / FENCE_STEPS)
@@ -282,7 +289,7 @@ export class TombstoneGc extends Worker {
   /** Up to this timestamp, all other members have everything that any replica has. */
   get watermarkOfOthers(): HlcTimestamp {
     const locals = this.#modules.peers().map((peer) => this.watermarkOf(peer) ?? NO_TIMESTAMP);
-    return locals.length === 0 ? NO_TIMESTAMP : (Math.min(...locals) as HlcTimestamp);
+    return lowestOf(locals);
   }
 
   /** The highest cluster GC watermark so far. Every `local` has reached it, so no older version can reappear. */
@@ -360,7 +367,7 @@ export class TombstoneGc extends Worker {
     const { watermark, peers, put, telemetry } = this.#modules;
     assert(peers().length > 0, "a node that has copied partitions has peers");
     const locals = peers().flatMap((peer) => this.watermarkOf(peer) ?? []);
-    const lowest = Math.min(...(locals.length === 0 ? [NO_TIMESTAMP] : locals)) as HlcTimestamp;
+    const lowest = lowestOf(locals);
     if (lowest <= watermark.local) return;
     try {
       await put(watermark.raise({ local: lowest }));
@@ -372,7 +379,7 @@ export class TombstoneGc extends Worker {
 
   #tick(): Promise<void> {
     // Counted in ticks, not by the clock: a process that was paused has yet to handle the messages of that time.
-    if (this.#pending !== undefined) this.#pending.leftMs -= tickMsOf(this.#options);
+    if (this.#nextWatermark !== undefined) this.#nextWatermark.leftMs -= tickMsOf(this.#options);
     this.#tickWork = this.#advance();
     return this.#tickWork;
   }
@@ -382,8 +389,8 @@ export class TombstoneGc extends Worker {
     const { generation } = this.#modules;
     if (generation() !== this.#generation) {
       this.#generation = generation();
-      this.#firstFence = undefined;
-      this.#pending = undefined;
+      this.#firstFenceOfRun = undefined;
+      this.#nextWatermark = undefined;
       this.#announce({ ...NO_PROGRESS, local: this.#modules.watermark.local });
     }
     if (this.blocker !== undefined) return;
@@ -431,40 +438,16 @@ export class TombstoneGc extends Worker {
     await put(watermark.raise({ flushed: { directoryId, above: this.highestFence } }));
   }
 
-  /**
-   * Whether this node still stores what the passes up to `compared` saw on it. A crash could have undone an unsynced
-   * tombstone after a pass had seen it. So the passes must have begun in this run, or have made this node flush.
-   */
-  #stillHasCompared(compared: HlcTimestamp): boolean {
-    const { confirmedDirectory, watermark } = this.#modules;
-    const { flushed } = watermark;
-    if (this.#firstFence !== undefined && compared >= this.#firstFence) return true;
-    return (
-      flushed !== undefined &&
-      flushed.directoryId === confirmedDirectory() &&
-      compared > flushed.above
-    );
-  }
-
   /** Step 3 of the protocol. */
   async #raiseWatermark(): Promise<void> {
     const { commits, watermark, generation, put } = this.#modules;
-    const { forgetAfterMs, heartbeatEveryMs, peerSuspectAfterMaxMs, requestTimeoutMaxMs } =
-      this.#options;
     const lowest = this.#lowest("compared");
     if (!this.#stillHasCompared(lowest) || lowest <= watermark.local) return;
-    // The wait has two parts. `deliveryMs` is how long the failure detector may take to suspect a peer that a repair
-    // has not reached: one interval to send a heartbeat, its timeout, and at most another interval to notice that.
-    const deliveryMs = Math.max(DELIVERY_MS_MIN, peerSuspectAfterMaxMs + 2 * heartbeatEveryMs);
-    // The other part is the longest request timeout, during which a read may still write back a value that the pass has
-    // replaced. Each member waits out its own requests, so the limits of other members do not matter. `forgetAfterMs`
-    // is never the smaller of the two in a configuration that the command line accepts.
-    const leftMs = Math.min(requestTimeoutMaxMs, forgetAfterMs) + deliveryMs;
-    this.#pending ??= { compared: lowest, leftMs };
-    if (this.#pending.leftMs > 0) return;
+    this.#nextWatermark ??= { compared: lowest, leftMs: inFlightMsMax(this.#options) };
+    if (this.#nextWatermark.leftMs > 0) return;
     // Passes that ended during the wait need a wait of their own, and a member may have withdrawn its progress.
-    const compared = Math.min(this.#pending.compared, lowest) as HlcTimestamp;
-    this.#pending = undefined;
+    const compared = Math.min(this.#nextWatermark.compared, lowest) as HlcTimestamp;
+    this.#nextWatermark = undefined;
     // A power loss would undo writes without fsync, and bring back the older versions that they replaced.
     await commits.flush();
     if (generation() !== this.#generation || compared <= watermark.local) return;
@@ -472,52 +455,42 @@ export class TombstoneGc extends Worker {
     this.#announce({ local: compared });
   }
 
+  /**
+   * Whether this node still stores what the passes up to `compared` saw on it. A crash could have undone an unsynced
+   * tombstone after a pass had seen it. So the passes must have begun in this run, or have made this node flush.
+   */
+  #stillHasCompared(compared: HlcTimestamp): boolean {
+    const { confirmedDirectory, watermark } = this.#modules;
+    const { flushed } = watermark;
+    if (this.#firstFenceOfRun !== undefined && compared >= this.#firstFenceOfRun) return true;
+    return (
+      flushed !== undefined &&
+      flushed.directoryId === confirmedDirectory() &&
+      compared > flushed.above
+    );
+  }
+
   /** Step 1 of the protocol. */
   async #raiseFence(): Promise<void> {
     const { watermark, put } = this.#modules;
     const reading = this.#agedClockReading();
-    const riseMs = msOfTimestamp(reading) - msOfTimestamp(this.#highestFence);
+    const riseMs = msOfTimestamp(reading) - msOfTimestamp(this.#highestReportedFence);
     const isDue = riseMs >= this.#options.forgetAfterMs / FENCE_STEPS;
     // Another member's higher fence is adopted immediately, because that member has already waited `forgetAfterMs`.
-    const fence = isDue ? reading : this.#highestFence;
+    const fence = isDue ? reading : this.#highestReportedFence;
     if (fence <= watermark.fence) return;
     await put(watermark.raise({ fence }));
-    this.#firstFence ??= fence;
+    this.#firstFenceOfRun ??= fence;
     this.#announce({ fence });
   }
 
-  /**
-   * What the slowest member's clock showed `forgetAfterMs` ago. Subtracting that time from the current reading would be
-   * wrong: after the clocks jump forward, tombstones from a minute ago could look old enough to collect.
-   */
+  /** What the slowest member's clock showed `forgetAfterMs` ago. */
   #agedClockReading(): HlcTimestamp {
     const { clock, peers } = this.#modules;
-    // This time leaves out suspends, so that a reading never seems older than it is.
     const now = awakeNow(clock);
-    const slowestMs = Math.min(
-      0,
-      ...peers().map((peer) => this.#peerStates.get(peer)?.aheadMs ?? 0),
-    );
-    const timestamp = timestampOfMs(Math.max(0, clock.wallMs() + slowestMs));
-    const last = this.#readings.at(-1);
-    // A reading that shows a clock going backwards is always kept.
-    const isRedundant =
-      last !== undefined &&
-      timestamp >= last.timestamp &&
-      now - last.at < this.#options.forgetAfterMs / READINGS;
-    const readings = isRedundant ? this.#readings : [...this.#readings, { at: now, timestamp }];
-    const isOld = ({ at }: { readonly at: Instant }): boolean =>
-      now - at >= this.#options.forgetAfterMs;
-    // Of the readings that are old enough, only the newest is kept.
-    const old = readings.findLast(isOld);
-    this.#readings = readings.filter((reading) => reading === old || !isOld(reading));
-    if (old === undefined) return NO_TIMESTAMP;
-    // The lowest reading since `old` counts: a clock that was set back has assigned lower timestamps that are still
-    // young.
-    return this.#readings.reduce(
-      (least, later) => (later.timestamp < least ? later.timestamp : least),
-      timestamp,
-    );
+    const peersAheadMs = peers().map((peer) => this.#peerStates.get(peer)?.aheadMs ?? 0);
+    const slowestMs = clock.wallMs() + Math.min(0, ...peersAheadMs);
+    return this.#clockHistory.advance(now, timestampOfMs(Math.max(0, slowestMs)));
   }
 
   #announce(state: Partial<typeof NO_PROGRESS>): void {
@@ -534,8 +507,8 @@ export class TombstoneGc extends Worker {
       this.#lowest("local"),
     ) as HlcTimestamp;
     const fences = [...this.#peerStates.values()].map(({ state }) => state.highestFence);
-    this.#highestFence = Math.max(
-      this.#highestFence,
+    this.#highestReportedFence = Math.max(
+      this.#highestReportedFence,
       this.#modules.watermark.fence,
       ...fences,
     ) as HlcTimestamp;
@@ -546,6 +519,22 @@ export class TombstoneGc extends Worker {
     const others = peers().map((peer) => this.#peerStates.get(peer)?.state[which] ?? NO_TIMESTAMP);
     return Math.min(this.#announced[which], ...others) as HlcTimestamp;
   }
+}
+
+function lowestOf(timestamps: readonly HlcTimestamp[]): HlcTimestamp {
+  return timestamps.length === 0 ? NO_TIMESTAMP : (Math.min(...timestamps) as HlcTimestamp);
+}
+
+/** The wait of step 3: how long after a pass a copy of an older version may still be in flight. */
+function inFlightMsMax(options: TombstoneGcOptions): number {
+  const { forgetAfterMs, heartbeatEveryMs, peerSuspectAfterMaxMs, requestTimeoutMaxMs } = options;
+  // The wait has two parts. `deliveryMs` is how long the failure detector may take to suspect a peer that a repair
+  // has not reached: one interval to send a heartbeat, its timeout, and at most another interval to notice that.
+  const deliveryMs = Math.max(DELIVERY_MS_MIN, peerSuspectAfterMaxMs + 2 * heartbeatEveryMs);
+  // The other part is the longest request timeout, during which a read may still write back a value that the pass has
+  // replaced. Each member waits out its own requests, so the limits of other members do not matter. `forgetAfterMs`
+  // is never the smaller of the two in a configuration that the command line accepts.
+  return Math.min(requestTimeoutMaxMs, forgetAfterMs) + deliveryMs;
 }
 
 function tickMsOf({ forgetAfterMs }: TombstoneGcOptions): number {

@@ -111,8 +111,8 @@ export class HandoffCleanup extends Worker {
     modules: HandoffCleanupModules,
   ): Promise<HandoffCleanup> {
     // No partition has moved in the first layout epoch, so there is nothing to read.
-    const isFirst = modules.clusterConfig().layout.epoch.number === FIRST_EPOCH_NUMBER;
-    const [bytes] = isFirst ? [] : await modules.storage.getMany([CLEARED_KEY]);
+    const isFirstEpoch = modules.clusterConfig().layout.epoch.number === FIRST_EPOCH_NUMBER;
+    const [bytes] = isFirstEpoch ? [] : await modules.storage.getMany([CLEARED_KEY]);
     const cleared = bytes && decodeMeta(CLEARED_KEY, bytes);
     const known = typeof cleared === "number" ? cleared : FIRST_EPOCH_NUMBER;
     return new HandoffCleanup(options, modules, known);

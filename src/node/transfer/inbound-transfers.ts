@@ -48,8 +48,8 @@ export class InboundTransfers implements MissingPartitions {
 
   static async open(id: NodeId, modules: InboundTransfersModules): Promise<InboundTransfers> {
     // A cluster in its first epoch has never rebalanced, so there is no progress to read.
-    const isFirst = modules.clusterConfig().layout.epoch.number === FIRST_EPOCH_NUMBER;
-    const [bytes] = isFirst ? [] : await modules.storage.getMany([INBOUND_KEY]);
+    const isFirstEpoch = modules.clusterConfig().layout.epoch.number === FIRST_EPOCH_NUMBER;
+    const [bytes] = isFirstEpoch ? [] : await modules.storage.getMany([INBOUND_KEY]);
     const stored = bytes && decodeMeta(INBOUND_KEY, bytes);
     return new InboundTransfers(id, modules, isProgress(stored) ? stored : undefined);
   }

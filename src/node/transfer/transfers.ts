@@ -73,8 +73,13 @@ export class Transfers extends Worker {
     const { changes, clock, configManager, stage, wakeOwnership } = this.#modules;
     wakeOwnership();
     const isDone = configManager.current.layout.transfer !== undefined && stage.checkDone();
-    this.#doneSince = isDone ? (this.#doneSince ?? clock.now()) : undefined;
-    const next = isDone && this.#isDriving ? this.#nextChange() : undefined;
+    if (!isDone) {
+      this.#doneSince = undefined;
+      return;
+    }
+    this.#doneSince ??= clock.now();
+    if (!this.#isDriving) return;
+    const next = this.#nextChange();
     if (next === undefined) return;
     // Restarts the takeover delay, for the next stage or for another attempt at this change.
     this.#doneSince = undefined;
