@@ -23,6 +23,9 @@ import type { ConfigManager } from "./config-manager.ts";
 
 const BALLOT_KEY = metaKey("ballot");
 
+type TakeRequest = Extract<VoteRequest, { readonly ask: "take" }>;
+type BallotRequest = Exclude<VoteRequest, TakeRequest>;
+
 /** What this member has promised and accepted for the next version of the cluster configuration. */
 interface AcceptorState {
   readonly version: number;
@@ -75,25 +78,31 @@ export class Ballots {
 
   /** Handles vote requests serially. */
   respond(request: VoteRequest): Promise<ConfigVote> {
-    return this.#voting.run(() => this.#vote(request));
+    return this.#voting.run(() =>
+      request.ask === "take" ? this.#take(request) : this.#vote(request),
+    );
   }
 
-  async #vote(request: VoteRequest): Promise<ConfigVote> {
-    const { coordinators, configManager, membership, resync, store } = this.#modules;
-    if (request.ask === "take") {
-      const clusterConfig = readClusterConfig(request.document, configManager.current.layout);
-      await configManager.adopt(clusterConfig);
-      const granted = configManager.current.version >= clusterConfig.version;
-      // Nodes may use the previous configuration until their leases on it expire. So that the proposer can wait for
-      // that, report how long ago this voter last renewed each member's lease, and any coordinator-only node's. The
-      // latter is Infinity if none of them can still use it.
-      const coordinatorsQuietMs = coordinators.quietMs;
-      return this.#response({
-        granted,
-        quietMs: membership.propagation.previousLeaseAgesMs(),
-        ...(Number.isFinite(coordinatorsQuietMs) && { coordinatorsQuietMs }),
-      });
-    }
+  /** Stores a decided configuration. */
+  async #take(request: TakeRequest): Promise<ConfigVote> {
+    const { coordinators, configManager, membership } = this.#modules;
+    const clusterConfig = readClusterConfig(request.document, configManager.current.layout);
+    await configManager.adopt(clusterConfig);
+    const granted = configManager.current.version >= clusterConfig.version;
+    // Nodes may use the previous configuration until their leases on it expire. So that the proposer can wait for
+    // that, report how long ago this voter last renewed each member's lease, and any coordinator-only node's. The
+    // latter is Infinity if none of them can still use it.
+    const coordinatorsQuietMs = coordinators.quietMs;
+    return this.#response({
+      granted,
+      quietMs: membership.propagation.previousLeaseAgesMs(),
+      ...(Number.isFinite(coordinatorsQuietMs) && { coordinatorsQuietMs }),
+    });
+  }
+
+  /** Paxos phases 1 and 2. */
+  async #vote(request: BallotRequest): Promise<ConfigVote> {
+    const { configManager, resync, store } = this.#modules;
     // `stored()` is `current`, once its pending writes are on disk.
     const { version } = await configManager.stored();
     if (version >= request.version) {
@@ -108,13 +117,8 @@ export class Ballots {
       return this.#response({ granted: false });
     const entry = this.#state?.version === request.version ? this.#state : undefined;
     const { ballot } = request;
-    // A promise needs a ballot above the promised one. An accept may also have that ballot itself.
-    const isPreempted =
-      entry !== undefined &&
-      (request.ask === "promise"
-        ? !isLater(ballot, entry.promised)
-        : isLater(entry.promised, ballot));
-    if (isPreempted) return this.#response({ granted: false, promised: entry.promised });
+    if (entry !== undefined && isPreempted(request, entry.promised))
+      return this.#response({ granted: false, promised: entry.promised });
     // `upkeep` is the node's own metadata, which may use the disk's reserve.
     if (!store.space.admits("upkeep")) {
       throw new KvError(
@@ -144,6 +148,11 @@ export class Ballots {
       ...fields,
     };
   }
+}
+
+/** A promise needs a ballot above the promised one. An accept may also have that ballot itself. */
+function isPreempted({ ask, ballot }: BallotRequest, promised: ConfigBallot): boolean {
+  return ask === "promise" ? !isLater(ballot, promised) : isLater(promised, ballot);
 }
 
 /**

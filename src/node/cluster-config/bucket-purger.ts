@@ -141,9 +141,11 @@ export class BucketPurger extends Worker {
    */
   async prepareFor(next: ClusterConfig): Promise<void> {
     const { clusterConfig, isSalvaged, store } = this.#modules;
-    const names = [...(next.removals?.generations ?? [])]
-      .filter(([name, generation]) => generationOf(clusterConfig(), name) !== generation)
-      .flatMap(([name]) => (isSalvaged(name) ? [] : [name]));
+    const names: BucketName[] = [];
+    for (const [name, generation] of next.removals?.generations ?? []) {
+      const isReused = generationOf(clusterConfig(), name) !== generation;
+      if (isReused && !isSalvaged(name)) names.push(name);
+    }
     if (names.length === 0) return;
     this.#pendingReuse = { version: next.version, names: new Set(names) };
     // A write that is already queued could otherwise store an old record after the purge has passed its key.
@@ -201,15 +203,13 @@ export class BucketPurger extends Worker {
     canPurge: () => boolean,
   ): Promise<void> {
     const range = recordKeysOf(partition, name);
-    for (let { after } = range; canPurge();) {
+    let { after } = range;
+    while (canPurge()) {
       if (this.isStopped) throw new Error("the node is stopping");
       const page = await this.#modules.store.storage.scanKeys({ ...range, after }, PAGE_KEYS_MAX);
       const last = page.keys.at(-1);
       if (last === undefined) return;
-      const keys = page.keys.flatMap((bytes): RecordKey[] => {
-        const key = parseRecordKey(bytes);
-        return key === undefined ? [] : [key];
-      });
+      const keys = page.keys.flatMap((bytes) => parseRecordKey(bytes) ?? []);
       const purged = await this.#pacer.step(
         () => Promise.all(keys.map((key) => this.#purgeKey(key, canPurge))),
         // All of the step's time counts as load when the pacer computes the pause.

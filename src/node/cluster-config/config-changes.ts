@@ -56,7 +56,7 @@ interface ConfigChangesModules {
 export class ConfigChanges {
   readonly #modules: ConfigChangesModules;
   #lastQueued: Promise<unknown> = Promise.resolve();
-  #waiting = 0;
+  #queuedCount = 0;
 
   constructor(modules: ConfigChangesModules) {
     this.#modules = modules;
@@ -144,15 +144,15 @@ export class ConfigChanges {
 
   /** Queues the change behind earlier ones. Without majority voting, only the sequencer may call this. */
   enqueue(change: ConfigChange, deadline: Instant): Promise<ClusterConfig> {
-    if (this.#waiting >= QUEUED_CHANGES_MAX) {
-      const detail = `${this.#waiting} configuration changes are already queued; retry later`;
+    if (this.#queuedCount >= QUEUED_CHANGES_MAX) {
+      const detail = `${this.#queuedCount} configuration changes are already queued; retry later`;
       return Promise.reject(new KvError("overloaded", detail));
     }
-    this.#waiting += 1;
+    this.#queuedCount += 1;
     const done = this.#lastQueued
       .then(() => this.#apply(change, deadline))
       .finally(() => {
-        this.#waiting -= 1;
+        this.#queuedCount -= 1;
       });
     this.#lastQueued = done.catch(() => {});
     return done;
@@ -173,10 +173,10 @@ export class ConfigChanges {
     // With `toTake`, a member that has no disk space for the result refuses now, before any member has stored it.
     const responses = await this.#queryOthers({ ask: "get", toTake: true }, deadline);
     throwIfFailed(responses, "members-missing");
-    const known = [...responses.values()].flatMap((response) =>
-      response.kind === "ok" ? [response.value] : [],
-    );
-    const newest = known.reduce((a, b) => (isNewer(b, a) ? b : a), configManager.current);
+    const known = [configManager.current];
+    for (const response of responses.values())
+      if (response.kind === "ok") known.push(response.value);
+    const newest = known.reduce((a, b) => (isNewer(b, a) ? b : a));
     // This node lost its disk or was down. A later layout may have other members and another sequencer, and voters need
     // the other protocol, so the change starts again. Any other newer version can simply be built on.
     const hasLaterLayout = newest.layout.epoch.number > configManager.current.layout.epoch.number;
@@ -184,15 +184,8 @@ export class ConfigChanges {
       await this.#adopt(newest, "members-missing");
       return this.#apply(change, deadline);
     }
-    const sameVersion = [configManager.current, ...known].filter(
-      (it) => it.version === newest.version,
-    );
     this.#checkMemberReleases(change, "upgrade-incomplete");
-    const changed = changedConfig(newest, change);
-    // `changedConfig` returns its argument if the change is already made, as on a retry. But failed changes may have
-    // left members with different configurations under this version. A new version must then replace them all.
-    const isSplit = changed === newest && sameVersion.some((other) => !isSame(other, newest));
-    const next = isSplit ? { ...newest, version: newest.version + 1 } : changed;
+    const next = nextConfig(change, newest, known);
     await this.#adopt(next, "change-unknown");
     // Checked again, because a member that was downgraded during that disk write would drop the finalisation.
     this.#checkMemberReleases(change, "change-unknown");
@@ -254,17 +247,32 @@ export class ConfigChanges {
     const { client, clock, self } = this.#modules;
     const soon = Math.min(deadline, clock.now() + JOINING_MS_MAX);
     const pending = layout.others(self).map(async (member) => {
-      const isNeeded = layout.isFullMember(member);
-      const until = isNeeded ? deadline : soon;
-      const response = await client.send(member, query, until).catch(failedResponse);
-      return isNeeded || response.kind === "ok" ? ([[member, response]] as const) : [];
+      const until = layout.isFullMember(member) ? deadline : soon;
+      return [member, await client.send(member, query, until).catch(failedResponse)] as const;
     });
-    return new Map((await Promise.all(pending)).flat());
+    const responses = await Promise.all(pending);
+    return new Map(
+      responses.filter(([member, { kind }]) => layout.isFullMember(member) || kind === "ok"),
+    );
   }
 
   get #layoutSequencer(): NodeId {
     return this.#modules.configManager.current.layout.sequencer;
   }
+}
+
+/** Applies the change to the newest of the members' configurations (`known`). */
+function nextConfig(
+  change: ConfigChange,
+  newest: ClusterConfig,
+  known: readonly ClusterConfig[],
+): ClusterConfig {
+  const changed = changedConfig(newest, change);
+  if (changed !== newest) return changed;
+  // The change is already made, as on a retry. But failed changes may have left members with different configurations
+  // under this version. A new version must then replace them all.
+  const isSplit = known.some((other) => other.version === newest.version && !isSame(other, newest));
+  return isSplit ? { ...newest, version: newest.version + 1 } : newest;
 }
 
 /** A member that reports a failure to store the configuration is treated like one that did not respond. */

@@ -58,17 +58,17 @@ export class ConfigManager {
   /** The version that each peer reported last. */
   readonly #peerVersions = new Map<NodeId, number>();
   /** The highest of `#peerVersions`. */
-  #newestSeen = 0;
+  #highestPeerVersion = 0;
   /** The stored configuration includes this node. `isMember` also covers a removal that only peers have reported. */
   #isListed = true;
-  #fetching = false;
+  #isFetching = false;
   /** The end of the queue of writes, which run one at a time. It never rejects. */
-  #storing: Promise<void> = Promise.resolve();
+  #lastWrite: Promise<void> = Promise.resolve();
   /** Each resolves one pending `caughtUp`. */
-  readonly #waiting = new Set<() => void>();
+  readonly #waiters = new Set<() => void>();
   /** The directory ids of peers that returned the configuration of another cluster. */
   readonly #otherClusterDirectories = new Map<NodeId, string>();
-  readonly #onChange: (() => void)[] = [];
+  readonly #watchers: (() => void)[] = [];
 
   constructor(modules: ConfigManagerModules) {
     this.#modules = modules;
@@ -78,14 +78,14 @@ export class ConfigManager {
 
   /** Calls `onChange` when a newer configuration becomes current, or the current one is confirmed to be the newest. */
   watch(onChange: () => void): void {
-    this.#onChange.push(onChange);
+    this.#watchers.push(onChange);
   }
 
   get current(): ClusterConfig {
     return this.#modules.current.get();
   }
 
-  /** False while `current` is only a guess, because of the second or third cause above. */
+  /** False while `current` is only a guess, because peers are still awaited or the peer list is outdated. */
   get hasClusterConfig(): boolean {
     return this.#awaitedPeers.size === 0 && !this.#isPeerListOutdated;
   }
@@ -100,13 +100,13 @@ export class ConfigManager {
     return !this.hasClusterConfig || this.#knowsOfNewer || !this.isMember;
   }
 
-  /** Behind for the first cause only. If that lasts, the proposer may have died, and Paxos must recover the change. */
+  /** Behind only because a peer has announced a newer version. If that lasts, `ChangeRecovery` completes the change. */
   get isMissingNewest(): boolean {
     return this.hasClusterConfig && this.#knowsOfNewer && this.isMember;
   }
 
   get #knowsOfNewer(): boolean {
-    return this.#newestSeen > this.current.version;
+    return this.#highestPeerVersion > this.current.version;
   }
 
   /** False once this node has left the cluster. It learns of no later changes. */
@@ -140,33 +140,53 @@ export class ConfigManager {
     this.#peerVersions.set(peer, version);
     // The maximum can decrease. If only n2 had version 8 and n2 loses its disk, nobody can supply that version any
     // more. The change was never acknowledged, so this node may stop waiting for it.
-    this.#newestSeen = Math.max(...this.#peerVersions.values());
+    this.#highestPeerVersion = Math.max(...this.#peerVersions.values());
     this.#notifyWaiters();
     if (version === this.current.version) this.#onPeerHasSameVersion();
-    if (version > this.current.version) {
-      void this.#catchUp(peer);
-    } else if (this.#awaitedPeers.size > 0) {
-      // The peer has nothing newer. A version above 0 is not a guess (`announcedVersion`), so one such peer ends the
-      // wait. It may be behind, but coordinating also needs a majority's configuration lease. If all peers report 0,
-      // none has a configuration to offer.
-      if (version > 0) this.#awaitedPeers.clear();
-      else this.#awaitedPeers.delete(peer);
-      if (this.#awaitedPeers.size === 0) this.#onAwaitedPeersReported();
-    }
+    if (version > this.current.version) void this.#catchUp(peer);
+    else if (this.#awaitedPeers.size > 0) this.#onPeerHasNothingNewer(peer, version);
+  }
+
+  #onPeerHasSameVersion(): void {
+    this.#hasPeerWithSameVersion = true;
+    if (!this.#isPeerListOutdated) return;
+    this.#isPeerListOutdated = false;
+    this.#notifyWaiters();
+  }
+
+  /**
+   * A version above 0 is not a guess (`announcedVersion`), so one such peer ends the wait. It may be behind, but
+   * coordinating also needs a majority's configuration lease. If all peers report 0, none has a configuration to offer.
+   */
+  #onPeerHasNothingNewer(peer: NodeId, version: number): void {
+    if (version > 0) this.#awaitedPeers.clear();
+    else this.#awaitedPeers.delete(peer);
+    if (this.#awaitedPeers.size === 0) this.#onAwaitedPeersReported();
+  }
+
+  /** No awaited peer has a newer configuration. Store the current one, so that the next start need not wait. */
+  #onAwaitedPeersReported(): void {
+    this.#lastWrite = this.#lastWrite
+      .then(() =>
+        this.#modules.store.putClusterConfig(clusterConfigWrite(this.current), this.current),
+      )
+      .catch((error: unknown) => this.#logStoreFailure(error));
+    for (const onChange of this.#watchers) onChange();
+    this.#notifyWaiters();
   }
 
   /**
    * Returns the configuration once all pending writes are on disk, so that the caller can derive the next one from it.
    */
   async stored(): Promise<ClusterConfig> {
-    await this.#storing;
+    await this.#lastWrite;
     return this.current;
   }
 
   /** Resolves when this configuration, or a newer one, is on disk and current. */
   adopt(clusterConfig: ClusterConfig): Promise<void> {
-    const stored = this.#storing.then(() => this.#store(clusterConfig));
-    this.#storing = stored.catch(() => {});
+    const stored = this.#lastWrite.then(() => this.#store(clusterConfig));
+    this.#lastWrite = stored.catch(() => {});
     return stored;
   }
 
@@ -189,19 +209,25 @@ export class ConfigManager {
         timer.cancel();
         resolve();
       };
-      this.#waiting.add(end);
+      this.#waiters.add(end);
       const timer = clock.after(Math.min(CATCH_UP_MS_MAX, until - clock.now()), () => {
-        this.#waiting.delete(end);
-        const from =
-          this.#awaitedPeers.size > 0 ? [...this.#awaitedPeers].join(", ") : "another member";
-        const detail = this.#isPeerListOutdated
-          ? PEER_LIST_OUTDATED
-          : `this node has not received the current cluster configuration from ${from} yet; retry, or try another node`;
-        const reason = this.#isPeerListOutdated ? "peers-outdated" : "config-stale";
-        const data = { reason, outcome, retryAfterMs: RETRY_AFTER_MS } as const;
-        reject(new KvError("starting-or-draining", detail, data));
+        this.#waiters.delete(end);
+        reject(this.#stillBehindError(outcome));
       });
     });
+  }
+
+  #stillBehindError(outcome: Outcome): KvError {
+    const data = { outcome, retryAfterMs: RETRY_AFTER_MS };
+    if (this.#isPeerListOutdated)
+      return new KvError("starting-or-draining", PEER_LIST_OUTDATED, {
+        reason: "peers-outdated",
+        ...data,
+      });
+    const from =
+      this.#awaitedPeers.size > 0 ? [...this.#awaitedPeers].join(", ") : "another member";
+    const detail = `this node has not received the current cluster configuration from ${from} yet; retry, or try another node`;
+    return new KvError("starting-or-draining", detail, { reason: "config-stale", ...data });
   }
 
   async #store(clusterConfig: ClusterConfig): Promise<void> {
@@ -228,58 +254,37 @@ export class ConfigManager {
       final: clusterConfig.finalisation?.release,
     };
     this.#modules.telemetry.log.info(fields, "the cluster configuration has changed");
-    for (const onChange of this.#onChange) onChange();
-    this.#notifyWaiters();
-  }
-
-  #onPeerHasSameVersion(): void {
-    this.#hasPeerWithSameVersion = true;
-    if (!this.#isPeerListOutdated) return;
-    this.#isPeerListOutdated = false;
-    this.#notifyWaiters();
-  }
-
-  /** No awaited peer has a newer configuration. Store the current one, so that the next start need not wait. */
-  #onAwaitedPeersReported(): void {
-    this.#storing = this.#storing
-      .then(() =>
-        this.#modules.store.putClusterConfig(clusterConfigWrite(this.current), this.current),
-      )
-      .catch((error: unknown) => this.#logStoreFailure(error));
-    for (const onChange of this.#onChange) onChange();
+    for (const onChange of this.#watchers) onChange();
     this.#notifyWaiters();
   }
 
   /** Fetches one configuration at a time. If an even newer one exists by then, the next heartbeat announces it. */
   async #catchUp(peer: NodeId): Promise<void> {
-    if (this.#fetching) return;
-    this.#fetching = true;
+    if (this.#isFetching) return;
+    this.#isFetching = true;
     try {
       const { client, clock } = this.#modules;
       const response = await client.send(peer, { ask: "get" }, clock.now() + CATCH_UP_MS_MAX);
       if (response.kind !== "ok") return;
-      if (
-        response.value.version > this.current.version &&
-        !canSucceed(response.value, this.current)
-      ) {
+      const fetched = response.value;
+      if (fetched.version > this.current.version && !canSucceed(fetched, this.current)) {
         this.#ignorePeerOfOtherCluster(peer);
         return;
       }
       // Say n4 and n5 are joining, and n5's configuration does not list n4 yet. n4 must not conclude that it has left.
-      const isNotListedYet =
-        this.#awaitedPeers.size > 0 && !this.#modules.includesSelf(response.value);
-      if (!isNotListedYet) await this.adopt(response.value);
+      const isNotListedYet = this.#awaitedPeers.size > 0 && !this.#modules.includesSelf(fetched);
+      if (!isNotListedYet) await this.adopt(fetched);
     } catch (error) {
       this.#logStoreFailure(error);
     } finally {
-      this.#fetching = false;
+      this.#isFetching = false;
     }
   }
 
   /** Ignores the peer's version. Otherwise this node would wait forever for a configuration that it rejects. */
   #ignorePeerOfOtherCluster(peer: NodeId): void {
     this.#peerVersions.delete(peer);
-    this.#newestSeen = Math.max(0, ...this.#peerVersions.values());
+    this.#highestPeerVersion = Math.max(0, ...this.#peerVersions.values());
     const { membership } = this.#modules;
     const directoryId = membership.nodeInfoOf(peer)?.directoryId;
     if (directoryId !== undefined) this.#otherClusterDirectories.set(peer, directoryId);
@@ -301,7 +306,7 @@ export class ConfigManager {
 
   #notifyWaiters(): void {
     if (this.isBehind) return;
-    for (const end of this.#waiting) end();
-    this.#waiting.clear();
+    for (const end of this.#waiters) end();
+    this.#waiters.clear();
   }
 }

@@ -49,6 +49,16 @@ interface MajorityChangesModules {
   readonly store: Pick<Store, "directory">;
 }
 
+/** The state of one call of `change`, across all its ballots. */
+interface Attempt {
+  readonly begun: Instant;
+  readonly deadline: Instant;
+  /** Voters were asked to accept the change, so it may already be decided. */
+  mayBeDecided: boolean;
+  /** Why the change has not succeeded yet. */
+  failures: string;
+}
+
 /** The members' responses to one request. */
 interface Votes {
   readonly responses: ReadonlyMap<NodeId, ConfigVote>;
@@ -99,7 +109,7 @@ export class MajorityChanges {
    */
   async change(change: ConfigChange, deadline: Instant): Promise<ClusterConfig> {
     const { configManager } = this.#modules;
-    const attempt = {
+    const attempt: Attempt = {
       begun: this.#modules.clock.now(),
       deadline: deadline - DEADLINE_MARGIN_MS,
       mayBeDecided: false,
@@ -111,18 +121,18 @@ export class MajorityChanges {
       const prepared = await this.#prepare(base, attempt);
       if (prepared === undefined) continue;
       const { ballot, accepted } = prepared;
-      const next =
-        accepted === undefined
-          ? changedConfig(base, change, this.#unreachable(base))
-          : readClusterConfig(accepted.document, base.layout);
+      const isOwnProposal = accepted === undefined;
+      const next = isOwnProposal
+        ? changedConfig(base, change, this.#unreachable(base))
+        : readClusterConfig(accepted.document, base.layout);
       // The change has no effect, or has been made already.
       if (next === base) return base;
       // From here on, a failure can no longer report that the requested change was not made.
-      attempt.mayBeDecided ||= accepted === undefined;
+      if (isOwnProposal) attempt.mayBeDecided = true;
       if (!(await this.#accept(base, next, { ballot, attempt }))) continue;
       const responses = await this.#distribute(base, next, attempt.deadline);
       // That completed an earlier proposal. The requested change comes next, and does nothing if it was that proposal.
-      if (accepted !== undefined) continue;
+      if (!isOwnProposal) continue;
       await this.#untilInEffect(next, attempt, responses);
       return next;
     }
@@ -140,13 +150,7 @@ export class MajorityChanges {
     const request = { ask: "promise", version: base.version + 1, ballot } as const;
     const votes = await this.#requestVotes(base, request, attempt.deadline);
     if (!(await this.#checkQuorum(votes, base, attempt))) return undefined;
-    const accepted = [...votes.responses.values()]
-      .flatMap((vote) => (vote.granted ? (vote.accepted ?? []) : []))
-      .reduce<AcceptedConfig | undefined>(
-        (a, b) => (a === undefined || isLater(b.ballot, a.ballot) ? b : a),
-        undefined,
-      );
-    return { ballot, accepted };
+    return { ballot, accepted: latestAccepted(votes) };
   }
 
   /** Paxos phase 2. @returns whether `next` is decided */
@@ -156,13 +160,8 @@ export class MajorityChanges {
     { ballot, attempt }: { readonly ballot: ConfigBallot; readonly attempt: Attempt },
   ): Promise<boolean> {
     assert(next.version === base.version + 1, "the voters of a version decide only the next one");
-    const configJson = clusterConfigJson(next);
-    const request = {
-      ask: "accept",
-      version: next.version,
-      ballot,
-      document: configJson,
-    } as const;
+    const document = clusterConfigJson(next);
+    const request = { ask: "accept", version: next.version, ballot, document } as const;
     const votes = await this.#requestVotes(base, request, attempt.deadline);
     return this.#checkQuorum(votes, base, attempt);
   }
@@ -228,17 +227,10 @@ export class MajorityChanges {
     attempt: Attempt,
     responses: ReadonlyMap<NodeId, ConfigVote> = new Map(),
   ): Promise<void> {
-    const { clock, configManager, membership } = this.#modules;
-    const leasesExpireAt = clock.now() + this.#leaseExpiryMs(clusterConfig, responses);
+    const { clock, membership } = this.#modules;
+    const leasesExpireAt = clock.now() + this.#olderLeasesLeftMs(clusterConfig, responses);
     while (this.#versionInEffect < clusterConfig.version) {
-      // If this node has a later version, this one is in effect by invariant 2. If it has an earlier one, because its
-      // disk failed, `checkInEffect` is about that one, and only the expiry of the leases counts.
-      const ahead = configManager.current.version - clusterConfig.version;
-      if (
-        ahead > 0 ||
-        (ahead === 0 && membership.propagation.checkInEffect()) ||
-        clock.now() >= leasesExpireAt
-      ) {
+      if (this.#checkInEffect(clusterConfig) || clock.now() >= leasesExpireAt) {
         this.#versionInEffect = clusterConfig.version;
         membership.propagation.recordInEffect(clusterConfig.version);
       } else if (clock.now() >= attempt.deadline) {
@@ -246,6 +238,15 @@ export class MajorityChanges {
         throw failureOf(attempt);
       } else await sleep(clock, POLL_MS);
     }
+  }
+
+  #checkInEffect({ version }: ClusterConfig): boolean {
+    const { configManager, membership } = this.#modules;
+    const ownVersion = configManager.current.version;
+    // By invariant 2, a later version exists only once this one is in effect.
+    if (ownVersion > version) return true;
+    // `propagation` knows only about this node's own version, which is an earlier one if its disk has failed.
+    return ownVersion === version && membership.propagation.checkInEffect();
   }
 
   /** Says whose configuration lease a stored change is waiting for. */
@@ -276,7 +277,10 @@ export class MajorityChanges {
   /**
    * The time until all nodes without this configuration have lost their leases; Infinity if the responses do not tell.
    */
-  #leaseExpiryMs(clusterConfig: ClusterConfig, responses: ReadonlyMap<NodeId, ConfigVote>): number {
+  #olderLeasesLeftMs(
+    clusterConfig: ClusterConfig,
+    responses: ReadonlyMap<NodeId, ConfigVote>,
+  ): number {
     const { voters = new Map<NodeId, string>(), layout } = clusterConfig;
     const absent = layout.members.filter(({ id }) => !responses.has(id));
     const votes = [...responses].filter(([id, vote]) => isVoter(clusterConfig, id, vote));
@@ -338,20 +342,8 @@ export class MajorityChanges {
     { request, deadline }: { readonly request: VoteRequest; readonly deadline: Instant },
   ): Promise<Votes> {
     const { clock } = this.#modules;
-    const { voters = new Map<NodeId, string>() } = clusterConfig;
     const responses = new Map<NodeId, ConfigVote>();
     const failures = new Map<NodeId, string>();
-    const tally = (): Votes => {
-      const isGranted = ([id, vote]: readonly [NodeId, ConfigVote]): boolean =>
-        vote.granted && isVoter(clusterConfig, id, vote);
-      const reasons = [...failures].map(([id, why]) => `${id} ${why}`);
-      return {
-        responses,
-        granted: [...responses].filter(isGranted).length,
-        needed: votesNeeded(voters, lostVoterCount(voters, responses)),
-        failures: reasons.length === 0 ? "" : ` (${reasons.join(", ")})`,
-      };
-    };
     // `take` announces a decision. Each further member that confirms it is one whose lease need not be waited out.
     const stragglerMs = request.ask === "take" ? STRAGGLER_MS_MAX : 0;
     let waitUntil = deadline;
@@ -363,7 +355,7 @@ export class MajorityChanges {
     const all = Promise.all(requests).then(() => "all" as const);
     for (;;) {
       const end = await Promise.race([all, sleep(clock, POLL_MS)]);
-      const votes = tally();
+      const votes = tally(clusterConfig, responses, failures);
       const isEnough = votes.granted >= votes.needed;
       // The stragglers' time starts when the votes are first enough.
       if (isEnough && waitUntil === deadline)
@@ -389,14 +381,32 @@ export class MajorityChanges {
   }
 }
 
-/** The state of one call of `change`, across all its ballots. */
-interface Attempt {
-  readonly begun: Instant;
-  readonly deadline: Instant;
-  /** Voters were asked to accept the change, so it may already be decided. */
-  mayBeDecided: boolean;
-  /** Why the change has not succeeded yet. */
-  failures: string;
+/** Of the proposals that the promising voters have accepted, the one with the highest ballot. */
+function latestAccepted({ responses }: Votes): AcceptedConfig | undefined {
+  const votes = [...responses.values()];
+  const proposals = votes.flatMap((vote) => (vote.granted ? (vote.accepted ?? []) : []));
+  let latest: AcceptedConfig | undefined;
+  for (const proposal of proposals)
+    if (latest === undefined || isLater(proposal.ballot, latest.ballot)) latest = proposal;
+  return latest;
+}
+
+function tally(
+  clusterConfig: ClusterConfig,
+  responses: ReadonlyMap<NodeId, ConfigVote>,
+  failures: ReadonlyMap<NodeId, string>,
+): Votes {
+  const { voters = new Map<NodeId, string>() } = clusterConfig;
+  const grants = [...responses].filter(
+    ([id, vote]) => vote.granted && isVoter(clusterConfig, id, vote),
+  );
+  const reasons = [...failures].map(([id, why]) => `${id} ${why}`);
+  return {
+    responses,
+    granted: grants.length,
+    needed: votesNeeded(voters, lostVoterCount(voters, responses)),
+    failures: reasons.length === 0 ? "" : ` (${reasons.join(", ")})`,
+  };
 }
 
 /**
