@@ -53,9 +53,28 @@ export class ClockGuard {
 
   /** Compares this node's clock with those of its peers, and logs when the verdict changes. Heartbeats trigger it. */
   evaluate(): void {
-    const { members, monitor, telemetry } = this.#modules;
+    const { log, metrics } = this.#modules.telemetry;
+    const wasSkewed = this.#problem !== undefined;
     const hasJumped = this.#hasJumped();
     this.#lastWallMinusMonotonicMs = this.#wallMinusMonotonicMs();
+    this.#problem = this.#findSkew({ trustsStaleOffsets: wasSkewed && !hasJumped });
+    const isSkewed = this.#problem !== undefined;
+    if (isSkewed === wasSkewed) return;
+    metrics.clockUnsafe.with().set(isSkewed ? 1 : 0);
+    if (isSkewed)
+      log.error(
+        { detail: this.#problem },
+        "this node's clock is skewed; it refuses to coordinate requests",
+      );
+    else log.info({}, "this node's clock is no longer skewed");
+  }
+
+  /**
+   * If none of the disagreeing peers responds, their offsets may be stale, and cannot make a safe clock skewed. They do
+   * keep a skewed clock skewed (`trustsStaleOffsets`), until it jumps: the jump may have been its correction.
+   */
+  #findSkew({ trustsStaleOffsets }: { readonly trustsStaleOffsets: boolean }): string | undefined {
+    const { members, monitor } = this.#modules;
     const offsets = this.#offsets();
     const { clockOffsetMaxMs, role } = this.#options;
     const disagreeing = disagreeingClocks(offsets, {
@@ -64,25 +83,9 @@ export class ClockGuard {
       members: members.size + (role === "member" ? 1 : 0),
       clockOffsetMaxMs,
     });
-    const before = this.#problem;
-    // If none of the disagreeing peers responds, their offsets may be stale, and cannot make a safe clock skewed. They
-    // do keep a skewed clock skewed, until it jumps: the jump may have been its correction.
-    const trustsOffsets =
-      disagreeing.some((peer) => monitor.isResponding(peer)) ||
-      (before !== undefined && !hasJumped);
-    this.#problem =
-      trustsOffsets && disagreeing.length > 0
-        ? this.#describeSkew(disagreeing, offsets)
-        : undefined;
-    const isSkewed = this.#problem !== undefined;
-    if (isSkewed === (before !== undefined)) return;
-    telemetry.metrics.clockUnsafe.with().set(isSkewed ? 1 : 0);
-    if (isSkewed)
-      telemetry.log.error(
-        { detail: this.#problem },
-        "this node's clock is skewed; it refuses to coordinate requests",
-      );
-    else telemetry.log.info({}, "this node's clock is no longer skewed");
+    if (disagreeing.length === 0) return undefined;
+    const areFresh = disagreeing.some((peer) => monitor.isResponding(peer));
+    return areFresh || trustsStaleOffsets ? this.#describeSkew(disagreeing, offsets) : undefined;
   }
 
   /** Whether this node's wall clock has jumped since the last `evaluate`. */

@@ -42,14 +42,18 @@ const RETRY_AFTER_MS = 1_000;
 /** With this many voters or fewer, every change needs all of them. */
 const ALL_VOTERS_MAX = 2;
 
+const EXPIRED: DualClockTime = { at: 0, wallMs: 0 };
+const FOREVER: DualClockTime = { at: Infinity, wallMs: Infinity };
+
 /** This node's lease, computed from the heartbeat responses that `Membership` has recorded. */
 export class ConfigLease {
   readonly #modules: MonitoredModules;
   /** The identity with which this node votes. */
   readonly #voter: () => Voter;
   /**
-   * When the lease expires. Both clocks are checked: the monotonic one stops during suspend, and the wall clock can
-   * jump.
+   * When the lease expires: as soon as either clock reaches this. A member's monotonic clock stops while its machine is
+   * suspended, so after a resume only the wall clock shows that the lease is over. The wall clock alone is not enough,
+   * because it can be set back.
    */
   #until: DualClockTime = EXPIRED;
   /** When this node started using its current configuration. */
@@ -61,7 +65,7 @@ export class ConfigLease {
    */
   #acceptedVersion = 0;
   #hasHeld = false;
-  readonly #waiting = new Set<() => void>();
+  readonly #waiters = new Set<() => void>();
 
   constructor(modules: MonitoredModules, voter: () => Voter) {
     this.#voter = voter;
@@ -96,26 +100,22 @@ export class ConfigLease {
         timeout.cancel();
         resolve();
       };
-      this.#waiting.add(onRenewed);
+      this.#waiters.add(onRenewed);
       const timeout = clock.after(Math.min(WAIT_MS_MAX, until - clock.now()), () => {
-        this.#waiting.delete(onRenewed);
+        this.#waiters.delete(onRenewed);
         reject(refusal(outcome));
       });
     });
   }
 
-  /**
-   * Whether enough voters are connected. `votesNeeded` is a majority. If voters have lost their disks it is fewer, but
-   * still overlaps every earlier majority, or else is all that remain: two of four voters if one is lost.
-   */
+  /** Whether enough voters are connected. */
   get #reachesMajority(): boolean {
     const { clusterConfig, monitor, self } = this.#modules;
     const { voters = new Map<NodeId, string>() } = clusterConfig();
     const others = [...voters.keys()].filter(
       (id) => id !== self && monitor.isAtLeast(id, "connected"),
     );
-    const own = isVoter(clusterConfig(), self, this.#voter()) ? 1 : 0;
-    return others.length + own >= votesNeeded(voters, this.#votersWithLostDisk(voters));
+    return others.length + (this.#isVoting ? 1 : 0) >= this.#quorumOf(voters);
   }
 
   /** Called when this node has switched to a new cluster configuration. */
@@ -142,19 +142,20 @@ export class ConfigLease {
     this.#until = this.#expiry();
     if (!this.holds) return;
     this.#hasHeld = true;
-    for (const onRenewed of this.#waiting) onRenewed();
-    this.#waiting.clear();
+    for (const onRenewed of this.#waiters) onRenewed();
+    this.#waiters.clear();
   }
 
   /** When the lease ends: `LEASE_MS` after the oldest of the newest confirmations that make up a majority. */
   #expiry(): DualClockTime {
-    const { clock, clusterConfig, self } = this.#modules;
+    const { clock, clusterConfig } = this.#modules;
     const { version, voters } = clusterConfig();
     if (voters === undefined) return FOREVER;
-    const isVoting = isVoter(clusterConfig(), self, this.#voter());
-    if (isVoting && voters.size <= ALL_VOTERS_MAX && this.#acceptedVersion <= version)
-      return FOREVER;
-    const needed = votesNeeded(voters, this.#votersWithLostDisk(voters)) - (isVoting ? 1 : 0);
+    const isVoting = this.#isVoting;
+    const everyChangeNeedsThisNode =
+      isVoting && voters.size <= ALL_VOTERS_MAX && this.#acceptedVersion <= version;
+    if (everyChangeNeedsThisNode) return FOREVER;
+    const needed = this.#quorumOf(voters) - (isVoting ? 1 : 0);
     const confirmed = this.#otherVoters(voters)
       .flatMap((member) => member.confirmed ?? [])
       .toSorted((a, b) => b.at - a.at)
@@ -172,49 +173,53 @@ export class ConfigLease {
    * true once a majority of the voters has had the current one for `LEASE_EXPIRY_MS`.
    */
   get haveOlderLeasesExpired(): boolean {
-    const { clock, clusterConfig, self } = this.#modules;
+    const { clock, clusterConfig } = this.#modules;
     const { version, votedSince, voters } = clusterConfig();
     // `votedSince` is the version that introduced voters. A node that missed it has a lease that never expires, so this
     // version takes effect only when every member reports it.
     if (voters === undefined || version === votedSince) return false;
     const before = clock.now() - LEASE_EXPIRY_MS;
-    const hasItLongEnough =
-      isVoter(clusterConfig(), self, this.#voter()) && this.#configAdoptedAt <= before;
+    const hasItLongEnough = this.#isVoting && this.#configAdoptedAt <= before;
     const others = this.#otherVoters(voters).filter(
       ({ response, versionSeenAt }) =>
         (response?.configVersion ?? 0) >= version && versionSeenAt <= before,
     );
-    return (
-      others.length + (hasItLongEnough ? 1 : 0) >=
-      votesNeeded(voters, this.#votersWithLostDisk(voters))
-    );
+    return others.length + (hasItLongEnough ? 1 : 0) >= this.#quorumOf(voters);
+  }
+
+  get #isVoting(): boolean {
+    const { clusterConfig, self } = this.#modules;
+    return isVoter(clusterConfig(), self, this.#voter());
   }
 
   /** The other voters that still have the data directory whose id `voters` has registered for them. */
   #otherVoters(voters: ReadonlyMap<NodeId, string>): readonly KnownMember[] {
     const { clusterConfig, members } = this.#modules;
-    return [...voters.keys()].flatMap((id) => {
+    const others: KnownMember[] = [];
+    for (const id of voters.keys()) {
       const member = members.get(id);
-      const reported = member && voterOf(member);
-      return member !== undefined && reported && isVoter(clusterConfig(), id, reported)
-        ? [member]
-        : [];
-    });
+      if (member === undefined) continue;
+      const reported = voterOf(member);
+      if (reported !== undefined && isVoter(clusterConfig(), id, reported)) others.push(member);
+    }
+    return others;
   }
 
   /**
-   * The number of voters that report a different data directory than the one registered for their vote. One that
-   * `claims` the vote does not count: an operator has accepted the loss, and its new directory votes instead.
+   * A majority of the voters. If some have lost their disks it is fewer, but still overlaps every earlier majority, or
+   * else is all that remain: two of four voters if one is lost.
    */
-  #votersWithLostDisk(voters: ReadonlyMap<NodeId, string>): number {
+  #quorumOf(voters: ReadonlyMap<NodeId, string>): number {
     const { members, self } = this.#modules;
-    return [...voters].filter(([id, directory]) => {
+    let lostDisks = 0;
+    for (const [id, registered] of voters) {
       const member = members.get(id);
       const reported = id === self ? this.#voter() : member && voterOf(member);
-      return (
-        reported?.directory !== undefined && reported.directory !== directory && !reported.claims
-      );
-    }).length;
+      // With `claims`, an operator has accepted the loss, and the new directory votes in place of the registered one.
+      if (reported?.directory === undefined || reported.claims) continue;
+      if (reported.directory !== registered) lostDisks += 1;
+    }
+    return votesNeeded(voters, lostDisks);
   }
 }
 
@@ -233,6 +238,3 @@ function voterOf({ response }: KnownMember): Voter | undefined {
     response && { directory: response.directory.directoryId, claims: response.claims === true }
   );
 }
-
-const EXPIRED: DualClockTime = { at: 0, wallMs: 0 };
-const FOREVER: DualClockTime = { at: Infinity, wallMs: Infinity };

@@ -11,16 +11,19 @@ import type { Telemetry } from "../../ports/telemetry.ts";
 import { decodeMeta, encodeMeta, metaKey } from "../store/meta.ts";
 import { LEASE_EXPIRY_MS } from "./config-lease.ts";
 
-/**
- * What a restarted node knows of the leases that it had confirmed to coordinator-only nodes:
- *
- * - No entry: it has never confirmed one.
- * - `true`, called the marker: it may have confirmed leases to any node. The marker is stored before the first one.
- * - A list of `SavedCoordinator`, stored by a graceful stop: only these nodes may hold one.
- */
 const HAD_COORDINATORS_KEY = metaKey("attended");
 /** A coordinator-only node that has sent no heartbeat for this long has stopped or is partitioned. */
 const ABSENT_AFTER_MS = 2_000;
+
+/**
+ * What is stored under `HAD_COORDINATORS_KEY`, and so what a restarted node knows of the leases that it had confirmed
+ * to coordinator-only nodes:
+ *
+ * - `nothing`: it has never confirmed one.
+ * - `marker`, the value `true`: it may have confirmed leases to any node. The marker is stored before the first one.
+ * - `list`, of `SavedCoordinator`, stored by a graceful stop: only these nodes may hold one.
+ */
+type DiskState = "nothing" | "marker" | "list";
 
 interface LeaseHolder {
   /** The version of the cluster configuration that it uses. */
@@ -88,15 +91,12 @@ export class Coordinators {
   readonly #openedAt: Instant;
   readonly #operations = new Map<NodeId, KnownOperations>();
   /** An operation may begin as a lease ends, so it may end this long after the lease was confirmed. */
-  readonly #operationsMs: number;
+  readonly #operationsEndWithinMs: number;
   /** By `awakeNow`: when the operations under leases from before this node's restart have ended. */
   readonly #earlierOperationsEndBy: number;
   /** This node may have confirmed leases before its restart, and the disk does not say whose. */
   #areHoldersUnknown: boolean;
-  /** `HAD_COORDINATORS_KEY` existed when this node started. */
-  readonly #hadEntry: boolean;
-  /** The value of `HAD_COORDINATORS_KEY` on disk is the marker. */
-  #isMarkerStored: boolean;
+  #onDisk: DiskState = "nothing";
   #isStoringMarker = false;
   #isClosed = false;
   #sweepTimer: Timer | undefined;
@@ -107,14 +107,12 @@ export class Coordinators {
     entry: Uint8Array | undefined,
   ) {
     const saved = entry && decodeMeta(HAD_COORDINATORS_KEY, entry);
-    const isMarkerStored = entry !== undefined && !Array.isArray(saved);
     this.#modules = modules;
-    this.#hadEntry = entry !== undefined;
-    this.#isMarkerStored = isMarkerStored;
-    this.#areHoldersUnknown = isMarkerStored;
+    if (entry !== undefined) this.#onDisk = Array.isArray(saved) ? "list" : "marker";
+    this.#areHoldersUnknown = this.#onDisk === "marker";
     this.#openedAt = modules.clock.now();
-    this.#operationsMs = LEASE_EXPIRY_MS + options.requestTimeoutMaxMs;
-    this.#earlierOperationsEndBy = awakeNow(modules.clock) + this.#operationsMs;
+    this.#operationsEndWithinMs = LEASE_EXPIRY_MS + options.requestTimeoutMaxMs;
+    this.#earlierOperationsEndBy = awakeNow(modules.clock) + this.#operationsEndWithinMs;
     if (Array.isArray(saved)) this.#restore(saved);
   }
 
@@ -144,9 +142,9 @@ export class Coordinators {
    */
   onDataLoss(): void {
     this.#areHoldersUnknown = true;
-    const isListStored = this.#hadEntry && !this.#isMarkerStored;
     // Once the operations under those leases have ended, an outdated list is harmless.
-    if (isListStored && !this.#isClosed && this.#mayMissOperations) void this.#storeMarker();
+    if (this.#onDisk === "list" && !this.#isClosed && this.#mayHaveUnknownOperations)
+      void this.#storeMarker();
   }
 
   get #areEarlierLeasesUnknown(): boolean {
@@ -154,7 +152,7 @@ export class Coordinators {
   }
 
   /** Operations may still run under leases from before the restart, and `#operations` does not list them. */
-  get #mayMissOperations(): boolean {
+  get #mayHaveUnknownOperations(): boolean {
     return (
       awakeNow(this.#modules.clock) < this.#earlierOperationsEndBy && this.#areEarlierLeasesUnknown
     );
@@ -184,7 +182,7 @@ export class Coordinators {
       return false;
     }
     if (this.#isClosed) return false;
-    if (!this.#isMarkerStored) {
+    if (this.#onDisk !== "marker") {
       void this.#storeMarker();
       return false;
     }
@@ -201,7 +199,7 @@ export class Coordinators {
   }
 
   #recordOperations(from: NodeId, oldestEpoch: number): void {
-    const endBy = awakeNow(this.#modules.clock) + this.#operationsMs;
+    const endBy = awakeNow(this.#modules.clock) + this.#operationsEndWithinMs;
     this.#operations.set(from, { oldestEpoch, endBy });
     this.#sweepTimer ??= this.#modules.clock.after(LEASE_EXPIRY_MS, () => this.#sweep());
   }
@@ -241,7 +239,7 @@ export class Coordinators {
   get drainReports(): readonly DrainReport[] {
     const now = awakeNow(this.#modules.clock);
     // Epoch 0 stands for any layout, so a rebalance waits.
-    if (this.#mayMissOperations) return [{ oldestEpoch: 0, cause: "restarted" }];
+    if (this.#mayHaveUnknownOperations) return [{ oldestEpoch: 0, cause: "restarted" }];
     return [...this.#operations]
       .filter(([, { endBy }]) => now < endBy)
       .map(([coordinator, { oldestEpoch }]) => ({
@@ -265,9 +263,7 @@ export class Coordinators {
     const { clusterConfig, put, telemetry } = this.#modules;
     this.#isClosed = true;
     this.#sweepTimer?.cancel();
-    // This node has never confirmed such a lease.
-    if (!this.#hadEntry && !this.#isMarkerStored) return;
-    if (this.#mayMissOperations) return;
+    if (this.#onDisk === "nothing" || this.#mayHaveUnknownOperations) return;
     // A rollback to 0.7.0 is possible until the upgrade to 0.8.0 is finalised. `workers` only stands for that release.
     if (!isFinal(clusterConfig(), FEATURES.workers.since)) return;
     const saved = [...this.#operations].map(([id, { oldestEpoch }]): SavedCoordinator => ({
@@ -303,7 +299,7 @@ export class Coordinators {
         key: HAD_COORDINATORS_KEY,
         value: encodeMeta(HAD_COORDINATORS_KEY, true),
       });
-      this.#isMarkerStored = true;
+      this.#onDisk = "marker";
     } catch (error) {
       this.#modules.telemetry.log.warn(
         { err: error },

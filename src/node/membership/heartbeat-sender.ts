@@ -61,7 +61,7 @@ export class HeartbeatSender {
   readonly #heartbeats = new Map<NodeId, SentHeartbeat>();
   #nextRoundAt: Instant = 0;
   #evaluatedAt: Instant = -Infinity;
-  #closed = false;
+  #isClosed = false;
 
   constructor(
     { heartbeatEveryMs }: { readonly heartbeatEveryMs: number },
@@ -77,22 +77,17 @@ export class HeartbeatSender {
     for (const peer of peers) if (!this.#heartbeats.has(peer)) this.beat(peer);
   }
 
-  /** Sends a heartbeat now, then periodically while the peer is a member. `probe` needs a connection. */
+  /** Sends a heartbeat now, then periodically while the peer is a member. */
   beat(peer: NodeId): void {
-    const { clock, membership, idleIntervalMs, rng } = this.#modules;
-    if (this.#closed) return;
-    if (!membership.has(peer)) return void this.#heartbeats.delete(peer);
+    const { clock, membership, idleIntervalMs } = this.#modules;
+    if (this.#isClosed) return;
+    if (!membership.has(peer)) {
+      this.#heartbeats.delete(peer);
+      return;
+    }
     this.#send(peer);
     const idleMs = idleIntervalMs?.();
-    const everyMs = idleMs ?? this.#everyMs;
-    let delayMs = Math.round(everyMs * (1 - JITTER + 2 * JITTER * rng.fraction()));
-    if (idleMs === undefined && this.#usesRounds) {
-      // The first heartbeat of a round finds `#nextRoundAt` past or near, and schedules the next round. The others
-      // join that one.
-      const now = clock.now();
-      if (this.#nextRoundAt - now < everyMs * JITTER) this.#nextRoundAt = now + delayMs;
-      delayMs = Math.floor(this.#nextRoundAt - now);
-    }
+    const delayMs = idleMs === undefined ? this.#activeDelayMs() : this.#jittered(idleMs);
     this.#heartbeats.get(peer)?.next.cancel();
     const next = clock.after(delayMs, () => this.beat(peer));
     this.#heartbeats.set(peer, { at: clock.now(), next, isPostponed: idleMs !== undefined });
@@ -118,8 +113,23 @@ export class HeartbeatSender {
   }
 
   close(): void {
-    this.#closed = true;
+    this.#isClosed = true;
     for (const { next } of this.#heartbeats.values()) next.cancel();
+  }
+
+  /** The delay before a peer's next heartbeat outside idle mode. */
+  #activeDelayMs(): number {
+    const delayMs = this.#jittered(this.#everyMs);
+    if (!this.#usesRounds) return delayMs;
+    // The first heartbeat of a round finds `#nextRoundAt` past or near, and schedules the next round. The others join
+    // that one.
+    const now = this.#modules.clock.now();
+    if (this.#nextRoundAt - now < this.#everyMs * JITTER) this.#nextRoundAt = now + delayMs;
+    return Math.floor(this.#nextRoundAt - now);
+  }
+
+  #jittered(ms: number): number {
+    return Math.round(ms * (1 - JITTER + 2 * JITTER * this.#modules.rng.fraction()));
   }
 
   get #usesRounds(): boolean {

@@ -19,8 +19,7 @@ export class IsolationGuard {
   readonly #modules: MonitoredModules;
   /** False on a coordinator-only node. */
   readonly #isMember: boolean;
-  /** Since when this node has been in a minority. */
-  #since: Instant | undefined;
+  #inMinoritySince: Instant | undefined;
   #problem: string | undefined;
   #isRemoved = false;
 
@@ -51,12 +50,14 @@ export class IsolationGuard {
     this.#isRemoved = reportingRemoval.length > 0 && 2 * reportingRemoval.length >= states.length;
     const reachabilities = states.map(([, state]) => reachabilityOf(state));
     const now = clock.now();
-    if (!isInMinority(reachabilities, buckets.values(), { isMember })) this.#since = undefined;
-    else if (this.#since === undefined || wasPaused) this.#since = now;
-    const before = this.#problem;
-    const isIsolated = this.#since !== undefined && now - this.#since >= MINORITY_MS_MIN;
+    if (!isInMinority(reachabilities, buckets.values(), { isMember }))
+      this.#inMinoritySince = undefined;
+    else if (this.#inMinoritySince === undefined || wasPaused) this.#inMinoritySince = now;
+    const wasIsolated = this.#problem !== undefined;
+    const isIsolated =
+      this.#inMinoritySince !== undefined && now - this.#inMinoritySince >= MINORITY_MS_MIN;
     this.#problem = isIsolated ? describe(states, isMember) : undefined;
-    if (isIsolated === (before !== undefined)) return;
+    if (isIsolated === wasIsolated) return;
     const log = telemetry.log;
     if (isIsolated)
       log.warn(

@@ -139,15 +139,7 @@ export class KnownMember {
     const { directory } = response;
     // A restarted peer may have a different clock, so its offset is measured again.
     if (before === undefined || !isSameRun(before, directory)) this.clock = new PeerClock();
-    else {
-      // The position counts the batches that the peer has synced. While it advances, a slow write is only queued behind
-      // others, so the failure detector restarts that write's timer.
-      // `fastDiskMs` is the longest that the new batches would have taken on a fast disk.
-      const fastDiskMs = (directory.position - before.position) * FAST_BATCH_MS;
-      if (fastDiskMs > 0) this.detector.recordCommit(sentAt);
-      // It has synced at least one batch per `FAST_BATCH_MS` since its previous response.
-      if (fastDiskMs >= respondedAt - this.#respondedAt) this.detector.recordFastCommit(sentAt);
-    }
+    else this.#recordCommits(directory.position - before.position, { sentAt, respondedAt });
     this.#hasResponded = true;
     this.response = response;
     this.#respondedAt = respondedAt;
@@ -155,6 +147,21 @@ export class KnownMember {
     const tookMs = respondedAt - sentAt;
     this.roundTripMs ??= tookMs;
     this.roundTripMs += ROUND_TRIP_WEIGHT * (tookMs - this.roundTripMs);
+  }
+
+  /**
+   * While the peer syncs batches, a slow write is only queued behind others, so the failure detector restarts that
+   * write's timer.
+   *
+   * @param batches how many the peer has synced since its previous response
+   */
+  #recordCommits(
+    batches: number,
+    { sentAt, respondedAt }: Pick<ReceivedHeartbeat, "sentAt" | "respondedAt">,
+  ): void {
+    if (batches > 0) this.detector.recordCommit(sentAt);
+    const isFastDisk = batches * FAST_BATCH_MS >= respondedAt - this.#respondedAt;
+    if (isFastDisk) this.detector.recordFastCommit(sentAt);
   }
 }
 
