@@ -50,13 +50,7 @@ export function mirrorModulesOf(
     const request = { kind: "scan", scan } as const;
     const response = await (peer === environment.self && resync !== undefined
       ? resync.scan(scan, deadline)
-      : requestPeer(
-          { peer, request, deadline },
-          {
-            ...environment,
-            transport,
-          },
-        ));
+      : requestPeer({ peer, request, deadline }, { ...environment, transport }));
     if (response.kind !== "ok") return response;
     const { page } = response.value;
     // `same` means "equal to the page whose digest you sent". The feed sends no digest, so that response is invalid.

@@ -61,35 +61,14 @@ export async function addMirror(
   action: Add,
   modules: MirrorModules,
 ): Promise<void> {
-  const { clusterConfig, localSite, rng } = modules;
+  const { clusterConfig, localSite } = modules;
   const config = clusterConfig();
-  // Unlike `existing` below, this may be a removed mirror. The new one inherits its lower limits on the timestamps of
-  // client writes (`timestampFloor`) and of the peer's records (`inbound`, so that deleted values cannot come back).
+  // Unlike `existing`, this may be a removed mirror.
   const previous = config.mirrors?.get(bucket);
-  const added: Mirror = {
-    id: hex(rng.bytes(8)),
-    site: siteOf(config, bucket),
-    role: action.twoWay === true ? "two-way" : action.direction === "to" ? "source" : "target",
-    phase: "waiting",
-    revision: 1,
-    epoch: 0,
-    peerRevision: 0,
-    peerFence: NO_TIMESTAMP,
-    isPaused: false,
-    isDetached: false,
-    timestampFloor: previous?.timestampFloor ?? NO_TIMESTAMP,
-    inbound: previous?.inbound,
-    ...settingsOf(action, { peerUrls: [], retainedBytesMax: RETAINED_BYTES_MAX }),
-  };
+  const added = newMirror(bucket, action, modules);
   const existing = mirrorOf(config, bucket);
   if (existing !== undefined) {
-    // A `waiting` mirror is on the `to` side. In a two-way mirror, the role does not show that.
-    const isOtherDirection = existing.phase === "waiting" && action.direction === "from";
-    if (
-      isOtherDirection ||
-      existing.role !== added.role ||
-      existing.peerUrls.join() !== added.peerUrls.join()
-    )
+    if (!isRepetition(action, { existing, added }))
       throw mirrorRefused(
         `bucket '${bucket}' already has a mirror (${existing.role}, with ${existing.peerUrls.join(", ")})`,
       );
@@ -126,6 +105,41 @@ export async function addMirror(
   // `adopt` gives the existing bucket the source's properties in the same change.
   await localSite.change(bucket, previous, enterPhase(paired, "diverged"), { adopt: properties });
   await joinIfEmpty(bucket, modules);
+}
+
+/**
+ * The first state of a mirror. From a removed one it inherits the lower limits on the timestamps of client writes
+ * (`timestampFloor`) and of the peer's records (`inbound`, so that deleted values cannot come back).
+ */
+function newMirror(bucket: BucketName, action: Add, { clusterConfig, rng }: MirrorModules): Mirror {
+  const config = clusterConfig();
+  const previous = config.mirrors?.get(bucket);
+  const oneWayRole = action.direction === "to" ? "source" : "target";
+  return {
+    id: hex(rng.bytes(8)),
+    site: siteOf(config, bucket),
+    role: action.twoWay === true ? "two-way" : oneWayRole,
+    phase: "waiting",
+    revision: 1,
+    epoch: 0,
+    peerRevision: 0,
+    peerFence: NO_TIMESTAMP,
+    isPaused: false,
+    isDetached: false,
+    timestampFloor: previous?.timestampFloor ?? NO_TIMESTAMP,
+    inbound: previous?.inbound,
+    ...settingsOf(action, { peerUrls: [], retainedBytesMax: RETAINED_BYTES_MAX }),
+  };
+}
+
+/** Whether the command asks for the mirror that already exists. */
+function isRepetition(
+  action: Add,
+  { existing, added }: { readonly existing: Mirror; readonly added: Mirror },
+): boolean {
+  // A `waiting` mirror is on the `to` side. In a two-way mirror, the role does not show that.
+  if (existing.phase === "waiting" && action.direction === "from") return false;
+  return existing.role === added.role && existing.peerUrls.join() === added.peerUrls.join();
 }
 
 /**

@@ -1,6 +1,6 @@
 import { peerIdentityOf } from "../../core/changes/handover.ts";
 import type { PeerPage } from "../../coordinator/mirror/record-writer.ts";
-import { timestampOfMs } from "../../core/hlc.ts";
+import { timestampOfMs, type HlcTimestamp } from "../../core/hlc.ts";
 import { hasCode } from "../../core/errors.ts";
 import type { BucketName, Key } from "../../core/ids.ts";
 import { newestCheckpoint } from "../../core/mirror/checkpoint.ts";
@@ -10,6 +10,7 @@ import {
   isSending,
   isPurging,
   promotedWith,
+  type InboundFence,
   type Mirror,
 } from "../../core/mirror/mirror.ts";
 import type { SiteState } from "../../core/mirror/site-messages.ts";
@@ -93,39 +94,25 @@ export class Controller {
    *    since step 1. All replicas are then equal up to `fence`, so it becomes `settled`, and tombstones up to it can be
    *    collected.
    *
-   * `inbound` shows which step is next: 1 if `settled` equals `fence`, 3 if `settlesAt` is set, and otherwise 2.
+   * A site that expects no more records skips step 1. It runs steps 2 and 3 once more, so that its last records reach
+   * all replicas, and then drops the fence.
    *
    * @returns `local` if no step is due, and undefined to delete a removed mirror
    */
   async advance(local: Mirror): Promise<Mirror | undefined> {
     if (local.phase === "clearing") return this.#clear(local);
     if (this.#isPromotionStuck(local)) return enterPhase(local, "active");
-    const { clusterConfig, clusterWatermark, localSite, member } = this.#modules;
+    const { clusterConfig, localSite } = this.#modules;
     // `site` identifies this cluster and bucket. Release 0.7.0 adds a mirror without it, so it is filled in here.
     const site = siteOf(clusterConfig(), this.#bucket);
     if (local.site !== site && local.phase !== "removed") return { ...local, site };
     const { inbound } = local;
-    // Without `inbound`, this site receives nothing and has no fence to advance. A removed mirror is then deleted, but
-    // only once the GC watermark has passed its `timestampFloor`. Until then, that field must keep the timestamps of
-    // client writes high enough, for example so that a lock never gets a lower fencing token than the peer has issued.
-    if (inbound === undefined)
-      return local.phase === "removed" && clusterWatermark() >= local.timestampFloor
-        ? undefined
-        : local;
-    const expectsRecords = isReceiving(local) || local.phase === "demoting";
-    // Step 1. A site that expects no more records skips it. It runs steps 2 and 3 once more, so that its last records
-    // reach all replicas, and then drops the fence.
-    if (expectsRecords && inbound.settled === inbound.fence) {
-      const { watermark } = newestCheckpoint(local, [member.state(this.#bucket).checkpoint]);
-      const isDue = watermark > inbound.fence + this.#fenceStep;
-      return isDue ? { ...local, inbound: { ...inbound, fence: watermark } } : local;
-    }
-    // Step 3.
-    if (inbound.settlesAt !== undefined) {
-      if (clusterWatermark() < inbound.settlesAt) return local;
-      const settled = { ...inbound, settled: inbound.fence, settlesAt: undefined };
-      return { ...local, inbound: expectsRecords ? settled : undefined };
-    }
+    // Without `inbound`, this site receives nothing and has no fence to advance.
+    if (inbound === undefined) return this.#canBeDeleted(local) ? undefined : local;
+    if (expectsRecords(local) && inbound.settled === inbound.fence)
+      return this.#raiseFence(local, inbound);
+    if (inbound.settlesAt !== undefined)
+      return this.#settleFence(local, inbound, inbound.settlesAt);
     try {
       // Step 2. A barrier waits until every member has the current configuration, and has finished its earlier writes.
       // The GC watermark can pass the write fences that they report only by a scrub pass that begins afterwards.
@@ -136,6 +123,29 @@ export class Controller {
       if (hasCode(error, "members-missing")) return local;
       throw error;
     }
+  }
+
+  /**
+   * A removed mirror stays until the GC watermark has passed its `timestampFloor`. That field must keep the timestamps
+   * of client writes high enough, for example so that a lock never gets a lower fencing token than the peer has issued.
+   */
+  #canBeDeleted({ phase, timestampFloor }: Mirror): boolean {
+    return phase === "removed" && this.#modules.clusterWatermark() >= timestampFloor;
+  }
+
+  /** Step 1 of `advance`. */
+  #raiseFence(local: Mirror, inbound: InboundFence): Mirror {
+    const { checkpoint } = this.#modules.member.state(this.#bucket);
+    const { watermark } = newestCheckpoint(local, [checkpoint]);
+    const isDue = watermark > inbound.fence + this.#fenceStep;
+    return isDue ? { ...local, inbound: { ...inbound, fence: watermark } } : local;
+  }
+
+  /** Step 3 of `advance`. */
+  #settleFence(local: Mirror, inbound: InboundFence, settlesAt: HlcTimestamp): Mirror {
+    if (this.#modules.clusterWatermark() < settlesAt) return local;
+    const settled = { ...inbound, settled: inbound.fence, settlesAt: undefined };
+    return { ...local, inbound: expectsRecords(local) ? settled : undefined };
   }
 
   /**
@@ -179,18 +189,21 @@ export class Controller {
         };
       case "diverge":
         return markDiverged(local, peer.mirror);
-      case undefined: {
-        // No change of phase is due. `peerId` and `peerSite` are copies of the peer's `id` and `site`. Release 0.7.0
-        // records neither `site` nor `peerSite`, so the copy may be missing or outdated.
-        const { id, site = local.peerSite } = peer.mirror;
-        if (id === local.peerId && site !== local.peerSite) return { ...local, peerSite: site };
-        // The peer has everything up to its watermark, so this site need not keep older tombstones for it.
-        const { watermark } = peer.checkpoint;
-        const isDue =
-          arePaired(local, peer.mirror) && watermark > local.peerFence + this.#fenceStep;
-        return isDue && isSending(local) ? { ...local, peerFence: watermark } : local;
-      }
+      case undefined:
+        return this.#updatePeerFields(local, peer);
     }
+  }
+
+  /** While no change of phase is due, keeps `peerSite` and `peerFence` up to date. */
+  #updatePeerFields(local: Mirror, peer: SiteState): Mirror {
+    // `peerId` and `peerSite` are copies of the peer's `id` and `site`. Release 0.7.0 records neither `site` nor
+    // `peerSite`, so the copy may be missing or outdated.
+    const { id, site = local.peerSite } = peer.mirror;
+    if (id === local.peerId && site !== local.peerSite) return { ...local, peerSite: site };
+    // The peer has everything up to its watermark, so this site need not keep older tombstones for it.
+    const { watermark } = peer.checkpoint;
+    const isDue = arePaired(local, peer.mirror) && watermark > local.peerFence + this.#fenceStep;
+    return isDue && isSending(local) ? { ...local, peerFence: watermark } : local;
   }
 
   /**
@@ -261,14 +274,7 @@ export class Controller {
     // Describes the values that the peer once had, so that a key it lacks can be told as deleted or never received. It
     // is set only if the peer joins for a reseed, and so has an old copy.
     const { collected } = peer;
-    // Only paired sites merge. If their epochs differ, the peer's changes are already merged, or cannot be told from
-    // stale keys.
-    if (local.role !== "two-way" || collected === undefined || !arePaired(local, peer)) return true;
-    // The peer was restored from older disks. Its values would undo deletes whose tombstones this site has collected.
-    if (peer.isRestored === true) return true;
-    // The peer has neither received a complete copy (`completeUpToMs`) nor provided one (`seededUpTo`). So its last
-    // reseed did not finish, and it has taken no writes since that reseed's merge.
-    if (peer.completeUpToMs === undefined && peer.seededUpTo === undefined) return true;
+    if (collected === undefined || !needsMerge(local, peer)) return true;
     const { clock, localSite, peerSite, writer } = this.#modules;
     const bucket = this.#bucket;
     const id = [local.id, local.revision, peer.id, peer.revision].join();
@@ -308,4 +314,20 @@ export class Controller {
     } while (clock.now() < until);
     return false;
   }
+}
+
+function expectsRecords(local: Mirror): boolean {
+  return isReceiving(local) || local.phase === "demoting";
+}
+
+/** Whether the old copy of a peer that joins for a reseed may have changes that this site must keep. */
+function needsMerge(local: Mirror, peer: Mirror): boolean {
+  // Only paired sites merge. If their epochs differ, the peer's changes are already merged, or cannot be told from
+  // stale keys.
+  if (local.role !== "two-way" || !arePaired(local, peer)) return false;
+  // The peer was restored from older disks. Its values would undo deletes whose tombstones this site has collected.
+  if (peer.isRestored === true) return false;
+  // A peer that has neither received a complete copy (`completeUpToMs`) nor provided one (`seededUpTo`) did not finish
+  // its last reseed, and has taken no writes since that reseed's merge.
+  return peer.completeUpToMs !== undefined || peer.seededUpTo !== undefined;
 }

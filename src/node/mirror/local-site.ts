@@ -15,6 +15,7 @@ import {
 import { highest } from "../../core/mirror/transitions.ts";
 import { FEATURES } from "../../core/releases/features.ts";
 import { reasonText, type ReplicaResponse } from "../../core/response.ts";
+import type { Clock } from "../../ports/clock.ts";
 import type { ConfigChanges } from "../cluster-config/config-changes.ts";
 import { requestPeer, type PeerRequestModules } from "../request-peer.ts";
 import { ChangeQueue } from "./change-queue.ts";
@@ -89,10 +90,7 @@ export class LocalSite {
   async changeAll(updates: readonly MirrorUpdate[]): Promise<void> {
     const { clock, clusterConfig } = this.#modules;
     const changes = updates.map(({ expected, next, ...rest }) => {
-      // Record when a target, the read-only site, becomes writable, and carry that time over into all later states.
-      const isPromotion = expected?.role === "target" && !isWritable(expected) && isWritable(next);
-      const promotedAtMs = isPromotion ? clock.wallMs() : expected?.promotedAtMs;
-      const dated = next && promotedAtMs !== undefined ? { ...next, promotedAtMs } : next;
+      const dated = withPromotionTime({ expected, next }, clock);
       const change = { kind: "mirror", ...rest, expected, next: dated } as const;
       // `stamped` adds the bucket's generation, so a delayed change cannot apply to a later bucket of the same name.
       return stamped(change, clusterConfig(), clock.wallMs());
@@ -234,6 +232,16 @@ export class LocalSite {
       }
     });
   }
+}
+
+/** Records in `next` when a target, the read-only site, becomes writable, and carries that time into later states. */
+function withPromotionTime(
+  { expected, next }: Pick<MirrorUpdate, "expected" | "next">,
+  clock: Clock,
+): Mirror | undefined {
+  const isPromotion = expected?.role === "target" && !isWritable(expected) && isWritable(next);
+  const promotedAtMs = isPromotion ? clock.wallMs() : expected?.promotedAtMs;
+  return next === undefined || promotedAtMs === undefined ? next : { ...next, promotedAtMs };
 }
 
 /** What these refusals mean for a mirror request, where the general `reasonText` would mislead. */

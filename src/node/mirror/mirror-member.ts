@@ -263,10 +263,9 @@ export class MirrorMember {
     const { isQuiescent } = this.#modules;
     const wasQuiescent = isQuiescent();
     if (records === "purge") await this.#renewActor(bucket);
-    const isEmpty =
-      records === "purge"
-        ? await this.#purge(bucket)
-        : records === "check" && (await this.#keys(bucket, 1)).length === 0;
+    let isEmpty = false;
+    if (records === "purge") isEmpty = await this.#purge(bucket);
+    else if (records === "check") isEmpty = (await this.#keys(bucket, 1)).length === 0;
     // Checked only after the purge, to avoid a deadlock. Say that a rebalance copies from n2 to n1. n1 rejects the
     // records of a bucket that is being purged, so the rebalance cannot finish until n2 has deleted them. So n2 must
     // not wait for the rebalance before it purges.
@@ -283,20 +282,11 @@ export class MirrorMember {
     const { checkpoint, stored } = state;
     if (checkpoint?.mirrorId !== received.mirrorId || checkpoint.epoch !== received.epoch)
       return false;
-    // A change of one of these fields is written at once, because recovery needs it:
-    //
-    // - `cursor` is the position in the peer's change feed.
-    // - `ceiling` bounds the timestamps of the received records.
-    // - `mark` is a counter that this site stores before it shows it to the peer, which stores it as `peerMark` and
-    //   echoes it. An echo above every member's `mark` proves that this site was restored from older disks.
-    //
-    // The others can wait for `IDLE_STORE_MS`, because a worker may resume from an old checkpoint. Some, such as the
-    // lag and the clock offset, change even while the mirror is idle.
-    const fields = ["mirrorId", "epoch", "cursor", "ceiling", "mark"] as const;
-    const isSame =
-      fields.every((name) => stored?.checkpoint[name] === checkpoint[name]) &&
-      stored?.checkpoint.peerMark?.mark === checkpoint.peerMark?.mark;
-    if (isSame && clock.now() - (stored?.at ?? 0) < IDLE_STORE_MS) return true;
+    const canWait =
+      stored !== undefined &&
+      haveSameRecoveryState(stored.checkpoint, checkpoint) &&
+      clock.now() - stored.at < IDLE_STORE_MS;
+    if (canWait) return true;
     const key = storageKey(bucket);
     await store.put({ key, value: encodeMeta(key, checkpoint) });
     state.stored = { checkpoint, at: clock.now() };
@@ -310,13 +300,10 @@ export class MirrorMember {
    */
   async #renewActor(bucket: BucketName): Promise<void> {
     const { buckets, mirrors } = this.#modules.clusterConfig();
-    const [mirror, state] = [mirrors?.get(bucket), this.#bucket(bucket)];
-    if (
-      buckets.get(bucket)?.mode !== "siblings" ||
-      mirror === undefined ||
-      state.renewedIn === mirror.revision
-    )
-      return;
+    const mirror = mirrors?.get(bucket);
+    const state = this.#bucket(bucket);
+    if (buckets.get(bucket)?.mode !== "siblings") return;
+    if (mirror === undefined || state.renewedIn === mirror.revision) return;
     await this.#modules.store.renewActor();
     state.renewedIn = mirror.revision;
   }
@@ -381,6 +368,21 @@ export class MirrorMember {
 /** The worker and this member, or a coordinator-only node, disagree about the configuration or the mirror's epoch. */
 const OUTDATED = { kind: "refused", reason: "epoch-mismatch" } as const;
 const BUSY = { kind: "refused", reason: "overloaded" } as const;
+
+/**
+ * Compares the fields whose change is written at once, because recovery needs it:
+ *
+ * - `cursor` is the position in the peer's change feed.
+ * - `ceiling` bounds the timestamps of the received records.
+ * - `mark` and `peerMark` reveal a site that was restored from older disks (`RestoreCheck`).
+ *
+ * The others can wait for `IDLE_STORE_MS`, because a worker may resume from an old checkpoint. Some, such as the lag
+ * and the clock offset, change even while the mirror is idle.
+ */
+function haveSameRecoveryState(a: Checkpoint, b: Checkpoint): boolean {
+  const fields = ["mirrorId", "epoch", "cursor", "ceiling", "mark"] as const;
+  return fields.every((name) => a[name] === b[name]) && a.peerMark?.mark === b.peerMark?.mark;
+}
 
 function storageKey(bucket: BucketName): Uint8Array {
   return metaKey(`mirror/${bucket}`);

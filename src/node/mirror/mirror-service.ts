@@ -145,13 +145,7 @@ export class MirrorService implements Mirrors {
     const { clock, clusterConfig, localSite } = this.#modules;
     const request = decodeSiteRequest(bytes);
     await this.#awaitConfig();
-    if (request.kind === "buckets") {
-      const config = clusterConfig();
-      const names = [...config.buckets.keys()].filter(mayRead).toSorted();
-      return encodePeerBuckets(
-        names.map((name) => ({ bucket: name, role: mirrorOf(config, name)?.role ?? null })),
-      );
-    }
+    if (request.kind === "buckets") return encodePeerBuckets(this.#readableBuckets(mayRead));
     const mirror = localSite.mirror(bucket);
     // The peer relies on this node's clock. After a promotion it writes above `timestamp`, and it dates its copy by
     // this node's wall time.
@@ -194,6 +188,12 @@ export class MirrorService implements Mirrors {
       },
       request,
     );
+  }
+
+  #readableBuckets(mayRead: (bucket: BucketName) => boolean): readonly PeerBucket[] {
+    const config = this.#modules.clusterConfig();
+    const names = [...config.buckets.keys()].filter(mayRead).toSorted();
+    return names.map((name) => ({ bucket: name, role: mirrorOf(config, name)?.role ?? null }));
   }
 
   /**
@@ -251,16 +251,16 @@ export class MirrorService implements Mirrors {
 
   /** Repeats an operator's action if it was refused and one of the mirrors has changed meanwhile. */
   async #retrying(buckets: readonly BucketName[], act: () => Promise<void>): Promise<void> {
-    const text = (): string =>
+    const snapshot = (): string =>
       JSON.stringify(buckets.map((bucket) => this.#modules.clusterConfig().mirrors?.get(bucket)));
     for (let attempt = 1; ; attempt++) {
       await this.#awaitConfig();
-      const before = text();
+      const before = snapshot();
       try {
         return await act();
       } catch (error) {
-        if (!hasCode(error, "mirror-refused") || text() === before || attempt === ATTEMPTS_MAX)
-          throw error;
+        const hasLostRace = hasCode(error, "mirror-refused") && snapshot() !== before;
+        if (!hasLostRace || attempt === ATTEMPTS_MAX) throw error;
       }
     }
   }

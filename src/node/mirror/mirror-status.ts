@@ -32,30 +32,16 @@ export function statusOf(
     point === undefined ? null : Math.max(0, Math.round(wallMs - point.localMs)) / 1_000;
   // The lag is that of the receiving site, which for a source is the peer.
   const complete = role === "source" ? checkpoint.peerComplete : checkpoint.complete;
-  // A pause or a detachment at either site stops replication, so the state considers both.
-  const sites =
-    report?.peer !== undefined && arePaired(mirror, report.peer) ? [mirror, report.peer] : [mirror];
-  let state: MirrorStatus["state"] = phase === "removed" ? "waiting" : phase;
-  if (phase === "active" || phase === "copying") {
-    if (mirror.isPeerRestored === true || sites.some(({ isDetached }) => isDetached))
-      state = "detached";
-    else if (sites.some(({ isPaused }) => isPaused)) state = "paused";
-  }
   // The other site was promoted while this source was still writable.
   const wasReplaced = role === "source" && phase === "diverged";
-  // The revision counts the mirror's changes of state. A report from before the latest may name a solved problem.
-  const current = report?.revision === revision ? report : undefined;
-  const peerProblem = current?.peerProblem && `the peer reports: ${current.peerProblem}`;
-  const [properties, peerProperties] = [
-    clusterConfig().buckets.get(bucket),
-    report?.peerProperties,
-  ];
+  const properties = clusterConfig().buckets.get(bucket);
+  const peerProperties = report?.peerProperties;
   return {
     bucket,
     id: mirror.id,
     peerId: mirror.peerId ?? null,
     role,
-    state,
+    state: stateOf(mirror, report?.peer),
     writable: isWritable(mirror),
     peerUrls,
     epoch,
@@ -72,14 +58,33 @@ export function statusOf(
     worker: report?.node ?? null,
     ...(mirror.isPeerRestored === true && { restoredSite: "peer" }),
     ...(needsOperator(mirror) && { restoredSite: "local" }),
-    // The first that applies: a state that needs an operator, the worker's failure, its warning, the peer's failure.
-    problem:
-      obstacleOf(bucket, mirror, current?.peer) ??
-      current?.problem ??
-      current?.warning ??
-      peerProblem ??
-      null,
+    problem: problemOf(bucket, mirror, report) ?? null,
     propertyDifferences:
       properties && peerProperties ? propertyDifferences(properties, peerProperties) : [],
   };
+}
+
+/** The phase, unless a pause or a detachment at either site has stopped replication. */
+function stateOf(mirror: Mirror, peer: Mirror | undefined): MirrorStatus["state"] {
+  const { phase } = mirror;
+  if (phase === "removed") return "waiting";
+  if (phase !== "active" && phase !== "copying") return phase;
+  const sites = peer !== undefined && arePaired(mirror, peer) ? [mirror, peer] : [mirror];
+  if (mirror.isPeerRestored === true || sites.some(({ isDetached }) => isDetached))
+    return "detached";
+  return sites.some(({ isPaused }) => isPaused) ? "paused" : phase;
+}
+
+/** The first that applies: a state that needs an operator, the worker's failure, its warning, the peer's failure. */
+function problemOf(
+  bucket: BucketName,
+  mirror: Mirror,
+  report: SiteSummary["report"],
+): string | undefined {
+  // The revision counts the mirror's changes of state. A report from before the latest may name a solved problem.
+  const current = report?.revision === mirror.revision ? report : undefined;
+  const peerProblem = current?.peerProblem && `the peer reports: ${current.peerProblem}`;
+  return (
+    obstacleOf(bucket, mirror, current?.peer) ?? current?.problem ?? current?.warning ?? peerProblem
+  );
 }

@@ -67,7 +67,7 @@ export class MirrorWorker {
   #polledRevision: number | undefined;
   /** This member has fetched the checkpoint from a majority since it became the worker. */
   #hasCheckpoint = false;
-  #loggedProblem: string | undefined;
+  #hadProblem = false;
 
   constructor(bucket: BucketName, options: TombstoneGcOptions, modules: MirrorWorkerModules) {
     this.#bucket = bucket;
@@ -130,8 +130,9 @@ export class MirrorWorker {
     const first = crc32OfText(this.#bucket) % members.length;
     const order = [...members.slice(first), ...members.slice(0, first)].filter(isUp);
     const rank = order.indexOf(self);
-    // Only the members of rank 1 to `CANDIDATES` - 1 depend on the reports of others.
-    if (rank <= 0 || rank >= CANDIDATES) return rank === 0;
+    if (rank === 0) return true;
+    const isStandby = rank > 0 && rank < CANDIDATES;
+    if (!isStandby) return false;
     // Other workers' reports count for `TAKEOVER_MS`. Until that has passed, one may simply not have arrived yet.
     if (clock.now() - this.#startedAt < TAKEOVER_MS) return false;
     return !order.slice(0, rank).some((node) => member.isWorking(this.#bucket, node));
@@ -141,7 +142,9 @@ export class MirrorWorker {
     const { clock, localSite, member, peerSite } = this.#modules;
     const bucket = this.#bucket;
     if (local.phase === "removed" || !this.#isWorker) {
-      [this.#peer, this.#polledRevision, this.#hasCheckpoint] = [undefined, undefined, false];
+      this.#peer = undefined;
+      this.#polledRevision = undefined;
+      this.#hasCheckpoint = false;
       return TICK_MS;
     }
     try {
@@ -205,7 +208,8 @@ export class MirrorWorker {
     // The puller is put back only after a successful step. So a failure or an interruption discards it, together with
     // its prefetched page, and the next one resumes from the checkpoint.
     const previous = this.#puller;
-    [this.#puller, this.#warning] = [undefined, previous?.warning];
+    this.#puller = undefined;
+    this.#warning = previous?.warning;
     if (!isReceiving(local) || !this.#isWorker) return TICK_MS;
     if (this.#peer === undefined || !canReplicate(this.#peer.mirror, local)) return TICK_MS;
     // The worker must stop itself, because a nearly full replica would still accept `strong` records, as repairs.
@@ -219,19 +223,10 @@ export class MirrorWorker {
   }
 
   async #advance(local: Mirror): Promise<number> {
-    const { isDiskLow, member, telemetry } = this.#modules;
+    const { member, telemetry } = this.#modules;
     const { retainedBytes } = member.state(this.#bucket);
-    // A peer that is down must not fill this disk with the tombstones kept for it. So any member, not just the worker,
-    // can detach the mirror, which keeps its phase. A `siblings` mirror never detaches, whatever the space, because the
-    // reseed that follows could not tell which siblings were superseded here.
-    if (
-      local.phase === "active" &&
-      this.#modules.clusterConfig().buckets.get(this.#bucket)?.mode !== "siblings" &&
-      retainedBytes >
-        (isDiskLow()
-          ? Math.min(local.retainedBytesMax, LOW_DISK_BYTES_MAX)
-          : local.retainedBytesMax)
-    ) {
+    // Any member, not just the worker, can detach the mirror, which keeps its phase.
+    if (this.#mustDetach(local, retainedBytes)) {
       telemetry.log.warn(
         { bucket: this.#bucket, retainedBytes },
         "detaching a mirror to free its tombstones",
@@ -239,6 +234,16 @@ export class MirrorWorker {
       return this.#change(local, enterPhase(local, "active", { isDetached: true }));
     }
     return this.#isWorker ? this.#change(local, await this.#controller.advance(local)) : TICK_MS;
+  }
+
+  /** A peer that is down must not fill this disk with the tombstones kept for it. */
+  #mustDetach({ phase, retainedBytesMax }: Mirror, retainedBytes: number): boolean {
+    const { clusterConfig, isDiskLow } = this.#modules;
+    if (phase !== "active") return false;
+    // Never, whatever the space: the reseed that follows could not tell which siblings were superseded here.
+    if (clusterConfig().buckets.get(this.#bucket)?.mode === "siblings") return false;
+    const limit = isDiskLow() ? Math.min(retainedBytesMax, LOW_DISK_BYTES_MAX) : retainedBytesMax;
+    return retainedBytes > limit;
   }
 
   /** Stores the next state by compare-and-set; undefined removes the mirror. @returns the pause before the next run */
@@ -249,17 +254,14 @@ export class MirrorWorker {
   }
 
   async #report(local: Mirror): Promise<number> {
-    const { localSite, member, self, telemetry } = this.#modules;
-    const [bucket, revision, peer] = [this.#bucket, this.#polledRevision, this.#peer];
+    const { localSite, member, self } = this.#modules;
+    const bucket = this.#bucket;
+    const revision = this.#polledRevision;
+    const peer = this.#peer;
     // Without a polled revision, this member is not the worker, or its first poll has not ended.
     if (revision === undefined || local.phase === "removed") return TICK_MS;
     const [problem] = [...this.#failures.values()].map(messageOf);
-    // Log only when a problem begins or ends, not when its text changes.
-    if ((problem === undefined) !== (this.#loggedProblem === undefined)) {
-      if (problem === undefined) telemetry.log.info({ bucket }, "a mirror has recovered");
-      else telemetry.log.warn({ bucket, problem }, "a mirror cannot make progress");
-      this.#loggedProblem = problem;
-    }
+    this.#logProblem(problem);
     const report = {
       node: self,
       revision,
@@ -271,10 +273,18 @@ export class MirrorWorker {
     };
     const checkpoint = newestCheckpoint(local, [member.state(bucket).checkpoint]);
     // One exchange stores this member's checkpoint on a majority, and fetches any newer one from another worker.
-    member.remember(
-      bucket,
-      (await localSite.quorum(local, { bucket, checkpoint, report })).checkpoint,
-    );
+    const summary = await localSite.quorum(local, { bucket, checkpoint, report });
+    member.remember(bucket, summary.checkpoint);
     return TICK_MS;
+  }
+
+  /** Logs when a problem begins or ends, not when its text changes. */
+  #logProblem(problem: string | undefined): void {
+    const { log } = this.#modules.telemetry;
+    const hasProblem = problem !== undefined;
+    if (hasProblem === this.#hadProblem) return;
+    if (hasProblem) log.warn({ bucket: this.#bucket, problem }, "a mirror cannot make progress");
+    else log.info({ bucket: this.#bucket }, "a mirror has recovered");
+    this.#hadProblem = hasProblem;
   }
 }

@@ -180,21 +180,27 @@ async function checkAll<T>(
   check: (bucket: BucketName) => Promise<T | undefined>,
 ): Promise<readonly T[]> {
   const results = await Promise.allSettled(buckets.map(check));
-  const failed = new Map<string, { readonly error: KvError; readonly names: string[] }>();
+  const passed: T[] = [];
+  const namesByCause = new Map<
+    string,
+    { readonly code: KvError["code"]; readonly names: string[] }
+  >();
   for (const [at, result] of results.entries()) {
-    if (result.status === "fulfilled") continue;
+    if (result.status === "fulfilled") {
+      if (result.value !== undefined) passed.push(result.value);
+      continue;
+    }
     const error: unknown = result.reason;
     if (!(error instanceof KvError) || buckets.length === 1) throw error;
-    const names = [...(failed.get(error.message)?.names ?? []), `'${buckets[at]}'`];
-    failed.set(error.message, { error, names });
+    const names = [...(namesByCause.get(error.message)?.names ?? []), `'${buckets[at]}'`];
+    namesByCause.set(error.message, { code: error.code, names });
   }
-  const [first] = failed.values();
-  if (first === undefined)
-    return results.flatMap((result) => (result.status === "fulfilled" ? (result.value ?? []) : []));
-  const causes = [...failed].map(([cause, { names }]) => `${names.join(", ")}: ${cause}`);
+  const [first] = namesByCause.values();
+  if (first === undefined) return passed;
+  const causes = [...namesByCause].map(([cause, { names }]) => `${names.join(", ")}: ${cause}`);
   const more = causes.length > CAUSES_SHOWN_MAX ? [`${causes.length - CAUSES_SHOWN_MAX} more`] : [];
   const detail = [...causes.slice(0, CAUSES_SHOWN_MAX), ...more].join(". ");
-  throw new KvError(first.error.code, `no bucket was promoted. ${detail}`);
+  throw new KvError(first.code, `no bucket was promoted. ${detail}`);
 }
 
 /**

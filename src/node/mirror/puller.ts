@@ -106,13 +106,7 @@ export class Puller {
     if (!this.isFor(local)) return 0;
     // The peer sends no changes now, for example because the mirror is paused.
     if (page.next === undefined || !canReplicate(page.mirror, local)) return POLL_MS;
-    // `isRolledBack(a, b)`: site a shows less progress than site b has seen from it, so it was restored from a backup.
-    // A restored sender must not overwrite the later writes, and a restored receiver may have missed deletes.
-    // In both calls, b is the older snapshot; otherwise progress during the request would look like a rollback.
-    if (
-      isRolledBack(page.checkpoint, page.localCheckpoint) ||
-      isRolledBack(this.#checkpoint, page.checkpoint)
-    ) {
+    if (this.#mayHaveBeenRestored(page)) {
       this.warning = "replication waits until the sites have confirmed that neither was restored";
       return POLL_MS;
     }
@@ -146,17 +140,27 @@ export class Puller {
     return begun + intervalMs - clock.now();
   }
 
+  /**
+   * Whether either site shows less progress than the other has seen from it, as after a restore from a backup. A
+   * restored sender must not overwrite the later writes, and a restored receiver may have missed deletes.
+   */
+  #mayHaveBeenRestored(page: PulledPage): boolean {
+    // The second argument is the older snapshot. Otherwise progress during the request would look like a rollback.
+    return (
+      isRolledBack(page.checkpoint, page.localCheckpoint) ||
+      isRolledBack(this.#checkpoint, page.checkpoint)
+    );
+  }
+
   get #checkpoint(): Checkpoint {
     return newestCheckpoint(this.#mirror, [this.#modules.member.state(this.#bucket).checkpoint]);
   }
 
   async #request(after: string | undefined): Promise<PulledPage> {
     const { clock, localSite, peerSite } = this.#modules;
-    const [requestedAt, requestedMs, localCheckpoint] = [
-      clock.now(),
-      clock.wallMs(),
-      this.#checkpoint,
-    ];
+    const requestedAt = clock.now();
+    const requestedMs = clock.wallMs();
+    const localCheckpoint = this.#checkpoint;
     const page = await peerSite.request(this.#bucket, localSite.mirror(this.#bucket), {
       kind: this.#mirror.phase === "promoting" ? "drain" : "changes",
       after,
@@ -171,6 +175,7 @@ export class Puller {
     };
   }
 
+  /** Steps 1 and 2: raises the ceiling, and stores the records. */
   async #store(page: PulledPage): Promise<void> {
     const { records } = page;
     const { localSite, member, writer } = this.#modules;

@@ -72,7 +72,7 @@ export class SourceCheck extends Worker {
   /** For a starting node: resolves when the current polls have ended, or have had their time. */
   async polled(): Promise<void> {
     this.#observe();
-    await this.#within(START_POLL_MS_MAX, Promise.all(this.#pending.values()));
+    await this.#endsWithin(START_POLL_MS_MAX, Promise.all(this.#pending.values()));
   }
 
   /**
@@ -92,7 +92,7 @@ export class SourceCheck extends Worker {
     this.#observe();
     const pending = this.#pending.get(bucket);
     if (pending === undefined) return undefined;
-    return this.#within(until - this.clock.now(), pending).then((hasEnded) => {
+    return this.#endsWithin(until - this.clock.now(), pending).then((hasEnded) => {
       // Check again, because a new poll may have begun meanwhile.
       if (hasEnded) return this.whenPassed({ op, bucket }, outcome, until);
       const detail = `this node is checking whether the mirror of '${bucket}' was promoted while it was away; retry`;
@@ -102,37 +102,45 @@ export class SourceCheck extends Worker {
 
   /** Starts the polls if this node has been away since the last call. */
   #observe(): void {
-    const { clock, clusterConfig, configLease, configManager } = this.#modules;
-    const [sites, before, wasConfirmed] = [this.#sites, this.#lastObserved, this.#isConfirmed];
+    const sites = this.#sites;
     if (sites === undefined) return;
-    this.#lastObserved = { at: clock.now(), wallMs: clock.wallMs() };
-    // `isBehind` only delays the confirmation. A node that keeps its lease through a configuration change was not away.
-    this.#isConfirmed =
-      configLease.holds &&
-      configManager.hasClusterConfig &&
-      (wasConfirmed || !configManager.isBehind);
-    // Both clocks are read, because the monotonic one may stand still while the machine is suspended.
-    const gapMs = Math.max(
-      this.#lastObserved.at - before.at,
-      this.#lastObserved.wallMs - before.wallMs,
-    );
-    // The first call also counts as a long gap.
-    const isShortGap = gapMs < FROZEN_MS;
+    const wasFrozen = this.#measureGapMs() >= FROZEN_MS;
+    const wasConfirmed = this.#isConfirmed;
+    this.#updateConfirmation();
     const isNewlyConfirmed = !wasConfirmed && this.#isConfirmed;
-    if (isShortGap && !isNewlyConfirmed) return;
-    for (const [bucket, mirror] of clusterConfig().mirrors ?? []) {
-      if (!isPairedSource(mirror)) continue;
-      // Requests also keep waiting for an earlier poll: it may have seen a promotion, while this one may time out.
-      const checks = [
-        this.#pending.get(bucket) ?? Promise.resolve(),
-        this.#check(bucket, mirror, sites),
-      ];
-      const check: Promise<unknown> = Promise.all(checks).finally(() => {
-        if (this.#pending.get(bucket) === check) this.#pending.delete(bucket);
-      });
-      this.#pending.set(bucket, check);
-    }
+    if (!wasFrozen && !isNewlyConfirmed) return;
+    for (const [bucket, mirror] of this.#modules.clusterConfig().mirrors ?? [])
+      if (isPairedSource(mirror)) this.#startPoll(bucket, mirror, sites);
     if (this.#isConfirmed) this.#pollMsMax = POLL_MS_MAX;
+  }
+
+  /** The time since the previous call; Infinity for the first. */
+  #measureGapMs(): number {
+    const { clock } = this.#modules;
+    const before = this.#lastObserved;
+    const now = { at: clock.now(), wallMs: clock.wallMs() };
+    this.#lastObserved = now;
+    // Both clocks are read, because the monotonic one may stand still while the machine is suspended.
+    return Math.max(now.at - before.at, now.wallMs - before.wallMs);
+  }
+
+  #updateConfirmation(): void {
+    const { configLease, configManager } = this.#modules;
+    if (!configLease.holds || !configManager.hasClusterConfig) this.#isConfirmed = false;
+    // `isBehind` only delays the confirmation. A node that keeps its lease through a configuration change was not away.
+    else if (!configManager.isBehind) this.#isConfirmed = true;
+  }
+
+  #startPoll(bucket: BucketName, mirror: Mirror, sites: Sites): void {
+    // Requests also keep waiting for an earlier poll: it may have seen a promotion, while this one may time out.
+    const earlier = this.#pending.get(bucket) ?? Promise.resolve();
+    const both: Promise<unknown> = Promise.all([
+      earlier,
+      this.#check(bucket, mirror, sites),
+    ]).finally(() => {
+      if (this.#pending.get(bucket) === both) this.#pending.delete(bucket);
+    });
+    this.#pending.set(bucket, both);
   }
 
   /** Polls the other site at all of its URLs, and marks this site as diverged if the other has been promoted. */
@@ -145,7 +153,7 @@ export class SourceCheck extends Worker {
     const poll = (url: string): Promise<SiteState> => peerSite.request(bucket, { peerUrls: [url] });
     // Each URL gets two attempts, because the peer may have closed an idle connection while this node was frozen.
     const first = Promise.any(mirror.peerUrls.map((url) => poll(url).catch(() => poll(url))));
-    if (!(await this.#within(this.#pollMsMax, first))) return;
+    if (!(await this.#endsWithin(this.#pollMsMax, first))) return;
     const state = await first.catch(() => undefined);
     if (state === undefined) return;
     // Requests wait while this loop runs. If the peer was promoted, it retries without a time limit until this site is
@@ -167,7 +175,7 @@ export class SourceCheck extends Worker {
   }
 
   /** @returns whether the work has ended in time, even if it failed */
-  #within(ms: number, work: Promise<unknown>): Promise<boolean> {
+  #endsWithin(ms: number, work: Promise<unknown>): Promise<boolean> {
     return new Promise((resolve) => {
       const timer = this.clock.after(Math.max(0, ms), () => resolve(false));
       const end = (): void => {
