@@ -107,14 +107,9 @@ export class Hints extends Worker {
     let left = keys.size;
     let batchKeys = BATCH_KEYS;
     while (left > 0 && failed === 0 && replicas.isPrompt(peer) && !this.isStopped) {
-      const batch: RecordKey[] = [];
-      for (const text of keys) {
-        if (batch.length === Math.min(left, batchKeys)) break;
-        batch.push(latin1(text) as RecordKey);
-      }
+      // Removed before the repair, so that a write that is missed during it leaves a new hint.
+      const batch = takeFirst(keys, Math.min(left, batchKeys));
       left -= batch.length;
-      // Deleted before the repair, so that a write that is missed during it leaves a new hint.
-      for (const key of batch) keys.delete(latin1Text(key));
       await this.#repairs.run(batch, {
         repair: (key) => repairOnLiveReplicas(key, this.#modules),
         onFailure: (key) => {
@@ -142,4 +137,15 @@ export class Hints extends Worker {
   #updateGauge(peer: NodeId, { keys }: Missed): void {
     this.#modules.telemetry.metrics.hints.with(peer).set(keys.size);
   }
+}
+
+/** Removes up to `count` keys from the set, oldest first. */
+function takeFirst(keys: Set<string>, count: number): readonly RecordKey[] {
+  const taken: RecordKey[] = [];
+  for (const text of keys) {
+    if (taken.length === count) break;
+    taken.push(latin1(text) as RecordKey);
+    keys.delete(text);
+  }
+  return taken;
 }

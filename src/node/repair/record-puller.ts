@@ -8,7 +8,8 @@ import { changedAt, NO_HASH, recordHash } from "../../core/merkle/record-hash.ts
 import type { DigestResponse, ReadResponse } from "../../core/messages/response.ts";
 import type { TreeEntry, TreeId } from "../../core/messages/tree.ts";
 import type { RecordKey } from "../../core/record-key.ts";
-import type { GroupResponse } from "../../core/response.ts";
+import type { GroupResponse, ReplicaResponse } from "../../core/response.ts";
+import type { Instant } from "../../ports/clock.ts";
 import { KEYS_AT_A_TIME, type StoredMetadata } from "../store/stored-records.ts";
 import { repairOnLiveReplicas, Repairs, type RepairModules } from "./repairs.ts";
 import type { TreeReader, TreeReaderModules } from "./tree-reader.ts";
@@ -127,7 +128,7 @@ export class RecordPuller {
     peer: NodeId,
     group: readonly Difference[],
   ): Promise<readonly Difference[] | undefined> {
-    const { clock, reader, replicas, running, store, telemetry, tombstoneGc } = this.#modules;
+    const { clock, reader, replicas, running, telemetry } = this.#modules;
     const deadline = clock.now() + this.#timeoutMs;
     // Copied, so that a cached record does not pin the page in which its key arrived.
     const keys = group.map(({ entry }) => copyBytes(entry.key) as RecordKey);
@@ -145,26 +146,33 @@ export class RecordPuller {
         (tree) => reader.isShared(peer, tree) && this.#modules.isInSync(tree.partition),
       );
       if (response.kind !== "ok" || !isStillShared) return undefined;
-      // Resolves to whether the record was stored. `above` makes the commit refuse a value whose tombstone may have
-      // been collected while it was in flight.
-      const merge = (key: RecordKey, i: number): Promise<boolean> =>
-        new Promise((resolve) => {
-          const read = response.value[i];
-          const record =
-            read?.kind === "ok" && "record" in read.value ? read.value.record : undefined;
-          if (record === undefined || record.mode === "strong") return resolve(false);
-          const highest = tombstoneGc.highestWatermarkFor(record.mode);
-          const above = keyWatermark(this.#modules.clusterConfig(), key, highest);
-          const write = { key, record, durability: "sync", purpose: "repair", above } as const;
-          store.commits.write(write, deadline, ({ kind }) => resolve(kind === "ok"));
-        });
-      const isStored = await Promise.all(keys.map(merge));
+      const isStored = await Promise.all(
+        keys.map((key, i) => this.#merge(key, response.value[i], deadline)),
+      );
       const left = group.filter((_, i) => isStored[i] !== true);
       telemetry.metrics.antiEntropyRepairs.with("ok").add(group.length - left.length);
       return left;
     } finally {
       running.end(operation);
     }
+  }
+
+  /** @returns whether the record that the peer has returned was stored */
+  #merge(
+    key: RecordKey,
+    read: ReplicaResponse<ReadResponse | DigestResponse> | undefined,
+    deadline: Instant,
+  ): Promise<boolean> {
+    const { clusterConfig, store, tombstoneGc } = this.#modules;
+    return new Promise((resolve) => {
+      const record = read?.kind === "ok" && "record" in read.value ? read.value.record : undefined;
+      if (record === undefined || record.mode === "strong") return resolve(false);
+      // `above` makes the commit refuse a value whose tombstone may have been collected while it was in flight.
+      const highest = tombstoneGc.highestWatermarkFor(record.mode);
+      const above = keyWatermark(clusterConfig(), key, highest);
+      const write = { key, record, durability: "sync", purpose: "repair", above } as const;
+      store.commits.write(write, deadline, ({ kind }) => resolve(kind === "ok"));
+    });
   }
 }
 

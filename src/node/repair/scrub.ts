@@ -82,6 +82,12 @@ interface Evidence {
   readonly pass?: { readonly fence: HlcTimestamp; readonly next: Position };
 }
 
+/**
+ * - `at-last-key`: the segment reached the last key, which ends this run. If it failed, the next run repeats it.
+ * - `keys-left`: the run goes on with the next segment, or repeats a failed one.
+ */
+type SegmentEnd = "at-last-key" | "keys-left";
+
 /** How many replicas returned a page, and how many rejected the request because the page contains corrupt data. */
 interface PageCounts {
   readonly intact: number;
@@ -124,12 +130,12 @@ export class Scrub extends Worker {
   /** The position of passes that only repair, because they cannot count as evidence. */
   readonly #repairOnlyCursor: ResumableScan<Position>;
   /** Consecutive failed attempts at a segment that should count as evidence. */
-  #failures = 0;
+  #failedSegments = 0;
   readonly #modules: ScrubModules;
   readonly #repairs: Repairs;
   readonly #pacer: Pacer;
   /** A pass is about to begin, and so also serves any request that arrives now. */
-  #isWaiting = false;
+  #isAboutToBegin = false;
   /** So far in this segment, all replicas of every key were compared, and all differences were repaired. */
   #isComplete = true;
 
@@ -158,104 +164,20 @@ export class Scrub extends Worker {
 
   /** Requests a pass. Called when a peer has reconnected, because either node may have missed writes. */
   requestPass(): void {
-    if (!this.#isWaiting) this.wake();
+    if (!this.#isAboutToBegin) this.wake();
   }
 
   async #run(): Promise<void> {
-    this.#isWaiting = true;
+    this.#isAboutToBegin = true;
     await this.#waitForReconnected();
-    this.#isWaiting = false;
-    for (let hasReachedLastKey = false; !hasReachedLastKey && !this.isStopped;)
-      hasReachedLastKey = (await this.#evidenceSegment()) ?? (await this.#repairOnlySegment());
+    this.#isAboutToBegin = false;
+    while (!this.isStopped) {
+      let end = await this.#evidenceSegment();
+      if (end === "no-evidence") end = await this.#repairOnlySegment();
+      if (end === "at-last-key") break;
+    }
     this.passes += 1;
     this.#modules.telemetry.metrics.antiEntropyWalks.with().add();
-  }
-
-  /**
-   * Runs the next segment of the pass that counts as evidence. The pass keeps the fence with which it began. A segment
-   * advances it only if it had no gap and `barrier.close` has succeeded.
-   * @returns one of:
-   * - true: the segment reached the last key, which ends this run. If it failed, the next run repeats it.
-   * - false: call again, for the next segment or to repeat a failed one.
-   * - undefined: no evidence can be gathered now, so the caller runs a segment that only repairs.
-   */
-  async #evidenceSegment(): Promise<boolean | undefined> {
-    const { barrier, tombstoneGc } = this.#modules;
-    const stored = await this.#evidence.load();
-    // Needed for every segment: `onPassComplete` is ignored after a new layout or resync since this call.
-    const fence = await tombstoneGc.beginPass();
-    const opening = barrier.open();
-    // There is no opening while a member is down or out of sync. That is not a failure of the segment.
-    if (opening === undefined) this.#failures = 0;
-    if (opening === undefined || this.#failures >= SEGMENT_ATTEMPTS_MAX) return undefined;
-    const { scope } = opening;
-    const known = stored?.scope === scope ? stored : { scope, compared: NO_TIMESTAMP };
-    // After a restart, `TombstoneGc` learns of the last complete pass from the stored evidence.
-    tombstoneGc.onPassComplete(known.compared);
-    const pass = known.pass ?? { fence, next: START };
-    // The write fences of some members are not known yet.
-    if (pass.fence === NO_TIMESTAMP) return undefined;
-    const next = await this.#compareSegment(pass.next);
-    if (!this.#isComplete || this.isStopped || !(await barrier.close(opening, this))) {
-      // The segment does not count, and the stored position stays. Repeated failures lead to a pass that only repairs,
-      // to reach the other keys. There are none if this segment ran from the start (no `known.pass`) to the end.
-      if (next !== undefined || known.pass !== undefined) this.#failures += 1;
-      return next === undefined;
-    }
-    this.#failures = 0;
-    if (next !== undefined) await this.#evidence.save({ ...known, pass: { ...pass, next } });
-    else {
-      // A pass of one segment (no `known.pass`) clears the stored evidence: after a restart, it is cheap to repeat.
-      await this.#evidence.save(known.pass && { scope, compared: pass.fence });
-      tombstoneGc.onPassComplete(pass.fence);
-    }
-    return next === undefined;
-  }
-
-  /** @returns whether the segment reached the last key */
-  async #repairOnlySegment(): Promise<boolean> {
-    const next = await this.#compareSegment((await this.#repairOnlyCursor.load()) ?? START);
-    if (!this.isStopped) await this.#repairOnlyCursor.save(next);
-    if (next === undefined) this.#failures = 0;
-    return next === undefined;
-  }
-
-  /** @returns where the next segment begins; undefined after the last key */
-  async #compareSegment(from: Position): Promise<Position | undefined> {
-    const until = this.clock.now() + this.#segmentMs;
-    this.#isComplete = true;
-    const buckets = [...this.#modules.clusterConfig().buckets].filter(
-      ([name]) => name >= from.bucket,
-    );
-    for (const [bucket, properties] of buckets.toSorted(([a], [b]) => (a < b ? -1 : 1))) {
-      const groups = this.#groupsToCompare(bucket, properties);
-      let at = bucket === from.bucket ? from : { bucket, group: 0 };
-      for (let group = groups[at.group]; group !== undefined; group = groups[at.group]) {
-        if (this.isStopped || this.clock.now() >= until) return at;
-        at = await this.#comparePage(group, at);
-      }
-    }
-    return undefined;
-  }
-
-  /** @returns the position of the next page */
-  async #comparePage(group: PartitionGroup, at: Position): Promise<Position> {
-    const { bucket, partition: from = 0 } = at;
-    const nextGroup = { bucket, group: at.group + 1 };
-    const partition = group.partitions.find((one) => one >= from);
-    if (partition === undefined) return nextGroup;
-    // Most buckets are small, so try one page for all partitions of the group. If it does not reach the last key, start
-    // again, one partition at a time.
-    if (at.partition === undefined)
-      return (await this.#compareWithRetry(group, undefined)) === undefined
-        ? nextGroup
-        : { ...at, partition };
-    const after =
-      partition === from && at.after !== undefined ? (latin1(at.after) as Key) : undefined;
-    const through = await this.#compareWithRetry({ ...group, partitions: [partition] }, after);
-    return through === undefined
-      ? { bucket, group: at.group, partition: partition + 1 }
-      : { bucket, group: at.group, partition, after: latin1Text(through) };
   }
 
   /**
@@ -276,6 +198,72 @@ export class Scrub extends Worker {
   }
 
   /**
+   * Runs the next segment of the pass that counts as evidence. The pass keeps the fence with which it began. A segment
+   * advances it only if it had no gap and `barrier.close` has succeeded.
+   * @returns `no-evidence` if none can be gathered now
+   */
+  async #evidenceSegment(): Promise<SegmentEnd | "no-evidence"> {
+    const { barrier, tombstoneGc } = this.#modules;
+    const stored = await this.#evidence.load();
+    // Needed for every segment: `onPassComplete` is ignored after a new layout or resync since this call.
+    const fence = await tombstoneGc.beginPass();
+    const opening = barrier.open();
+    // There is no opening while a member is down or out of sync. That is not a failure of the segment.
+    if (opening === undefined) this.#failedSegments = 0;
+    if (opening === undefined || this.#failedSegments >= SEGMENT_ATTEMPTS_MAX) return "no-evidence";
+    const { scope } = opening;
+    const known = stored?.scope === scope ? stored : { scope, compared: NO_TIMESTAMP };
+    // After a restart, `TombstoneGc` learns of the last complete pass from the stored evidence.
+    tombstoneGc.onPassComplete(known.compared);
+    const pass = known.pass ?? { fence, next: START };
+    // The write fences of some members are not known yet.
+    if (pass.fence === NO_TIMESTAMP) return "no-evidence";
+    const next = await this.#compareSegment(pass.next);
+    const isEntirePass = known.pass === undefined && next === undefined;
+    const counts = this.#isComplete && !this.isStopped && (await barrier.close(opening, this));
+    if (!counts) {
+      // The stored position stays. Repeated failures lead to a pass that only repairs, to reach the other keys.
+      if (!isEntirePass) this.#failedSegments += 1;
+      return next === undefined ? "at-last-key" : "keys-left";
+    }
+    this.#failedSegments = 0;
+    if (next !== undefined) {
+      await this.#evidence.save({ ...known, pass: { ...pass, next } });
+      return "keys-left";
+    }
+    // A pass of one segment clears the stored evidence: after a restart, it is cheap to repeat.
+    await this.#evidence.save(isEntirePass ? undefined : { scope, compared: pass.fence });
+    tombstoneGc.onPassComplete(pass.fence);
+    return "at-last-key";
+  }
+
+  async #repairOnlySegment(): Promise<SegmentEnd> {
+    const next = await this.#compareSegment((await this.#repairOnlyCursor.load()) ?? START);
+    if (!this.isStopped) await this.#repairOnlyCursor.save(next);
+    if (next !== undefined) return "keys-left";
+    this.#failedSegments = 0;
+    return "at-last-key";
+  }
+
+  /** @returns where the next segment begins; undefined after the last key */
+  async #compareSegment(from: Position): Promise<Position | undefined> {
+    const until = this.clock.now() + this.#segmentMs;
+    this.#isComplete = true;
+    const buckets = [...this.#modules.clusterConfig().buckets].filter(
+      ([name]) => name >= from.bucket,
+    );
+    for (const [bucket, properties] of buckets.toSorted(([a], [b]) => (a < b ? -1 : 1))) {
+      const groups = this.#groupsToCompare(bucket, properties);
+      let at = bucket === from.bucket ? from : { bucket, group: 0 };
+      for (let group = groups[at.group]; group !== undefined; group = groups[at.group]) {
+        if (this.isStopped || this.clock.now() >= until) return at;
+        at = await this.#comparePage(group, at);
+      }
+    }
+    return undefined;
+  }
+
+  /**
    * The partitions that this node compares: those for which it is the first replica that is up. `layout.sources`
    * excludes a node that is only gaining a partition, because it has yet to copy it.
    */
@@ -286,16 +274,36 @@ export class Scrub extends Worker {
     const { clusterConfig, replicas } = this.#modules;
     const { layout } = clusterConfig();
     const replicasOf = (partition: number): readonly NodeId[] => layout.sources(partition, { n });
-    const isFirst = (partition: number): boolean =>
-      replicasOf(partition).find((node) => this.#modules.replicas.isPrompt(node)) === replicas.self;
+    const isFirstLiveReplica = (partition: number): boolean =>
+      replicasOf(partition).find((node) => replicas.isPrompt(node)) === replicas.self;
     return replicaGroups(replicasOf).map(({ partitions, replicas: nodes }) => ({
       bucket,
       partitionSegments,
       replicas: nodes,
-      partitions: partitions.filter(isFirst),
+      partitions: partitions.filter(isFirstLiveReplica),
       // A single replica cannot differ, but in `siblings` and `strong` buckets a repair also removes expired values.
       responsesMin: nodes.length === 1 && mode !== "lww" ? 1 : 2,
     }));
+  }
+
+  /** @returns the position of the next page */
+  async #comparePage(group: PartitionGroup, at: Position): Promise<Position> {
+    const { bucket, partition: from = 0 } = at;
+    const nextGroup = { bucket, group: at.group + 1 };
+    const partition = group.partitions.find((one) => one >= from);
+    if (partition === undefined) return nextGroup;
+    // Most buckets are small, so try one page for all partitions of the group. If it does not reach the last key, start
+    // again, one partition at a time.
+    if (at.partition === undefined)
+      return (await this.#compareWithRetry(group, undefined)) === undefined
+        ? nextGroup
+        : { ...at, partition };
+    const after =
+      partition === from && at.after !== undefined ? (latin1(at.after) as Key) : undefined;
+    const through = await this.#compareWithRetry({ ...group, partitions: [partition] }, after);
+    return through === undefined
+      ? { bucket, group: at.group, partition: partition + 1 }
+      : { bucket, group: at.group, partition, after: latin1Text(through) };
   }
 
   /** Compares the partitions one by one. The position is never stored: `group` only turns from 0 to 1 at the end. */
@@ -348,16 +356,14 @@ export class Scrub extends Worker {
     // in the same partition, so single partitions can still be repaired. The gap remains.
     if (pages.length === 0 && group.partitions.length > 1) await this.#compareEachPartition(group);
     const { entries, through } = mergePages(pages);
-    const toRepair = entries.filter(({ values }) => {
+    const toRepair: RecordKey[] = [];
+    for (const { key, values } of entries) {
       if (values.some((record) => this.#holdsBackWatermark(record))) this.#isComplete = false;
       const state = damaged > 0 ? "different" : this.#classify(group, values, pages.length);
       metrics.antiEntropyKeys.with(state).add();
-      return state !== "alike";
-    });
-    await this.#repair(
-      toRepair.map(({ key }) => recordKey(group.bucket, key, group.partitionSegments)),
-      { intact: pages.length, damaged },
-    );
+      if (state !== "alike") toRepair.push(recordKey(group.bucket, key, group.partitionSegments));
+    }
+    await this.#repair(toRepair, { intact: pages.length, damaged });
     return { keys: entries.length, through };
   }
 
@@ -403,8 +409,9 @@ export class Scrub extends Worker {
       first.mode,
       first.mode === "strong" ? highest : clusterWatermark,
     );
-    // Some replica lacks the key. That is a difference unless the record is old enough to have been collected there.
-    if (others.length < responded - 1 && !isCollectable(first, watermark)) return "different";
+    // A missing record is a difference unless it is old enough to have been collected there.
+    const isMissingSomewhere = others.length < responded - 1;
+    if (isMissingSomewhere && !isCollectable(first, watermark)) return "different";
     // All copies are equal. What remains is whether an expired value needs a repair, or garbage collection removes it.
     if (first.mode === "strong" && tombstoneGc.collectsRegisters) return "alike";
     // Garbage collection is about to delete the record, values and all, unless a change feed makes it keep the record.
@@ -427,9 +434,7 @@ export class Scrub extends Worker {
       new Promise((resolve) => {
         replicas.of(node).list(request, deadline, resolve);
       });
-    return Promise.all(
-      nodes.filter((node) => this.#modules.replicas.isPrompt(node)).map(responseOf),
-    );
+    return Promise.all(nodes.filter((node) => replicas.isPrompt(node)).map(responseOf));
   }
 
   /** Marks the segment as incomplete, unless the bucket has one replica: no other could bring a deleted value back. */

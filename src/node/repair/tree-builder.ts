@@ -2,6 +2,7 @@ import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";
 import type { BucketName } from "../../core/ids.ts";
 import { slotOf, type MerkleTree } from "../../core/merkle/merkle-tree.ts";
 import { indexKey, indexRange } from "../../core/merkle/segment-index.ts";
+import type { RecordKey } from "../../core/record-key.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { ScanRange, StorageWrite } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
@@ -96,8 +97,8 @@ export class TreeBuilder extends Worker {
     for (const partition of trees.unbuilt) {
       if (this.isStopped || !space.admits("repair")) return false;
       // `unbuilt` lists the partitions of both cases. A stale one has no trees.
-      if (trees.of(partition) === undefined && !(await this.#rebuildWithBackoff(partition)))
-        isComplete = false;
+      const isStale = trees.of(partition) === undefined;
+      if (isStale && !(await this.#rebuildWithBackoff(partition))) isComplete = false;
       const overfull = [...(trees.of(partition) ?? [])].filter(([, tree]) => tree.isOverfull);
       for (const [bucket, tree] of overfull) {
         if (isCopying() || space.readOnly) isComplete = false;
@@ -167,12 +168,7 @@ export class TreeBuilder extends Worker {
         segmentCountOf: () => fittingSegmentCount,
         isEnded: () => this.isStopped,
         onPage: (keys) =>
-          this.#finishPage(
-            isIndexed
-              ? []
-              : keys.map((key) => ({ key: indexKey(key, slotOf(key)), value: EMPTY_BYTES })),
-            this.#pacers.grow,
-          ),
+          this.#finishPage(isIndexed ? [] : keys.map(indexEntryOf), this.#pacers.grow),
         onDone: (built) => {
           const current = store.trees.of(partition);
           // The partition has become stale during the scan, and will be rebuilt.
@@ -201,4 +197,8 @@ export class TreeBuilder extends Worker {
     if (writes.length > 0) await this.#modules.store.commits.put({ kind: "local", writes });
     await pacer.pace();
   }
+}
+
+function indexEntryOf(key: RecordKey): StorageWrite {
+  return { key: indexKey(key, slotOf(key)), value: EMPTY_BYTES };
 }

@@ -100,7 +100,7 @@ export class TreeDescent {
     // Taken at once, before further writes change the local roots.
     const deltas = [...(theirs?.roots ?? [])].map(([bucket, root]) => {
       const tree = { partition, bucket };
-      return { tree, delta: root ^ this.#local(tree).root };
+      return { tree, delta: root ^ this.#localTree(tree).root };
     });
     for (const { tree, delta } of deltas) {
       // A tree is shared if both nodes are replicas of its keys. Buckets differ in N, so some trees are not.
@@ -132,10 +132,10 @@ export class TreeDescent {
   /** @returns one segment of all slots if scanning the whole tree is cheaper; undefined if the request failed */
   async #differingSegments(tree: TreeId): Promise<readonly Segment[] | undefined> {
     // Only a tree with several segments has an index of its keys by slot. A smaller one has no leaves to compare.
-    if (!this.#local(tree).isIndexed) return [ALL_SLOTS];
+    if (!this.#localTree(tree).isIndexed) return [ALL_SLOTS];
     const theirs = (await this.#request({ kind: "leaves", ...tree }))?.tree;
     if (theirs === undefined) return undefined;
-    const segments = theirs.differences(this.#local(tree));
+    const segments = theirs.differences(this.#localTree(tree));
     // Listing by segment costs a request each, and an index lookup for every key in them. A scan reads all keys once.
     const share = segments.reduce((sum, { first, end }) => sum + end - first, 0) / SLOT_COUNT;
     const cost = REQUEST_COST * segments.length + LOOKUP_COST * share * theirs.keys;
@@ -158,7 +158,7 @@ export class TreeDescent {
     if (!(await this.#modules.repair(this.#pending.splice(0)))) this.#isComplete = false;
   }
 
-  #local({ partition, bucket }: TreeId): MerkleTree {
+  #localTree({ partition, bucket }: TreeId): MerkleTree {
     return this.#modules.reader.treesOf(partition)?.get(bucket) ?? new MerkleTree();
   }
 

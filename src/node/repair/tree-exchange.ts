@@ -45,6 +45,13 @@ const PARTITION_FAILURES: ReadonlySet<string> = new Set([
   "storage-error",
 ]);
 
+/**
+ * - `routine`: listing keys is rate-limited.
+ * - `requested`: there is a reason to expect missed writes, or an operator is waiting, and no round has begun since.
+ * - `urgent`: such a round has begun. This lasts until a round leaves nothing to retry.
+ */
+type Urgency = "routine" | "requested" | "urgent";
+
 interface TreeExchangeModules extends Omit<RecordPullerModules, "isEnded" | "reader"> {
   readonly transport: Pick<WatchedTransport, "probe" | "send">;
   readonly clientLoad: Pick<ClientLoad, "checkBusy">;
@@ -72,7 +79,7 @@ export class TreeExchange extends Worker {
   readonly #modules: TreeExchangeModules;
   readonly #reader: TreeReader;
   readonly #puller: RecordPuller;
-  readonly #peers = new Map<NodeId, PeerConvergence>();
+  readonly #lastResults = new Map<NodeId, PeerConvergence>();
   /**
    * For each peer, the trees that differ although there is nothing to pull, as when only one side has collected a
    * tombstone. Later exchanges skip such a tree until the difference changes.
@@ -84,10 +91,7 @@ export class TreeExchange extends Worker {
   #begunRound = 0;
   #completedRound = 0;
   #repairedKeysTotal = 0;
-  /** An urgent round was requested during this one, so `#isUrgent` must outlast it. `wake` schedules that round. */
-  #isUrgentRoundQueued = false;
-  /** There is a reason to expect missed writes, or an operator is waiting. Listing keys is then not rate-limited. */
-  #isUrgent = false;
+  #urgency: Urgency = "routine";
   /** A rebalance has kept an exchange from covering all of this node's partitions. */
   #awaitsRebalance = false;
   #retryMs = SETTLE_MS;
@@ -98,7 +102,7 @@ export class TreeExchange extends Worker {
    */
   #catchUpKeys = 0;
   /** The work since the last pause, in scrubbed keys: 100 repaired keys, or 10 listed ones, count as one. */
-  #cost = 0;
+  #unpacedCost = 0;
 
   constructor(
     options: AntiEntropyOptions & { readonly requestTimeoutMaxMs: number },
@@ -111,7 +115,7 @@ export class TreeExchange extends Worker {
     const perSecond = (): number => options.antiEntropyKeysPerSecond || Infinity;
     this.#pacer = new Pacer(this, {
       clientLoad: modules.clientLoad,
-      // Unrelated to `#isUrgent`. With false, the pacer would leave every round only a tenth of the time.
+      // Unrelated to `#urgency`. With false, the pacer would leave every round only a tenth of the time.
       isUrgent: () => true,
       perSecond,
     });
@@ -132,15 +136,14 @@ export class TreeExchange extends Worker {
       progress: { ...this.#progress },
       isBehind: peers.some((peer) => this.#peersAhead.has(peer)),
       peers: peers.map(
-        (id) => this.#peers.get(id) ?? { id, result: "unknown", verifiedAtMs: undefined },
+        (id) => this.#lastResults.get(id) ?? { id, result: "unknown", verifiedAtMs: undefined },
       ),
     };
   }
 
   /** Schedules a round, because this node may have missed writes. */
   onMissed(): void {
-    this.#isUrgent = true;
-    this.#isUrgentRoundQueued = true;
+    this.#urgency = "requested";
     this.#retryMs = SETTLE_MS;
     if (this.#isEnabled) this.wake(SETTLE_MS);
   }
@@ -159,7 +162,7 @@ export class TreeExchange extends Worker {
 
   /** Schedules a round when the partitions that a rebalance has moved to this node can be compared. */
   onConfigChanged(): void {
-    if (!this.#awaitsRebalance || this.#isGaining()) return;
+    if (!this.#awaitsRebalance || this.#isGainingPartitions()) return;
     this.#awaitsRebalance = false;
     this.onMissed();
   }
@@ -167,8 +170,7 @@ export class TreeExchange extends Worker {
   /** Starts a round now, or after the running one. @returns its number */
   runNow(): number {
     const round = this.#begunRound + 1;
-    this.#isUrgent = true;
-    this.#isUrgentRoundQueued = true;
+    this.#urgency = "requested";
     this.wake();
     return round;
   }
@@ -217,7 +219,7 @@ export class TreeExchange extends Worker {
   }
 
   /** Whether this node is joining, or a rebalance is moving partitions to it. Exchanges leave those out. */
-  #isGaining(): boolean {
+  #isGainingPartitions(): boolean {
     const { clusterConfig, self } = this.#modules;
     const { buckets, layout } = clusterConfig();
     if (layout.transfer === undefined) return false;
@@ -231,7 +233,7 @@ export class TreeExchange extends Worker {
 
   /** @returns the delay before the next round */
   async #run(): Promise<number> {
-    this.#isUrgentRoundQueued = false;
+    if (this.#urgency === "requested") this.#urgency = "urgent";
     this.#begunRound += 1;
     await this.#round();
     this.#completedRound += 1;
@@ -240,8 +242,7 @@ export class TreeExchange extends Worker {
     const needsRetry = this.view.peers.some(
       ({ id, result }) => result !== "verified" && this.#modules.replicas.isConnected(id),
     );
-    // The urgency lasts until a round leaves nothing to do.
-    this.#isUrgent &&= needsRetry || this.#isUrgentRoundQueued;
+    if (this.#urgency === "urgent" && !needsRetry) this.#urgency = "routine";
     const delayMs = needsRetry ? this.#retryMs : everyMs;
     this.#retryMs = needsRetry ? Math.min(2 * this.#retryMs, everyMs) : SETTLE_MS;
     return this.#isEnabled ? delayMs : Infinity;
@@ -256,9 +257,10 @@ export class TreeExchange extends Worker {
     for (const [i, id] of peers.entries()) {
       const begunAtMs = clock.wallMs();
       const result = await this.#exchange(id, begunAtMs);
-      const verifiedAtMs = result === "verified" ? begunAtMs : this.#peers.get(id)?.verifiedAtMs;
+      const verifiedAtMs =
+        result === "verified" ? begunAtMs : this.#lastResults.get(id)?.verifiedAtMs;
       if (result === "verified") this.#peersAhead.delete(id);
-      this.#peers.set(id, { id, result, verifiedAtMs });
+      this.#lastResults.set(id, { id, result, verifiedAtMs });
       this.#progress.done = PARTITION_COUNT * (i + 1);
       this.#catchUpKeys = 0;
       telemetry.metrics.treeExchanges.with(result).add();
@@ -276,7 +278,7 @@ export class TreeExchange extends Worker {
     const { replicas, self, store } = this.#modules;
     // A connected peer counts as unreachable too, unless the failure detector expects it to respond at once (prompt).
     if (!replicas.isPrompt(peer)) return "unreachable";
-    const isGaining = this.#isGaining();
+    const isGaining = this.#isGainingPartitions();
     this.#awaitsRebalance ||= isGaining;
     // Once set, all remaining requests of the descent fail without being sent, which ends it quickly.
     let isAbandoned = false;
@@ -300,7 +302,8 @@ export class TreeExchange extends Worker {
       throttled: (step) => this.#throttled(step),
       onListed: (keys) => {
         // Listing counts towards the rate limit only in a routine round, when no write is known to be missing.
-        if (!this.#isUrgent && this.#peersAhead.size === 0) this.#cost += keys / ROUTINE_LIST_PACE;
+        if (this.#urgency === "routine" && this.#peersAhead.size === 0)
+          this.#unpacedCost += keys / ROUTINE_LIST_PACE;
       },
       onProgress: (partitions) => void (this.#progress.done += partitions),
     });
@@ -312,7 +315,7 @@ export class TreeExchange extends Worker {
   /** @returns whether all differences were repaired */
   async #repair(peer: NodeId, differences: readonly Difference[]): Promise<boolean> {
     this.#modules.telemetry.metrics.antiEntropyKeys.with("different").add(differences.length);
-    this.#cost += differences.length / REPAIR_PACE;
+    this.#unpacedCost += differences.length / REPAIR_PACE;
     const failed = await this.#puller.pull(peer, differences);
     // A difference that is not `isNewer` is pulled only because the metadata cannot tell which side is behind. `failed`
     // includes those, so this is a lower bound for the missed writes that were repaired.
@@ -323,12 +326,12 @@ export class TreeExchange extends Worker {
     return failed === 0;
   }
 
-  /** Runs a step, and then pauses for the `#cost` that has accumulated and for busy clients. */
+  /** Runs a step, and then pauses for the `#unpacedCost` that has accumulated and for busy clients. */
   async #throttled<T>(step: () => Promise<T>): Promise<T> {
     const begun = this.clock.now();
     const result = await step();
-    const cost = this.#cost;
-    this.#cost = 0;
+    const cost = this.#unpacedCost;
+    this.#unpacedCost = 0;
     await this.#pacer.pace(cost, this.clock.now() - begun);
     return result;
   }

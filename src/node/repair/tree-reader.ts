@@ -56,7 +56,7 @@ type Response = ReplicaResponse<TreeResponse>;
 export class TreeReader {
   readonly #modules: TreeReaderModules;
   /** The pages of keys that are being read. */
-  #pages = 0;
+  #pagesInFlight = 0;
 
   constructor(modules: TreeReaderModules) {
     this.#modules = modules;
@@ -127,11 +127,11 @@ export class TreeReader {
   async #listKeys(request: TreeKeysRequest): Promise<Response> {
     const { log, metrics } = this.#modules.telemetry;
     const { partition, segment } = request;
-    if (this.#pages >= TREE_PAGES_MAX) {
+    if (this.#pagesInFlight >= TREE_PAGES_MAX) {
       metrics.refused.with("treePagesMax").add();
       return { kind: "refused", reason: "overloaded" };
     }
-    this.#pages += 1;
+    this.#pagesInFlight += 1;
     try {
       // A range scan finds the keys of an entire tree. Those of a smaller segment are scattered, and need the index.
       const isAll = segment.end - segment.first === SLOT_COUNT;
@@ -140,7 +140,7 @@ export class TreeReader {
       log.warn({ err: error, partition }, "could not list the keys of a Merkle tree");
       return { kind: "unknown", reason: "storage-error" };
     } finally {
-      this.#pages -= 1;
+      this.#pagesInFlight -= 1;
     }
   }
 
