@@ -111,11 +111,11 @@ export async function startNode(
   // A coordinator-only node serves under a lease on the cluster configuration. Members track that lease by the node's
   // id, so each run needs an id of its own.
   const config = isCoordinator ? { ...input, id: ephemeralNodeId(input.id, systemRng()) } : input;
-  const own = await openResources(config);
+  const common = await openResources(config);
   // The node is opened with the worker pool, and the pool needs the node once it starts, so it gets a callback.
   let opened: ServedNode | undefined;
-  const workers = createWorkers(config, { ...own, mainFile, member: () => asMember(opened) });
-  const resources: ProcessResources = { ...own, dev, workers };
+  const workers = createWorkers(config, { ...common, mainFile, member: () => asMember(opened) });
+  const resources: ProcessResources = { ...common, dev, workers };
   const { certificates, mirrorLink, telemetry, traffic, users } = resources;
   // Becomes `RunningNode.stopped`.
   const ended = deferred();
@@ -215,9 +215,9 @@ export async function runWorker(terminated: AbortSignal): Promise<void> {
   const channel = await MemberChannel.open();
   const { config: memberConfig, id, processes, relay } = channel.start;
   const config = { ...memberConfig, id, ownMember: memberConfig.id, processes };
-  const own = { ...(await openResources(memberConfig, channel)), dev: NO_DEV };
-  const { appliedFiles, diagnostics, telemetry, users } = own;
-  const { node } = await openCoordinator(config, own);
+  const resources = { ...(await openResources(memberConfig, channel)), dev: NO_DEV };
+  const { appliedFiles, diagnostics, telemetry, users } = resources;
+  const { node } = await openCoordinator(config, resources);
   let draining = false;
   const view = liveView(config, {
     access: () => ({ clients: config.tlsClients, users: users?.mark }),
@@ -226,7 +226,7 @@ export async function runWorker(terminated: AbortSignal): Promise<void> {
     node,
   });
   const member = { relay, canCoordinate: () => node.canCoordinate };
-  const api = await openApi(config, { node, view }, { ...own, member });
+  const api = await openApi(config, { node, view }, { ...resources, member });
   const stopRequested = channel.serve({
     api,
     appliedFiles,
@@ -298,7 +298,7 @@ async function openResources(
   const watching = { appliedFiles, clock: systemClock, telemetry, secret };
   const certificates = await certificatesOf(config, watching);
   if (channel === undefined) {
-    warnOfTransition(config, { secret, telemetry });
+    warnOfTransitionalSettings(config, { secret, telemetry });
     warnOfSharedAddresses(config, telemetry);
   }
   const users =
@@ -316,7 +316,7 @@ async function openResources(
 }
 
 /** Warns about settings that are meant only for a transition, because they weaken security if left on. */
-function warnOfTransition(
+function warnOfTransitionalSettings(
   { tlsOptional }: Config,
   { secret, telemetry }: Pick<ProcessResources, "secret" | "telemetry">,
 ): void {

@@ -15,13 +15,13 @@ export class ClientLoad {
   isServing: () => boolean = () => false;
   readonly #clock: Pick<Clock, "now">;
   #requests = 0;
-  #since: Instant;
+  #sampledAt: Instant;
   #wasServing = false;
   #isBusy = false;
 
   constructor(clock: Pick<Clock, "now">) {
     this.#clock = clock;
-    this.#since = clock.now();
+    this.#sampledAt = clock.now();
   }
 
   onRequest(count = 1): void {
@@ -36,16 +36,16 @@ export class ClientLoad {
   /** Samples are taken here, so that a request costs no clock reading and an idle node no timer. */
   checkBusy(): boolean {
     const now = this.#clock.now();
-    if (now - this.#since >= SAMPLE_MS) {
-      const [perSecond, isServing] = [
-        (1_000 * this.#requests) / (now - this.#since),
-        this.isServing(),
-      ];
-      this.#isBusy = perSecond >= BUSY_REQUESTS_PER_SECOND || (isServing && this.#wasServing);
-      this.#wasServing = isServing;
-      this.#requests = 0;
-      this.#since = now;
-    }
+    if (now - this.#sampledAt >= SAMPLE_MS) this.#sample(now);
     return this.#isBusy;
+  }
+
+  #sample(now: Instant): void {
+    const perSecond = (1_000 * this.#requests) / (now - this.#sampledAt);
+    const isServing = this.isServing();
+    this.#isBusy = perSecond >= BUSY_REQUESTS_PER_SECOND || (isServing && this.#wasServing);
+    this.#wasServing = isServing;
+    this.#requests = 0;
+    this.#sampledAt = now;
   }
 }

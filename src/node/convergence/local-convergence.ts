@@ -43,21 +43,11 @@ export class LocalConvergence {
     const { clock, self, treeExchange } = this.#modules;
     const { view } = treeExchange;
     const verifiedAtMs = this.#verifiedAtMs(view);
-    const repairedKeys = view.repairedKeysTotal - this.#repairedBeforeRequest;
-    const round = this.#requestedRound;
     return {
       node: self,
       ...this.#stateOf(view),
       verifiedAgoMs: verifiedAtMs === 0 ? null : Math.round(clock.wallMs() - verifiedAtMs),
-      repair:
-        round === undefined
-          ? null
-          : {
-              // Trees that are being rebuilt have yet to be compared, even if the round has ended.
-              running: view.completedRound < round || view.state === "building",
-              ...view.progress,
-              repairedKeys,
-            },
+      repair: this.#requestedRepairOf(view),
     };
   }
 
@@ -78,6 +68,16 @@ export class LocalConvergence {
     telemetry.log.info({}, "an operator requested a repair");
     this.#repairedBeforeRequest = treeExchange.view.repairedKeysTotal;
     this.#requestedRound = treeExchange.runNow();
+  }
+
+  #requestedRepairOf(view: ConvergenceView): MemberConvergence["repair"] {
+    if (this.#requestedRound === undefined) return null;
+    return {
+      // Trees that are being rebuilt have yet to be compared, even if the round has ended.
+      running: view.completedRound < this.#requestedRound || view.state === "building",
+      ...view.progress,
+      repairedKeys: view.repairedKeysTotal - this.#repairedBeforeRequest,
+    };
   }
 
   /**

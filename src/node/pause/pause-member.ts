@@ -53,13 +53,10 @@ export class PauseMember {
     return { kind: "ok", value: encodeMeta(EMPTY_BYTES, state) };
   }
 
-  async #apply({ action, bucket }: PauseRequest): Promise<DrainState> {
-    const { clusterConfig, intents, isInSync, pause, telemetry } = this.#modules;
-    // Only `close` and `reopen` name a bucket. Closing it for 0 ms reopens it.
-    if (bucket !== undefined) pause.close(bucket, action === "close" ? CLOSED_MS : 0);
-    else if (action === "resume") pause.end();
-    else if (pause.start())
-      telemetry.log.info({}, "writes to strong buckets are paused for a consistent backup");
+  async #apply(request: PauseRequest): Promise<DrainState> {
+    const { clusterConfig, intents, isInSync } = this.#modules;
+    this.#updatePause(request);
+    const { action, bucket } = request;
     if (action === "resume" || action === "reopen") return { isDrained: false, partitions: [] };
     const epoch = clusterConfig().layout.epoch.number;
     const inSync = Array.from({ length: PARTITION_COUNT }, (_, at) => at).filter(isInSync);
@@ -67,5 +64,24 @@ export class PauseMember {
     // A rebalance may have deleted an intent here, which does not end it.
     const hasMoved = clusterConfig().layout.epoch.number !== epoch;
     return { isDrained, partitions: hasMoved ? [] : inSync.filter(isInSync) };
+  }
+
+  #updatePause({ action, bucket }: PauseRequest): void {
+    const { pause, telemetry } = this.#modules;
+    switch (action) {
+      case "pause":
+        if (pause.start())
+          telemetry.log.info({}, "writes to strong buckets are paused for a consistent backup");
+        break;
+      case "resume":
+        pause.end();
+        break;
+      case "close":
+        pause.close(bucket, CLOSED_MS);
+        break;
+      case "reopen":
+        pause.close(bucket, 0);
+        break;
+    }
   }
 }

@@ -41,13 +41,10 @@ export function queryMembers<T>(
     if (release === undefined) return missing(peer, "it is unreachable");
     if (requires !== undefined && !isKnownTo(membership.nodeInfoOf(peer), requires.feature))
       return missing(peer, `it runs release ${release}, which does not ${requires.ability}`);
+    const { transport } = membership;
     const response = await requestPeer(
       { peer, request, deadline },
-      {
-        clock,
-        clusterConfig,
-        transport: membership.transport,
-      },
+      { clock, clusterConfig, transport },
     );
     if (response.kind !== "ok") return missing(peer, `it ${reasonText(response.reason)}`);
     try {
