@@ -16,7 +16,7 @@ import { type Admission, type AdmissionModules, checkLease } from "../admission/
 import { ConcurrencyLimit } from "../admission/concurrency-limit.ts";
 import type { ReadValuesModules } from "../batching/read-values.ts";
 import { propertiesOf } from "../target.ts";
-import { snapshotStart, canSnapshot, snapshotPage } from "./snapshot.ts";
+import { canContinueSnapshot, logEndCursor, snapshotCursor, snapshotPage } from "./snapshot.ts";
 import { ChangeValues } from "./change-values.ts";
 import type { WaitingSubscribers } from "./waiting-subscribers.ts";
 import {
@@ -135,7 +135,7 @@ export class ChangeFeed {
         since = result.cursor;
         if (!result.isCurrent) continue;
         // Up to date, so wait. The tailers poll the other members' logs, and notify this subscriber of changes there.
-        this.#tailers.wake(bucket);
+        this.#tailers.ensurePolling(bucket);
         // On a timeout, changes that the tailers have not polled yet are delivered with the client's next request.
         if (!(await notifications.wait(clock, leftMs))) return result;
         gatherMs = GATHER_MS;
@@ -177,21 +177,21 @@ export class ChangeFeed {
     });
   }
 
-  /** @param since the client's cursor; undefined to start with a snapshot, and `now` to skip the existing keys */
-  async #pageAfter(since: string | undefined, plan: ChangesPlan): Promise<ChangesPage> {
-    const isNow = since === "now";
-    if (since === undefined || isNow) {
-      const cursor = await snapshotStart({ plan, hasCopy: false, isNow }, this.#modules);
-      if (isNow) return { changes: [], cursor, isCurrent: true };
-      return { ...(await this.#firstPage(cursor, plan)), start: cursor };
+  /** @param token the client's cursor; undefined to start with a snapshot, and `now` to skip the existing keys */
+  async #pageAfter(token: string | undefined, plan: ChangesPlan): Promise<ChangesPage> {
+    if (token === "now") {
+      return { changes: [], cursor: await logEndCursor(plan, this.#modules), isCurrent: true };
+    }
+    if (token === undefined) {
+      const start = snapshotCursor(await logEndCursor(plan, this.#modules), { hasCopy: false });
+      return { ...(await this.#firstPage(start, plan)), start };
     }
     // If this cluster has taken the bucket over from another (a mirror's planned promotion), the cursor may come from
     // there. Its log positions mean nothing here, so the subscriber needs a new snapshot.
-    const handedOver = handedOverCursor(plan, since);
+    const handedOver = handedOverCursor(plan, token);
     if (handedOver !== undefined) return this.#restartSnapshot(handedOver, plan);
-    const cursor = parseCursor(plan, since);
-    // Unlike the parameter, these two `since` fields are not cursors. Each is the version of the cluster configuration
-    // that enabled the feed, so they differ if it has restarted, for example by being turned off and on again.
+    const cursor = parseCursor(plan, token);
+    // `since` is the configuration version that enabled the feed. It differs if, say, the feed was turned off and on.
     if (cursor.since !== plan.since)
       throw cursorTooOld("the bucket's change feed was interrupted after the cursor was issued");
     return this.resume(cursor, plan);
@@ -208,9 +208,9 @@ export class ChangeFeed {
     const { snapshot, members } = cursor;
     if (snapshot?.hasCopy === true) this.#checkTombstonesKept(cursor, plan);
     // Partitions have moved away from the members in the cursor, so the snapshot must restart.
-    if (snapshot !== undefined && !canSnapshot(cursor, plan))
+    if (snapshot !== undefined && !canContinueSnapshot(cursor, plan))
       return this.#restartSnapshot(cursor, plan);
-    const { page, unresponsive } = await this.#attempt(cursor, plan);
+    const { page, unresponsive } = await this.#tryPage(cursor, plan);
     if (page !== undefined) return page;
     // A snapshot that already uses every member would gain nothing from a restart.
     const canRestart = snapshot === undefined || plan.members.some((node) => !members.has(node));
@@ -227,31 +227,34 @@ export class ChangeFeed {
     // its keys after that snapshot began, and can only have missed later deletes.
     const { fence } = cursor.snapshot?.hasCopy === false ? cursor.snapshot : cursor;
     this.#checkTombstonesKept({ fence }, plan);
-    const restarted = await snapshotStart({ plan, hasCopy: true, isNow: false }, this.#modules);
-    // Check again, because the GC watermark may have risen during `snapshotStart`.
+    const restarted = snapshotCursor(await logEndCursor(plan, this.#modules), { hasCopy: true });
+    // Check again, because the GC watermark may have risen during that query.
     this.#checkTombstonesKept({ fence }, plan);
     return this.#firstPage({ ...restarted, fence }, plan);
   }
 
   async #firstPage(cursor: ChangeCursor, plan: ChangesPlan): Promise<ChangesPage> {
-    const { page, unresponsive } = await this.#attempt(cursor, plan);
+    const { page, unresponsive } = await this.#tryPage(cursor, plan);
     if (page === undefined) throw unavailable(unresponsive);
     return page;
   }
 
-  async #attempt(cursor: ChangeCursor, plan: ChangesPlan): Promise<PageAttempt> {
-    const { snapshot } = cursor;
-    // A mirror (replication to another cluster) needs full records, so it brings its own `readPage`.
-    const attempt = await (plan.readPage?.(cursor) ??
-      (snapshot === undefined
-        ? readLogs(cursor, plan, this.#modules)
-        : snapshotPage({ ...cursor, snapshot }, plan, this.#modules)));
+  async #tryPage(cursor: ChangeCursor, plan: ChangesPlan): Promise<PageAttempt> {
+    const attempt = await this.#readPage(cursor, plan);
     // Only a response from the member itself resets its timer. Say n1 is down, and only subscriber A needs it. If the
     // successful pages of other subscribers reset the timer, A would never reach `RESTART_MS_MAX` and its new snapshot.
     for (const node of attempt.queried) {
       if (!attempt.unresponsive.includes(node)) this.#unresponsiveSince.delete(node);
     }
     return attempt;
+  }
+
+  #readPage(cursor: ChangeCursor, plan: ChangesPlan): Promise<PageAttempt> {
+    // A mirror (replication to another cluster) needs full records, so it brings its own reader.
+    if (plan.readPage !== undefined) return plan.readPage(cursor);
+    const { snapshot } = cursor;
+    if (snapshot === undefined) return readLogs(cursor, plan, this.#modules);
+    return snapshotPage({ ...cursor, snapshot }, plan, this.#modules);
   }
 
   /** Notes when each member first failed to respond. Returns whether any of them may just be restarting. */

@@ -1,7 +1,7 @@
 import { compareBytes, EMPTY_BYTES, latin1Text } from "../../core/encoding/bytes.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import type { Key, NodeId } from "../../core/ids.ts";
-import type { ListResponse } from "../../core/messages/list.ts";
+import type { ListRequest, ListResponse } from "../../core/messages/list.ts";
 import {
   keyOfRecordKey,
   partitionOfRecordKey,
@@ -10,9 +10,6 @@ import {
   recordKey,
 } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { Replicas } from "../../ports/replicas.ts";
-import type { Deadline } from "../rounds/deadline.ts";
 import { queryMembers } from "./query-members.ts";
 import type { LogSlice } from "../../core/changes/log-slice.ts";
 import type { ReplicaVersions } from "../../core/changes/replica-versions.ts";
@@ -43,38 +40,9 @@ export async function collectVersions(
   },
 ): Promise<{ readonly replicaVersions: readonly ReplicaVersions[]; readonly clock: HlcTimestamp }> {
   const { responses, plan, modules } = args;
-  const { bucket, partitionSegments } = plan.feed;
-  const byKey = new Map<string, KeyVersions>();
-  // Order the keys by their index in their log: the first of every log, then the second, and so on. If the page is cut
-  // short later, the cursor then still advances in all logs.
-  const interleaved = [...slices]
-    .flatMap(([node, { entries }]) => entries.map((entry, rank) => ({ node, entry, rank })))
-    .toSorted((a, b) => a.rank - b.rank);
-  for (const { node, entry } of interleaved) {
-    const { key, metadata } = entry;
-    const id = latin1Text(key);
-    const versions = byKey.get(id) ?? {
-      key: recordKey(bucket, key, partitionSegments),
-      records: new Map(),
-    };
-    byKey.set(id, versions);
-    // Two reports are ignored: that of a previous owner of the partition, whose record may be stale, and `unknown`,
-    // which means that the member could not read its record.
-    const isReplica = plan.replicasOf(partitionOfRecordKey(versions.key)).list.includes(node);
-    if (isReplica && metadata !== "unknown") versions.records.set(node, metadata);
-  }
-  // Query the replicas that have not reported the key. `counts` is the set of partitions for which a member's response
-  // counts towards a quorum; elsewhere the member may be missing data, and is not queried.
-  const wanted = new Map<NodeId, RecordKey[]>();
-  for (const { key, records } of byKey.values()) {
-    const partition = partitionOfRecordKey(key);
-    for (const node of plan.replicasOf(partition).list) {
-      if (records.has(node) || responses.get(node)?.counts.has(partition) !== true) continue;
-      wanted.set(node, [...(wanted.get(node) ?? []), key]);
-    }
-  }
-  const { deadline } = plan;
-  const lookedUp = await lookUp(plan.feed, wanted, { ...modules, deadline });
+  const byKey = loggedVersions(slices, plan);
+  const unreported = unreportedKeys(byKey.values(), responses, plan);
+  const lookedUp = await lookUp(unreported, plan, modules);
   for (const [node, records] of lookedUp.records) {
     for (const [id, metadata] of records) byKey.get(id)?.records.set(node, metadata);
   }
@@ -88,6 +56,53 @@ export async function collectVersions(
   };
 }
 
+/**
+ * The metadata that came with the log entries, by key as text. The first key of every log comes first, then the second,
+ * and so on. If the page is cut short later, the cursor then still advances in all logs.
+ */
+function loggedVersions(
+  slices: ReadonlyMap<NodeId, LogSlice>,
+  { feed: { bucket, partitionSegments }, replicasOf }: ChangesPlan,
+): ReadonlyMap<string, KeyVersions> {
+  const byKey = new Map<string, KeyVersions>();
+  const interleaved = [...slices]
+    .flatMap(([node, { entries }]) => entries.map((entry, rank) => ({ node, entry, rank })))
+    .toSorted((a, b) => a.rank - b.rank);
+  for (const { node, entry } of interleaved) {
+    const { key, metadata } = entry;
+    const id = latin1Text(key);
+    const versions = byKey.get(id) ?? {
+      key: recordKey(bucket, key, partitionSegments),
+      records: new Map(),
+    };
+    byKey.set(id, versions);
+    // Two reports are ignored: that of a previous owner of the partition, whose record may be stale, and `unknown`,
+    // which means that the member could not read its record.
+    const isReplica = replicasOf(partitionOfRecordKey(versions.key)).list.includes(node);
+    if (isReplica && metadata !== "unknown") versions.records.set(node, metadata);
+  }
+  return byKey;
+}
+
+/** For each replica, the keys that it has not reported, and must be queried for. */
+function unreportedKeys(
+  logged: Iterable<KeyVersions>,
+  responses: ReadonlyMap<NodeId, LogResponse>,
+  { replicasOf }: ChangesPlan,
+): ReadonlyMap<NodeId, readonly RecordKey[]> {
+  const unreported = new Map<NodeId, RecordKey[]>();
+  for (const { key, records } of logged) {
+    const partition = partitionOfRecordKey(key);
+    for (const node of replicasOf(partition).list) {
+      // A member that does not count towards this partition's quorum may be missing data, and is not queried.
+      const countsInQuorum = responses.get(node)?.counts.has(partition) === true;
+      if (records.has(node) || !countsInQuorum) continue;
+      unreported.set(node, [...(unreported.get(node) ?? []), key]);
+    }
+  }
+  return unreported;
+}
+
 interface LookedUp {
   /** Record metadata by node and key, for the keys that the node's response covers; undefined: it has no record. */
   readonly records: ReadonlyMap<NodeId, ReadonlyMap<string, KvRecord | undefined>>;
@@ -96,38 +111,42 @@ interface LookedUp {
 
 /** Queries the given nodes for the record metadata of specific keys. */
 async function lookUp(
-  { bucket, partitionSegments }: PlacedBucket,
   wanted: ReadonlyMap<NodeId, readonly RecordKey[]>,
-  modules: { readonly clock: Clock; readonly deadline: Deadline; readonly replicas: Replicas },
+  { feed, deadline }: ChangesPlan,
+  modules: ChangesModules,
 ): Promise<LookedUp> {
-  const keysOf = new Map(
-    [...wanted].map(([node, keys]) => [node, keys.map(keyOfRecordKey).toSorted(compareBytes)]),
-  );
+  const keysOf = (node: NodeId): readonly RecordKey[] => wanted.get(node) ?? [];
   const responses = await queryMembers<ListResponse>(
     {
       nodes: [...wanted.keys()],
-      deadline: modules.deadline,
-      send: (replica, node, onResponse) => {
-        const keys = keysOf.get(node) ?? [];
-        const partitions = [...new Set((wanted.get(node) ?? []).map(partitionOfRecordKey))];
-        const range = { bucket, partitionSegments, prefix: EMPTY_BYTES, after: undefined };
-        // `withRecent` would add each record's recent write ids, which the feed does not need.
-        const request = { range, keys, entriesMax: keys.length, withRecent: false };
-        // A list request names its partitions in ascending order.
-        const ascending = partitions.toSorted((a, b) => a - b);
-        replica.list({ ...request, partitions: ascending }, modules.deadline.at, onResponse);
-      },
+      deadline,
+      send: (replica, node, onResponse) =>
+        replica.list(lookUpRequest(feed, keysOf(node)), deadline.at, onResponse),
       // Any slow member may be skipped after a short wait: a key with too few responses falls back to a quorum read.
       isEnough: () => true,
     },
     modules,
   );
+  const records = new Map<NodeId, ReadonlyMap<string, KvRecord | undefined>>();
+  for (const [node, response] of responses) {
+    records.set(node, listingOf(response, keysOf(node).map(keyOfRecordKey)));
+  }
   const readings = [...responses.values()].map(({ clock }) => clock);
+  return { records, clock: Math.max(NO_TIMESTAMP, ...readings) as HlcTimestamp };
+}
+
+/** A list request for exactly these keys. It names keys and partitions in ascending order. */
+function lookUpRequest(
+  { bucket, partitionSegments }: PlacedBucket,
+  keys: readonly RecordKey[],
+): ListRequest {
   return {
-    records: new Map(
-      [...responses].map(([node, response]) => [node, listingOf(response, keysOf.get(node) ?? [])]),
-    ),
-    clock: Math.max(NO_TIMESTAMP, ...readings) as HlcTimestamp,
+    range: { bucket, partitionSegments, prefix: EMPTY_BYTES, after: undefined },
+    keys: keys.map(keyOfRecordKey).toSorted(compareBytes),
+    entriesMax: keys.length,
+    // The feed does not need each record's recent write ids.
+    withRecent: false,
+    partitions: [...new Set(keys.map(partitionOfRecordKey))].toSorted((a, b) => a - b),
   };
 }
 

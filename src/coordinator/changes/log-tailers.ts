@@ -34,7 +34,7 @@ export class LogTailers {
   }
 
   /** Starts polling, if necessary, when a subscriber waits for a change in the bucket. */
-  wake(bucket: BucketName): void {
+  ensurePolling(bucket: BucketName): void {
     if (this.#running.has(bucket)) return;
     this.#running.add(bucket);
     void this.#run(bucket).finally(() => this.#running.delete(bucket));

@@ -92,11 +92,11 @@ export async function readLogs(
  * cursor counts for none: its response has no `through`, the position after its entries.
  */
 export function coverageOf(responses: ReadonlyMap<NodeId, LogResponse>): Coverage {
-  return new Map(
-    [...responses].flatMap(([node, { counts, through }]) =>
-      through === undefined ? [] : [[node, counts] as const],
-    ),
-  );
+  const coverage = new Map<NodeId, ReadonlySet<number>>();
+  for (const [node, { counts, through }] of responses) {
+    if (through !== undefined) coverage.set(node, counts);
+  }
+  return coverage;
 }
 
 /**

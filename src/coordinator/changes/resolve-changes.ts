@@ -65,23 +65,13 @@ interface ResolvedChanges {
  */
 export async function resolveChanges(
   replicaVersions: readonly ReplicaVersions[],
-  { replicasOf, now, mirror, until }: ResolvePlan,
+  plan: ResolvePlan,
   readAndRepair: ReadAndRepair,
 ): Promise<ResolvedChanges> {
+  const { replicasOf, now, until } = plan;
   const changes = new Map<RecordKey, Change>();
   const unresolved = new Map<RecordKey, KvError>();
-  const toRead: (ReplicaVersions & { readonly holders: number })[] = [];
-  const changeOf = ({ key }: ReplicaVersions, record: KvRecord | undefined): Change => {
-    const { version, expired, siblings } = viewOf(record, now);
-    return {
-      key: keyOfRecordKey(key),
-      version: version && withoutValue(version),
-      // A `strong` value with a TTL (a lease) expires only when its tombstone is written. A read-only mirror cannot
-      // write that, so there the clock ends it.
-      expired: expired || hidesExpiredLease(mirror, record, now),
-      siblings: siblings.map(withoutValue),
-    };
-  };
+  const toRead: { readonly versions: ReplicaVersions; readonly holders: number }[] = [];
   for (const versions of replicaVersions) {
     // How many replicas must store a version for every later read to see it.
     const holders = holdersNeeded(replicasOf(partitionOfRecordKey(versions.key)));
@@ -89,11 +79,11 @@ export async function resolveChanges(
     // The reported metadata suffices if `holders` replicas agree on it, unless two siblings have the same write id:
     // only their values tell a retry from a client that reused the id for another write.
     const isKnown = isStable(versions, holders, now) && !needsValues(merged, now);
-    if (isKnown) changes.set(versions.key, changeOf(versions, merged));
-    else toRead.push({ ...versions, holders });
+    if (isKnown) changes.set(versions.key, changeOf(versions.key, merged, plan));
+    else toRead.push({ versions, holders });
   }
-  const read = async (versions: (typeof toRead)[number]): Promise<void> => {
-    const { key, holders, records } = versions;
+  const read = async (versions: ReplicaVersions, holders: number): Promise<void> => {
+    const { key, records } = versions;
     try {
       // Read from as many replicas as have reported. A read from only R of them might miss the one with the newest
       // version, or return a version that too few replicas store.
@@ -105,7 +95,7 @@ export async function resolveChanges(
           "a newer version exists on a replica that could not be read",
         );
       }
-      changes.set(key, changeOf(versions, found));
+      changes.set(key, changeOf(key, found, plan));
     } catch (error) {
       if (!(error instanceof KvError)) throw error;
       unresolved.set(key, error);
@@ -114,8 +104,24 @@ export async function resolveChanges(
   // The workers share one iterator, so each key is read once.
   const rest = toRead.values();
   const work = async (): Promise<void> => {
-    for (const versions of rest) await read(versions);
+    for (const { versions, holders } of rest) await read(versions, holders);
   };
   await Promise.all(Array.from({ length: Math.min(READS_MAX, toRead.length) }, work));
   return { changes: replicaVersions.flatMap(({ key }) => changes.get(key) ?? []), unresolved };
+}
+
+function changeOf(
+  key: RecordKey,
+  record: KvRecord | undefined,
+  { now, mirror }: ResolvePlan,
+): Change {
+  const { version, expired, siblings } = viewOf(record, now);
+  return {
+    key: keyOfRecordKey(key),
+    version: version && withoutValue(version),
+    // A `strong` value with a TTL (a lease) expires only when its tombstone is written. A read-only mirror cannot
+    // write that, so there the clock ends it.
+    expired: expired || hidesExpiredLease(mirror, record, now),
+    siblings: siblings.map(withoutValue),
+  };
 }

@@ -6,7 +6,7 @@ import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
 import { LIST_ENTRIES_MAX, mergePages, type OrderedPage } from "../../core/listing/merge-pages.ts";
 import { replicaGroups, type ReplicaGroup } from "../../core/listing/replica-groups.ts";
-import type { LogResponse } from "../../core/messages/changes.ts";
+import type { LogPosition, LogResponse } from "../../core/messages/changes.ts";
 import type { ListResponse } from "../../core/messages/list.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import { recordKey } from "../../core/record-key.ts";
@@ -45,20 +45,16 @@ const REQUERIES_MAX = 4;
 const STRAGGLER_MS = 1_000;
 
 /**
- * Creates the cursor for the start of a snapshot or, with `isNow`, for future changes only. `hasCopy`: the subscriber
- * already has keys of the bucket, so the snapshot must include tombstones.
+ * A cursor at the end of the members' logs, which yields only future changes.
  *
  * A cursor's `fence` is the timestamp up to which the subscriber needs no more changes. It is not the write fence of
  * tombstone GC. A member without a position starts from it, and the cursor expires once tombstones above it may have
- * been collected. All replicas agree up to the GC watermark, so a complete snapshot has delivered everything up to the
- * watermark at its start. That is kept in `snapshot.fence`, and becomes the cursor's fence after the last page.
- *
- * A cursor's `since` is the version of the cluster configuration that enabled the feed.
+ * been collected. A cursor's `since` is the version of the cluster configuration that enabled the feed.
  *
  * @throws KvError `read-unavailable`
  */
-export async function snapshotStart(
-  { plan, hasCopy, isNow }: { readonly plan: ChangesPlan; hasCopy: boolean; isNow: boolean },
+export async function logEndCursor(
+  plan: ChangesPlan,
   modules: ChangesModules,
 ): Promise<ChangeCursor> {
   const { feed, since, members: nodes, replicasOf, deadline } = plan;
@@ -82,18 +78,34 @@ export async function snapshotStart(
   if (uncovered.length > 0) throw tooFew(uncovered.length);
   const watermarks = [...responses.values()].map(({ clusterWatermark }) => clusterWatermark);
   const fence = Math.max(ownWatermark, ...watermarks) as HlcTimestamp;
-  // A position is valid only in the log of that data directory. Here `through` is an entry number, not a key.
-  const members = new Map(
-    [...responses].flatMap(([node, { directory, through }]) =>
-      through === undefined ? [] : [[node, { directory, number: through }] as const],
-    ),
-  );
-  if (isNow) return { since, fence, members };
+  const members = new Map<NodeId, LogPosition>();
+  // Here `through` is an entry number, not a key. It is valid only in the log of that data directory.
+  for (const [node, { directory, through }] of responses) {
+    if (through !== undefined) members.set(node, { directory, number: through });
+  }
+  return { since, fence, members };
+}
+
+/**
+ * Turns a {@link logEndCursor} into the cursor of a snapshot's first page.
+ *
+ * All replicas agree up to the GC watermark, so a complete snapshot has delivered everything up to the watermark at its
+ * start. That is kept in `snapshot.fence`, and becomes the cursor's fence after the last page.
+ *
+ * @param hasCopy the subscriber already has keys of the bucket, so the snapshot must include tombstones
+ */
+export function snapshotCursor(
+  { since, fence, members }: ChangeCursor,
+  { hasCopy }: Pick<SnapshotProgress, "hasCopy">,
+): ChangeCursor {
   return { since, fence: NO_TIMESTAMP, members, snapshot: { fence, after: undefined, hasCopy } };
 }
 
 /** Whether the members in the cursor are still enough for every partition. */
-export function canSnapshot({ members }: ChangeCursor, { replicasOf }: ChangesPlan): boolean {
+export function canContinueSnapshot(
+  { members }: ChangeCursor,
+  { replicasOf }: ChangesPlan,
+): boolean {
   const everywhere = new Set(Array.from({ length: PARTITION_COUNT }, (_, at) => at));
   const coverage = new Map([...members.keys()].map((node) => [node, everywhere] as const));
   return uncoveredPartitions(replicasOf, coverage).length === 0;
@@ -141,20 +153,21 @@ export async function snapshotPage(
     if (snapshot.hasCopy) return true;
     return merged !== undefined && isLive(merged, now) && !hidesExpiredLease(mirror, merged, now);
   };
-  const { changes: all, unresolved } = await resolveChanges(
+  const { changes: resolved, unresolved } = await resolveChanges(
     replicaVersions.filter(isWanted),
     { replicasOf, now, mirror, until: readsUntil(plan.deadline, modules.clock) },
     modules.readAndRepair,
   );
   const [failure] = unresolved.values();
   if (failure !== undefined) throw failure;
-  const changes = await plan.addValues(all);
+  const changes = await plan.addValues(resolved);
   // After an empty page, `after` would be undefined, which ends the snapshot and skips the remaining keys.
-  assert(changes.length > 0 || all.length === 0, "a page has room for its first change");
-  // The next page starts after the earliest cut: by the size of the values, by `limit`, or by the end of the shortest
-  // response (`through`, which is undefined if all of them have reached the last key).
-  const lastListed = listed.length < entries.length ? listed.at(-1)?.key : through;
-  const after = changes.length < all.length ? changes.at(-1)?.key : lastListed;
+  assert(changes.length > 0 || resolved.length === 0, "a page has room for its first change");
+  // The next page starts after the earliest of three cuts: the end of the shortest response (undefined if all have
+  // reached the last key), `limit`, and the size of the values.
+  let after = through;
+  if (listed.length < entries.length) after = listed.at(-1)?.key;
+  if (changes.length < resolved.length) after = changes.at(-1)?.key;
   const isLastPage = after === undefined;
   const page = {
     changes,
@@ -240,10 +253,7 @@ async function queryGroup(
     entries: entries.map(({ key, values }) => ({
       key,
       // One element per response: a replica that did not list the key has no record of it.
-      value: [
-        ...values,
-        ...Array.from({ length: responses.size - values.length }, () => undefined),
-      ],
+      value: Array.from({ length: responses.size }, (_, at) => values[at]),
     })),
     ended: through === undefined,
     through,

@@ -28,6 +28,17 @@ interface LogPage {
   readonly readLogs: (positions: ReadonlyMap<NodeId, LogPosition>) => Promise<Logs>;
 }
 
+/** A record that the peer may already have. */
+interface Candidate {
+  readonly keyed: KeyedRecord;
+  /** The key as text. */
+  readonly name: string;
+  readonly partition: number;
+  /** The replicas that store exactly this record, and have not logged its key in the entries read so far. */
+  witnesses: readonly NodeId[];
+  readonly witnessesNeeded: number;
+}
+
 /**
  * Finds the records of a page that the peer already has. A replica also logs the keys that it copies in a rebalance or
  * a resync, so without this check the mirror would send all of that replica's partitions again. For example, n4 joins,
@@ -52,46 +63,66 @@ export async function deliveredRecords(
 ): Promise<ReadonlySet<KeyedRecord>> {
   const until = clock.now() + LOOKAHEAD_MS_MAX;
   const delivered = new Set<KeyedRecord>();
-  let candidates = records.map((each) => {
-    const partition = partitionOfRecordKey(each.key);
-    const replicas = replicasOf(partition);
-    // The replicas that are copying a partition come last.
-    const witnesses = replicas.list.slice(0, replicas.n).filter((node) => {
-      const record = stored.get(each.key)?.get(node);
-      return record !== undefined && equalBytes(record.bytes, each.record.bytes);
-    });
-    // At least a majority. The `extra` replicas, which are copying, were excluded above.
-    const needed = membersNeeded(replicas) - replicas.extra;
-    return { each, name: latin1Text(keyOfRecordKey(each.key)), partition, witnesses, needed };
-  });
+  let candidates = records.map((keyed) => candidateOf(keyed, stored.get(keyed.key), replicasOf));
   // Read on in the logs. Each page can only remove witnesses, until enough of them have reached their end.
-  for (let pages = 0, logs = firstLogs; ; pages++) {
-    const positions = new Map<NodeId, LogPosition>();
-    const names = new Map<NodeId, ReadonlySet<string>>();
-    for (const [node, { directory, entries, through }] of logs) {
-      if (through === undefined || directory !== firstLogs.get(node)?.directory) continue;
-      positions.set(node, { directory, number: through });
-      names.set(node, new Set(entries.map(({ key }) => latin1Text(key))));
-    }
+  let logs = firstLogs;
+  for (let pages = 0; ; pages++) {
+    const { positions, names } = usableLogs(logs, firstLogs);
+    const undecided: Candidate[] = [];
     for (const candidate of candidates) {
+      const { keyed, name, partition, witnessesNeeded } = candidate;
       candidate.witnesses = candidate.witnesses.filter(
-        (node) =>
-          names.get(node)?.has(candidate.name) === false &&
-          logs.get(node)?.counts.has(candidate.partition),
+        (node) => names.get(node)?.has(name) === false && logs.get(node)?.counts.has(partition),
       );
-      const ended = candidate.witnesses.filter((node) => logs.get(node)?.ended);
+      const atEnd = candidate.witnesses.filter((node) => logs.get(node)?.ended);
       // The first page of the logs was read before the records, so its end proves nothing.
-      if (pages > 0 && ended.length >= candidate.needed) delivered.add(candidate.each);
+      if (pages > 0 && atEnd.length >= witnessesNeeded) delivered.add(keyed);
+      else if (candidate.witnesses.length >= witnessesNeeded) undecided.push(candidate);
     }
-    candidates = candidates.filter(
-      (candidate) =>
-        candidate.witnesses.length >= candidate.needed && !delivered.has(candidate.each),
-    );
+    candidates = undecided;
+    if (candidates.length === 0) return delivered;
     // One further page of the logs is always read. More are read only while over half of the records may be left out.
-    const isWorthwhile =
-      candidates.length > 0 &&
-      (pages === 0 || candidates.length + delivered.size > records.length / 2);
+    const isWorthwhile = pages === 0 || candidates.length + delivered.size > records.length / 2;
     if (!isWorthwhile || pages === LOOKAHEAD_PAGES_MAX || clock.now() > until) return delivered;
     logs = await readLogs(positions);
   }
+}
+
+function candidateOf(
+  keyed: KeyedRecord,
+  stored: ReplicaRecords | undefined,
+  replicasOf: ChangesPlan["replicasOf"],
+): Candidate {
+  const partition = partitionOfRecordKey(keyed.key);
+  const replicas = replicasOf(partition);
+  // The `extra` replicas, which are still copying the partition, come last. They are neither witnesses nor needed.
+  const witnesses = replicas.list.slice(0, replicas.n).filter((node) => {
+    const record = stored?.get(node);
+    return record !== undefined && equalBytes(record.bytes, keyed.record.bytes);
+  });
+  // At least a majority.
+  const witnessesNeeded = membersNeeded(replicas) - replicas.extra;
+  const name = latin1Text(keyOfRecordKey(keyed.key));
+  return { keyed, name, partition, witnesses, witnessesNeeded };
+}
+
+/**
+ * The key names in each log, and the position after them. It omits a log that does not reach back to the requested
+ * position, or whose data directory has changed since the first page.
+ */
+function usableLogs(
+  logs: Logs,
+  firstLogs: Logs,
+): {
+  positions: ReadonlyMap<NodeId, LogPosition>;
+  names: ReadonlyMap<NodeId, ReadonlySet<string>>;
+} {
+  const positions = new Map<NodeId, LogPosition>();
+  const names = new Map<NodeId, ReadonlySet<string>>();
+  for (const [node, { directory, entries, through }] of logs) {
+    if (through === undefined || directory !== firstLogs.get(node)?.directory) continue;
+    positions.set(node, { directory, number: through });
+    names.set(node, new Set(entries.map(({ key }) => latin1Text(key))));
+  }
+  return { positions, names };
 }

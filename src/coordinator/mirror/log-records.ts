@@ -10,12 +10,14 @@ import type { KeyedRecord } from "../../core/mirror/site-messages.ts";
 import { keyOfRecordKey, recordKey, type RecordKey } from "../../core/record-key.ts";
 import type { ChangesModules, ChangesPlan, PageAttempt } from "../changes/plan.ts";
 import { coverageOf, positionsAfter, requestLogs } from "../changes/read-logs.ts";
-import { snapshotStart } from "../changes/snapshot.ts";
+import { logEndCursor } from "../changes/snapshot.ts";
 import { deliveredRecords, type Logs } from "./delivered-records.ts";
 import { readRecords, type ReplicaRecords } from "./read-records.ts";
 
 /** How long to wait for a slow member. One that is skipped falls behind, and its keys are later sent a second time. */
 const STRAGGLER_MS = 1_000;
+
+type KeysByMember = ReadonlyMap<NodeId, ReadonlySet<string>>;
 
 /**
  * Builds a page for the other site of a mirror from the members' change logs, and appends its records to `records`.
@@ -46,20 +48,18 @@ export async function readLogRecords(
   const responses = await requestNames(cursor, plan, modules);
   const unresponsive = queried.filter((node) => !responses.has(node));
   const coverage = coverageOf(responses);
-  if (uncoveredPartitions(replicasOf, coverage).length > 0)
-    return { page: undefined, queried, unresponsive };
+  const noPage = { page: undefined, queried, unresponsive };
+  if (uncoveredPartitions(replicasOf, coverage).length > 0) return noPage;
   const uncovered = uncoveredPartitions(completeQuorums, coverage);
-  const haveEnoughResponded = uncovered
-    .map(completeQuorums)
-    .every((set) => set.list.filter((node) => responses.has(node)).length >= membersNeeded(set));
-  // Enough members respond, but their logs do not cover every partition. If they can start a snapshot, the cursor is to
-  // blame, and no page from it would ever be current. So return none: the caller's snapshot gives new positions.
-  if (
-    uncovered.length > 0 &&
-    haveEnoughResponded &&
-    (await canStartSnapshot(plan, completeQuorums, modules))
-  )
-    return { page: undefined, queried, unresponsive };
+  const hasQuorumResponded = (partition: number): boolean => {
+    const replicas = completeQuorums(partition);
+    return replicas.list.filter((node) => responses.has(node)).length >= membersNeeded(replicas);
+  };
+  if (uncovered.length > 0 && uncovered.every(hasQuorumResponded)) {
+    // Enough members respond, but their logs do not cover every partition. If they can start a snapshot, the cursor is
+    // to blame, and no page from it would ever be current. So return none: the caller's snapshot gives new positions.
+    if (await canStartSnapshot(plan, completeQuorums, modules)) return noPage;
+  }
 
   const { consumed, unreadable } = await readEntries(cursor, responses, plan, records, modules);
   // `isAtEnd`: the logs of `replicasOf` have been read to the end. `isCurrent`: so have those of `completeQuorums`.
@@ -139,11 +139,7 @@ async function canStartSnapshot(
   modules: ChangesModules,
 ): Promise<boolean> {
   try {
-    // Only a probe, which throws if it finds no quorum. `hasCopy` and `isNow` shape only the discarded cursor.
-    await snapshotStart(
-      { plan: { ...plan, replicasOf: completeQuorums }, hasCopy: true, isNow: true },
-      modules,
-    );
+    await logEndCursor({ ...plan, replicasOf: completeQuorums }, modules);
     return true;
   } catch (error) {
     if (hasCode(error, "read-unavailable")) return false;
@@ -164,54 +160,31 @@ async function readEntries(
   records: KeyedRecord[],
   modules: ChangesModules,
 ): Promise<{ consumed: ReadonlyMap<NodeId, LogSlice>; unreadable: Iterable<NodeId> }> {
-  const { bucket, partitionSegments } = plan.feed;
+  // Both hold keys as text: those handed to `readRecords`, in order, and those that each member could not read.
   const requested = new Set<string>();
   const unreadable = new Map<NodeId, Set<string>>();
-  const onUnreadable = (node: NodeId, key: RecordKey): void =>
-    void unreadable.set(node, (unreadable.get(node) ?? new Set<string>()).add(idOf(key)));
-
-  // Interleaves the logs, so that a truncated page advances in all of them.
-  function* keys(): Generator<RecordKey> {
-    const longest = Math.max(...[...responses.values()].map(({ entries }) => entries.length));
-    for (let rank = 0; rank < longest; rank++) {
-      for (const [node, { entries }] of responses) {
-        const key = entries[rank]?.key;
-        if (key === undefined || unreadable.has(node) || requested.has(latin1Text(key))) continue;
-        requested.add(latin1Text(key));
-        yield recordKey(bucket, key, partitionSegments);
-      }
-    }
-  }
-
-  const first = records.length;
-  // Each replica's record of each key. If a majority store it and have not logged it since the cursor, it is unchanged
-  // and was logged only by a rebalance or a resync. `deliveredRecords` finds those.
   const stored = new Map<RecordKey, ReplicaRecords>();
+  const onRead = (key: RecordKey, byReplica: ReplicaRecords): void => {
+    stored.set(key, byReplica);
+  };
+  const onUnreadable = (node: NodeId, key: RecordKey): void => {
+    unreadable.set(node, (unreadable.get(node) ?? new Set<string>()).add(idOf(key)));
+  };
+  // The new records are appended first, because the earlier ones count towards the size limit of `readRecords`.
+  const earlier = records.length;
   const count = await readRecords(
-    keys(),
-    { ...plan, queried: [...responses.keys()], onRead: stored.set.bind(stored), onUnreadable },
+    interleavedKeys(responses, plan, { requested, unreadable }),
+    { ...plan, queried: [...responses.keys()], onRead, onUnreadable },
     records,
     modules,
   );
+  let candidates = records.splice(earlier);
+
   // `readRecords` may take more keys from the generator than it reads. It has read the first `count`.
   const read = new Set([...requested].slice(0, count));
-  const consumed = new Map<NodeId, LogSlice>();
-  for (const [node, { entries, through, ended }] of responses) {
-    const isUnsent = (id: string): boolean =>
-      !read.has(id) || unreadable.get(node)?.has(id) === true;
-    if (through !== undefined)
-      consumed.set(node, sliceBefore({ entries, through, ended }, { has: isUnsent }));
-  }
-  if (unreadable.size > 0) {
-    // Keep only the keys that the cursor passes in some log. If n1's log is a, b, c and n1 cannot read b, its position
-    // stays before b. Without this filter, c would be sent with every page until b is repaired.
-    const consumedKeys = new Set(
-      [...consumed.values()].flatMap(({ entries }) => entries.map(({ key }) => latin1Text(key))),
-    );
-    records.push(...records.splice(first).filter(({ key }) => consumedKeys.has(idOf(key))));
-  }
-  // Take this page's records out again, and put back only those that the peer does not have.
-  const candidates = records.splice(first);
+  const consumed = consumedSlices(responses, { read, unreadable });
+  if (unreadable.size > 0) candidates = withinSlices(candidates, consumed);
+
   const readLogs = (members: ChangeCursor["members"]): Promise<Logs> =>
     requestNames(
       { ...cursor, members },
@@ -226,6 +199,55 @@ async function readEntries(
   );
   for (const each of candidates) if (!alreadySent.has(each)) records.push(each);
   return { consumed, unreadable: unreadable.keys() };
+}
+
+/**
+ * Yields the first key of every log, then the second, and so on, so that a truncated page advances in all logs. It adds
+ * each key to `requested`, and stops taking keys from a member once that appears in `unreadable`.
+ */
+function* interleavedKeys(
+  logs: Logs,
+  { feed: { bucket, partitionSegments } }: ChangesPlan,
+  { requested, unreadable }: { requested: Set<string>; unreadable: KeysByMember },
+): Generator<RecordKey> {
+  const longest = Math.max(...[...logs.values()].map(({ entries }) => entries.length));
+  for (let rank = 0; rank < longest; rank++) {
+    for (const [node, { entries }] of logs) {
+      const key = entries[rank]?.key;
+      if (key === undefined || unreadable.has(node) || requested.has(latin1Text(key))) continue;
+      requested.add(latin1Text(key));
+      yield recordKey(bucket, key, partitionSegments);
+    }
+  }
+}
+
+/** Cuts each log before its first key that was not read at all, or that its own member could not read. */
+function consumedSlices(
+  logs: Logs,
+  { read, unreadable }: { read: ReadonlySet<string>; unreadable: KeysByMember },
+): ReadonlyMap<NodeId, LogSlice> {
+  const consumed = new Map<NodeId, LogSlice>();
+  for (const [node, { entries, through, ended }] of logs) {
+    if (through === undefined) continue;
+    const isUnsent = (id: string): boolean =>
+      !read.has(id) || unreadable.get(node)?.has(id) === true;
+    consumed.set(node, sliceBefore({ entries, through, ended }, { has: isUnsent }));
+  }
+  return consumed;
+}
+
+/**
+ * The records whose keys the cursor passes in some log. If n1's log is a, b, c and n1 cannot read b, its position stays
+ * before b. Without this filter, c would be sent with every page until b is repaired.
+ */
+function withinSlices(
+  records: readonly KeyedRecord[],
+  slices: ReadonlyMap<NodeId, LogSlice>,
+): KeyedRecord[] {
+  const ids = new Set(
+    [...slices.values()].flatMap(({ entries }) => entries.map(({ key }) => latin1Text(key))),
+  );
+  return records.filter(({ key }) => ids.has(idOf(key)));
 }
 
 function idOf(key: RecordKey): string {

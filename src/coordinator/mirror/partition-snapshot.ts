@@ -11,7 +11,7 @@ import type { Instant } from "../../ports/clock.ts";
 import type { ChangesModules, ChangesPlan, PageAttempt } from "../changes/plan.ts";
 import { queryMembers } from "../changes/query-members.ts";
 import { resolveRecords } from "./read-records.ts";
-import { canSnapshot } from "../changes/snapshot.ts";
+import { canContinueSnapshot } from "../changes/snapshot.ts";
 
 /** How long to wait for a slow member. Skipping it drops it from the cursor, which may cause another snapshot later. */
 const STRAGGLER_MS = 2_000;
@@ -61,13 +61,11 @@ export async function partitionSnapshotPage(
   );
   const unresponsive = queried.filter((node) => !responses.has(node));
   const members = new Map([...cursor.members].filter(([node]) => !unresponsive.includes(node)));
-  // Even with a quorum for this partition, dropping a member may leave another partition without one (`canSnapshot`).
-  // The snapshot would then have to restart, so it is cheaper to fail this page and wait for the member.
-  if (
-    responses.size < membersNeeded(replicas) ||
-    (unresponsive.length > 0 && !canSnapshot({ ...cursor, members }, plan))
-  )
-    return { queried, unresponsive, page: undefined };
+  const noPage = { queried, unresponsive, page: undefined };
+  if (responses.size < membersNeeded(replicas)) return noPage;
+  // Even with a quorum for this partition, dropping a member may leave another partition without one. The snapshot
+  // would then have to restart, so it is cheaper to fail this page and wait for the member.
+  if (unresponsive.length > 0 && !canContinueSnapshot({ ...cursor, members }, plan)) return noPage;
   const { entries, through } = mergePages(
     [...responses.values()].map((page) => ({
       ended: page.ended,

@@ -57,43 +57,18 @@ export async function readRecords(
   records: KeyedRecord[],
   modules: ChangesModules,
 ): Promise<number> {
-  const { clock, replicas } = modules;
+  const { clock } = modules;
   const until = clock.now() + PAGE_MS_MAX;
-  let [count, bytes] = [0, sizeOf(records)];
+  let count = 0;
+  let bytes = sizeOf(records);
   let group: KeyRead[] = [];
   while (count === 0 || (bytes < PAGE_BYTES_MAX && clock.now() < until)) {
     if (group.length === 0) group = await readGroup(keys, plan, modules);
     if (group.length === 0) break;
-    // A replica returns only a digest for a large record. Fetch a few of those singly, and leave the rest of the group
-    // for the next turn of the loop, which checks the size of the page again.
-    const large = group.filter(({ responses }) => [...responses.values()].some(isDigest));
-    const firstDeferred = large[LARGE_KEYS_MAX];
-    const reads = group.splice(
-      0,
-      firstDeferred === undefined ? group.length : group.indexOf(firstDeferred),
-    );
-    const singles = large.slice(0, LARGE_KEYS_MAX).flatMap(({ key, responses }) =>
-      [...responses]
-        .filter(([, found]) => isDigest(found))
-        .map(async ([node]) => {
-          responses.set(
-            node,
-            await withTimeout<ReadResponse>(clock, (deadline, respond) =>
-              replicas.of(node).read(key, deadline, respond),
-            ),
-          );
-        }),
-    );
-    await Promise.all(singles);
-    const versions = reads.map(({ key, responses }) => {
-      const stored: ReplicaRecords = new Map();
-      for (const [node, found] of responses) {
-        if (found.kind === "ok" && "record" in found.value) stored.set(node, found.value.record);
-        else plan.onUnreadable?.(node, key);
-      }
-      plan.onRead?.(key, stored);
-      return { key, records: [...stored.values()] };
-    });
+    // Take only a few large records at a time, so that the size of the page is checked again in between.
+    const reads = group.splice(0, countWithinLargeLimit(group));
+    await Promise.all(fetchLargeRecords(reads, modules));
+    const versions = reads.map((read) => reportVersions(read, plan));
     const resolved = await resolveRecords(versions, plan, modules);
     records.push(...resolved);
     bytes += sizeOf(resolved);
@@ -129,6 +104,44 @@ async function readGroup(
   return reads;
 }
 
+/** How many of the reads, from the first on, include at most `LARGE_KEYS_MAX` keys with a large record. */
+function countWithinLargeLimit(reads: readonly KeyRead[]): number {
+  const large = reads.filter(({ responses }) => [...responses.values()].some(isDigest));
+  const firstExcess = large[LARGE_KEYS_MAX];
+  return firstExcess === undefined ? reads.length : reads.indexOf(firstExcess);
+}
+
+/** Replaces each digest in the responses with the record, which it requests from that replica singly. */
+function fetchLargeRecords(
+  reads: readonly KeyRead[],
+  { clock, replicas }: ChangesModules,
+): readonly Promise<void>[] {
+  const replaceDigest = async ({ key, responses }: KeyRead, node: NodeId): Promise<void> => {
+    const response = await withTimeout<ReadResponse>(clock, (deadline, respond) =>
+      replicas.of(node).read(key, deadline, respond),
+    );
+    responses.set(node, response);
+  };
+  const fetches: Promise<void>[] = [];
+  for (const read of reads) {
+    for (const [node, found] of read.responses) {
+      if (isDigest(found)) fetches.push(replaceDigest(read, node));
+    }
+  }
+  return fetches;
+}
+
+/** The records that the replicas returned for the key. Calls the plan's `onUnreadable` and `onRead`. */
+function reportVersions({ key, responses }: KeyRead, plan: RecordsPlan): ReplicaVersions {
+  const stored: ReplicaRecords = new Map();
+  for (const [node, found] of responses) {
+    if (found.kind === "ok" && "record" in found.value) stored.set(node, found.value.record);
+    else plan.onUnreadable?.(node, key);
+  }
+  plan.onRead?.(key, stored);
+  return { key, records: [...stored.values()] };
+}
+
 /**
  * The record to send for each key: the merge of what the replicas returned if enough of them store that, and otherwise
  * the result of a read with repair. A version that only one replica stores could be lost here and survive at the peer.
@@ -159,8 +172,11 @@ export async function resolveRecords(
   }
   // The change feed's `resolveChanges` decides from the metadata which keys need a read, but returns no values. So
   // capture the records that it reads. With `NO_TIMESTAMP` as the time, it treats no value as expired.
-  const readAndRepair = async (key: RecordKey, r: number): Promise<KvRecord | undefined> =>
-    merged.set(key, await modules.readAndRepair(key, r)).get(key);
+  const readAndRepair = async (key: RecordKey, r: number): Promise<KvRecord | undefined> => {
+    const record = await modules.readAndRepair(key, r);
+    merged.set(key, record);
+    return record;
+  };
   const { unresolved } = await resolveChanges(
     differing,
     { replicasOf, now: NO_TIMESTAMP },

@@ -7,6 +7,7 @@ import {
 import { membersNeeded } from "../../core/changes/coverage.ts";
 import { base64url, EMPTY_BYTES } from "../../core/encoding/bytes.ts";
 import { hasCode, KvError } from "../../core/errors.ts";
+import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { BucketName, Key, NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { ReplicaSet } from "../../core/layout/replica-set.ts";
@@ -21,7 +22,7 @@ import {
   type ChangesPlan,
   type ChangesModules,
 } from "../changes/plan.ts";
-import { snapshotPage, snapshotStart } from "../changes/snapshot.ts";
+import { logEndCursor, snapshotCursor, snapshotPage } from "../changes/snapshot.ts";
 import { Deadline } from "../rounds/deadline.ts";
 import { partitionSnapshotPage, type ScanMember } from "./partition-snapshot.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
@@ -51,7 +52,7 @@ type FeedPage = Pick<ChangesPage, "isCurrent" | "missingMembers"> & { readonly n
  *
  * The peer pulls pages with a cursor. Normally they come from the replicas' change logs. A peer without a usable cursor
  * first gets a snapshot of the whole bucket, and then the logs from the point at which that snapshot began. A
- * snapshot's cursor holds those log positions too, so `#newChanges` can advance them while the snapshot runs.
+ * snapshot's cursor holds those log positions too, and `#appendAvailableChanges` advances them meanwhile.
  *
  * The functions that build a page append its records to a shared `records` array, instead of returning them.
  */
@@ -62,15 +63,15 @@ export class RecordFeed {
     this.#modules = modules;
   }
 
-  /** The cursor at the end of the logs (`isNow`), which skips the snapshot and yields only future changes. */
+  /** The cursor at the end of the logs, which skips the snapshot and yields only future changes. */
   end(bucket: BucketName): Promise<string> {
-    return this.#run(bucket, async (plan) =>
-      cursorText(plan, await snapshotStart({ plan, hasCopy: true, isNow: true }, this.#modules)),
+    return this.#withPlan(bucket, async (plan) =>
+      cursorText(plan, await logEndCursor(plan, this.#modules)),
     );
   }
 
   /**
-   * The next records after `since`. A missing or unusable cursor starts a snapshot. A snapshot can take long, so each
+   * The next records after `token`. A missing or unusable cursor starts a snapshot. A snapshot can take long, so each
    * of its responses begins with one page of new changes.
    *
    * @param isDrain this is the last read before the sites swap roles, so it must cover the logs of all replicas
@@ -78,26 +79,17 @@ export class RecordFeed {
   async changes(
     bucket: BucketName,
     mirror: Mirror,
-    since: string | undefined,
+    token: string | undefined,
     isDrain: boolean,
   ): Promise<RecordPage> {
     const { clock, clusterWatermark } = this.#modules;
-    const { inbound, role } = mirror;
-    // The last page carries a GC watermark, which tells the peer: you now have all of my clients' writes up to here. A
-    // site that has itself received records caps it at `inbound.settled`, up to which its replicas agree on those.
-    //
-    // In a two-way mirror that cap would stall both sites: A's `settled` follows what B reports, and B's follows what A
-    // reports. So there it applies only while `settled` is below `start`, the timestamp at which this site began to
-    // receive. That happens if `settled` is left from an earlier period of receiving.
-    const isUncapped =
-      role === "two-way" && inbound !== undefined && inbound.settled >= inbound.start;
     const records: KeyedRecord[] = [];
-    let next = since;
+    let next = token;
     if (next !== undefined && isInSnapshot(next))
-      next = await this.#newChanges(bucket, next, records);
+      next = await this.#appendAvailableChanges(bucket, next, records);
     const until = clock.now() + RESPONSE_MS_MAX;
     do {
-      const watermark = bucketWatermark(isUncapped ? undefined : mirror, clusterWatermark());
+      const watermark = reportedWatermark(mirror, clusterWatermark());
       // Taken before the read, so that a page that reaches the end of the logs (`isCurrent`) covers these times.
       const end = { wallMs: clock.wallMs(), watermark, isDrain };
       const page = await this.#page(bucket, isDrain, next, records);
@@ -105,7 +97,7 @@ export class RecordFeed {
       // changes from the old cursor now, or they would wait until the snapshot reaches their keys. The snapshot's
       // cursor is the one to continue from.
       if (next !== undefined && !isInSnapshot(next) && isInSnapshot(page.next))
-        await this.#newChanges(bucket, next, records);
+        await this.#appendAvailableChanges(bucket, next, records);
       next = page.next;
       if (page.isCurrent) return { records, next, end };
       if (page.missingMembers) return { records, next, missingMembers: page.missingMembers };
@@ -120,8 +112,8 @@ export class RecordFeed {
   /** One page of all records, in key order, for example to compare the two sites. */
   scan(bucket: BucketName, after: Key | undefined): Promise<RecordPage> {
     const records: KeyedRecord[] = [];
-    return this.#run(bucket, async (plan) => {
-      const start = await snapshotStart({ plan, hasCopy: true, isNow: true }, this.#modules);
+    return this.#withPlan(bucket, async (plan) => {
+      const start = await logEndCursor(plan, this.#modules);
       const snapshot = { fence: start.fence, hasCopy: true, after };
       // The clients' snapshot lists the keys. Its hook for values reads the full records instead.
       const addValues: ChangesPlan["addValues"] = async (changes) => {
@@ -155,13 +147,13 @@ export class RecordFeed {
   async #page(
     bucket: BucketName,
     isDrain: boolean,
-    since: string | undefined,
+    token: string | undefined,
     records: KeyedRecord[],
   ): Promise<FeedPage> {
     const earlier = records.length;
     let unresponsive: readonly NodeId[] = [];
     try {
-      return await this.#run(bucket, async (basePlan) => {
+      return await this.#withPlan(bucket, async (basePlan) => {
         // A majority of the logs suffices to send changes, but only `plan`'s quorums make a page current.
         const logPlan = withQuorums(basePlan, isDrain ? "all" : "majority");
         const plan: ChangesPlan = {
@@ -175,17 +167,19 @@ export class RecordFeed {
           },
         };
         const from =
-          usableCursor(plan, since) ??
-          (await snapshotStart({ plan, hasCopy: true, isNow: false }, this.#modules));
+          usableCursor(plan, token) ??
+          snapshotCursor(await logEndCursor(plan, this.#modules), { hasCopy: true });
         const page = await this.#modules.changeFeed.resume(from, plan);
         return { ...page, next: mirrorCursor(plan, page.cursor) };
       });
     } catch (error) {
-      if (!hasCode(error, "read-unavailable") || unresponsive.length === 0 || since === undefined)
+      if (!hasCode(error, "read-unavailable") || unresponsive.length === 0 || token === undefined)
         throw error;
       // Drop what the failed page has appended, and send the available changes. In a snapshot, the caller already has.
       records.length = earlier;
-      const next = isInSnapshot(since) ? since : await this.#newChanges(bucket, since, records);
+      const next = isInSnapshot(token)
+        ? token
+        : await this.#appendAvailableChanges(bucket, token, records);
       if (records.length === 0) throw error;
       return { next, isCurrent: false, missingMembers: unresponsive };
     }
@@ -197,27 +191,32 @@ export class RecordFeed {
    *
    * @returns the cursor after these changes
    */
-  async #newChanges(bucket: BucketName, since: string, records: KeyedRecord[]): Promise<string> {
+  async #appendAvailableChanges(
+    bucket: BucketName,
+    token: string,
+    records: KeyedRecord[],
+  ): Promise<string> {
     const earlier = records.length;
     try {
-      return await this.#run(bucket, async (basePlan) => {
+      return await this.#withPlan(bucket, async (basePlan) => {
         const plan = withQuorums(basePlan, "majority");
-        const cursor = usableCursor(plan, since);
-        if (cursor === undefined) return since;
+        const cursor = usableCursor(plan, token);
+        if (cursor === undefined) return token;
         return mirrorCursor(plan, await readAvailableLogs(cursor, plan, records, this.#modules));
       });
     } catch (error) {
       if (!(error instanceof KvError)) throw error;
       records.length = earlier;
-      return since;
+      return token;
     }
   }
 
   /** Runs one read with the current cluster configuration, under a valid configuration lease. */
-  async #run<T>(bucket: BucketName, read: (plan: ChangesPlan) => Promise<T>): Promise<T> {
+  async #withPlan<T>(bucket: BucketName, read: (plan: ChangesPlan) => Promise<T>): Promise<T> {
     const { awaitLease, caughtUp, clock, clusterConfig, running } = this.#modules;
     // `outcome` only labels the errors of these checks, which writes use too.
-    const [outcome, until] = ["not-applied", clock.now() + PAGE_TIMEOUT_MS] as const;
+    const outcome = "not-applied";
+    const until = clock.now() + PAGE_TIMEOUT_MS;
     await caughtUp(outcome, until);
     await awaitLease(outcome, until);
     const config = clusterConfig();
@@ -241,6 +240,21 @@ export class RecordFeed {
       deadline.cancel();
     }
   }
+}
+
+/**
+ * The GC watermark that the last page carries. It tells the peer: you now have all of my clients' writes up to here. A
+ * site that has itself received records caps it at `inbound.settled`, up to which its replicas agree on those.
+ *
+ * In a two-way mirror that cap would stall both sites: A's `settled` follows what B reports, and B's follows what A
+ * reports. So there it applies only while `settled` is below `start`, the timestamp at which this site began to
+ * receive. That happens if `settled` is left from an earlier period of receiving.
+ */
+function reportedWatermark(mirror: Mirror, clusterWatermark: HlcTimestamp): HlcTimestamp {
+  const { inbound, role } = mirror;
+  const isUncapped =
+    role === "two-way" && inbound !== undefined && inbound.settled >= inbound.start;
+  return bucketWatermark(isUncapped ? undefined : mirror, clusterWatermark);
 }
 
 /**
@@ -268,18 +282,18 @@ function mirrorCursor(plan: ChangesPlan, cursor: ChangeCursor): string {
   return `${cursorText(plan, cursor)}.${cursor.snapshot?.partition ?? 0}`;
 }
 
-function isInSnapshot(since: string): boolean {
-  return isSnapshotCursor(since.split(".", 1).join());
+function isInSnapshot(token: string): boolean {
+  return isSnapshotCursor(token.split(".", 1).join());
 }
 
-/** @param since a cursor of the change feed, optionally followed by a dot and the partition of its snapshot */
-function usableCursor(plan: ChangesPlan, since: string | undefined): ChangeCursor | undefined {
-  const [, text, digits = "0"] = /^([^.]+)(?:\.(\d+))?$/.exec(since ?? "") ?? [];
+/** @param token a cursor of the change feed, optionally followed by a dot and the partition of its snapshot */
+function usableCursor(plan: ChangesPlan, token: string | undefined): ChangeCursor | undefined {
+  const [, text, digits = "0"] = /^([^.]+)(?:\.(\d+))?$/.exec(token ?? "") ?? [];
   const partition = Number(digits);
   if (text === undefined || partition >= PARTITION_COUNT) return undefined;
   try {
     const cursor = parseCursor(plan, text);
-    // Here `since` is the configuration version that enabled the feed. If it differs, the cursor is of an earlier feed.
+    // `since` is the configuration version that enabled the feed. If it differs, the cursor is of an earlier feed.
     if (cursor.since !== plan.since) return undefined;
     return { ...cursor, snapshot: cursor.snapshot && { ...cursor.snapshot, partition } };
   } catch (error) {

@@ -160,7 +160,8 @@ export class RecordWriter {
   async #writeGroup(group: readonly KeyedRecord[], write: RecordWrite): Promise<void> {
     const { awaitLease, caughtUp, clock, clusterConfig, running } = this.#modules;
     // Errors report the outcome `unknown`; other groups may be stored already.
-    const [outcome, until] = ["unknown", clock.now() + this.#timeoutMs] as const;
+    const outcome = "unknown";
+    const until = clock.now() + this.#timeoutMs;
     await caughtUp(outcome, until);
     await awaitLease(outcome, until);
     const { version } = clusterConfig();
@@ -178,11 +179,11 @@ export class RecordWriter {
 
   /** Filters `lww` or `siblings` records by the inbound fence, and writes the rest to their replicas. */
   async #merge(received: readonly KeyedRecord[], write: RecordWrite): Promise<void> {
-    const inbound = this.#inbound(write);
+    const inbound = this.#currentFence(write);
     const group = await this.#filter(received, write, inbound);
     // The filter may have read replicas, so check that its fence still holds. Nothing is awaited from here until the
     // records are sent. A repeat is rare, because the fence rises once in minutes.
-    if (inbound.fence !== this.#inbound(write).fence) return this.#merge(received, write);
+    if (inbound.fence !== this.#currentFence(write).fence) return this.#merge(received, write);
     const deadline = new Deadline(this.#modules.clock, this.#timeoutMs);
     const { layout } = this.#modules.clusterConfig();
     const properties = propertiesOf(this.#modules.clusterConfig(), write.bucket);
@@ -251,12 +252,13 @@ export class RecordWriter {
     const now = this.#modules.clock.now();
     let areAllProven = true;
     for (const id of ids) {
-      const since = page.unknownSince.get(id) ?? -Infinity;
-      const isUnexpired = now - since < this.#forgetAfterMs;
-      if (!isUnexpired) page.unknownSince.set(id, now);
-      areAllProven &&= isUnexpired && since <= page.requestedAt;
+      const notedAt = page.unknownSince.get(id) ?? -Infinity;
+      const isNoted = now - notedAt < this.#forgetAfterMs;
+      if (!isNoted) page.unknownSince.set(id, now);
+      const isProven = isNoted && notedAt <= page.requestedAt;
+      if (!isProven) areAllProven = false;
     }
-    page.isComplete &&= areAllProven;
+    if (!areAllProven) page.isComplete = false;
     return areAllProven;
   }
 
@@ -284,7 +286,7 @@ export class RecordWriter {
       await sequencer.proposeMirrored(
         this.#plan(key, write, deadline),
         record,
-        () => this.#inbound(write).fence,
+        () => this.#currentFence(write).fence,
       );
     } finally {
       deadline.cancel();
@@ -319,7 +321,7 @@ export class RecordWriter {
   }
 
   /** The mirror's current inbound fence. @throws KvError `mirror-refused` if the records are no longer wanted */
-  #inbound({ bucket, mirror: { id, epoch }, origin }: RecordWrite): FenceAndStart {
+  #currentFence({ bucket, mirror: { id, epoch }, origin }: RecordWrite): FenceAndStart {
     const mirror = this.#modules.clusterConfig().mirrors?.get(bucket);
     if (mirror?.id === id && mirror.epoch === epoch) {
       // This site's own writes pass the ordinary write fence, so nothing is filtered.
