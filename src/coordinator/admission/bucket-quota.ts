@@ -64,9 +64,10 @@ export class BucketQuota {
   /** Reserves bytes if that needs no new measurement. @returns false if the caller must {@link wait} */
   enter(bytes: number, quotaBytes: number): boolean {
     const ageMs = this.#modules.clock.now() - this.#measuredAt;
+    if (ageMs > AGE_MS_MAX) return false;
     // A write does not overtake those that are already waiting.
-    if (ageMs > AGE_MS_MAX || this.#waiting.size > 0 || !this.#reserve(bytes, quotaBytes))
-      return false;
+    if (this.#waiting.size > 0) return false;
+    if (!this.#reserve(bytes, quotaBytes)) return false;
     // Measuring at half of either limit usually renews the allowance before any write has to wait.
     const isDue = ageMs > AGE_MS_MAX / 2 || this.#endedBytes > this.#allowance(quotaBytes) / 2;
     if (isDue && !this.#isMeasuring) void this.#measure(quotaBytes);
@@ -127,7 +128,8 @@ export class BucketQuota {
       const pauseMs = this.#nextAt - clock.now();
       if (pauseMs > 0) await sleep(clock, pauseMs);
       // Only the writes that have ended by now are certain to be included in the measurement.
-      const [begunAt, includedBytes] = [clock.now(), this.#endedBytes];
+      const includedBytes = this.#endedBytes;
+      const begunAt = clock.now();
       const { bytes: usedBytes, isComplete } = await measure();
       this.#nextAt = begunAt + BLOCKED_INTERVAL_MS;
       if (!isComplete && clock.now() < this.#acceptsEstimatesAt) continue;

@@ -108,16 +108,16 @@ function fieldsOf(operation: EndedOperation): LogFields {
  * ids as field names, by which log stores cannot group.
  */
 function slowReplicasOf(phases: readonly Phase[], durationMs: number): readonly string[] {
-  const slow = phases.flatMap(({ ms, replicas = {} }) =>
-    Object.entries(replicas).flatMap(([replica, response]) => {
+  const slow = new Set<string>();
+  for (const { ms, replicas = {} } of phases) {
+    for (const [replica, response] of Object.entries(replicas)) {
       // A number is a response time. `silent`: no response by the end of the round. Any other text is a failure.
       const waitedMs = response === "silent" ? ms : response;
-      return typeof waitedMs === "number" && waitedMs >= SLOW_REPLICA_SHARE * durationMs
-        ? [replica]
-        : [];
-    }),
-  );
-  return [...new Set(slow)].toSorted();
+      if (typeof waitedMs !== "number") continue;
+      if (waitedMs >= SLOW_REPLICA_SHARE * durationMs) slow.add(replica);
+    }
+  }
+  return [...slow].toSorted();
 }
 
 function resultOf(error: unknown): LogFields {

@@ -59,6 +59,9 @@ type CheckedWrite = Omit<WriteRequest, "timeoutMs">;
  */
 type Verdict = "admitted" | "unless-growing" | "full" | KvError;
 
+/** Has no entry for an item to which no quota applies. */
+type Verdicts = ReadonlyMap<BatchItem | CheckedWrite, Verdict | undefined>;
+
 /** The quota check of one request. */
 interface Check {
   readonly user: Tenant;
@@ -101,7 +104,7 @@ export class Quotas {
 
   /** Whether the write's bucket has a quota, and the write could add bytes to it. */
   appliesTo(write: WriteRequest): boolean {
-    return this.#bytesOf(write) > 0;
+    return this.#growthBytesMax(write) > 0;
   }
 
   /** Reserves the bytes of a single write until {@link release}. @throws KvError `quota-exceeded`, `overloaded` */
@@ -109,8 +112,8 @@ export class Quotas {
     const check = this.#begin(write.user, write.timeoutMs);
     try {
       const [verdict = "full"] = await this.#admit(write.bucket, [write], check);
-      if (verdict === "full" || verdict instanceof KvError) throw this.#rejection(verdict, write);
-      const request = { ...write, timeoutMs: this.#leftOf(write.timeoutMs, check.until) };
+      if (isRejection(verdict)) throw this.#rejection(verdict, write);
+      const request = { ...write, timeoutMs: this.#timeoutLeftMs(write.timeoutMs, check.until) };
       if (verdict === "unless-growing") request.mustNotGrow = true;
       return { request, reserved: check.reserved };
     } catch (error) {
@@ -148,21 +151,37 @@ export class Quotas {
       const results =
         admitted.length === 0
           ? []
-          : await run({ items: admitted, timeoutMs: this.#leftOf(timeoutMs, check.until) });
-      // `results` has entries only for the admitted items. Put the rejections back in between.
-      let next = 0;
-      return items.flatMap((item): BatchResult | [] => {
-        const verdict = verdicts.get(item);
-        if (item.kind === "write" && (verdict === "full" || verdict instanceof KvError))
-          return { kind: "failed", error: this.#rejection(verdict, item) };
-        const result = results[next++];
-        const wouldGrow = result?.kind === "failed" && result.error.code === "quota-exceeded";
-        if (item.kind === "read" || !wouldGrow) return result ?? [];
-        return { kind: "failed", error: this.#rejection("full", item) };
-      });
+          : await run({ items: admitted, timeoutMs: this.#timeoutLeftMs(timeoutMs, check.until) });
+      return this.#withRejections(items, verdicts, results);
     } finally {
       this.release(check);
     }
+  }
+
+  /** The results of all items, in order. `admittedResults` has entries only for those that no quota has rejected. */
+  #withRejections(
+    items: readonly BatchItem[],
+    verdicts: Verdicts,
+    admittedResults: readonly BatchResult[],
+  ): readonly BatchResult[] {
+    const unused = admittedResults.values();
+    const results: BatchResult[] = [];
+    for (const item of items) {
+      const verdict = verdicts.get(item);
+      if (item.kind === "write" && isRejection(verdict)) {
+        results.push({ kind: "failed", error: this.#rejection(verdict, item) });
+        continue;
+      }
+      const result = unused.next().value;
+      const wouldGrow = result?.kind === "failed" && result.error.code === "quota-exceeded";
+      if (item.kind === "write" && wouldGrow) {
+        // The sequencer has rejected the write. This error adds the bucket's sizes.
+        results.push({ kind: "failed", error: this.#rejection("full", item) });
+      } else if (result !== undefined) {
+        results.push(result);
+      }
+    }
+    return results;
   }
 
   /** Calls `run` only if no quota rejects any of the writes. @throws KvError `quota-exceeded`, `overloaded` */
@@ -171,7 +190,7 @@ export class Quotas {
     timeoutMs: number | undefined,
     run: (writes: readonly WriteRequest[], timeoutMs: number | undefined) => Promise<T>,
   ): Promise<T> {
-    if (writes.every((write) => this.#bytesOf(write) === 0)) return run(writes, timeoutMs);
+    if (writes.every((write) => this.#growthBytesMax(write) === 0)) return run(writes, timeoutMs);
     const items = writes.map((write) => ({ ...write, kind: "write" }) as const);
     const byBucket = this.#limitedWrites(items);
     const check = this.#begin(items[0]?.user, timeoutMs);
@@ -179,15 +198,17 @@ export class Quotas {
       const verdicts = await this.#admitAll(byBucket, check);
       const admitted = items.map((item) => {
         const verdict = verdicts.get(item);
-        if (verdict === "full" || verdict instanceof KvError) throw this.#rejection(verdict, item);
+        if (isRejection(verdict)) throw this.#rejection(verdict, item);
         return verdict === "unless-growing" ? { ...item, mustNotGrow: true } : item;
       });
       const limited = admitted.find(({ mustNotGrow }) => mustNotGrow);
-      return await run(admitted, this.#leftOf(timeoutMs, check.until)).catch((error: unknown) => {
-        // An error whose outcome is unknown is kept: its replacement would claim that nothing was applied.
-        const wouldGrow = hasCode(error, "quota-exceeded") && error.outcome === "not-applied";
-        throw wouldGrow && limited !== undefined ? this.#rejection("full", limited) : error;
-      });
+      return await run(admitted, this.#timeoutLeftMs(timeoutMs, check.until)).catch(
+        (error: unknown) => {
+          // An error whose outcome is unknown is kept: its replacement would claim that nothing was applied.
+          const wouldGrow = hasCode(error, "quota-exceeded") && error.outcome === "not-applied";
+          throw wouldGrow && limited !== undefined ? this.#rejection("full", limited) : error;
+        },
+      );
     } finally {
       this.release(check);
     }
@@ -196,7 +217,7 @@ export class Quotas {
   async #admitAll(
     byBucket: ReadonlyMap<BucketName, readonly CheckedWrite[]>,
     check: Check,
-  ): Promise<ReadonlyMap<BatchItem | CheckedWrite, Verdict | undefined>> {
+  ): Promise<Verdicts> {
     const verdicts = new Map<CheckedWrite, Verdict | undefined>();
     // In a fixed order, so that two requests cannot each hold reserved bytes that the other waits for.
     for (const [bucket, writes] of [...byBucket].toSorted(([a], [b]) => (a < b ? -1 : 1))) {
@@ -227,7 +248,7 @@ export class Quotas {
     const passes = (verdict: Verdict): boolean =>
       verdict === "admitted" || (isStrong && verdict === "unless-growing");
     if (verdictsIfFull?.every(passes) === true) return verdictsIfFull;
-    const verdict = await this.#reserve({ bucket, part: "all", writes }, check);
+    const verdict = await this.#reserve(bucket, "all", writes, check);
     if (verdict !== "full") return writes.map(() => verdict);
     return verdictsIfFull ?? (await this.#admitToFull(bucket, writes, check));
   }
@@ -260,9 +281,7 @@ export class Quotas {
     const leases = new Set(hasGrowthChecks ? writes.filter(isLeaseWrite) : []);
     const leaseKeys = new Set([...leases].map(({ key }) => latin1Text(key)));
     const leaseVerdict =
-      leases.size === 0
-        ? "full"
-        : await this.#reserve({ bucket, part: "leases", writes: [...leases] }, check);
+      leases.size === 0 ? "full" : await this.#reserve(bucket, "leases", [...leases], check);
     // Reads may start during the first half of the remaining time. The other half is left for the writes.
     const readUntil = (clock.now() + check.until) / 2;
     const verdictOf = async (write: CheckedWrite): Promise<Verdict> => {
@@ -309,7 +328,7 @@ export class Quotas {
   #limitedWrites(items: readonly BatchItem[]): ReadonlyMap<BucketName, readonly CheckedWrite[]> {
     const byBucket = new Map<BucketName, CheckedWrite[]>();
     for (const item of items) {
-      if (item.kind === "read" || this.#bytesOf(item) === 0) continue;
+      if (item.kind === "read" || this.#growthBytesMax(item) === 0) continue;
       const writes = byBucket.get(item.bucket) ?? [];
       writes.push(item);
       byBucket.set(item.bucket, writes);
@@ -318,14 +337,19 @@ export class Quotas {
   }
 
   /** The most that a write can add to its bucket; 0 if no quota applies to it. */
-  #bytesOf({ bucket, content, key, ttlSeconds, update }: CheckedWrite): number {
+  #growthBytesMax({ bucket, content, key, ttlSeconds, update }: CheckedWrite): number {
     if (this.#quotaOf(bucket) === undefined) return 0;
     if (content !== undefined) return key.length + content.value.length;
-    // A touch only changes a TTL. With at most 60 s it renews a lease, and always passes. A longer one can turn a lease
-    // into an ordinary value, which counts as growth. So it is given one byte, which makes the quota apply.
-    const touch = fitsExclusiveLease(ttlSeconds) ? 0 : 1;
     // A write with neither content nor an update is a delete.
-    return { delete: 0, touch, increment: key.length + COUNTER_BYTES }[update?.kind ?? "delete"];
+    if (update === undefined) return 0;
+    switch (update.kind) {
+      case "increment":
+        return key.length + COUNTER_BYTES;
+      case "touch":
+        // A touch only changes a TTL. With at most 60 s it renews a lease, and always passes. A longer one can turn a
+        // lease into an ordinary value, which counts as growth. So it is given one byte, which makes the quota apply.
+        return fitsExclusiveLease(ttlSeconds) ? 0 : 1;
+    }
   }
 
   /**
@@ -340,23 +364,22 @@ export class Quotas {
 
   /** Reserves the writes' bytes in the bucket's quota or in that of its leases, and adds them to `check.reserved`. */
   async #reserve(
-    {
-      bucket,
-      part,
-      writes,
-    }: { bucket: BucketName; part: QuotaPart; writes: readonly CheckedWrite[] },
+    bucket: BucketName,
+    part: QuotaPart,
+    writes: readonly CheckedWrite[],
     { reserved, until, user }: Check,
   ): Promise<Verdict> {
     const bucketBytes = this.#quotaOf(bucket);
     if (bucketBytes === undefined) return "admitted";
     const quotaBytes = part === "all" ? bucketBytes : leaseAllowanceOf(bucketBytes);
-    const bytes = writes.reduce((sum, write) => sum + this.#bytesOf(write), 0);
+    const bytes = writes.reduce((sum, write) => sum + this.#growthBytesMax(write), 0);
     const quota = this.#quotas[part].get(bucket) ?? this.#track(bucket, part);
     try {
       const verdict = quota.enter(bytes, quotaBytes)
         ? "reserved"
         : await this.#waiting.run(user, () => quota.wait(bytes, { quotaBytes, until }));
-      if (verdict !== "reserved") return verdict === "full" ? verdict : this.#timedOut(bucket);
+      if (verdict === "full") return "full";
+      if (verdict === "timed-out") return this.#timedOut(bucket);
     } catch (error) {
       if (error instanceof KvError) return error;
       throw error;
@@ -411,9 +434,13 @@ export class Quotas {
   }
 
   /** What is left of the client's timeout. If it gave none, the write gets the node's whole default timeout. */
-  #leftOf(timeoutMs: number | undefined, until: Instant): number | undefined {
+  #timeoutLeftMs(timeoutMs: number | undefined, until: Instant): number | undefined {
     return timeoutMs === undefined ? undefined : Math.max(1, until - this.#modules.clock.now());
   }
+}
+
+function isRejection(verdict: Verdict | undefined): verdict is "full" | KvError {
+  return verdict === "full" || verdict instanceof KvError;
 }
 
 /**

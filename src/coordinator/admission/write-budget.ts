@@ -87,23 +87,26 @@ export class WriteBudget {
     });
   }
 
+  /** Halves the budget after a slow write, and grows it after a fast one. */
   #adapt(
     bytes: number,
     { begunAt, isDone }: { readonly begunAt: Instant; readonly isDone: boolean },
   ): void {
     const now = this.#clock.now();
     const { bytesMax } = this.#budget;
-    if (now - begunAt <= SLOW_SHARE * this.#options.requestTimeoutMs) {
-      // A fast failure says nothing about disk throughput.
-      if (!isDone) return;
-      // A round is one full budget of writes. Slow start: until the first slow write, the budget doubles with each
-      // round. After that it grows by the size of one write per round.
-      const isSlowStart = this.#shrunkAt === Number.NEGATIVE_INFINITY;
-      const more = isSlowStart ? bytes : bytes * Math.min(1, bytes / bytesMax);
-      this.#budget.resize(Math.min(BUDGET_BYTES_MAX, bytesMax + more));
-    } else if (begunAt >= this.#shrunkAt) {
+    const isSlow = now - begunAt > SLOW_SHARE * this.#options.requestTimeoutMs;
+    if (isSlow) {
+      if (begunAt < this.#shrunkAt) return;
       this.#shrunkAt = now;
       this.#budget.resize(Math.max(BUDGET_BYTES_MIN, bytesMax / 2));
+      return;
     }
+    // A fast failure says nothing about disk throughput.
+    if (!isDone) return;
+    // A round is one full budget of writes. Slow start: until the first slow write, the budget doubles with each round.
+    // After that it grows by the size of one write per round.
+    const isSlowStart = this.#shrunkAt === Number.NEGATIVE_INFINITY;
+    const more = isSlowStart ? bytes : bytes * Math.min(1, bytes / bytesMax);
+    this.#budget.resize(Math.min(BUDGET_BYTES_MAX, bytesMax + more));
   }
 }

@@ -1,3 +1,4 @@
+import type { Mode } from "../../core/buckets/bucket.ts";
 import { KvError } from "../../core/errors.ts";
 import { inDoubt } from "../../core/in-doubt.ts";
 import { ByteBudget } from "../../core/limits/byte-budget.ts";
@@ -15,7 +16,7 @@ import { RESPONSE_BYTES_MAX, type ResponseBudget } from "../admission/response-b
 import { measureRead, measureWrite } from "../measure.ts";
 import type { ProtocolModules } from "../protocol.ts";
 import { forwardGroup } from "./forward-group.ts";
-import type { GroupRun, Group, Indexed, Planner, ReadItem } from "./plan.ts";
+import type { GroupRun, Group, Indexed, Planner, ReadItem, WriteItem } from "./plan.ts";
 import { readGroup } from "./read-group.ts";
 import { writeGroup } from "./write-group.ts";
 
@@ -73,12 +74,7 @@ export class Batch {
     const { reads, writes, singles } = planner.plan(items, clusterConfig());
     const groups = [
       ...reads.map((group) => this.#runGroup(group, readGroup)),
-      ...writes.map((group) =>
-        this.#runGroup(
-          group,
-          group.first.target.properties.mode === "lww" ? writeGroup : forwardGroup,
-        ),
-      ),
+      ...writes.map((group) => this.#runGroup(group, writeRoundsOf(group))),
     ];
     this.#startUngrouped(singles);
     for (const group of groups) await group;
@@ -135,20 +131,28 @@ export class Batch {
     }
     telemetry.metrics.batchItems.with("grouped").add(keys.count);
     telemetry.metrics.batchItems.with("dropped").add(dropped.size);
-    // A failure of the whole group, such as a lost configuration lease, replaces even the successful results.
-    for (const { at, item } of group.keys) {
-      if (dropped.has(at)) continue;
-      if (item.kind === "write") measureWrite(item.attempt, item.content, telemetry.metrics);
-      const result = this.results[at];
-      if (result?.kind === "failed") continue;
-      if (failure !== undefined) {
-        // An earlier attempt of a retry may have been applied, so `inDoubt` changes its outcome to `unknown`.
-        const isRetry = item.kind === "write" && item.attempt > 1;
-        this.results[at] = { kind: "failed", error: isRetry ? inDoubt(failure) : failure };
-      } else if (result?.kind === "read") {
-        measureRead(mode, result.result, telemetry.metrics);
-        this.#countResponse(result.result);
-      }
+    for (const key of group.keys) {
+      if (!dropped.has(key.at)) this.#finishGrouped(key, mode, failure);
+    }
+  }
+
+  /**
+   * Records the metrics of a key that stayed in its group.
+   *
+   * @param groupFailure such as a lost configuration lease. It replaces the key's result, unless that is a failure too.
+   */
+  #finishGrouped({ at, item }: Indexed, mode: Mode, groupFailure: KvError | undefined): void {
+    const { metrics } = this.#modules.telemetry;
+    if (item.kind === "write") measureWrite(item.attempt, item.content, metrics);
+    const result = this.results[at];
+    if (result?.kind === "failed") return;
+    if (groupFailure !== undefined) {
+      // An earlier attempt of a retry may have been applied, so `inDoubt` changes its outcome to `unknown`.
+      const isRetry = item.kind === "write" && item.attempt > 1;
+      this.results[at] = { kind: "failed", error: isRetry ? inDoubt(groupFailure) : groupFailure };
+    } else if (result?.kind === "read") {
+      measureRead(mode, result.result, metrics);
+      this.#countResponse(result.result);
     }
   }
 
@@ -234,6 +238,10 @@ export class Batch {
   get #leftMs(): number {
     return Math.max(1, this.#deadline - this.#modules.clock.now());
   }
+}
+
+function writeRoundsOf({ first }: Group<WriteItem>): Rounds<WriteItem> {
+  return first.target.properties.mode === "lww" ? writeGroup : forwardGroup;
 }
 
 /** Total bytes of the values in a read result. */

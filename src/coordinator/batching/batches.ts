@@ -1,5 +1,5 @@
 import { ByteBudget } from "../../core/limits/byte-budget.ts";
-import type { BatchRequest, BatchResult } from "../../ports/operations.ts";
+import type { BatchItem, BatchRequest, BatchResult } from "../../ports/operations.ts";
 import { ResponseBudget } from "../admission/response-budget.ts";
 import { AdmissionQueue } from "../admission/admission-queue.ts";
 import type { WriteBudget } from "../admission/write-budget.ts";
@@ -50,41 +50,60 @@ export class Batches {
 
   run(request: BatchRequest): Promise<readonly BatchResult[]> {
     const user = request.items[0]?.user;
-    if (user === undefined) return this.#run(request);
+    if (user === undefined) return this.#runWithinBudgets(request);
     return this.#modules.admission.pacer.track(user, request.items.length, () =>
-      this.#run(request),
+      this.#runWithinBudgets(request),
     );
   }
 
-  async #run({ items, timeoutMs }: BatchRequest): Promise<readonly BatchResult[]> {
-    const { admission, responseBudget, clock, writeBudget } = this.#modules;
+  /** Each budget passes on what its wait has left of the timeout. */
+  async #runWithinBudgets({ items, timeoutMs }: BatchRequest): Promise<readonly BatchResult[]> {
+    const { responseBudget, writeBudget } = this.#modules;
     const refused = "not-applied";
     const user = items[0]?.user;
-    // What the batch needs of the response budget, in reads, and of the write budget, in bytes.
-    let [reads, size] = [0, 0];
-    for (const item of items) {
-      const bytes = item.kind === "read" ? 0 : (item.content?.value.length ?? 0);
-      if (item.kind === "read") reads += 1;
-      if (bytes > UNBUDGETED_VALUE_BYTES_MAX) size += bytes;
-    }
-    const run = async (leftMs: number | undefined): Promise<readonly BatchResult[]> => {
-      const batch = new Batch(clock.now() + admission.timeoutMs(leftMs), this.#modules);
-      // A user with many items runs them in slices while other users are active, so as not to slow those down.
-      const pacing = { user, waitMsMax: admission.timeoutMs(leftMs) / 2 };
-      const indexed = items.map((item, at) => ({ at, item }));
-      // There is more than one part only if `operationsMax` is very low.
-      for (let at = 0; at < items.length; at += this.#itemsMax) {
-        const part = indexed.slice(at, at + this.#itemsMax);
-        if (admission.pacer.mustPace(user))
-          await admission.pacer.pace(part, pacing, (slice) => batch.run(slice));
-        else await batch.run(part);
-      }
-      return batch.results;
-    };
-    return this.#queue.run({ size: items.length, timeoutMs, refused, user }, (leftMs) =>
-      responseBudget.run({ reads, timeoutMs: leftMs, refused, user }, (remainingMs) =>
-        writeBudget.run({ size, timeoutMs: remainingMs, refused, user }, run),
+    const { reads, writeBytes } = demandOf(items);
+    return this.#queue.run({ size: items.length, timeoutMs, refused, user }, (afterQueueMs) =>
+      responseBudget.run({ reads, timeoutMs: afterQueueMs, refused, user }, (afterReadsMs) =>
+        writeBudget.run({ size: writeBytes, timeoutMs: afterReadsMs, refused, user }, (leftMs) =>
+          this.#runAdmitted(items, leftMs),
+        ),
       ),
     );
   }
+
+  async #runAdmitted(
+    items: readonly BatchItem[],
+    leftMs: number | undefined,
+  ): Promise<readonly BatchResult[]> {
+    const { admission, clock } = this.#modules;
+    const { pacer } = admission;
+    const user = items[0]?.user;
+    const timeoutMs = admission.timeoutMs(leftMs);
+    const batch = new Batch(clock.now() + timeoutMs, this.#modules);
+    // A user with many items runs them in slices while other users are active, so as not to slow those down.
+    const pacing = { user, waitMsMax: timeoutMs / 2 };
+    const indexed = items.map((item, at) => ({ at, item }));
+    // There is more than one part only if `operationsMax` is very low.
+    for (let at = 0; at < items.length; at += this.#itemsMax) {
+      const part = indexed.slice(at, at + this.#itemsMax);
+      if (pacer.mustPace(user)) await pacer.pace(part, pacing, (slice) => batch.run(slice));
+      else await batch.run(part);
+    }
+    return batch.results;
+  }
+}
+
+/** What a batch needs of the response budget and of the write budget. */
+function demandOf(items: readonly BatchItem[]): { reads: number; writeBytes: number } {
+  let reads = 0;
+  let writeBytes = 0;
+  for (const item of items) {
+    if (item.kind === "read") {
+      reads += 1;
+      continue;
+    }
+    const bytes = item.content?.value.length ?? 0;
+    if (bytes > UNBUDGETED_VALUE_BYTES_MAX) writeBytes += bytes;
+  }
+  return { reads, writeBytes };
 }

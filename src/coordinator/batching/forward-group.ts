@@ -9,7 +9,7 @@ import { responseAt, type GroupResponse } from "../../core/response.ts";
 import { isRepair } from "../../core/version/strong/condition.ts";
 import type { Forwarding, ProtocolModules, WriteOperation } from "../protocol.ts";
 import { PROTOCOLS } from "../protocols.ts";
-import { attemptOf, sequencerRequestOf, type ForwardPlan } from "../rounds/forward.ts";
+import { replicaResultOf, sequencerRequestOf, type ForwardPlan } from "../rounds/forward.ts";
 import { GroupRound, type EndedSubgroup, type SubgroupQuorum } from "../rounds/group-round.ts";
 import type { GroupRun, Group, GroupedKey, WriteItem } from "./plan.ts";
 
@@ -98,17 +98,17 @@ function settle(
 ): void {
   for (const { key, operation, plan, quorum } of writes.items) {
     try {
-      const outcome = attemptOf(plan, quorum, end, selector);
-      // `refusedBy` makes the single write try this sequencer last. `locked`: a transaction or a backup holds the key,
-      // and only a single write can wait for that.
-      if (outcome.kind === "refused")
+      const outcome = replicaResultOf(plan, quorum, end, selector);
+      if (outcome.kind === "refused") {
+        // `refusedBy` makes the single write try this sequencer last.
         run.runAsSingle({ at: key.at, item: { ...key.item, refusedBy: writes.replicas[0] } });
-      else if (outcome.kind === "locked") run.runAsSingle(key);
-      else
-        run.settle(key, {
-          kind: "write",
-          result: forwarding.resultOf(operation, plan, outcome, modules),
-        });
+      } else if (outcome.kind === "locked") {
+        // A transaction or a backup holds the key, and only a single write can wait for that.
+        run.runAsSingle(key);
+      } else {
+        const result = forwarding.resultOf(operation, plan, outcome, modules);
+        run.settle(key, { kind: "write", result });
+      }
     } catch (error) {
       if (!(error instanceof KvError)) throw error;
       // An earlier attempt of a retry may have been applied, so `inDoubt` changes the outcome to `unknown`.

@@ -34,20 +34,24 @@ export async function readValues(
   { batches, clock }: ReadValuesModules,
 ): Promise<readonly ReadResult[]> {
   const page: ReadResult[] = [];
-  let [bytes, largest, batchSize] = [0, 1, FIRST_READS];
+  let bytes = 0;
+  let largestBytes = 1;
+  let batchSize = FIRST_READS;
   while (page.length < reads.length && (page.length === 0 || clock.now() <= lastBatchAt)) {
     const items = reads.slice(page.length, page.length + batchSize);
     const timeoutMs = Math.max(1, endsAt - clock.now());
-    for (const read of await batches.run({ items, timeoutMs }).catch(asFailure)) {
+    const results = await batches.run({ items, timeoutMs }).catch(asFailure);
+    for (const read of results) {
       if (read.kind === "failed" && page.length === 0) throw read.error;
       if (read.kind !== "read") return page;
       const size = sizeOf(read.result);
       if (bytes > 0 && bytes + size > bytesMax) return page;
       page.push(read.result);
       bytes += size;
-      largest = Math.max(largest, size);
+      largestBytes = Math.max(largestBytes, size);
     }
-    batchSize = Math.min(BATCH_ITEMS_MAX, Math.max(1, Math.floor((bytesMax - bytes) / largest)));
+    const likelyToFit = Math.floor((bytesMax - bytes) / largestBytes);
+    batchSize = Math.min(BATCH_ITEMS_MAX, Math.max(1, likelyToFit));
   }
   return page;
 }

@@ -89,19 +89,9 @@ export async function writeGroup(
         // This attempt's id (`tag`) and timestamp. Replicas note them, so that other attempts of the write
         // learn of this one. Undefined if retries have no guarantee, as with R + W ≤ N.
         const attempt = announcedAttempt(plan, assigned.timestamp, modules);
-        const {
-          key,
-          identity: { idHash },
-        } = plan;
-        writes.push({
-          key,
-          idHash,
-          attempt,
-          grouped,
-          plan,
-          assigned,
-          query: new QueryQuorum(size),
-        });
+        const { key, identity } = plan;
+        const query = new QueryQuorum(size);
+        writes.push({ key, idHash: identity.idHash, attempt, grouped, plan, assigned, query });
       } catch (error) {
         if (!(error instanceof KvError)) throw error;
         run.settle(grouped, { kind: "failed", error });
@@ -163,46 +153,44 @@ async function runWritePhase(
   if (retries.length > 0) await checkRetries(retries, run.deadline, modules);
 }
 
-/**
- * Returns the writes that go on to the write phase, and disposes of the others. If the subgroup's query has failed, all
- * of its writes fail. Otherwise, a write runs as a single operation in these cases:
- *
- * - A replica has stored the write id (`witnesses`). That version must be replicated, instead of creating a second.
- * - A replica has seen the query of another attempt (`hasRival`), although the client calls this one the first.
- * - A replica has refused the key, so that the key's own quorum is not met.
- * - The replicas disagree on a timestamp above the assigned one. A retry may have been acknowledged between their
- *   responses, so the write id must be looked up again.
- */
+/** Returns the writes that go on to the write phase. The others fail, or run as single operations. */
 function triageQueried(
   { quorum: { items, first: needed }, end, selector }: EndedSubgroup<SubgroupQuery>,
   run: GroupRun,
 ): readonly KeyWrite[] {
-  return items.filter(({ assigned, grouped, plan, query }) => {
+  const ready: KeyWrite[] = [];
+  for (const write of items) {
+    const { grouped, plan, query } = write;
     if (end !== "met") {
-      const error = queryFailure(plan, {
-        end,
-        needed,
-        acked: query.acked,
-        failed: selector.requests,
-      });
-      run.settle(grouped, { kind: "failed", error });
+      const failure = { end, needed, acked: query.acked, failed: selector.requests };
+      run.settle(grouped, { kind: "failed", error: queryFailure(plan, failure) });
     } else if (query.witnesses.length > 0) {
-      const { at, item } = grouped;
-      const { contentHash } = plan.identity;
-      // Same id and content: count this as the client's second attempt, so that no failure reports "not applied".
-      const wasStored = query.witnesses.some(({ write }) => write.contentHash === contentHash);
-      run.runAsSingle({
-        at,
-        item: wasStored ? { ...item, attempt: Math.max(2, item.attempt) } : item,
-      });
-    } else {
-      const isUnmarkedRetry = query.hasRival && plan.isRetry !== true;
-      if (query.verdict() === "met" && !isUnmarkedRetry && !needsSecondQuery(plan, query, assigned))
-        return true;
+      // A replica has stored the write id. That version must be replicated, instead of creating a second.
+      run.runAsSingle({ at: grouped.at, item: itemOfKnownWrite(write) });
+    } else if (needsSingleWrite(write)) {
       run.runAsSingle(grouped);
+    } else {
+      ready.push(write);
     }
-    return false;
-  });
+  }
+  return ready;
+}
+
+/** If the stored write has the same content, this counts as a retry, so that no failure reports "not applied". */
+function itemOfKnownWrite({ grouped: { item }, plan, query }: KeyWrite): WriteItem {
+  const { contentHash } = plan.identity;
+  const wasStored = query.witnesses.some(({ write }) => write.contentHash === contentHash);
+  return wasStored ? { ...item, attempt: Math.max(2, item.attempt) } : item;
+}
+
+function needsSingleWrite({ assigned, plan, query }: KeyWrite): boolean {
+  // A replica has refused the key, so that the key's own quorum is not met.
+  if (query.verdict() !== "met") return true;
+  // A replica has seen the query of another attempt, although the client calls this one the first.
+  if (query.hasRival && plan.isRetry !== true) return true;
+  // The replicas disagree on a timestamp above the assigned one. A retry may have been acknowledged between their
+  // responses, so the write id must be looked up again.
+  return needsSecondQuery(plan, query, assigned);
 }
 
 /** Fails the writes of one subgroup unless W of its replicas are connected. */

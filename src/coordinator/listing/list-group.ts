@@ -93,20 +93,9 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
     return this.#replicas.length - this.#plan.n;
   }
 
-  /** The fallback: requests all records, including tombstones, which needs no second round. */
-  async #requestAll(entriesMax: number, modules: RoundModules): Promise<GroupListing> {
-    const queried = await this.#query(this.#replicas, { entriesMax }, modules);
-    if (queried.end !== "met") throw this.#failure(queried);
-    return listingOf(queried.quorum, mergePages(queried.quorum.pages, orderOf(this.#plan.range)));
-  }
-
-  #failure({ quorum: { acked }, end, failures }: RoundResult): KvError {
-    const needed = this.#plan.r + this.#extra;
-    return new KvError(
-      end === "deadline" ? "read-timeout" : "read-unavailable",
-      `${acked} of ${needed} required replicas responded for ${this.partitions.length} partitions${failures}`,
-      { needed, acked },
-    );
+  /** The size of the quorum. */
+  get #needed(): number {
+    return this.#plan.r + this.#extra;
   }
 
   /**
@@ -121,7 +110,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
   ): Promise<GroupListing | undefined> {
     const { aliveAt, withValues } = this.#plan;
     const connected = this.#replicas.filter((node) => modules.replicas.isConnected(node));
-    if (connected.length < this.#plan.r + this.#extra) return undefined;
+    if (connected.length < this.#needed) return undefined;
     // Only this request asks for values, because it alone shows whether every replica of the quorum has the key.
     const live = await this.#query(connected, { entriesMax, aliveAt, withValues }, modules);
     if (live.end === "deadline") throw this.#failure(live);
@@ -142,6 +131,13 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
     return { ...listing, acked: Math.min(listing.acked, first.acked) };
   }
 
+  /** The fallback: requests all records, including tombstones, which needs no second round. */
+  async #requestAll(entriesMax: number, modules: RoundModules): Promise<GroupListing> {
+    const queried = await this.#query(this.#replicas, { entriesMax }, modules);
+    if (queried.end !== "met") throw this.#failure(queried);
+    return listingOf(queried.quorum, mergePages(queried.quorum.pages, orderOf(this.#plan.range)));
+  }
+
   async #query(
     replicas: readonly NodeId[],
     queried: Pick<ListRequest, "entriesMax" | "aliveAt" | "keys" | "withValues">,
@@ -149,7 +145,7 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
   ): Promise<RoundResult> {
     const { partitions } = this;
     const order = queryOrder(modules.replicas, replicas);
-    const needed = this.#plan.r + this.#extra;
+    const needed = this.#needed;
     const quorum = new ListQuorum({ replicas: order, needed });
     const range = { ...this.#plan.range, after: this.through };
     const { sizes, warmsCache } = this.#plan;
@@ -192,6 +188,15 @@ export class ListGroup implements OrderedPage<readonly KvRecord[]> {
     } finally {
       deadline.cancel();
     }
+  }
+
+  #failure({ quorum: { acked }, end, failures }: RoundResult): KvError {
+    const needed = this.#needed;
+    return new KvError(
+      end === "deadline" ? "read-timeout" : "read-unavailable",
+      `${acked} of ${needed} required replicas responded for ${this.partitions.length} partitions${failures}`,
+      { needed, acked },
+    );
   }
 }
 

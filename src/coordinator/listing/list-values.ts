@@ -3,7 +3,7 @@ import type { CursorTokens } from "../../core/listing/cursor-tokens.ts";
 import type { ListRequest, ListResult, ReadResult } from "../../ports/operations.ts";
 import type { Admission } from "../admission/admission.ts";
 import { readValues, type ReadValuesModules } from "../batching/read-values.ts";
-import type { Listings } from "./listings.ts";
+import type { Listed, Listings } from "./listings.ts";
 import { assert } from "../../core/assert.ts";
 
 /** Limit on the value bytes in one page. A page always includes its first value. */
@@ -58,13 +58,10 @@ export async function listValues(
     if (listedValues[0] === undefined || !(error instanceof KvError)) throw error;
     return [];
   });
-  // `read` has the results for a prefix of `keysToRead`. Fill them into the gaps of `listedValues`, in order.
-  const rest = read.values();
-  const all = listed.keys.map((_, at) => listedValues[at] ?? rest.next().value);
-  // The page ends before the first key that has no result. Keys that were deleted since the listing are left out.
-  const results = all.includes(undefined) ? all.slice(0, all.indexOf(undefined)) : all;
+  const results = resultsInOrder(listed, read);
   // Without any result, the cursor below would move past all the listed keys.
   assert(results.length > 0 || listed.keys.length === 0, "a page has the result of its first key");
+  // Keys that were deleted since the listing are left out.
   const keys = listed.keys.filter((_, at) => hasValue(results[at]));
   const values = results.filter(hasValue);
   const acked = Math.min(listed.quorum.acked, ...values.map(({ quorum }) => quorum.acked));
@@ -73,6 +70,24 @@ export async function listValues(
   const work = (listed.work ?? 0) + READ_WORK * read.length;
   const quorum = { ...listed.quorum, acked };
   return { keys, values, cursor, session: listed.session, quorum, work };
+}
+
+/**
+ * The result of each key, from the listing or else from `read`, up to the first key that has none. For example, if the
+ * keys are a, b, c and d, the listing has the values of a and d, and only b was read, these are the results of a and b.
+ */
+function resultsInOrder(
+  { keys, listedValues = [] }: Listed,
+  read: readonly ReadResult[],
+): readonly ReadResult[] {
+  const unused = read.values();
+  const results: ReadResult[] = [];
+  for (const at of keys.keys()) {
+    const result = listedValues[at] ?? unused.next().value;
+    if (result === undefined) break;
+    results.push(result);
+  }
+  return results;
 }
 
 function hasValue(result: ReadResult | undefined): result is ReadResult {

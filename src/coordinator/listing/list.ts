@@ -114,7 +114,7 @@ export async function list(plan: ListPlan, modules: ListModules): Promise<Listed
   for (let rounds = 1; ; rounds++) {
     // With partition keys, a first round that did not fill the page suggests a long run of keys in one group.
     const isSkewed = rounds > 1 && plan.range.partitionSegments !== undefined;
-    await queryFurther(groups, { wanted: page.entriesWanted, isSkewed }, modules);
+    await refillGroups(groups, { wanted: page.entriesWanted, isSkewed }, modules);
     page.add(groups);
     const isOutOfRounds = rounds >= ROUNDS_MAX && page.keys.length > 0;
     // No round begins after half of the timeout: a short page with a cursor is a success, and a late one is a failure.
@@ -140,7 +140,7 @@ function groupsOf({ partition, segment, replicasOf }: ListPlan): readonly Replic
 }
 
 /** Concurrently queries the groups that have buffered less than their share of the requested entries. */
-async function queryFurther(
+async function refillGroups(
   groups: readonly ListGroup[],
   { wanted, isSkewed }: { readonly wanted: number; readonly isSkewed: boolean },
   modules: ListModules,
@@ -218,11 +218,12 @@ class Page implements ListedPage {
       if (sizes !== undefined) this.metadata.push(sizes.metadataOf(key, merged, now));
       if (withValues === true) this.views.push(agreed && viewOf(agreed, now));
       this.#bytes += key.length;
-      if (this.keys.length < limit && this.#bytes < PAGE_BYTES_MAX) continue;
-      this.isOver = true;
-      // The page is full with the very last key of the range, so it needs no cursor.
-      if (through === undefined && at === entries.length - 1) this.last = undefined;
-      return;
+      if (this.keys.length >= limit || this.#bytes >= PAGE_BYTES_MAX) {
+        this.isOver = true;
+        // A page that is full with the very last key of the range needs no cursor.
+        if (through === undefined && at === entries.length - 1) this.last = undefined;
+        return;
+      }
     }
     this.last = through;
     this.isOver = through === undefined;
@@ -231,16 +232,12 @@ class Page implements ListedPage {
 
   #merged(key: Key, records: readonly KvRecord[]): KvRecord | undefined {
     const [first] = records;
-    if (
-      first !== undefined &&
-      records.every((it) => it === first || equalBytes(it.bytes, first.bytes))
-    )
-      return first;
+    if (first === undefined) return undefined;
+    if (records.every((it) => it === first || equalBytes(it.bytes, first.bytes))) return first;
     const { bucket, partitionSegments } = this.#plan.range;
     const address = recordKey(bucket, key, partitionSegments);
-    return records.reduce<KvRecord | undefined>(
-      (all, record) => merge(address, all, record),
-      undefined,
-    );
+    let merged: KvRecord | undefined;
+    for (const record of records) merged = merge(address, merged, record);
+    return merged;
   }
 }
