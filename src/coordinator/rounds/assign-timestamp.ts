@@ -40,7 +40,7 @@ export function assignTimestamp(
   timestamps: Timestamps,
 ): AssignedTimestamp | Promise<AssignedTimestamp> {
   const complete = (own: HlcTimestamp): AssignedTimestamp => ({
-    timestamp: aboveFloor(plan, own),
+    timestamp: aboveMirrorFloor(plan, own),
     latest: timestamps.latest(END_OF_TIME),
   });
   const own = runAssignment(plan, () => timestamps.assign());
@@ -59,7 +59,7 @@ export function assignPromptly(
   timestamps: Timestamps,
 ): (AssignedTimestamp & Dot) | Promise<AssignedTimestamp & Dot> {
   const complete = ({ timestamp, actor }: Dot): AssignedTimestamp & Dot => ({
-    timestamp: aboveFloor(plan, timestamp),
+    timestamp: aboveMirrorFloor(plan, timestamp),
     actor,
     latest: timestamps.latest(END_OF_TIME),
   });
@@ -71,7 +71,7 @@ export function assignPromptly(
  * Raises the timestamp above the floor of a bucket that is mirrored to another cluster. That cluster may have used the
  * timestamps up to the floor, or stopped accepting them.
  */
-function aboveFloor({ mirror }: WritePlan, own: HlcTimestamp): HlcTimestamp {
+function aboveMirrorFloor({ mirror }: WritePlan, own: HlcTimestamp): HlcTimestamp {
   return mirror === undefined ? own : timestampAfter({ own, newest: mirror.timestampFloor });
 }
 

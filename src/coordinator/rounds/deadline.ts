@@ -40,7 +40,7 @@ export class Deadline {
   readonly #phases: (() => Phase)[] = [];
   #timer: Timer | undefined;
   #isCancelled = false;
-  #passed = false;
+  #hasPassed = false;
   #onPass: (() => void) | undefined;
   #subscribers: Set<() => void> | undefined;
 
@@ -67,7 +67,7 @@ export class Deadline {
    */
   halve(): void {
     const now = this.#clock.now();
-    this.#updatePassed(now);
+    this.#checkClock(now);
     const leftMs = (this.endsAt - now) / 2;
     this.#at = this.endsAt - leftMs;
     if (this.#timer === undefined) return;
@@ -80,37 +80,13 @@ export class Deadline {
    * since most operations end before that.
    */
   extend(): void {
-    if (this.#timer === undefined) this.#updatePassed(this.#clock.now());
+    if (this.#timer === undefined) this.#checkClock(this.#clock.now());
     this.#at = this.endsAt;
   }
 
-  /** Sets `#passed` from the clock while there is no timer to set it. */
-  #updatePassed(now: Instant): void {
-    if (this.#timer === undefined && !this.#isCancelled) this.#passed ||= now >= this.#at;
-  }
-
-  #setTimer(): void {
-    if (this.#timer !== undefined || this.#isCancelled) return;
-    this.#timer = this.#passAfter(Math.max(0, this.#at - this.#clock.now()));
-  }
-
-  #passAfter(ms: number): Timer {
-    return this.#clock.after(ms, () => {
-      const leftMs = this.#at - this.#clock.now();
-      // `extend` has moved the deadline since the timer was set.
-      if (leftMs >= TIMER_GRAIN_MS) {
-        this.#timer = this.#passAfter(leftMs);
-        return;
-      }
-      this.#passed = true;
-      this.#onPass?.();
-      this.#subscribers?.forEach((action) => action());
-    });
-  }
-
   get passed(): boolean {
-    if (this.#timer === undefined) this.#updatePassed(this.#clock.now());
-    return this.#passed;
+    if (this.#timer === undefined) this.#checkClock(this.#clock.now());
+    return this.#hasPassed;
   }
 
   /** Sets the one action to run when the deadline passes: an operation runs one round at a time. */
@@ -146,7 +122,7 @@ export class Deadline {
     let ms: number | undefined;
     const span = this.span?.child(spanNameOf(phase));
     const ended = (): void => {
-      if (ms === undefined) span?.end(this.#passed ? "deadline" : undefined);
+      if (ms === undefined) span?.end(this.#hasPassed ? "deadline" : undefined);
       ms ??= Math.round(this.#clock.now() - begun);
     };
     this.recordPhase(() => ({ phase, ms: ms ?? Math.round(this.#clock.now() - begun) }));
@@ -171,5 +147,30 @@ export class Deadline {
     this.#isCancelled = true;
     this.#timer?.cancel();
     this.#onPass = undefined;
+  }
+
+  /** Sets `#hasPassed` from the clock while there is no timer to set it. */
+  #checkClock(now: Instant): void {
+    if (this.#timer !== undefined || this.#isCancelled) return;
+    if (now >= this.#at) this.#hasPassed = true;
+  }
+
+  #setTimer(): void {
+    if (this.#timer !== undefined || this.#isCancelled) return;
+    this.#timer = this.#passAfter(Math.max(0, this.#at - this.#clock.now()));
+  }
+
+  #passAfter(ms: number): Timer {
+    return this.#clock.after(ms, () => {
+      const leftMs = this.#at - this.#clock.now();
+      // `extend` has moved the deadline since the timer was set.
+      if (leftMs >= TIMER_GRAIN_MS) {
+        this.#timer = this.#passAfter(leftMs);
+        return;
+      }
+      this.#hasPassed = true;
+      this.#onPass?.();
+      this.#subscribers?.forEach((action) => action());
+    });
   }
 }

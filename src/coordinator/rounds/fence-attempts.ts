@@ -117,7 +117,8 @@ async function queryWitnesses(
     if (end === "met") return quorum;
     const pauseMs = PAUSES_MS[tries];
     if (pauseMs === undefined || modules.clock.now() + pauseMs >= deadline.at) {
-      const [{ acked }, { needed }] = [quorum, size];
+      const { acked } = quorum;
+      const { needed } = size;
       const counts = { acked, needed, did: "confirmed the retry" };
       const failure = quorumFailure(end, counts, round.requests);
       const detail = `the write was stored, but ${failure}`;

@@ -8,6 +8,7 @@ import {
 } from "../../core/messages/sequencer.ts";
 import { SequencerQuorum } from "../../core/quorum/sequencer-quorum.ts";
 import type { WriteEffects } from "../../core/version/update.ts";
+import type { Instant } from "../../ports/clock.ts";
 import type { Sequencers } from "../../ports/sequencer.ts";
 import { writeFailure, type WritePlan, type Written } from "./replicate.ts";
 import { Round, type RoundEnd, type RoundModules } from "./round.ts";
@@ -64,23 +65,36 @@ export async function forward(
   let refusal: KvError | undefined;
   for (const replica of order) {
     const now = clock.now();
-    // Give up once two thirds of the time are used, that is, if less is left than half of what was spent. On an
-    // overloaded key, a write that starts just before its deadline fails halfway, and only delays the operations that
-    // can still succeed.
-    if (refusal !== undefined && plan.deadline.endsAt - now < (now - begun) / 2) break;
-    let attempt = await forwardTo(plan, replica, modules);
-    while (attempt.kind === "locked") {
-      // No backoff, because the replica has already waited. A step is not retried here: its transaction sends it again,
-      // with a new timeout.
-      const { begunAt, endsAt } = plan.deadline;
-      const isLate = endsAt - clock.now() < (endsAt - begunAt) * LOCKED_LEFT_SHARE_MIN;
-      if (isLate || plan.step !== undefined) throw new KeyLockedError(plan);
-      attempt = await forwardTo(plan, replica, modules);
+    if (refusal !== undefined && isTooLateToFailOver(plan, begun, now)) break;
+    let result = await forwardTo(plan, replica, modules);
+    while (result.kind === "locked") {
+      if (!mayRetryLocked(plan, clock.now())) throw new KeyLockedError(plan);
+      // No backoff, because the replica has already waited.
+      result = await forwardTo(plan, replica, modules);
     }
-    if (attempt.kind !== "refused") return attempt;
-    refusal ??= attempt.refusal;
+    if (result.kind !== "refused") return result;
+    refusal ??= result.refusal;
   }
   throw refusedError(plan, refusal);
+}
+
+/**
+ * Whether two thirds of the time are used. On an overloaded key, a write that starts just before its deadline fails
+ * halfway, and only delays the operations that can still succeed.
+ */
+function isTooLateToFailOver({ deadline }: ForwardPlan, begun: Instant, now: Instant): boolean {
+  const leftMs = deadline.endsAt - now;
+  const spentMs = now - begun;
+  return leftMs < spentMs / 2;
+}
+
+function mayRetryLocked(
+  { deadline: { begunAt, endsAt }, step }: ForwardPlan,
+  now: Instant,
+): boolean {
+  // A step is not retried here: its transaction sends it again, with a new timeout.
+  if (step !== undefined) return false;
+  return endsAt - now >= (endsAt - begunAt) * LOCKED_LEFT_SHARE_MIN;
 }
 
 /** The order in which to try the replicas after one of them has refused the write. */
@@ -128,7 +142,7 @@ async function forwardTo(
     },
     modules,
   );
-  return attemptOf(plan, quorum, await round.run(), round);
+  return replicaResultOf(plan, quorum, await round.run(), round);
 }
 
 export function sequencerRequestOf(plan: ForwardPlan): SequencerRequest {
@@ -157,7 +171,7 @@ export function sequencerRequestOf(plan: ForwardPlan): SequencerRequest {
 }
 
 /** The result of forwarding to one replica. @throws KvError as {@link forward} */
-export function attemptOf(
+export function replicaResultOf(
   plan: ForwardPlan,
   quorum: SequencerQuorum,
   end: RoundEnd,

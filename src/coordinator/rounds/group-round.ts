@@ -133,7 +133,7 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
     const { deadline, name, quorums } = this.#plan;
     this.#monitor.begin(now);
     if (deadline.passed) return this.#expire();
-    for (const subgroup of this.#subgroups) this.#queryEnough(subgroup, now);
+    for (const subgroup of this.#subgroups) this.#enqueueRequired(subgroup, now);
     // These two have no replica left to hedge with: a write goes to all, and a forwarded write to one chosen node.
     if (name !== "write" && name !== "forward") {
       // Hedged requests are limited by a budget, to which each round adds. More messages mean more slow ones, so if one
@@ -180,7 +180,7 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
   }
 
   /** Queues the requests that the quorum needs: the initial ones, or a fallback for a replica that has failed. */
-  #queryEnough(subgroup: SubgroupState<Q>, now: Instant): void {
+  #enqueueRequired(subgroup: SubgroupState<Q>, now: Instant): void {
     while (!subgroup.hasEnded) {
       const request = subgroup.selector.required(now);
       if (request === undefined) return;
@@ -194,7 +194,10 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
       this.#plan.sendDigest !== undefined && request.reason === "initial" && requests.length > 0;
     const outbox = isDigest ? this.#digestOutbox : this.#outbox;
     let message = outbox.get(request.node);
-    if (message === undefined) outbox.set(request.node, (message = { request, subgroups: [] }));
+    if (message === undefined) {
+      message = { request, subgroups: [] };
+      outbox.set(request.node, message);
+    }
     message.subgroups.push(subgroup);
     // A selector moves on to its next replica only once the request is appended here. All subgroups of a message get
     // the first one's request object, so that each selector sees the response or failure.
@@ -224,12 +227,13 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
       ({ hasEnded, quorum }) => !hasEnded && quorum.wantsMore?.() !== false,
     );
     const items: I[] = [];
-    const endOffsets = subgroups.map(({ quorum }) => {
-      // Despite their names, `quorum.send` is only a notification, and `sendTo` only returns the items.
+    const endOffsets: number[] = [];
+    for (const { quorum } of subgroups) {
+      // Neither call sends anything: the first only notifies the quorum, and the second only returns its items.
       quorum.send?.();
       for (const item of quorum.sendTo?.(request.node) ?? quorum.items) items.push(item);
-      return items.length;
-    });
+      endOffsets.push(items.length);
+    }
     if (items.length === 0) return;
     this.#sent.push(request);
     this.#monitor.sending(request);
@@ -259,7 +263,7 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
           : response;
       subgroup.quorum.add(request.node, subgroupResponse, now);
       this.#decide(subgroup, now);
-      if (response.kind !== "ok") this.#queryEnough(subgroup, now);
+      if (response.kind !== "ok") this.#enqueueRequired(subgroup, now);
     }
     this.#flush();
   }

@@ -16,9 +16,19 @@ import { withChanges } from "../../core/version/siblings/siblings.ts";
 import { unlistedHashOf, type WriteIdentity } from "../../core/version/write-identity.ts";
 import { fenceAttempts } from "./fence-attempts.ts";
 
+interface KnownWrite {
+  /** The replicas that reported the write id: another attempt has reached them. */
+  readonly witnesses: readonly Witness[];
+  /**
+   * What this attempt announced in its query. Replicas note it, so that an attempt still in flight can be stopped. It
+   * is undefined if, for example, R + W ≤ N: a query may then miss the other attempts, and proves nothing.
+   */
+  readonly attempt: QueryingAttempt | undefined;
+}
+
 /**
  * Completes an `lww` or `siblings` attempt (one try of a write) whose timestamp query, the phase before it writes,
- * found its write id. The `witnesses` are the replicas that reported the id: another attempt has reached them.
+ * found its write id.
  *
  * Invariant: this attempt creates no version, and is acknowledged only when W replicas have the earlier one or a later
  * write that superseded it. So it fetches the whole record from a witness, and replicates that.
@@ -28,18 +38,12 @@ import { fenceAttempts } from "./fence-attempts.ts";
  * - One witness does not make the write durable. With N=3, R=W=2, the first attempt may have reached only n1. If the
  *   retry were acknowledged on n1's word, a read from n2 and n3 would miss an acknowledged write.
  *
- * Replicas note which attempts have queried them, so that one still in flight can be stopped. `announced` is this
- * attempt's note. It is undefined if, for example, R + W ≤ N: a query may then miss the others, and proves nothing.
- *
  * @throws KvError `write-id-reused` if the id was used for different content; `write-unknown`
  */
 export async function confirmKnown(
   plan: WritePlan,
   order: readonly NodeId[],
-  {
-    witnesses,
-    attempt: announced,
-  }: { readonly witnesses: readonly Witness[]; readonly attempt: QueryingAttempt | undefined },
+  { witnesses, attempt: announced }: KnownWrite,
   modules: RoundModules,
 ): Promise<Written> {
   const { writeId, contentHash } = plan.identity;
@@ -66,13 +70,10 @@ export async function confirmKnown(
   const acked = await replicate(asRetry, order, { record, timestamp, purpose: "repair" }, modules);
   // A stalled third attempt with timestamp 150 would replace the client's next write at 101. `fenceAttempts` makes it
   // lose: for `lww`, it records 150 on the replicas, so that the next write gets at least 151.
-  if (announced !== undefined)
-    await fenceAttempts(
-      plan,
-      order,
-      { tag: announced.tag, stored: { record, timestamp } },
-      modules,
-    );
+  if (announced !== undefined) {
+    const stored = { record, timestamp };
+    await fenceAttempts(plan, order, { tag: announced.tag, stored }, modules);
+  }
   return { version: { timestamp, writeId }, acked };
 }
 

@@ -1,4 +1,9 @@
-import { responseAt, type GroupResponse, type ReplicaResponse } from "../../core/response.ts";
+import {
+  responseAt,
+  type GroupResponse,
+  type OnResponse,
+  type ReplicaResponse,
+} from "../../core/response.ts";
 import type { Durability } from "../../core/buckets/bucket.ts";
 import { KvError } from "../../core/errors.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
@@ -10,13 +15,14 @@ import type { LeaseKind } from "../../core/version/strong/lease.ts";
 import type { Content, VersionIdentity } from "../../core/version/version.ts";
 import type { Update } from "../../core/version/update.ts";
 import type { WriteIdentity } from "../../core/version/write-identity.ts";
-import type { ReplicaWrite } from "../../ports/peer-handler.ts";
+import type { PeerHandler, ReplicaWrite } from "../../ports/peer-handler.ts";
+import type { Span } from "../../ports/tracing.ts";
 import type { Deadline } from "./deadline.ts";
 import { quorumFailure } from "./replica-selector.ts";
 import { Round, type RoundModules } from "./round.ts";
 import type { Mirror } from "../../core/mirror/mirror.ts";
 import type { Instant } from "../../ports/clock.ts";
-import { SharedRounds, type KeyResult, type KeyRound } from "./shared-rounds.ts";
+import { SharedRounds, type KeyResult, type KeyRound, type SharedPhase } from "./shared-rounds.ts";
 
 // The write phase of `lww` and `siblings` writes, and the plan and the errors that the writes of all modes share.
 // A sequencer is the replica to which the coordinator forwards a `siblings` or `strong` write, and which then runs it.
@@ -96,28 +102,33 @@ interface KeyWrite extends KeyRound<"applied">, Pick<Replicated, "record" | "wat
 export type SharedWrites = Readonly<Record<Durability, SharedRounds<KeyWrite, "applied">>>;
 
 export function sharedWrites(modules: RoundModules): SharedWrites {
-  const roundsOf = (durability: Durability): SharedRounds<KeyWrite, "applied"> =>
-    new SharedRounds<KeyWrite, "applied">(
-      {
-        name: "write",
-        send: ({ node, replica, deadline }, writes, onResponse) => {
-          if (node !== modules.replicas.self)
-            return replica.writeMany({ writes, durability }, deadline, onResponse);
-          // The local write has no deadline, and each key's watcher gets its response even if the round has ended.
-          const local = new Promise<GroupResponse<"applied">>((resolve) => {
-            replica.writeMany({ writes, durability }, NO_DEADLINE, (response) => {
-              resolve(response);
-              onResponse(response);
-            });
-          });
-          writes.forEach(({ watchLocalWrite }, at) =>
-            watchLocalWrite?.(local.then((all) => responseAt(all, at))),
-          );
-        },
-      },
-      modules,
-    );
-  return { sync: roundsOf("sync"), async: roundsOf("async") };
+  return {
+    sync: new SharedRounds(sharedWritePhase("sync", modules), modules),
+    async: new SharedRounds(sharedWritePhase("async", modules), modules),
+  };
+}
+
+function sharedWritePhase(
+  durability: Durability,
+  modules: RoundModules,
+): SharedPhase<KeyWrite, "applied"> {
+  return {
+    name: "write",
+    send({ node, replica, deadline }, writes, onResponse) {
+      if (node !== modules.replicas.self)
+        return replica.writeMany({ writes, durability }, deadline, onResponse);
+      // The local write has no deadline, and each key's watcher gets its response even if the round has ended.
+      const local = new Promise<GroupResponse<"applied">>((resolve) => {
+        replica.writeMany({ writes, durability }, NO_DEADLINE, (response) => {
+          resolve(response);
+          onResponse(response);
+        });
+      });
+      writes.forEach(({ watchLocalWrite }, at) =>
+        watchLocalWrite?.(local.then((all) => responseAt(all, at))),
+      );
+    },
+  };
 }
 
 /**
@@ -135,14 +146,12 @@ export async function replicate(
   const { key, deadline, preferenceList, extra } = plan;
   const { record, timestamp, watchLocalWrite, shared } = replicated;
   const quorum = new WriteQuorum({ replicas: order, needed: plan.w + extra });
-  // `first` is how many replicas are contacted at once: for a write, all of them.
-  const [first, bytes] = [order.length, record.bytes.length];
   const sharedResult = shared?.[plan.durability].run({
     preferenceList,
-    first,
+    first: order.length,
     quorum,
     deadline,
-    bytes,
+    bytes: record.bytes.length,
     key,
     record,
     watchLocalWrite,
@@ -186,23 +195,27 @@ function writeRound(
         if (watchLocalWrite === undefined || replica !== local) {
           return replica.write(write, deadline.at, onResponse, span);
         }
-        watchLocalWrite(
-          new Promise((resolve) => {
-            replica.write(
-              write,
-              NO_DEADLINE,
-              (response) => {
-                resolve(response);
-                onResponse(response);
-              },
-              span,
-            );
-          }),
-        );
+        watchLocalWrite(writeLocally(replica, write, onResponse, span));
       },
     },
     modules,
   );
+}
+
+/** Writes without a deadline. The response goes to the round, and through the promise to `watchLocalWrite`. */
+function writeLocally(
+  local: PeerHandler,
+  write: ReplicaWrite,
+  onResponse: OnResponse<"applied">,
+  span: Span | undefined,
+): Promise<ReplicaResponse<"applied">> {
+  return new Promise((resolve) => {
+    const respond: OnResponse<"applied"> = (response) => {
+      resolve(response);
+      onResponse(response);
+    };
+    local.write(write, NO_DEADLINE, respond, span);
+  });
 }
 
 /** The error of a write phase that did not meet its quorum. */
@@ -242,7 +255,7 @@ export function checkConnected(plan: WritePlan, modules: Pick<RoundModules, "rep
 export function connectionFailure(
   plan: Pick<WritePlan, "extra" | "preferenceList" | "w">,
   { replicas }: Pick<RoundModules, "replicas">,
-): Parameters<typeof writeFailure>[1] | undefined {
+): WriteFailureFacts | undefined {
   const { extra, preferenceList } = plan;
   const w = plan.w + extra;
   const absent = preferenceList.filter((node) => !replicas.isConnected(node));
@@ -256,19 +269,18 @@ export function connectionFailure(
   };
 }
 
+interface WriteFailureFacts {
+  readonly outcome: "not-applied" | "unknown";
+  readonly needed: number;
+  readonly acked: number;
+  readonly detail: string;
+  readonly isOutOfSpace?: boolean;
+  readonly timestamp?: HlcTimestamp;
+  readonly cause?: unknown;
+}
+
 /** The error of a failed write. An earlier attempt may have been applied even if this one provably was not. */
-export function writeFailure(
-  { attempt, identity }: WritePlan,
-  facts: {
-    readonly outcome: "not-applied" | "unknown";
-    readonly needed: number;
-    readonly acked: number;
-    readonly detail: string;
-    readonly isOutOfSpace?: boolean;
-    readonly timestamp?: HlcTimestamp;
-    readonly cause?: unknown;
-  },
-): KvError {
+export function writeFailure({ attempt, identity }: WritePlan, facts: WriteFailureFacts): KvError {
   const { outcome, needed, acked, timestamp: stamp, cause } = facts;
   const data = { needed, acked, writeId: identity.writeId, ...(stamp !== undefined && { stamp }) };
   if (outcome === "not-applied" && attempt === 1) {

@@ -43,10 +43,10 @@ export interface MonitorModules {
 
 /**
  * Called when responses are overdue.
- * @param isLong whether the longest delay of {@link Hedging} has passed, so the quorum may give up on slow replicas
+ * @param isLongOverdue the longest delay of {@link Hedging} has passed, so the quorum may give up on slow replicas
  * @returns whether a replica is left for a later hedged request
  */
-type OnOverdue = (now: Instant, isLong: boolean) => boolean;
+type OnOverdue = (now: Instant, isLongOverdue: boolean) => boolean;
 
 /** Times the requests of one round: for hedging, metrics, spans and the operation log. */
 export class RoundMonitor {
@@ -83,10 +83,10 @@ export class RoundMonitor {
       const now = clock.now();
       const leftMs = this.#begunAt + hedging.delayMsMax - now;
       // A timer may fire slightly early, so less than its resolution counts as no time left.
-      const isLong = leftMs < TIMER_GRAIN_MS;
-      const canHedge = onOverdue(now, isLong);
+      const isLongOverdue = leftMs < TIMER_GRAIN_MS;
+      const canHedge = onOverdue(now, isLongOverdue);
       if (this.#hasEnded) return;
-      if (!isLong) this.watch(onOverdue, leftMs);
+      if (!isLongOverdue) this.watch(onOverdue, leftMs);
       else if (canHedge) this.watch(onOverdue, hedging.delayMsMax);
     });
   }

@@ -92,9 +92,9 @@ export class Round<T> {
       if (first < replicas.length || quorum.noteLongDelay !== undefined) {
         // Each such round adds to the node's budget of hedged requests.
         hedging.begun();
-        this.#monitor.watch((at, isLong) => this.#onOverdue(at, isLong));
+        this.#monitor.watch((at, isLongOverdue) => this.#onOverdue(at, isLongOverdue));
       }
-      this.#queryEnough(now);
+      this.#sendRequired(now);
       this.#decide(now);
     });
   }
@@ -112,11 +112,11 @@ export class Round<T> {
   /**
    * Sends hedged requests.
    *
-   * @param isLong whether the longest hedging delay has passed
+   * @param isLongOverdue whether the longest hedging delay has passed
    * @returns whether a replica is left for a later hedged request
    */
-  #onOverdue(now: Instant, isLong: boolean): boolean {
-    if (isLong) {
+  #onOverdue(now: Instant, isLongOverdue: boolean): boolean {
+    if (isLongOverdue) {
       this.#plan.quorum.noteLongDelay?.();
       this.#decide(now);
     }
@@ -131,7 +131,7 @@ export class Round<T> {
   }
 
   /** Sends the initial requests, and later a replacement for each one that has failed. */
-  #queryEnough(now: Instant): void {
+  #sendRequired(now: Instant): void {
     while (this.#finish !== undefined) {
       const request = this.#selector.required(now);
       if (request === undefined || this.#plan.quorum.wantsMore?.() === false) return;
@@ -153,7 +153,7 @@ export class Round<T> {
     this.#monitor.received(request, response, now);
     this.#plan.quorum.add(request.node, response, now);
     this.#decide(now);
-    this.#queryEnough(now);
+    this.#sendRequired(now);
   }
 
   /** Ends the round if the quorum has a verdict. */

@@ -159,16 +159,7 @@ export class SharedRounds<K extends KeyRound<T>, T> {
     const { buggify, clock } = this.#modules;
     const phase = this.#phase;
     const { name } = phase;
-    // By replica set, and then in a sparse array by `first`. `flat` skips the holes.
-    const subgroups = new Map<string, Subgroup<K, T>[]>();
-    const round = { name, deadline, begunAt: clock.now(), clock };
-    for (const entry of entries) {
-      const { first, preferenceList } = entry.key;
-      const id = this.#idOf(preferenceList);
-      let byFirst = subgroups.get(id);
-      if (byFirst === undefined) subgroups.set(id, (byFirst = []));
-      (byFirst[first] ??= new Subgroup(this.#orderOf(entry.key), first, round)).include(entry);
-    }
+    const subgroups = this.#subgroupsOf(entries, { name, deadline, begunAt: clock.now(), clock });
     // `timestamp` and `promise` (the Paxos prepare) store no value; a write phase follows them.
     const isWrite = !HAS_NEXT_ROUND.has(name);
     // Fault injection for the simulator.
@@ -176,7 +167,7 @@ export class SharedRounds<K extends KeyRound<T>, T> {
     return new GroupRound<K, T, Subgroup<K, T>>(
       {
         name,
-        quorums: [...subgroups.values()].flat(),
+        quorums: subgroups,
         deadline,
         send: (replica, keys, onResponse, _span, node) => {
           sendsLeft -= 1;
@@ -187,6 +178,25 @@ export class SharedRounds<K extends KeyRound<T>, T> {
       },
       this.#modules,
     ).run();
+  }
+
+  /** Keys share a subgroup if they have the same replicas, and contact the same number of them initially. */
+  #subgroupsOf(entries: readonly Entry<K>[], round: RoundFacts): Subgroup<K, T>[] {
+    // Each value is a sparse array, indexed by `first`. `flat` skips the holes.
+    const byReplicas = new Map<string, Subgroup<K, T>[]>();
+    for (const entry of entries) {
+      const { first, preferenceList } = entry.key;
+      const id = this.#idOf(preferenceList);
+      let byFirst = byReplicas.get(id);
+      if (byFirst === undefined) {
+        byFirst = [];
+        byReplicas.set(id, byFirst);
+      }
+      const subgroup = byFirst[first] ?? new Subgroup<K, T>(this.#orderOf(entry.key), first, round);
+      byFirst[first] = subgroup;
+      subgroup.include(entry);
+    }
+    return [...byReplicas.values()].flat();
   }
 
   /**
@@ -279,9 +289,10 @@ class Subgroup<K extends KeyRound<T>, T> implements SubgroupQuorum<K, T> {
       if (entry.end !== undefined) return;
       const keyResponse = responseAt(response, at);
       entry.key.quorum.add(node, keyResponse, now);
-      if (keyResponse.kind !== "ok")
-        (entry.failed ??= []).push({ node, failure: keyResponse.reason });
-      this.#decide(entry, now, lacksFallback && keyResponse.kind !== "ok" ? "alone" : undefined);
+      if (keyResponse.kind === "ok") return this.#decide(entry, now);
+      entry.failed ??= [];
+      entry.failed.push({ node, failure: keyResponse.reason });
+      this.#decide(entry, now, lacksFallback ? "alone" : undefined);
     });
     if (!this.#delaysResults) this.#resolveEnded(now);
   }
@@ -292,7 +303,7 @@ class Subgroup<K extends KeyRound<T>, T> implements SubgroupQuorum<K, T> {
     for (const entry of this.#entries) {
       if (entry.end !== undefined) continue;
       entry.key.quorum.noteLongDelay?.();
-      this.#decide(entry, now, undefined);
+      this.#decide(entry, now);
     }
     this.#delaysResults = false;
     this.#resolveEnded(now);
@@ -311,7 +322,7 @@ class Subgroup<K extends KeyRound<T>, T> implements SubgroupQuorum<K, T> {
   }
 
   /** Ends the key if its quorum has a verdict or its time is up. If not, the key's end is `otherwise`. */
-  #decide(entry: Entry<K>, now: Instant, otherwise: "alone" | undefined): void {
+  #decide(entry: Entry<K>, now: Instant, otherwise?: "alone"): void {
     const { deadline, name } = this.#round;
     entry.end = endOf(name, entry.key.quorum.verdict(), deadline, now) ?? otherwise;
     if (entry.end === undefined) return;

@@ -50,9 +50,9 @@ export class SettledVersions {
   /**
    * Whether the write must call `settle` first, because a version in the context is not known to be settled. It is
    * known if the whole quorum of the timestamp query has it, or if `#acknowledged` does. With R + W ≤ N, a retry may be
-   * applied twice anyway, so the result is false. The caller passes only the context {@link above} the GC watermark.
+   * applied twice anyway, so the result is false. The caller passes only {@link contextAbove} the GC watermark.
    */
-  lacks(plan: SequencerPlan, context: CausalContext, query: QueryQuorum): boolean {
+  needsSettling(plan: SequencerPlan, context: CausalContext, query: QueryQuorum): boolean {
     if (!hasOverlap(plan) || query.isSeenByAll(context)) return false;
     const acknowledged = this.#acknowledged.get(plan.keyId) ?? NOTHING_SEEN;
     // `uncoveredBy(a, b)` is b without a.
@@ -77,7 +77,7 @@ export class SettledVersions {
  * The part of a context above the GC watermark, which may not be settled. All replicas have had the rest, and may have
  * pruned it since.
  */
-export function above(watermark: HlcTimestamp, context: CausalContext): CausalContext {
+export function contextAbove(watermark: HlcTimestamp, context: CausalContext): CausalContext {
   if (watermark === NO_TIMESTAMP) return context;
   return filterContext(context, (_, timestamp) => timestamp > watermark);
 }
@@ -105,7 +105,7 @@ export async function settle(
   // The client's context may name a version that this read did not find: a read without blocking repair can return one
   // that only one replica has. So read all N, only for the repair, and fail if one is down. If none has the version,
   // it is lost, and needs no settling.
-  if (r < n && uncoveredBy(found, above(watermark, plan.context)).size > 0) {
+  if (r < n && uncoveredBy(found, contextAbove(watermark, plan.context)).size > 0) {
     const failure =
       "could not find all versions of the causal context; retry, or read the key again for a new context";
     await readAndRepair({ ...plan, r: n }, failure, modules);

@@ -30,7 +30,7 @@ import {
 import { checkConnected, replicate, sharedWrites, type SharedWrites } from "../rounds/replicate.ts";
 import { queryOrder } from "../rounds/round.ts";
 import { ActorTrust } from "./actor-trust.ts";
-import { above, settle, SettledVersions } from "./settled-versions.ts";
+import { contextAbove, settle, SettledVersions } from "./settled-versions.ts";
 import type { Backlog } from "../../core/limits/batch-limits.ts";
 
 export interface SiblingsSequencerModules extends WriteModules {
@@ -44,6 +44,12 @@ export interface SiblingsSequencerModules extends WriteModules {
   readonly hasAllPeerReports: () => boolean;
   /** Gives this node a new actor for all further versions. */
   readonly renewActor: () => Promise<void>;
+}
+
+interface RecordChange {
+  readonly before: SiblingsRecord | undefined;
+  readonly record: SiblingsRecord;
+  readonly clock: HlcTimestamp;
 }
 
 /**
@@ -140,10 +146,10 @@ export class SiblingsSequencer {
     const isBlind = plan.context === undefined && blindWrites === "overwrite";
     let context = plan.context ?? (isBlind ? query.seen : NOTHING_SEEN);
     // `witnesses` are replicas that already know this write's id. With any, this attempt supersedes nothing.
-    // `lacks` is true if the context names a version above `stable` that a quorum is not known to have.
     const stable = bucketWatermark(plan.mirror, modules.highestWatermark());
     const isUnsettled =
-      query.witnesses.length === 0 && this.#settled.lacks(plan, above(stable, context), query);
+      query.witnesses.length === 0 &&
+      this.#settled.needsSettling(plan, contextAbove(stable, context), query);
     if (isUnsettled) {
       context = await settle(plan, stable, modules);
       // A blind write now has the context of the repair's read. That may include B, which a client wrote after another
@@ -186,9 +192,9 @@ export class SiblingsSequencer {
     const record = successor(plan.key, before, write);
     this.#checkSpace(plan, { before, record, clock });
     const shared = this.#writes;
-    const written = { record, timestamp, purpose: "client", watchLocalWrite, shared } as const;
+    const replicated = { record, timestamp, purpose: "client", watchLocalWrite, shared } as const;
     plan.deadline.extend();
-    const acked = await replicate(plan, order, written, modules);
+    const acked = await replicate(plan, order, replicated, modules);
     this.#settled.noteStored(plan, { before, record, wasRepaired: isUnsettled });
     // Step 6. `hasRival`: another attempt has queried a replica, and may still be running.
     if (attempt !== undefined && (plan.isRetry === true || query.hasRival)) {
@@ -216,14 +222,7 @@ export class SiblingsSequencer {
   }
 
   /** @throws KvError if the bucket's quota or the local disk has no space for the record */
-  #checkSpace(
-    plan: SequencerPlan,
-    {
-      before,
-      record,
-      clock,
-    }: { before: SiblingsRecord | undefined; record: SiblingsRecord; clock: HlcTimestamp },
-  ): void {
+  #checkSpace(plan: SequencerPlan, { before, record, clock }: RecordChange): void {
     if (plan.mustNotGrow === true) checkGrowth(plan.key, { before, next: record, clock });
     // Fail early if the local disk would reject the record. Otherwise only other replicas would store it, and this node
     // would have to become a new actor, which adds an entry to the causal context of every key it writes.
@@ -246,10 +245,8 @@ async function readLocalRecord(
     replicas.of(replicas.self).read(key, deadline.at, (response) => resolve((cached = response)));
   });
   const response = cached ?? (await deadline.race(read, "own record"));
-  if (response === "deadline" || response.kind !== "ok") {
-    const reason = response === "deadline" ? response : response.reason;
-    throw notSequenced(plan, reasonText(reason));
-  }
+  if (response === "deadline") throw notSequenced(plan, reasonText("deadline"));
+  if (response.kind !== "ok") throw notSequenced(plan, reasonText(response.reason));
   const { record } = response.value;
   if (record === undefined) return undefined;
   assert(record.mode === "siblings", "a key has one mode");
