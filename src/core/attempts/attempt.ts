@@ -7,8 +7,7 @@ import { RECENT_MS, type PastWrite } from "../version/recent-writes.ts";
 // Invariant: with R + W > N, no attempt undoes what followed the write's acknowledgement, however late it runs. Suppose
 // that a client sends PUT k=A with the id X to n1, which freezes before it reads the request. The client retries
 // through n2, gets its acknowledgement, and then writes k=B. Now n1 wakes up. If it ran the first attempt as a new
-// write, A would get a timestamp above B's, and the acknowledged B would be lost. Four rules prevent that, with
-// the exceptions noted in 3 and 4:
+// write, A would get a timestamp above B's, and the acknowledged B would be lost. Four rules prevent that:
 //
 // 1. Every attempt looks up its write id before it writes, at a quorum that overlaps every write quorum. The lookup is
 //    part of the timestamp query phase, or of the prepare phase in a `strong` bucket. An attempt that finds its id
@@ -18,13 +17,19 @@ import { RECENT_MS, type PastWrite } from "../version/recent-writes.ts";
 // 3. "Not found" counts only from a replica whose memory reaches back to when the attempt was sent. The node that reads
 //    a request knows a lower bound on that time, `sentAfter`, from when it last read its sockets. So if n1 was frozen
 //    until the replicas have dropped X, none of them counts, and the attempt fails for lack of a quorum.
-//    The exception is a request that stalled in a proxy, because the bound covers only the last hop. It looks new, so
-//    it is harmless only while the replicas remember X (`node/io/http/request/send-times.ts`).
 // 4. An attempt that did its lookup before the retry was stored cannot be called back, so it is made to lose. In a
 //    `strong` bucket, the lookup is valid for one ballot only: the retry's proposal preempts it, and the next round
 //    finds X. In the other modes, the replicas note each attempt that queries them, and the retry neutralises those
-//    attempts before it is acknowledged (`coordinator/rounds/fence-attempts.ts`). The notes are in memory, so an `lww`
-//    attempt can still win if those replicas have restarted, and its clock was further ahead than the restart took.
+//    attempts before it is acknowledged (`coordinator/rounds/fence-attempts.ts`).
+//
+// The invariant has three exceptions:
+//
+// - Rule 3 covers only the last hop. A request that stalled in a proxy looks new, so it is harmless only while the
+//   replicas remember X (`node/io/http/request/send-times.ts`).
+// - The notes of rule 4 are in memory. An `lww` attempt can still win if those replicas have restarted, and its clock
+//   was further ahead than the restart took.
+// - The notes of rule 4 are kept for only two minutes. A retry that comes later, well past `RETRY_HORIZON_MS`, may find
+//   none, and then does not neutralise the earlier attempt (`node/replica/attempt-log.ts`).
 
 /** A retry is certain to find an earlier attempt that was applied up to this long before the retry was sent. */
 export const RETRY_HORIZON_MS = 60_000;
