@@ -6,6 +6,7 @@ import type { KvRecord } from "./record.ts";
 import type { SiblingsRecord } from "./siblings/siblings-record.ts";
 import { withChanges } from "./siblings/siblings.ts";
 import { timestampOfBallot } from "./strong/ballot.ts";
+import type { StrongRecord } from "./strong/strong-record.ts";
 import type { Version } from "./version.ts";
 
 // Decides what tombstone garbage collection may destroy (docs/design/005-tombstone-gc.md).
@@ -38,20 +39,28 @@ import type { Version } from "./version.ts";
  */
 export function isCollectable(record: KvRecord, clusterWatermark: HlcTimestamp): boolean {
   if (record.timestamp > clusterWatermark) return false;
-  if (record.mode === "siblings") {
-    // An expired version that has lost its value looks like a tombstone, but its expiry must be below the watermark
-    // too. So must the last write, even a delete that added no version: other replicas may not have it yet.
-    const expiresLater = (version: Version): boolean =>
-      version.expiresAt !== undefined && !isExpiredEverywhere(version, clusterWatermark);
-    if (record.lastWriteAt > clusterWatermark || record.versions.some(expiresLater)) return false;
-  }
-  if (record.mode === "strong") {
-    // An intent is the lock of a transaction, which may still commit. And an acceptor must not forget a Paxos promise,
-    // unless the write fence replaces it: all ballots up to the fence are rejected anyway.
-    if (record.intent !== undefined || timestampOfBallot(record.promised) > clusterWatermark)
-      return false;
-  }
+  if (record.mode === "siblings" && changesAfter(record, clusterWatermark)) return false;
+  if (record.mode === "strong" && isReserved(record, clusterWatermark)) return false;
   return hasNoValue(record, clusterWatermark);
+}
+
+/** Whether the record has a write or an expiry above the watermark, which its `timestamp` does not show. */
+function changesAfter(record: SiblingsRecord, clusterWatermark: HlcTimestamp): boolean {
+  // Even a delete that added no version counts: other replicas may not have it yet.
+  if (record.lastWriteAt > clusterWatermark) return true;
+  // An expired version that has lost its value looks like a tombstone, but its expiry must be below the watermark too.
+  return record.versions.some(
+    (version) => version.expiresAt !== undefined && !isExpiredEverywhere(version, clusterWatermark),
+  );
+}
+
+/**
+ * Whether a transaction or a proposer still relies on the register. An intent is the lock of a transaction, which may
+ * still commit. And an acceptor must not forget a Paxos promise, unless the write fence replaces it: all ballots up to
+ * the fence are rejected anyway.
+ */
+function isReserved(record: StrongRecord, clusterWatermark: HlcTimestamp): boolean {
+  return record.intent !== undefined || timestampOfBallot(record.promised) > clusterWatermark;
 }
 
 /** Whether the record is empty, a tombstone, or a value that has expired by every member's clock. */

@@ -16,10 +16,10 @@ import {
   type NewerRecord,
 } from "./record.ts";
 import { decodeStored, type UnconfirmedRecord } from "./unconfirmed.ts";
-import { encodeRecord, lwwMetadataOf } from "./lww/lww-record.ts";
-import { encodeStrong } from "./strong/strong-record.ts";
+import { encodeRecord, lwwMetadataOf, type LwwRecord } from "./lww/lww-record.ts";
+import { encodeStrong, type StrongRecord } from "./strong/strong-record.ts";
 import { Sibling } from "./siblings/sibling.ts";
-import { encodeSiblings } from "./siblings/siblings-record.ts";
+import { encodeSiblings, type SiblingsRecord } from "./siblings/siblings-record.ts";
 import type { Version } from "./version.ts";
 import { withoutStaged } from "./strong/intent.ts";
 
@@ -135,31 +135,46 @@ export function decodeMetadataRecord(
  * @param withRecent keeps the recent writes and increments; two such results are equal exactly when the records are
  */
 export function metadataOf(key: RecordKey, record: KvRecord, withRecent = false): KvRecord {
-  // A fast path that copies bytes without decoding them, because a listing does this for every key. It cannot handle
-  // record format 1, in which `recentAt`, the offset of the recent writes, is 0.
-  if (record.mode === "lww" && record.recentAt > 0 && !withRecent)
-    return lwwMetadataOf(key, record);
+  if (record.mode === "lww") return lwwWithoutValue(key, record, withRecent);
+  if (record.mode === "strong") return strongWithoutValue(key, record, withRecent);
+  return siblingsWithoutValues(key, record, withRecent);
+}
+
+function lwwWithoutValue(key: RecordKey, record: LwwRecord, withRecent: boolean): LwwRecord {
+  // A listing does this for every key, so copy the bytes without decoding them. That cannot handle record format 1.
+  const isFormat1 = record.recentAt === 0;
+  if (!withRecent && !isFormat1) return lwwMetadataOf(key, record);
+  return encodeRecord(key, withoutValue(record.version), withRecent ? record.recent : EMPTY_BYTES);
+}
+
+function strongWithoutValue(
+  key: RecordKey,
+  record: StrongRecord,
+  withRecent: boolean,
+): StrongRecord {
+  const { promised, accepted, registerValue } = record;
   const recent = withRecent ? record.recent : EMPTY_BYTES;
-  if (record.mode === "lww") return encodeRecord(key, withoutValue(record.version), recent);
-  if (record.mode === "strong") {
-    const { promised, accepted, registerValue } = record;
-    const metadata =
-      registerValue && encodeRecord(key, withoutValue(registerValue.version), recent);
+  return encodeStrong(key, {
+    promised,
+    accepted,
+    registerValue: registerValue && encodeRecord(key, withoutValue(registerValue.version), recent),
     // `window` holds a counter's recent increments.
-    const window = withRecent ? record.window : undefined;
-    return encodeStrong(key, {
-      promised,
-      accepted,
-      registerValue: metadata,
-      window,
-      // A transaction's lock stays, but without the value that it has staged.
-      intent: withoutStaged(record.intent),
-    });
-  }
+    window: withRecent ? record.window : undefined,
+    // A transaction's lock stays, but without the value that it has staged.
+    intent: withoutStaged(record.intent),
+  });
+}
+
+function siblingsWithoutValues(
+  key: RecordKey,
+  record: SiblingsRecord,
+  withRecent: boolean,
+): SiblingsRecord {
   const entries = record.entries.map((entry) => ({
     ...entry,
     siblings: entry.siblings.map(({ version }) => Sibling.of(withoutValue(version))),
   }));
+  const recent = withRecent ? record.recent : EMPTY_BYTES;
   return encodeSiblings(key, entries, recent, record.retried, record.prunedUpTo);
 }
 

@@ -56,6 +56,7 @@ export type EarlierVerdict =
 export const RECENT_MAX = 16;
 export const RECENT_MS = 10 * 60 * 1000;
 export const RECENT_ENTRY_BYTES = 20;
+const FULL_BYTES = RECENT_MAX * RECENT_ENTRY_BYTES;
 /** The most writes that one Paxos proposal combines. It must equal the proposer's `COMBINED_WRITES_MAX`. */
 const PROPOSAL_WRITES_MAX = RECENT_MAX / 2;
 const TIMESTAMP_BYTES = 8;
@@ -74,12 +75,11 @@ export function recentOf(
   return writer.written();
 }
 
-/**
- * Returns one of its arguments, by identity, when the result equals it. The shortcut excludes a list that
- * {@link withEntry} has made too long, which must be trimmed.
- */
+/** Merges two lists. Returns one of its arguments, by identity, when the result equals it. */
 export function mergeRecent(a: RecentWrites, b: RecentWrites): RecentWrites {
-  if (a.length <= RECENT_MAX * RECENT_ENTRY_BYTES && isOneWriteAfter(a, b)) return a;
+  // `withEntry` can make a list too long, and it must then be trimmed.
+  const isTooLong = a.length > FULL_BYTES;
+  if (!isTooLong && isOneWriteAfter(a, b)) return a;
   const merged = trimmed(union(a, b));
   if (isSame(merged, a)) return a;
   return isSame(merged, b) ? b : merged;
@@ -108,9 +108,7 @@ export function appended(
 ): RecentWrites {
   // An entry is too old only if it is both RECENT_MS older than the new one and not above `agedUpTo`.
   const oldest = Math.min(oldestKept(entry), agedUpTo + 1);
-  let end = Math.min(recent.length, (RECENT_MAX - 1) * RECENT_ENTRY_BYTES);
-  while (end > 0 && timestampAt(recent, end - RECENT_ENTRY_BYTES) < oldest)
-    end -= RECENT_ENTRY_BYTES;
+  const end = keptBytesOf(recent, FULL_BYTES - RECENT_ENTRY_BYTES, oldest);
   const longer = allocateBytes(RECENT_ENTRY_BYTES + end);
   longer.set(entry);
   longer.set(part(recent, 0, end), RECENT_ENTRY_BYTES);
@@ -133,7 +131,7 @@ export function newestListed(recent: RecentWrites): HlcTimestamp {
 
 /** Whether the next write evicts an entry, however young. */
 export function isFull(recent: RecentWrites): boolean {
-  return recent.length >= RECENT_MAX * RECENT_ENTRY_BYTES;
+  return recent.length >= FULL_BYTES;
 }
 
 /** Whether the list can take this many writes without evicting an entry for them. */
@@ -147,9 +145,14 @@ export function listedAfter(recent: RecentWrites): HlcTimestamp {
   return (isFull(recent) ? timestampAt(recent, last) : oldestKept(recent)) as HlcTimestamp;
 }
 
+interface EvictedWrite extends KnownWrite {
+  /** The offset of the write id's hash in the earlier list. */
+  readonly idAt: number;
+}
+
 interface Evictions {
-  /** Newest first. `idAt` is the offset of the write id's hash in the earlier list. */
-  readonly writes: readonly (KnownWrite & { readonly idAt: number })[];
+  /** Newest first. */
+  readonly writes: readonly EvictedWrite[];
   /**
    * For a register: the evicted writes are known to be decided. That is so if the later list continues the earlier one:
    * its oldest entry is in the earlier list, at position `PROPOSAL_WRITES_MAX` or beyond. A shorter overlap could be
@@ -169,7 +172,7 @@ export function evictionsOf(before: RecentWrites, after: RecentWrites): Eviction
   )
     keptBytes -= RECENT_ENTRY_BYTES;
   if (keptBytes === before.length) return undefined;
-  const writes: Evictions["writes"][number][] = [];
+  const writes: EvictedWrite[] = [];
   for (let at = keptBytes; at < before.length; at += RECENT_ENTRY_BYTES) {
     const idAt = at + TIMESTAMP_BYTES;
     const timestamp = timestampAt(before, at) as HlcTimestamp;
@@ -222,14 +225,14 @@ export function hasEvicted(recent: RecentWrites, timestamp: HlcTimestamp): boole
  * stored one, and one comparison of bytes shows it.
  */
 function isOneWriteAfter(a: RecentWrites, b: RecentWrites): boolean {
-  const older = a.length - RECENT_ENTRY_BYTES;
+  const olderBytes = a.length - RECENT_ENTRY_BYTES;
+  if (olderBytes < 0) return false;
   // `b` must be as long as the older part of `a`. It may be longer if `a` is full, and so has evicted `b`'s oldest.
-  if (older < 0 || (b.length !== older && a.length !== RECENT_MAX * RECENT_ENTRY_BYTES))
-    return false;
-  if (b.length < older) return false;
+  const lengthFits = a.length === FULL_BYTES ? b.length >= olderBytes : b.length === olderBytes;
+  if (!lengthFits) return false;
   // A single entry is compared in place, without views.
-  if (older === RECENT_ENTRY_BYTES) return compareEntries(a, RECENT_ENTRY_BYTES, b, 0) === 0;
-  return equalBytes(a.subarray(RECENT_ENTRY_BYTES), b.subarray(0, older));
+  if (olderBytes === RECENT_ENTRY_BYTES) return compareEntries(a, RECENT_ENTRY_BYTES, b, 0) === 0;
+  return equalBytes(a.subarray(RECENT_ENTRY_BYTES), b.subarray(0, olderBytes));
 }
 
 /** Lists that differ usually do so in their newest entry, which can be compared without a native call. */
@@ -270,11 +273,15 @@ function compareEntries(a: RecentWrites, i: number, b: RecentWrites, j: number):
 /** Keeps the newest RECENT_MAX entries of those within RECENT_MS of the newest. */
 function trimmed(sorted: RecentWrites): RecentWrites {
   if (sorted.length === 0) return EMPTY_BYTES;
-  const oldest = oldestKept(sorted);
-  let end = Math.min(sorted.length, RECENT_MAX * RECENT_ENTRY_BYTES);
-  // The newest entry is never too old, so this stops there at the latest.
-  while (timestampAt(sorted, end - RECENT_ENTRY_BYTES) < oldest) end -= RECENT_ENTRY_BYTES;
-  return part(sorted, 0, end);
+  return part(sorted, 0, keptBytesOf(sorted, FULL_BYTES, oldestKept(sorted)));
+}
+
+/** The length of the list when it is cut to `bytesMax`, and has lost its entries below the timestamp `oldest`. */
+function keptBytesOf(sorted: RecentWrites, bytesMax: number, oldest: number): number {
+  let end = Math.min(sorted.length, bytesMax);
+  while (end > 0 && timestampAt(sorted, end - RECENT_ENTRY_BYTES) < oldest)
+    end -= RECENT_ENTRY_BYTES;
+  return end;
 }
 
 /** Avoids creating a view if the range covers the entire list. */

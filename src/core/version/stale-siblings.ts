@@ -63,26 +63,30 @@ export function correctionOf(
   const theirs = current?.mode === "siblings" ? current : undefined;
   // With the roles swapped, this finds the values that only the in-sync replica has.
   const missing = theirs === undefined ? [] : staleSiblings(theirs, local, watermark);
-  // Unlike `staleSiblings`, this skips a version that `current` still lists as discarded. It may have been superseded
-  // only just now, and an ordinary merge removes it.
-  const isUnknownToCurrent = (sibling: Sibling): boolean => {
-    const entry = theirs?.entries.find(({ actor }) => actor === sibling.actor);
-    const isDiscarded = sibling.timestamp <= (entry?.discarded ?? NO_TIMESTAMP);
-    return (
-      sibling.timestamp <= watermark && !isDiscarded && !includesDot(entry?.siblings ?? [], sibling)
-    );
-  };
   // A tombstone resurrects nothing, so it normally stays. But if `local` lacks values, that delete may be what
   // discarded them. The tombstone is then listed as stale, so that `corrected` undoes the delete.
-  const stale = local.siblings
-    .filter((sibling) => missing.length > 0 || sibling.version.content !== undefined)
-    .filter(isUnknownToCurrent)
+  const candidates =
+    missing.length > 0
+      ? local.siblings
+      : local.siblings.filter(({ version }) => version.content !== undefined);
+  const stale = candidates
+    .filter((sibling) => sibling.timestamp <= watermark && !hasOrHasDiscarded(theirs, sibling))
     .map(dotOf);
   if (stale.length === 0 && missing.length === 0) return undefined;
   const entries = (theirs?.entries ?? []).map((entry) =>
     missing.some(({ actor }) => actor === entry.actor) ? entry : { ...entry, siblings: [] },
   );
   return { stale, entries };
+}
+
+/**
+ * A version that the in-sync replica still lists as discarded needs no correction. It may have been superseded only
+ * just now, and an ordinary merge removes it.
+ */
+function hasOrHasDiscarded(record: SiblingsRecord | undefined, dot: Dot): boolean {
+  const entry = record?.entries.find(({ actor }) => actor === dot.actor);
+  const isDiscarded = dot.timestamp <= (entry?.discarded ?? NO_TIMESTAMP);
+  return isDiscarded || includesDot(entry?.siblings ?? [], dot);
 }
 
 /** The correction by two in-sync replicas together. A value is stale only if both lack it. */
@@ -118,15 +122,13 @@ export function corrected(
   const stale = local.siblings.filter(
     (sibling) => sibling.timestamp <= watermark && includesDot(correction.stale, sibling),
   );
-  // `ours` is an entry of `local`, and `theirs` the same actor's entry on the in-sync replicas.
-  const isDiscardedByOldWrite = (
-    value: Sibling,
-    { discarded, supersededAt }: ActorEntry,
-  ): boolean =>
-    value.timestamp <= discarded &&
-    discarded <= watermark &&
-    ((supersededAt ?? local.lastWriteAt) <= watermark ||
-      stale.some(({ timestamp }) => timestamp > value.timestamp));
+  // The two signs that a discard is old, as listed above. `ours` is an entry of `local`.
+  const isDiscardedByOldWrite = (value: Sibling, ours: ActorEntry): boolean => {
+    if (value.timestamp > ours.discarded || ours.discarded > watermark) return false;
+    const discardingWriteAt = ours.supersededAt ?? local.lastWriteAt;
+    if (discardingWriteAt <= watermark) return true;
+    return stale.some(({ timestamp }) => timestamp > value.timestamp);
+  };
   const entries = new Map(entriesWithout(local, stale).map((entry) => [entry.actor, entry]));
   const added: ActorEntry[] = [];
   for (const theirs of correction.entries) {

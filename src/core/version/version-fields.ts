@@ -45,11 +45,15 @@ export function fieldsBytes({ content, expiresAt, lease, writeId }: Version): nu
   return (
     (expiresAt === undefined ? 0 : 8) +
     (lease === undefined ? 0 : LEASE_BYTES) +
-    (1 + writeId.length) +
-    // An absent text has no length byte either, hence the -1.
-    (1 + (content?.contentType?.length ?? -1)) +
-    (1 + (content?.contentEncoding?.length ?? -1))
+    textBytes(writeId) +
+    textBytes(content?.contentType) +
+    textBytes(content?.contentEncoding)
   );
+}
+
+/** A length byte and the characters, or nothing for an absent text. */
+function textBytes(text: string | undefined): number {
+  return typeof text === "string" ? 1 + text.length : 0;
 }
 
 export function writeFields(

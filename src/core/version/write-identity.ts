@@ -53,15 +53,23 @@ export function writeIdentity(write: Write): WriteIdentity {
 function seedOf({ content, ttlSeconds, update }: Write): number {
   const isPlainPut =
     content !== undefined && (content.contentEncoding ?? ttlSeconds ?? update) === undefined;
-  return (
-    (isPlainPut ? PUT_SEEDS.get(content.contentType) : undefined) ??
-    hashOfFields([
-      update === undefined ? (content === undefined ? "delete" : "put") : operandsOf(update),
-      content?.contentType,
-      content?.contentEncoding,
-      ttlSeconds === undefined ? undefined : Math.ceil(ttlMsOf(ttlSeconds) / 1_000),
-    ])
-  );
+  const precomputed = isPlainPut ? PUT_SEEDS.get(content.contentType) : undefined;
+  if (precomputed !== undefined) return precomputed;
+  const wholeTtlSeconds =
+    ttlSeconds === undefined ? undefined : Math.ceil(ttlMsOf(ttlSeconds) / 1_000);
+  return hashOfFields([
+    operationOf(content, update),
+    content?.contentType,
+    content?.contentEncoding,
+    wholeTtlSeconds,
+  ]);
+}
+
+/** The kind of write. For an update, it includes the fields that are the same in all of its attempts. */
+function operationOf(content: Content | undefined, update: Update | undefined): unknown {
+  if (update === undefined) return content === undefined ? "delete" : "put";
+  const { kind } = update;
+  return kind === "touch" ? [kind] : [kind, update.delta, update.min, update.max];
 }
 
 function hashOfFields(fields: readonly unknown[]): number {
@@ -77,12 +85,6 @@ function hashOfFields(fields: readonly unknown[]): number {
 export function unlistedHashOf(write: Pick<Version, "writeId" | "content">): number {
   const { writeId, content } = write;
   return ~writeIdentity({ writeId, content, ttlSeconds: undefined }).contentHash >>> 0;
-}
-
-/** The fields of an update that are the same in all of its attempts. */
-function operandsOf(update: Update): readonly unknown[] {
-  const { kind } = update;
-  return kind === "touch" ? [kind] : [kind, update.delta, update.min, update.max];
 }
 
 export function writeIdHash(writeId: Version["writeId"]): WriteIdHash {

@@ -28,17 +28,20 @@ function compareVersions(a: LwwRecord, b: LwwRecord): number {
   if (x.actor !== y.actor) return x.actor < y.actor ? -1 : 1;
   if (x.writeId !== y.writeId) return x.writeId < y.writeId ? -1 : 1;
   // Two contents under one timestamp, actor and write id mean a bug elsewhere, but replicas must still converge.
-  // If neither expires, the difference is NaN, which `|| 0` makes a tie.
-  const byExpiry = (x.expiresAt ?? Infinity) - (y.expiresAt ?? Infinity) || 0;
-  return byExpiry === 0 ? compareContents(x.content, y.content) : byExpiry;
+  if (x.expiresAt !== y.expiresAt) return (x.expiresAt ?? Infinity) - (y.expiresAt ?? Infinity);
+  return compareContents(x.content, y.content);
 }
 
 function compareContents(a: Content | undefined, b: Content | undefined): number {
   if (a === undefined || b === undefined) return 0;
   const byValue = compareBytes(a.value, b.value);
   if (byValue !== 0) return byValue;
-  const [x, y] = [a, b].map(({ contentType, contentEncoding }) =>
-    JSON.stringify([contentType, contentEncoding]),
-  );
-  return x === y || x === undefined || y === undefined ? 0 : x < y ? -1 : 1;
+  const x = headersText(a);
+  const y = headersText(b);
+  if (x === y) return 0;
+  return x < y ? -1 : 1;
+}
+
+function headersText({ contentType, contentEncoding }: Content): string {
+  return JSON.stringify([contentType, contentEncoding]);
 }

@@ -125,6 +125,9 @@ export function decodeRetried(reader: ByteReader): RetriedWrites {
 
 /** Newest first. Ties are broken too, so that all replicas encode the same marks as the same bytes. */
 function compareMarks(a: Mark, b: Mark): number {
-  const [x, y] = [a.actor + a.idHash, b.actor + b.idHash];
-  return b.timestamp - a.timestamp || Number(x < y) - Number(x > y);
+  if (a.timestamp !== b.timestamp) return b.timestamp - a.timestamp;
+  const x = a.actor + a.idHash;
+  const y = b.actor + b.idHash;
+  if (x === y) return 0;
+  return x < y ? 1 : -1;
 }

@@ -146,19 +146,12 @@ export function encodeSiblings(
   retried = NO_RETRIES,
   prunedUpTo?: HlcTimestamp,
 ): SiblingsRecord {
-  const ordered = (prunedUpTo === undefined ? entries : pruned(entries, recent, prunedUpTo)).filter(
-    (entry) => newestOf(entry) > NO_TIMESTAMP,
-  );
-  const isSorted = ordered.every(
-    ({ actor }, at) => actor > (at === 0 ? "" : (ordered[at - 1]?.actor ?? "")),
-  );
-  if (!isSorted) ordered.sort((a, b) => (a.actor < b.actor ? -1 : 1));
-  const writer = new ByteWriter(
-    (prunedUpTo === undefined ? FIXED_BYTES : FIXED_BYTES + TIMESTAMP_BYTES) +
-      recent.length +
-      CHECKSUM_BYTES +
-      ordered.reduce((sum, it) => sum + sizeOf(it), 0),
-  );
+  const kept = prunedUpTo === undefined ? entries : pruned(entries, recent, prunedUpTo);
+  const ordered = kept.filter((entry) => newestOf(entry) > NO_TIMESTAMP);
+  if (!isSortedByActor(ordered)) ordered.sort((a, b) => (a.actor < b.actor ? -1 : 1));
+  const headBytes = prunedUpTo === undefined ? FIXED_BYTES : FIXED_BYTES + TIMESTAMP_BYTES;
+  const entriesBytes = ordered.reduce((sum, entry) => sum + sizeOf(entry), 0);
+  const writer = new ByteWriter(headBytes + recent.length + entriesBytes + CHECKSUM_BYTES);
   writer.u8(FORMAT);
   writer.u8(modeOf(retried, prunedUpTo));
   writer.u8(recent.length / RECENT_ENTRY_BYTES);
@@ -241,6 +234,15 @@ function lastWriteOf(entries: readonly ActorEntry[], recent: RecentWrites): HlcT
   let last: number = newestListed(recent);
   for (const entry of entries) last = Math.max(last, newestOf(entry), entry.supersededAt ?? 0);
   return last as HlcTimestamp;
+}
+
+function isSortedByActor(entries: readonly ActorEntry[]): boolean {
+  let previous = "";
+  for (const { actor } of entries) {
+    if (actor <= previous) return false;
+    previous = actor;
+  }
+  return true;
 }
 
 function modeOf(retried: RetriedWrites, prunedUpTo: HlcTimestamp | undefined): number {

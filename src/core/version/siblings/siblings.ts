@@ -64,69 +64,6 @@ export function mergeSiblings(
   });
 }
 
-type SiblingsState = Pick<SiblingsRecord, "entries" | "prunedUpTo" | "recent" | "retried">;
-
-/** The record with some of its parts replaced. */
-export function withChanges(
-  key: RecordKey,
-  { entries, prunedUpTo, recent, retried }: SiblingsRecord,
-  changes: Partial<SiblingsState>,
-): SiblingsRecord {
-  return siblingsRecord(key, { entries, prunedUpTo, recent, retried, ...changes });
-}
-
-/**
- * Encodes the record, without the duplicates of superseded writes. Say that two attempts of PUT A have each created a
- * version, and a client has read and overwritten only the marked one. The other must go too, or A would come back.
- */
-function siblingsRecord(
-  key: RecordKey,
-  { entries, prunedUpTo, recent, retried }: SiblingsState,
-): SiblingsRecord {
-  if (retried.marks.length === 0) return encodeSiblings(key, entries, recent, retried, prunedUpTo);
-  const siblings = entries.flatMap((entry) => entry.siblings);
-  const duplicates = supersededDuplicates(siblings, retried);
-  const left = withoutDead(entries, (sibling) => duplicates.has(sibling));
-  return encodeSiblings(key, left, recent, retried, prunedUpTo);
-}
-
-/** Whether merging the two results in the first. */
-function covers(superset: SiblingsRecord, part: SiblingsRecord): boolean {
-  const { entries, prunedUpTo } = superset;
-  if (later(prunedUpTo, part.prunedUpTo) !== prunedUpTo) return false;
-  let at = 0;
-  return (
-    entriesOf(part, prunedUpTo).every((entry) => {
-      // `encodeSiblings` has ordered both lists by actor.
-      let existing = entries[at];
-      while (existing !== undefined && existing.actor < entry.actor) existing = entries[++at];
-      if (existing?.actor === entry.actor) return coversEntry(existing, entry);
-      // An entry that `superset` lacks is covered only if the merge would prune it.
-      return entry.supersededAt !== undefined && entry.supersededAt <= (prunedUpTo ?? NO_TIMESTAMP);
-    }) &&
-    mergeRecent(superset.recent, part.recent) === superset.recent &&
-    mergeRetried(superset.retried, part.retried) === superset.retried
-  );
-}
-
-function coversEntry(superset: ActorEntry, part: ActorEntry): boolean {
-  return (
-    superset.discarded >= part.discarded &&
-    // A merge keeps the later `supersededAt`, so that of `part` must not be later. A `superset` without one has none to
-    // raise: it still has versions, or its record is not prunable.
-    (superset.supersededAt ?? Infinity) >= (part.supersededAt ?? NO_TIMESTAMP) &&
-    // Each version of `part` must be discarded or present. Under one timestamp, the greater bytes win (see `union`).
-    part.siblings.every(
-      ({ timestamp, bytes }) =>
-        timestamp <= superset.discarded ||
-        superset.siblings.some(
-          (existing) =>
-            existing.timestamp === timestamp && compareBytes(existing.bytes, bytes) >= 0,
-        ),
-    )
-  );
-}
-
 export interface SupersedingWrite {
   readonly version: Version;
   readonly context: CausalContext;
@@ -161,11 +98,8 @@ export function supersede(
     "a write is above the GC watermark",
   );
   const stored = before === undefined ? [] : entriesOf(before, pruningWatermark);
-  // The entries that the write leaves: without the versions that it supersedes, and without the dead ones.
-  const known = withoutDead(
-    afterContext(stored, withoutPruned(context, stored, pruningWatermark)),
-    (sibling) => sibling.isDeadAt(clock),
-  );
+  const unsuperseded = afterContext(stored, withoutPruned(context, stored, pruningWatermark));
+  const known = withoutDead(unsuperseded, (sibling) => sibling.isDeadAt(clock));
   const writerEntry = known.find(({ actor }) => actor === version.actor);
   assert(
     writerEntry === undefined || version.timestamp > newestOf(writerEntry),
@@ -182,8 +116,8 @@ export function supersede(
     const prunedUpTo = isPrunable ? pruningWatermark : undefined;
     return siblingsRecord(key, { entries, prunedUpTo, recent: mergedRecent, retried });
   };
-  // A version without content is a delete.
-  if (version.content === undefined && leavesValues) return recordOf(known);
+  const isDelete = version.content === undefined;
+  if (isDelete && leavesValues) return recordOf(known);
   const entry: ActorEntry = {
     actor: version.actor,
     discarded: writerEntry?.discarded ?? NO_TIMESTAMP,
@@ -200,6 +134,81 @@ export function survivors(
   return afterContext(before?.entries ?? [], context)
     .flatMap((entry) => entry.siblings)
     .filter((sibling) => !sibling.isDeadAt(clock));
+}
+
+type SiblingsState = Pick<SiblingsRecord, "entries" | "prunedUpTo" | "recent" | "retried">;
+
+/** The record with some of its parts replaced. */
+export function withChanges(
+  key: RecordKey,
+  { entries, prunedUpTo, recent, retried }: SiblingsRecord,
+  changes: Partial<SiblingsState>,
+): SiblingsRecord {
+  return siblingsRecord(key, { entries, prunedUpTo, recent, retried, ...changes });
+}
+
+/**
+ * Encodes the record, without the duplicates of superseded writes. Say that two attempts of PUT A have each created a
+ * version, and a client has read and overwritten only the marked one. The other must go too, or A would come back.
+ */
+function siblingsRecord(
+  key: RecordKey,
+  { entries, prunedUpTo, recent, retried }: SiblingsState,
+): SiblingsRecord {
+  if (retried.marks.length === 0) return encodeSiblings(key, entries, recent, retried, prunedUpTo);
+  const siblings = entries.flatMap((entry) => entry.siblings);
+  const duplicates = supersededDuplicates(siblings, retried);
+  const left = withoutDead(entries, (sibling) => duplicates.has(sibling));
+  return encodeSiblings(key, left, recent, retried, prunedUpTo);
+}
+
+/** Whether merging the two results in the first. */
+function covers(superset: SiblingsRecord, part: SiblingsRecord): boolean {
+  return (
+    later(superset.prunedUpTo, part.prunedUpTo) === superset.prunedUpTo &&
+    coversEntries(superset, entriesOf(part, superset.prunedUpTo)) &&
+    mergeRecent(superset.recent, part.recent) === superset.recent &&
+    mergeRetried(superset.retried, part.retried) === superset.retried
+  );
+}
+
+/** Walks both lists together, which `encodeSiblings` has ordered by actor. */
+function coversEntries(
+  { entries, prunedUpTo }: SiblingsRecord,
+  part: readonly ActorEntry[],
+): boolean {
+  let at = 0;
+  for (const entry of part) {
+    let existing = entries[at];
+    while (existing !== undefined && existing.actor < entry.actor) existing = entries[++at];
+    const isCovered =
+      existing?.actor === entry.actor
+        ? coversEntry(existing, entry)
+        : wouldBePruned(entry, prunedUpTo);
+    if (!isCovered) return false;
+  }
+  return true;
+}
+
+function coversEntry(superset: ActorEntry, part: ActorEntry): boolean {
+  if (superset.discarded < part.discarded) return false;
+  // A merge keeps the later `supersededAt`. A `superset` without one has none to raise: it still has versions, or its
+  // record is not prunable.
+  if ((superset.supersededAt ?? Infinity) < (part.supersededAt ?? NO_TIMESTAMP)) return false;
+  return part.siblings.every((sibling) => coversSibling(superset, sibling));
+}
+
+/** Whether the version is discarded or present. Under one timestamp, the greater bytes win (see `union`). */
+function coversSibling(
+  { discarded, siblings }: ActorEntry,
+  { timestamp, bytes }: Sibling,
+): boolean {
+  if (timestamp <= discarded) return true;
+  return siblings.some((own) => own.timestamp === timestamp && compareBytes(own.bytes, bytes) >= 0);
+}
+
+function wouldBePruned({ supersededAt }: ActorEntry, prunedUpTo = NO_TIMESTAMP): boolean {
+  return supersededAt !== undefined && supersededAt <= prunedUpTo;
 }
 
 /**
@@ -230,15 +239,16 @@ function withoutPruned(
 ): CausalContext {
   if (prunedUpTo === undefined) return context;
   let actors: ReadonlySet<ActorId> | undefined;
-  return filterContext(
-    context,
-    (actor, seen) =>
-      seen > prunedUpTo || (actors ??= new Set(entries.map((it) => it.actor))).has(actor),
-  );
+  return filterContext(context, (actor, seen) => {
+    if (seen > prunedUpTo) return true;
+    actors ??= new Set(entries.map((entry) => entry.actor));
+    return actors.has(actor);
+  });
 }
 
 function later(a: HlcTimestamp | undefined, b: HlcTimestamp | undefined): HlcTimestamp | undefined {
-  return a === undefined || (b !== undefined && b > a) ? b : a;
+  if (a === undefined) return b;
+  return b !== undefined && b > a ? b : a;
 }
 
 /** The entries after discarding every version that the context covers. */
@@ -268,17 +278,18 @@ export function mergeEntries(
 function mergeEntry(a: ActorEntry, b: ActorEntry): ActorEntry {
   const discarded = a.discarded > b.discarded ? a.discarded : b.discarded;
   const siblings = union(a.siblings, b.siblings).filter(({ timestamp }) => timestamp > discarded);
-  // If a client's context raises `discarded`, the old `supersededAt` is too early, and the entry would be pruned too
-  // soon. A context has none of its own, so it is cleared, and `encodeSiblings` sets it to the record's last write.
-  const isNewlyDiscarded =
-    a.discarded !== b.discarded && (a.discarded > b.discarded ? a : b).supersededAt === undefined;
-  return {
-    actor: a.actor,
-    discarded,
-    supersededAt:
-      isNewlyDiscarded || siblings.length > 0 ? undefined : later(a.supersededAt, b.supersededAt),
-    siblings,
-  };
+  const supersededAt = siblings.length > 0 ? undefined : mergeSupersededAt(a, b);
+  return { actor: a.actor, discarded, supersededAt, siblings };
+}
+
+/**
+ * If a client's context raises `discarded`, the old `supersededAt` is too early, and the entry would be pruned too
+ * soon. A context has none of its own, so it is cleared, and `encodeSiblings` sets it to the record's last write.
+ */
+function mergeSupersededAt(a: ActorEntry, b: ActorEntry): HlcTimestamp | undefined {
+  if (a.discarded > b.discarded && a.supersededAt === undefined) return undefined;
+  if (b.discarded > a.discarded && b.supersededAt === undefined) return undefined;
+  return later(a.supersededAt, b.supersededAt);
 }
 
 /** The versions of one actor that are in either list. Both lists and the result are in ascending timestamp order. */

@@ -95,14 +95,14 @@ export function successor(
     const detail = `${record.entries.length} actors (writer identities of nodes) have written the key since its version vector was last pruned, but it can list only ${ACTORS_MAX}; the key accepts writes again when tombstone garbage collection advances, which needs all members and the bucket's mirror`;
     throw new KvError("context-too-large", detail, { writeId });
   }
+  // A delete is exempt from the limits below, so that a key that has reached them can still be emptied.
+  if (content === undefined) return record;
   const refuse = (detail: string): KvError =>
     new KvError("too-many-siblings", detail, {
       writeId,
       siblings: survivors(before, write).map(dotText),
     });
   const count = record.siblings.length;
-  // A delete is exempt from the limits below, so that a key that has reached them can still be emptied.
-  if (content === undefined) return record;
   if (count > VERSIONS_MAX) {
     throw refuse(
       `${count - 1} versions would remain in addition to the new value, mostly tombstones or expired values that are newer than a live one`,
@@ -150,16 +150,18 @@ export function contextAfterWrite(
   // The actor's versions up to this timestamp had been superseded before this write.
   const discardedUpTo = entryIn(before)?.discarded ?? NO_TIMESTAMP;
   const isAlone = only?.timestamp === timestamp && others.length === 0;
+  const hasSeenOlder = discardedUpTo <= (context.get(actor) ?? NO_TIMESTAMP);
   // Reads omit superseded versions up to the watermark, and all but the newest 32 actors that have no version left.
   const knowsOlder =
-    discardedUpTo <= Math.max(context.get(actor) ?? NO_TIMESTAMP, watermark) ||
-    !clientContext(before).has(actor);
-  // Otherwise the context of a client that only writes, and passes each context on, would grow with every new actor.
+    hasSeenOlder || discardedUpTo <= watermark || !clientContext(before).has(actor);
   const seen = reportedPart(context, record);
   return isAlone && knowsOlder ? joinContexts(seen, new Map([[actor, timestamp]])) : seen;
 }
 
-/** The context without the actors that a read of the record would not report. */
+/**
+ * The context without the actors that a read of the record would not report. Otherwise the context of a client that
+ * only writes, and passes each context on, would grow with every new actor.
+ */
 function reportedPart(context: CausalContext, record: SiblingsRecord): CausalContext {
   if (context.size === 0) return context;
   const reported = clientContext(record);
