@@ -20,15 +20,28 @@ interface TableEntry {
 }
 
 const CAPACITY_MIN = 256;
-/**
- * The offsets of an entry's fields in `#words`, and their number, `WORDS`. `LINK` is the distance to the previous entry
- * of its hash bucket, or 0.
- */
-const [HIGH, LOW, TAG, FLAG, LINK, WORDS] = [0, 1, 2, 3, 4, 5];
-/** The offsets of an entry's fields in `#doubles`, which need more than 32 bits, and their number, `DOUBLES`. */
-const [TIMESTAMP, ADDED_AT, COUNTER, DOUBLES] = [0, 1, 2, 3];
-/** The bits of `FLAG`. `IS_SET` is the entry's `flag`. `IS_NEGATIVE` is the counter's sign, which a varint lacks. */
-const [IS_SET, HAS_COUNTER, IS_NEGATIVE] = [1, 2, 4];
+
+// The offsets of an entry's 32-bit fields in `#words`.
+const HIGH = 0;
+const LOW = 1;
+const TAG = 2;
+const FLAGS = 3;
+/** The distance to the previous entry of the same hash bucket, or 0. */
+const LINK = 4;
+const WORDS_PER_ENTRY = 5;
+
+// The offsets of its larger fields in `#doubles`.
+const TIMESTAMP = 0;
+const ADDED_AT = 1;
+const COUNTER = 2;
+const DOUBLES_PER_ENTRY = 3;
+
+// The bits of `FLAGS`.
+const CALLER_FLAG = 1;
+const HAS_COUNTER = 2;
+/** The counter's sign, which a varint lacks. */
+const IS_NEGATIVE = 4;
+
 const NO_ENTRIES: readonly TableEntry[] = [];
 
 /**
@@ -79,19 +92,17 @@ export class WriteIdTable {
 
   /** @param now never lower than in an earlier call */
   add({ high, low }: KeyedId, { timestamp, tag, flag, counter }: TableEntry, now: number): void {
-    this.#evictAndResize(now);
+    this.#evict(now);
+    this.#adjustCapacity();
     const slot = this.#slotOf(this.#end);
-    const at = slot * WORDS;
+    const at = slot * WORDS_PER_ENTRY;
     this.#words[at + HIGH] = high;
     this.#words[at + LOW] = low;
     this.#words[at + TAG] = tag;
-    this.#words[at + FLAG] = Number(flag);
-    if (counter !== undefined) {
-      this.#words[at + FLAG] = Number(flag) | HAS_COUNTER | (counter < 0 ? IS_NEGATIVE : 0);
-      this.#doubles[slot * DOUBLES + COUNTER] = counter;
-    }
-    this.#doubles[slot * DOUBLES + TIMESTAMP] = timestamp;
-    this.#doubles[slot * DOUBLES + ADDED_AT] = now;
+    this.#words[at + FLAGS] = flagsOf(flag, counter);
+    if (counter !== undefined) this.#doubles[slot * DOUBLES_PER_ENTRY + COUNTER] = counter;
+    this.#doubles[slot * DOUBLES_PER_ENTRY + TIMESTAMP] = timestamp;
+    this.#doubles[slot * DOUBLES_PER_ENTRY + ADDED_AT] = now;
     this.#link(this.#end);
     this.#end += 1;
   }
@@ -102,9 +113,9 @@ export class WriteIdTable {
     let number = this.#heads[low & (this.#heads.length - 1)] ?? -1;
     while (number >= this.#first) {
       // An id's halves may be negative, but `#words` stores them unsigned.
-      const isMatch = this.#word(number, LOW) === low >>> 0;
-      if (isMatch && this.#word(number, HIGH) === high >>> 0)
-        found = [...found, this.#entry(number)];
+      const isMatch =
+        this.#word(number, LOW) === low >>> 0 && this.#word(number, HIGH) === high >>> 0;
+      if (isMatch) found = [...found, this.#entry(number)];
       const link = this.#word(number, LINK);
       if (link === 0) break;
       number -= link;
@@ -123,7 +134,7 @@ export class WriteIdTable {
       writer.u32(this.#word(number, LOW));
       writer.u64(this.#double(number, TIMESTAMP));
       writer.u32(this.#word(number, TAG));
-      const flags = this.#word(number, FLAG);
+      const flags = this.#word(number, FLAGS);
       writer.u8(flags);
       if (flags & HAS_COUNTER) writer.varint(Math.abs(this.#double(number, COUNTER)));
     }
@@ -137,17 +148,23 @@ export class WriteIdTable {
       const [tag, flags] = [reader.u32(), reader.u8()];
       const sign = flags & IS_NEGATIVE ? -1 : 1;
       const counter = flags & HAS_COUNTER ? sign * reader.varint() : undefined;
-      this.add(id, { timestamp, tag, flag: (flags & IS_SET) !== 0, counter }, now);
+      this.add(id, { timestamp, tag, flag: (flags & CALLER_FLAG) !== 0, counter }, now);
     }
   }
 
-  #evictAndResize(now: number): void {
+  /** Drops the entries that are too old, and the oldest one if the table is full. */
+  #evict(now: number): void {
     const { ageMsMax, entriesMax } = this.#limits;
-    for (; this.#first < this.#end; this.#first++) {
+    while (this.#first < this.#end) {
       const addedAt = this.#double(this.#first, ADDED_AT);
-      if (this.#end - this.#first < entriesMax && now - addedAt <= ageMsMax) break;
+      const hasRoom = this.#end - this.#first < entriesMax;
+      if (hasRoom && now - addedAt <= ageMsMax) return;
       this.#droppedUpTo = addedAt;
+      this.#first += 1;
     }
+  }
+
+  #adjustCapacity(): void {
     const size = this.#end - this.#first;
     const capacity = this.#heads.length;
     if (size === capacity) this.#resize(capacity * 2);
@@ -156,18 +173,21 @@ export class WriteIdTable {
   }
 
   #resize(capacity: number): void {
-    const [words, doubles, before] = [this.#words, this.#doubles, this.#heads.length];
-    this.#words = new Uint32Array(capacity * WORDS);
-    this.#doubles = new Float64Array(capacity * DOUBLES);
+    const oldWords = this.#words;
+    const oldDoubles = this.#doubles;
+    const oldCapacity = this.#heads.length;
+    this.#words = new Uint32Array(capacity * WORDS_PER_ENTRY);
+    this.#doubles = new Float64Array(capacity * DOUBLES_PER_ENTRY);
     this.#heads = new Float64Array(capacity).fill(-1);
     for (let number = this.#first; number < this.#end; number++) {
-      const from = number & (before - 1);
+      const from = number & (oldCapacity - 1);
       const to = this.#slotOf(number);
       // `LINK` is not copied: the hash buckets change with the capacity.
       for (let field = 0; field < LINK; field++)
-        this.#words[to * WORDS + field] = words[from * WORDS + field] ?? 0;
-      for (let field = 0; field < DOUBLES; field++)
-        this.#doubles[to * DOUBLES + field] = doubles[from * DOUBLES + field] ?? 0;
+        this.#words[to * WORDS_PER_ENTRY + field] = oldWords[from * WORDS_PER_ENTRY + field] ?? 0;
+      for (let field = 0; field < DOUBLES_PER_ENTRY; field++)
+        this.#doubles[to * DOUBLES_PER_ENTRY + field] =
+          oldDoubles[from * DOUBLES_PER_ENTRY + field] ?? 0;
       this.#link(number);
     }
   }
@@ -175,15 +195,15 @@ export class WriteIdTable {
   #link(number: number): void {
     const bucket = this.#word(number, LOW) & (this.#heads.length - 1);
     const previous = this.#heads[bucket] ?? -1;
-    this.#words[this.#slotOf(number) * WORDS + LINK] =
+    this.#words[this.#slotOf(number) * WORDS_PER_ENTRY + LINK] =
       previous < this.#first ? 0 : number - previous;
     this.#heads[bucket] = number;
   }
 
   #entry(number: number): TableEntry {
     const timestamp = this.#double(number, TIMESTAMP) as HlcTimestamp;
-    const flags = this.#word(number, FLAG);
-    const entry = { timestamp, tag: this.#word(number, TAG), flag: (flags & IS_SET) !== 0 };
+    const flags = this.#word(number, FLAGS);
+    const entry = { timestamp, tag: this.#word(number, TAG), flag: (flags & CALLER_FLAG) !== 0 };
     return flags & HAS_COUNTER ? { ...entry, counter: this.#double(number, COUNTER) } : entry;
   }
 
@@ -193,12 +213,18 @@ export class WriteIdTable {
   }
 
   #word(number: number, field: number): number {
-    return this.#words[this.#slotOf(number) * WORDS + field] ?? 0;
+    return this.#words[this.#slotOf(number) * WORDS_PER_ENTRY + field] ?? 0;
   }
 
   #double(number: number, field: number): number {
-    return this.#doubles[this.#slotOf(number) * DOUBLES + field] ?? 0;
+    return this.#doubles[this.#slotOf(number) * DOUBLES_PER_ENTRY + field] ?? 0;
   }
+}
+
+function flagsOf(flag: boolean, counter: number | undefined): number {
+  const callerFlag = flag ? CALLER_FLAG : 0;
+  if (counter === undefined) return callerFlag;
+  return callerFlag | HAS_COUNTER | (counter < 0 ? IS_NEGATIVE : 0);
 }
 
 /** The table's index for a write id on a key. `idHash` has 16 hex digits, 8 for each half. */

@@ -32,7 +32,7 @@ export class ByteBudget {
   /** Growing admits waiters; shrinking does not affect those already admitted. */
   resize(bytesMax: number): void {
     this.#bytesMax = bytesMax;
-    this.#admit();
+    this.#admitWaiters();
   }
 
   /**
@@ -43,10 +43,11 @@ export class ByteBudget {
   enter(bytes: number, tenant?: Tenant): boolean {
     if (this.#queues.has(tenant)) return false;
     // A tenant that neither holds nor waits is not counted yet.
-    const tenants = this.#tenants + (this.#taken.heldBy(tenant) === 0 ? 1 : 0);
+    const tenants = this.#activeTenants + (this.#taken.heldBy(tenant) === 0 ? 1 : 0);
+    const nobodyWaits = this.#queues.size === 0;
     // The caller may overtake waiting tenants only within its share.
     const isAdmitted =
-      (this.#queues.size === 0 && this.#fits({ bytes, tenant }, tenants)) ||
+      (nobodyWaits && this.#fits({ bytes, tenant }, tenants)) ||
       this.#taken.isWithinShare(tenant, bytes, { max: this.#bytesMax, tenants });
     if (isAdmitted) this.#taken.add(tenant, bytes);
     return isAdmitted;
@@ -61,18 +62,18 @@ export class ByteBudget {
       if (!queue.delete(waiting)) return;
       if (queue.size === 0) this.#queues.delete(tenant);
       // The waiter behind the cancelled one may need fewer bytes, and fit now.
-      this.#admit();
+      this.#admitWaiters();
     };
   }
 
   /** Releases a reservation of `enter` or `wait`. */
   leave(bytes: number, tenant?: Tenant): void {
     this.#taken.add(tenant, -bytes);
-    this.#admit();
+    this.#admitWaiters();
   }
 
   /** The number of tenants that hold bytes or wait for them. */
-  get #tenants(): number {
+  get #activeTenants(): number {
     let { tenants } = this.#taken;
     for (const tenant of this.#queues.keys()) if (this.#taken.heldBy(tenant) === 0) tenants += 1;
     return tenants;
@@ -88,24 +89,30 @@ export class ByteBudget {
     return this.#taken.total + needed <= this.#bytesMax;
   }
 
-  #admit(): void {
+  #admitWaiters(): void {
     while (this.#queues.size > 0) {
-      const next = this.#next();
+      const next = this.#nextToAdmit();
       if (next === undefined) return;
       const { bytes, tenant, onAdmit } = next;
-      const queue = this.#queues.get(tenant);
-      // Deleting and setting again moves the tenant to the end of the map.
-      this.#queues.delete(tenant);
-      if (queue?.delete(next) === true && queue.size > 0) this.#queues.set(tenant, queue);
+      this.#dequeue(next);
       this.#taken.add(tenant, bytes);
       onAdmit();
     }
   }
 
+  /** Removes the waiter, and moves its tenant behind the others if it has more waiters. */
+  #dequeue(waiting: Waiting): void {
+    const queue = this.#queues.get(waiting.tenant);
+    this.#queues.delete(waiting.tenant);
+    if (queue === undefined) return;
+    queue.delete(waiting);
+    if (queue.size > 0) this.#queues.set(waiting.tenant, queue);
+  }
+
   /** The first waiter of a tenant within its share, or else of the tenant that holds the least, if it fits. */
-  #next(): Waiting | undefined {
+  #nextToAdmit(): Waiting | undefined {
     const taken = this.#taken;
-    const limit = { max: this.#bytesMax, tenants: this.#tenants };
+    const limit = { max: this.#bytesMax, tenants: this.#activeTenants };
     let least: Waiting | undefined;
     for (const [tenant, [first]] of this.#queues) {
       if (first !== undefined && taken.isWithinShare(tenant, first.bytes, limit)) return first;

@@ -1,44 +1,51 @@
 // The limits on writes to a nearly full disk; `FreeSpace` below has the overview. They use two units:
 // - The (disk) watermark: the free space below which client writes stop. The space below it is the reserve.
-//   `WATERMARK_FRACTION*` are fractions of the disk, and the other `*_FRACTION` are of the watermark.
-// - `compactionBytes`: the free space that one compaction needs. Its multiples, `*_COMPACTIONS`, must keep the order
-//   WATERMARK > REPAIR > DELETE > LARGE > 1 + OVERDRAFT, so that a compaction still fits after each stage.
+// - `compactionBytes`: the free space that one compaction needs.
 
 const MiB = 1024 * 1024;
 
-/** The default free-space watermark: this many bytes or the storage's headroom, but at most a tenth of the disk. */
+/** The default watermark: this many bytes or the storage's headroom, but at most `WATERMARK_FRACTION` of the disk. */
 const WATERMARK_BYTES = 256 * MiB;
 export const WATERMARK_FRACTION = 1 / 10;
-/**
- * Deletes free nothing until a compaction has run, which itself needs space. So on a small disk the default watermark
- * is this multiple of a compaction, up to half of the disk.
- */
-const WATERMARK_COMPACTIONS = 3 / 2;
+/** On a small disk, `COMPACTIONS.watermark` may raise the default watermark up to this fraction of the disk. */
 const WATERMARK_FRACTION_MAX = 1 / 2;
-/** Repairs and leases leave this multiple of a compaction free. */
-const REPAIR_COMPACTIONS = 4 / 3;
 /** The watermark for free inodes. LevelDB creates many files before it removes old ones. */
 const WATERMARK_FILES = 128;
-/** Repairs and leases stop at `REPAIR_COMPACTIONS`, clamped to this range of fractions of the watermark. */
-const REPAIR_FRACTION = { min: 1 / 4, max: 7 / 8 };
-/** Below this fraction of the watermark, the node rejects deletes. */
-const DELETE_FRACTION = 1 / 8;
+
+/** The stages, as multiples of the watermark. */
+const WATERMARKS = {
+  /** A read-only node accepts client writes again only when this much is free. */
+  resume: 5 / 4,
+  /** Repairs and leases stop at `COMPACTIONS.repair`, clamped to this range. */
+  repairMax: 7 / 8,
+  repairMin: 1 / 4,
+  /** Below this, the node rejects deletes. */
+  delete: 1 / 8,
+  /** Below this, the node writes nothing at all. */
+  upkeep: 1 / 16,
+} as const;
+
 /**
- * The floor for deletes. Below it, they may write only the overdraft, or their tombstones could take the space of the
- * compaction that frees their values.
- */
-const DELETE_COMPACTIONS = 9 / 8;
-/**
- * The overdraft. It lets deletes create some garbage to free even if the disk is already below their floor, as when
- * another program has filled it.
+ * What deletes may write below their floor, as a multiple of a compaction. It lets them create some garbage to free
+ * even if another program has filled the disk.
  */
 const OVERDRAFT_COMPACTIONS = 1 / 32;
-/** Records above 1 KiB (`BatchBudget`) leave room for a compaction and the overdraft, with a margin. */
-const LARGE_COMPACTIONS = 1 + 2 * OVERDRAFT_COMPACTIONS;
-/** Below this fraction of the watermark, the node writes nothing at all. */
-const UPKEEP_FRACTION = 1 / 16;
-/** A read-only node accepts client writes again only when this multiple of the watermark is free. */
-const RESUME_FACTOR = 5 / 4;
+
+/**
+ * The stages, as multiples of a compaction. They must stay in descending order and above 1 + `OVERDRAFT_COMPACTIONS`,
+ * so that a compaction still fits after each.
+ */
+const COMPACTIONS = {
+  /** Raises the default watermark, because deletes free nothing until a compaction has run. */
+  watermark: 3 / 2,
+  /** What repairs and leases leave free. */
+  repair: 4 / 3,
+  /** The floor for deletes, or their tombstones could take the space of the compaction that frees their values. */
+  delete: 9 / 8,
+  /** What records above 1 KiB (`BatchBudget`) leave free: a compaction and the overdraft, with a margin. */
+  large: 1 + 2 * OVERDRAFT_COMPACTIONS,
+} as const;
+
 /** Each byte of a batch is written to the log and, before the log is dropped, to a table as well. */
 const BYTES_ON_DISK = 2;
 
@@ -126,7 +133,10 @@ export class FreeSpace {
   measured(disk: DiskMeasurement): void {
     this.#disk = disk;
     if (!this.#isBelowDeleteFloor) this.#overdraftBytes = 0;
-    if (this.hasFreeSpace) [this.#readOnly, this.#freeAtLastReopen] = [false, 0];
+    if (this.hasFreeSpace) {
+      this.#readOnly = false;
+      this.#freeAtLastReopen = 0;
+    }
     this.#updateReadOnly();
   }
 
@@ -147,35 +157,39 @@ export class FreeSpace {
 
   admits(write: WriteClass): boolean {
     if (write === "client") return !this.#readOnly;
-    if (write === "upkeep") return this.#freeRatio >= UPKEEP_FRACTION;
-    if (write === "delete")
-      return this.#freeRatio >= DELETE_FRACTION && this.#overdraftBytes <= this.#overdraftBytesMax;
-    // The write is a repair or a lease.
-    const { min, max } = REPAIR_FRACTION;
-    const { compactionBytes = 0, freeBytes } = this.#disk;
-    const keptBytes = Math.min(compactionBytes * REPAIR_COMPACTIONS, this.#watermarkBytes * max);
+    if (write === "upkeep") return this.#freeRatio >= WATERMARKS.upkeep;
+    if (write === "delete") return this.#admitsDeletes;
+    return this.#admitsRepairsAndLeases;
+  }
+
+  get #admitsDeletes(): boolean {
+    return this.#freeRatio >= WATERMARKS.delete && this.#overdraftBytes <= this.#overdraftBytesMax;
+  }
+
+  get #admitsRepairsAndLeases(): boolean {
+    const floorBytes = this.#cappedFloorBytes(COMPACTIONS.repair);
     // `spent` can take `freeBytes` below 0. That must not refuse writes if a watermark of 0 has disabled the limits.
-    return this.#freeRatio >= min && (keptBytes === 0 || freeBytes >= keptBytes);
+    const isAboveFloor = floorBytes === 0 || this.#disk.freeBytes >= floorBytes;
+    return this.#freeRatio >= WATERMARKS.repairMin && isAboveFloor;
   }
 
   /**
    * The most that the next batch may write in large records, whatever their class. `admits` ignores the size of a
    * write, which suffices only for small records such as tombstones. Large records leave free the delete stage of the
-   * table and, if deletes have a floor, `LARGE_COMPACTIONS`. Negative if less than that is free.
+   * table and, if deletes have a floor, `COMPACTIONS.large`. Negative if less than that is free.
    */
   get largeBytesMax(): number {
     if (this.#watermarkBytes === 0) return Infinity;
-    const { compactionBytes = 0, freeBytes } = this.#disk;
     const keptBytes = Math.max(
-      this.#watermarkBytes * DELETE_FRACTION,
-      Math.min(compactionBytes * LARGE_COMPACTIONS, this.#deleteFloorBytes),
+      this.#watermarkBytes * WATERMARKS.delete,
+      Math.min(this.#compactionBytes * COMPACTIONS.large, this.#deleteFloorBytes),
     );
-    return (freeBytes - keptBytes) / BYTES_ON_DISK;
+    return (this.#disk.freeBytes - keptBytes) / BYTES_ON_DISK;
   }
 
   /** Whether a storage that has run out of space should be reopened. */
   get mayReopen(): boolean {
-    return this.#disk.freeBytes >= this.#reopenBytes && this.#filesRatio >= RESUME_FACTOR;
+    return this.#disk.freeBytes >= this.#reopenBytes && this.#filesRatio >= WATERMARKS.resume;
   }
 
   /** Records that the storage was reopened after it had run out of space. */
@@ -185,7 +199,7 @@ export class FreeSpace {
 
   shortfall({ mustReopen }: { readonly mustReopen: boolean }): DiskShortfall {
     const neededBytes = Math.max(
-      this.#watermarkBytes * DELETE_FRACTION,
+      this.#watermarkBytes * WATERMARKS.delete,
       this.#deleteFloorBytes,
       mustReopen ? this.#reopenBytes : 0,
     );
@@ -197,7 +211,7 @@ export class FreeSpace {
 
   /** How much must be freed before a read-only node accepts client writes again. */
   get shortfallBytes(): number {
-    return Math.max(0, this.#watermarkBytes * RESUME_FACTOR - this.#disk.freeBytes);
+    return Math.max(0, this.#watermarkBytes * WATERMARKS.resume - this.#disk.freeBytes);
   }
 
   /**
@@ -215,7 +229,7 @@ export class FreeSpace {
 
   /** Whether enough is free to accept client writes again. */
   get hasFreeSpace(): boolean {
-    return this.#freeRatio >= RESUME_FACTOR;
+    return this.#freeRatio >= WATERMARKS.resume;
   }
 
   /**
@@ -225,11 +239,11 @@ export class FreeSpace {
    */
   get #reopenBytes(): number {
     const neededBytes = Math.max(
-      this.#watermarkBytes * DELETE_FRACTION,
-      this.#disk.compactionBytes ?? 0,
-      this.#freeAtLastReopen * RESUME_FACTOR,
+      this.#watermarkBytes * WATERMARKS.delete,
+      this.#compactionBytes,
+      this.#freeAtLastReopen * WATERMARKS.resume,
     );
-    return Math.min(neededBytes, this.#watermarkBytes * RESUME_FACTOR);
+    return Math.min(neededBytes, this.#watermarkBytes * WATERMARKS.resume);
   }
 
   get #isBelowDeleteFloor(): boolean {
@@ -238,17 +252,24 @@ export class FreeSpace {
 
   /** The free space that deletes leave for a compaction. 0 if the capped floor would not fit one, and so is useless. */
   get #deleteFloorBytes(): number {
-    const { compactionBytes = 0 } = this.#disk;
-    // The cap is that of repairs, so that this floor is never above theirs.
-    const floorBytes = Math.min(
-      compactionBytes * DELETE_COMPACTIONS,
-      this.#watermarkBytes * REPAIR_FRACTION.max,
+    const floorBytes = this.#cappedFloorBytes(COMPACTIONS.delete);
+    return floorBytes > this.#compactionBytes ? floorBytes : 0;
+  }
+
+  /** Room for this many compactions. Repairs and deletes share the cap, so deletes never have the higher floor. */
+  #cappedFloorBytes(compactions: number): number {
+    return Math.min(
+      this.#compactionBytes * compactions,
+      this.#watermarkBytes * WATERMARKS.repairMax,
     );
-    return floorBytes > compactionBytes ? floorBytes : 0;
   }
 
   get #overdraftBytesMax(): number {
-    return (this.#disk.compactionBytes ?? 0) * OVERDRAFT_COMPACTIONS;
+    return this.#compactionBytes * OVERDRAFT_COMPACTIONS;
+  }
+
+  get #compactionBytes(): number {
+    return this.#disk.compactionBytes ?? 0;
   }
 
   /** How much is free, as a multiple of the watermark. */
@@ -262,11 +283,16 @@ export class FreeSpace {
 
   get #watermarkBytes(): number {
     if (this.#configuredWatermark !== undefined) return this.#configuredWatermark;
-    const { totalBytes, headroomBytes = 0, compactionBytes = 0 } = this.#disk;
-    return Math.max(
-      Math.min(Math.max(WATERMARK_BYTES, headroomBytes), totalBytes * WATERMARK_FRACTION),
-      Math.min(compactionBytes * WATERMARK_COMPACTIONS, totalBytes * WATERMARK_FRACTION_MAX),
+    const { totalBytes, headroomBytes = 0 } = this.#disk;
+    const usualBytes = Math.min(
+      Math.max(WATERMARK_BYTES, headroomBytes),
+      totalBytes * WATERMARK_FRACTION,
     );
+    const smallDiskBytes = Math.min(
+      this.#compactionBytes * COMPACTIONS.watermark,
+      totalBytes * WATERMARK_FRACTION_MAX,
+    );
+    return Math.max(usualBytes, smallDiskBytes);
   }
 
   get #filesRatio(): number {

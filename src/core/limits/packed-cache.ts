@@ -42,11 +42,20 @@ const SEGMENTS_MIN = 16;
 const ENTRIES_PER_SEGMENT_MIN = 8;
 /** A larger entry is kept as an object. In a cache below 1 MiB, segments are smaller and that limit is lower. */
 export const PACKED_BYTES_MAX: number = SEGMENT_BYTES_MAX / ENTRIES_PER_SEGMENT_MIN;
+/** The offsets of a packed entry's size and of its id's length. Its state is its first byte. */
+const SIZE_AT = 1;
+const ID_LENGTH_AT = 5;
 const HEADER_BYTES = 7;
-/** The states of a packed entry. `USED`: it was looked up since it was written. `TAKEN`: `take` has removed it. */
-const [STORED, USED, TAKEN] = [0, 1, 2];
-/** The heap memory of an id in the index, besides its characters, and that of a large entry's objects. */
-const [INDEX_BYTES, LARGE_ENTRY_BYTES] = [64, 400];
+/** The states of a packed entry. */
+const STORED = 0;
+/** It was looked up since it was written. */
+const USED = 1;
+/** `take` has removed it. */
+const TAKEN = 2;
+/** The heap memory of an id in the index, besides its characters. */
+const INDEX_BYTES = 64;
+/** The heap memory of a large entry's objects. */
+const LARGE_ENTRY_BYTES = 400;
 /** Keeps the index well below the 2^24 entries at which a Map throws. */
 const ENTRIES_MAX = 2 ** 23;
 /** One insertion copies at most this many segments, which limits its pause. */
@@ -108,32 +117,8 @@ export class PackedCache<T> {
     if (before === undefined) this.#bytes += INDEX_BYTES + id.length;
     else this.#release(before);
     const size = HEADER_BYTES + id.length + this.#packing.sizeOf(value);
-    if (size > this.#segmentBytes / ENTRIES_PER_SEGMENT_MIN) {
-      const bytes = LARGE_ENTRY_BYTES + size;
-      const entry: LargeEntry<T> = {
-        kind: "large",
-        id,
-        value,
-        bytes,
-        isUsed: false,
-        older: undefined,
-        newer: undefined,
-      };
-      this.#index.set(id, entry);
-      this.#queue.add(entry);
-      this.#bytes += bytes;
-    } else {
-      const writer = this.#allocate(id, size);
-      const at = writer.length;
-      writer.u8(STORED);
-      // The size is patched in below, because `sizeOf` is only an upper bound.
-      writer.u32(0);
-      writer.u16(id.length);
-      writer.text(id);
-      this.#packing.write(writer, value);
-      writer.patchU32(at + 1, writer.length - at);
-      assert(writer.length <= at + size, "a value fits into its stated size");
-    }
+    if (size > this.#segmentBytes / ENTRIES_PER_SEGMENT_MIN) this.#addLarge(id, value, size);
+    else this.#addPacked(id, value, size);
     if (this.#isOverLimit) this.#evict();
   }
 
@@ -170,33 +155,68 @@ export class PackedCache<T> {
     const at = address % SEGMENT_BYTES_MAX;
     if (source[at] === TAKEN) return undefined;
     source[at] = state;
-    const end = at + u32At(source, at + 1);
+    const end = at + sizeAt(source, at);
     return this.#packing.read(new ByteReader(source, at + HEADER_BYTES + id.length, end));
+  }
+
+  #addLarge(id: string, value: T, size: number): void {
+    const bytes = LARGE_ENTRY_BYTES + size;
+    const entry: LargeEntry<T> = {
+      kind: "large",
+      id,
+      value,
+      bytes,
+      isUsed: false,
+      older: undefined,
+      newer: undefined,
+    };
+    this.#index.set(id, entry);
+    this.#queue.add(entry);
+    this.#bytes += bytes;
+  }
+
+  #addPacked(id: string, value: T, size: number): void {
+    const writer = this.#allocate(id, size);
+    const at = writer.length;
+    writer.u8(STORED);
+    // The size is patched in below, because `sizeOf` is only an upper bound.
+    writer.u32(0);
+    writer.u16(id.length);
+    writer.text(id);
+    this.#packing.write(writer, value);
+    writer.patchU32(at + SIZE_AT, writer.length - at);
+    assert(writer.length <= at + size, "a value fits into its stated size");
   }
 
   /** Points the id to the end of the log. The caller appends its entry there. */
   #allocate(id: string, size: number): ByteWriter {
     let tail = this.#tail;
-    if (tail === undefined || tail.writer.length + size > this.#segmentBytes) {
-      if (tail?.live === 0) this.#free(tail);
-      else if (tail !== undefined) this.#queue.add(tail);
-      const number = this.#freeNumbers.pop() ?? this.#segments.length;
-      tail = {
-        kind: "segment",
-        number,
-        writer: new ByteWriter(this.#segmentBytes),
-        entries: 0,
-        live: 0,
-        older: undefined,
-        newer: undefined,
-      };
-      this.#tail = this.#segments[number] = tail;
-      this.#bytes += this.#segmentBytes;
-    }
+    if (tail === undefined || tail.writer.length + size > this.#segmentBytes)
+      tail = this.#startSegment();
     tail.entries += 1;
     tail.live += 1;
-    this.#index.set(id, tail.number * SEGMENT_BYTES_MAX + tail.writer.length);
+    this.#index.set(id, addressIn(tail, tail.writer.length));
     return tail.writer;
+  }
+
+  /** Replaces the tail with an empty segment. */
+  #startSegment(): Segment {
+    const full = this.#tail;
+    if (full?.live === 0) this.#free(full);
+    else if (full !== undefined) this.#queue.add(full);
+    const segment: Segment = {
+      kind: "segment",
+      number: this.#freeNumbers.pop() ?? this.#segments.length,
+      writer: new ByteWriter(this.#segmentBytes),
+      entries: 0,
+      live: 0,
+      older: undefined,
+      newer: undefined,
+    };
+    this.#segments[segment.number] = segment;
+    this.#tail = segment;
+    this.#bytes += this.#segmentBytes;
+    return segment;
   }
 
   /** Gives up an entry that the index is about to lose. */
@@ -224,41 +244,72 @@ export class PackedCache<T> {
    * {@link SEGMENTS_COPIED_MAX} that copy a segment's entries.
    */
   #evict(): void {
-    for (let copied = 0; this.#isOverLimit;) {
+    let evictedSegments = 0;
+    while (this.#isOverLimit) {
       const { oldest } = this.#queue;
       assert(oldest !== undefined, "a cache over its limit has more than its last segment");
-      if (oldest.kind === "segment") this.#evictSegment(oldest, copied++ < SEGMENTS_COPIED_MAX);
-      else if (oldest.isUsed) {
-        oldest.isUsed = false;
-        this.#queue.delete(oldest);
-        this.#queue.add(oldest);
-      } else this.delete(oldest.id);
+      if (oldest.kind === "large") {
+        this.#evictLarge(oldest);
+      } else {
+        this.#evictSegment(oldest, evictedSegments < SEGMENTS_COPIED_MAX);
+        evictedSegments += 1;
+      }
     }
+  }
+
+  /** An entry that was used gets a second chance. */
+  #evictLarge(entry: LargeEntry<T>): void {
+    if (!entry.isUsed) {
+      this.delete(entry.id);
+      return;
+    }
+    entry.isUsed = false;
+    this.#queue.delete(entry);
+    this.#queue.add(entry);
   }
 
   #evictSegment(segment: Segment, mayCopy: boolean): void {
     const { source, length } = segment.writer;
     // If at most a quarter of its entries are live, the segment is compacted: even those that were not looked up are
     // copied. Otherwise overwrites of a few keys would push out the others that happen to lie between them.
-    const keepsAll = segment.live <= segment.entries / 4;
+    const isSparse = segment.live <= segment.entries / 4;
     // Stop at the last live entry. That frees the segment, and a new one may then get its number and its addresses.
-    for (let at = 0; at < length && segment.live > 0; at += u32At(source, at + 1)) {
-      // The last two bytes of the header are the length of the id.
-      const header = new ByteReader(source, at + HEADER_BYTES - 2);
-      const id = header.text(header.u16());
-      const address = segment.number * SEGMENT_BYTES_MAX + at;
+    for (let at = 0; at < length && segment.live > 0; at += sizeAt(source, at)) {
+      const id = idAt(source, at);
+      const address = addressIn(segment, at);
       // A dead entry: its id has been deleted, or set again elsewhere.
       if (this.#index.get(id) !== address) continue;
-      if (mayCopy && (source[at] === USED || (source[at] === STORED && keepsAll))) {
-        // Copy all but the state byte, which is reset.
-        const entry = source.subarray(at + 1, at + u32At(source, at + 1));
-        const writer = this.#allocate(id, 1 + entry.length);
-        writer.u8(STORED);
-        writer.bytes(entry);
+      const isWorthKeeping = source[at] === USED || (source[at] === STORED && isSparse);
+      if (mayCopy && isWorthKeeping) {
+        this.#copyToTail(id, source, at);
         this.#release(address);
-      } else this.delete(id);
+      } else {
+        this.delete(id);
+      }
     }
   }
+
+  /** Copies all but the state byte, which is reset. */
+  #copyToTail(id: string, source: Uint8Array, at: number): void {
+    const size = sizeAt(source, at);
+    const writer = this.#allocate(id, size);
+    writer.u8(STORED);
+    writer.bytes(source.subarray(at + SIZE_AT, at + size));
+  }
+}
+
+function addressIn(segment: Segment, at: number): number {
+  return segment.number * SEGMENT_BYTES_MAX + at;
+}
+
+/** The size of the packed entry at this offset. */
+function sizeAt(source: Uint8Array, at: number): number {
+  return u32At(source, at + SIZE_AT);
+}
+
+function idAt(source: Uint8Array, at: number): string {
+  const reader = new ByteReader(source, at + ID_LENGTH_AT);
+  return reader.text(reader.u16());
 }
 
 /** A doubly linked list. Finding the oldest element of a Set would first skip all that were deleted before it. */

@@ -48,8 +48,8 @@ export class RecentTimes {
     for (const ms of this.#times) {
       if (ms <= (longest[0] ?? 0)) continue;
       let at = 0;
-      for (let next = longest[1]; next !== undefined && next < ms; next = longest[at + 1]) {
-        longest[at] = next;
+      while (at + 1 < longest.length && (longest[at + 1] ?? 0) < ms) {
+        longest[at] = longest[at + 1] ?? 0;
         at += 1;
       }
       longest[at] = ms;
