@@ -47,7 +47,7 @@ export interface PlacedBucket {
  */
 export function recordKey(bucket: BucketName, key: Key, partitionSegments?: number): RecordKey {
   const bytes = addressOf(bucket, key, partitionSegments);
-  return inPartition(bytes, hashedPartition(bytes, BUCKET_OFFSET + bucket.length)) as RecordKey;
+  return setPartition(bytes, hashedPartition(bytes, BUCKET_OFFSET + bucket.length)) as RecordKey;
 }
 
 /** The partition of all keys with this partition key. */
@@ -67,7 +67,7 @@ export function recordKeyIn(
   { bucket, partitionSegments }: PlacedBucket,
   key: Uint8Array,
 ): Uint8Array {
-  return inPartition(addressOf(bucket, key, partitionSegments), partition);
+  return setPartition(addressOf(bucket, key, partitionSegments), partition);
 }
 
 /** Leaves the partition unset. */
@@ -80,8 +80,8 @@ function addressOf(bucket: BucketName, key: Uint8Array, partitionSegments = 0): 
   return bytes;
 }
 
-/** Sets the partition in `bytes` itself, and returns them. */
-function inPartition(bytes: Uint8Array, partition: number): Uint8Array {
+/** @returns `bytes` */
+function setPartition(bytes: Uint8Array, partition: number): Uint8Array {
   bytes[PARTITION_OFFSET] = partition >> 8;
   bytes[PARTITION_OFFSET + 1] = partition & 0xff;
   return bytes;
@@ -172,7 +172,8 @@ export function bucketOfRecordKey(address: RecordKey): BucketName {
   if (lastBucket !== undefined && isInBucket(address, lastBucket)) return lastBucket;
   const end = bucketNameEnd(address);
   assert(end > BUCKET_OFFSET, "a record key names its bucket");
-  return (lastBucket = latin1Text(address.subarray(BUCKET_OFFSET, end)) as BucketName);
+  lastBucket = latin1Text(address.subarray(BUCKET_OFFSET, end)) as BucketName;
+  return lastBucket;
 }
 
 /** Compares the bucket name without decoding it to a string. */

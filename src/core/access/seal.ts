@@ -73,8 +73,8 @@ export class Seal {
    */
   open(token: string, signedDataOf: (body: Uint8Array) => readonly Uint8Array[]): Uint8Array {
     const bytes = fromBase64url(token);
-    const macAt = (bytes?.length ?? 0) - MAC_BYTES;
-    if (bytes === undefined || macAt < 1) throw this.refusal("it is malformed");
+    if (bytes === undefined || bytes.length <= MAC_BYTES) throw this.refusal("it is malformed");
+    const macAt = bytes.length - MAC_BYTES;
     const isBound = bytes[0] === BOUND;
     if (!isBound && bytes[0] !== UNBOUND)
       throw this.refusal("its format belongs to another release");
@@ -114,7 +114,9 @@ export class Seal {
  * The cluster identity and body that a token claims; undefined if it names no cluster. The MAC is not checked, so both
  * may be forged. This is for sessions from a mirror's other cluster, whose MAC this one cannot verify.
  */
-export function unverified(token: string): { identity: string; body: Uint8Array } | undefined {
+export function unverifiedClaims(
+  token: string,
+): { identity: string; body: Uint8Array } | undefined {
   const bytes = fromBase64url(token);
   const bodyAt = 1 + IDENTITY_BYTES;
   if (bytes?.[0] !== BOUND || bytes.length < bodyAt + MAC_BYTES) return undefined;

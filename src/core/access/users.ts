@@ -135,17 +135,13 @@ export function usersText(users: Users): string {
  * them, because checking a guess requires the cluster secret.
  */
 export function markOf(users: Users, secret: string): string {
-  const sorted = [...users.values()]
-    .toSorted((a, b) => (a.name < b.name ? -1 : 1))
-    .map(
-      (user) =>
-        [
-          user.name,
-          { ...user, buckets: user.buckets && new Set([...user.buckets].toSorted()) },
-        ] as const,
-    );
+  const sorted = new Map<string, User>();
+  for (const user of [...users.values()].toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
+    const buckets = user.buckets && new Set([...user.buckets].toSorted());
+    sorted.set(user.name, { ...user, buckets });
+  }
   // The prefix separates this MAC from others that are made with the cluster secret.
-  const text = `users\n${usersText(new Map(sorted))}`;
+  const text = `users\n${usersText(sorted)}`;
   return hex(new Mac(secret).of([utf8(text)])).slice(0, FINGERPRINT_DIGITS);
 }
 
@@ -178,9 +174,8 @@ function userOf(name: string, about: unknown): User {
 }
 
 function bucketsOf(name: string, buckets: unknown): ReadonlySet<BucketName> {
-  // The empty string is no bucket name, so anything but a list fails the check.
-  const names: readonly string[] = Array.isArray(buckets) ? buckets.map(String) : [""];
-  if (names.every(isBucketName)) return new Set(names);
+  const names = Array.isArray(buckets) ? buckets.map(String) : undefined;
+  if (names !== undefined && names.every(isBucketName)) return new Set(names);
   throw invalid(`the buckets of '${name}' must be a list of bucket names`);
 }
 

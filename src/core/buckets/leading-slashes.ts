@@ -29,13 +29,19 @@ export class LeadingSlashes {
 
   /** @param key has a leading slash */
   add(key: Uint8Array): void {
-    if (this.#count === 0) [this.#common, this.#firstLength] = [copyBytes(key), key.length];
+    if (this.#count === 0) {
+      this.#common = copyBytes(key);
+      this.#firstLength = key.length;
+      this.#count = 1;
+      return;
+    }
     const common = this.#common;
     let length = 1;
     while (length < common.length && common[length] === key[length]) length += 1;
     if (length < common.length) this.#common = common.subarray(0, length);
-    // A key that equals the first one is not counted: one key that is written 1,000 times says nothing about others.
-    if (this.#count === 0 || length < Math.max(this.#firstLength, key.length)) this.#count += 1;
+    // One key that is written 1,000 times says nothing about others.
+    const repeatsFirst = length >= Math.max(this.#firstLength, key.length);
+    if (!repeatsFirst) this.#count += 1;
   }
 
   /** @returns undefined unless the keys so far show that all such keys have one partition key */

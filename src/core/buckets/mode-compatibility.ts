@@ -26,23 +26,34 @@ export function checkModeCompatibility(bucket: BucketName, mode: Mode, choices: 
     const detail = `bucket '${bucket}' keeps a single version of each key, so it takes no causal context`;
     throw new KvError("bucket-mode-unfit", detail);
   }
-  if (mode !== "strong") {
-    if (choices.update !== undefined) {
-      const { risk } = KEY_OPERATIONS[choices.update.kind].update;
-      const detail = `bucket '${bucket}' has mode ${mode}, in which ${risk}; use a strong bucket: kv bucket create NAME --mode strong`;
-      throw new KvError("bucket-mode-unfit", detail);
-    }
-    if (choices.wait !== undefined) {
-      const detail = `bucket '${bucket}' has mode ${mode}, in which a write cannot wait for a key to have no value; use a strong bucket: kv bucket create NAME --mode strong`;
-      throw new KvError("bucket-mode-unfit", detail);
-    }
-    if (choices.condition === undefined) return;
+  if (mode === "strong") rejectQuorumChoices(bucket, choices);
+  else rejectStrongChoices(bucket, mode, choices);
+}
+
+function rejectQuorumChoices(bucket: BucketName, choices: ModeChoices): void {
+  if (choices.r !== undefined) throw notInStrongBucket(bucket, "r");
+  if (choices.w !== undefined) throw notInStrongBucket(bucket, "w");
+  if (choices.durability !== undefined) throw notInStrongBucket(bucket, "durability");
+}
+
+function notInStrongBucket(bucket: BucketName, name: keyof ModeChoices): KvError {
+  const detail = `bucket '${bucket}' is strong and takes no '${name}': a majority decides each request and stores each write on disk`;
+  return new KvError("bucket-mode-unfit", detail);
+}
+
+/** Rejects the options that only a `strong` bucket supports. */
+function rejectStrongChoices(bucket: BucketName, mode: Mode, choices: ModeChoices): void {
+  if (choices.update !== undefined) {
+    const { risk } = KEY_OPERATIONS[choices.update.kind].update;
+    const detail = `bucket '${bucket}' has mode ${mode}, in which ${risk}; use a strong bucket: kv bucket create NAME --mode strong`;
+    throw new KvError("bucket-mode-unfit", detail);
+  }
+  if (choices.wait !== undefined) {
+    const detail = `bucket '${bucket}' has mode ${mode}, in which a write cannot wait for a key to have no value; use a strong bucket: kv bucket create NAME --mode strong`;
+    throw new KvError("bucket-mode-unfit", detail);
+  }
+  if (choices.condition !== undefined) {
     const detail = `bucket '${bucket}' has mode ${mode}, which cannot check and write in one step`;
     throw new KvError("conditional-needs-strong-bucket", detail);
   }
-  const { r, w, durability } = choices;
-  if (r === undefined && w === undefined && durability === undefined) return;
-  const name = r === undefined ? (w === undefined ? "durability" : "w") : "r";
-  const detail = `bucket '${bucket}' is strong and takes no '${name}': a majority decides each request and stores each write on disk`;
-  throw new KvError("bucket-mode-unfit", detail);
 }

@@ -77,26 +77,33 @@ export function numberedRemovals(
   wallMs = 0,
 ): Removals | undefined {
   if (after.removals === undefined && after.removed.size === 0) return undefined;
-  const { last = 0, released = 0, reserved: numbered, recent = [] } = after.removals ?? {};
-  const reserved = new Map(
-    [...after.removed].map((name) => [name, numbered?.get(name) ?? last + 1]),
-  );
-  // An existing bucket keeps its generation, and a new one gets `released`. Generation 0 is not stored.
-  const generations = [...after.buckets.keys()]
-    .map((name) => [name, generationOf(before, name) ?? released] as const)
-    .filter(([, generation]) => generation > 0);
+  const { last = 0, released = 0, recent = [] } = after.removals ?? {};
+
+  const next = last + 1;
+  const reserved = new Map<BucketName, number>();
+  for (const name of after.removed) reserved.set(name, after.removals?.reserved.get(name) ?? next);
+  const hasNewRemoval = [...reserved.values()].includes(next);
+
+  const generations = new Map<BucketName, number>();
+  const createdAtMs = new Map<BucketName, number>();
+  for (const name of after.buckets.keys()) {
+    // An existing bucket keeps its generation, and a new one gets `released`. Generation 0 is not stored.
+    const generation = generationOf(before, name) ?? released;
+    if (generation > 0) {
+      generations.set(name, generation);
+      createdAtMs.set(name, before.removals?.createdAtMs.get(name) ?? wallMs);
+    }
+  }
+
+  const isFree = (name: BucketName): boolean =>
+    !after.removed.has(name) && !after.buckets.has(name);
   return {
-    // The next number is used up only if this change has removed a name.
-    last: [...reserved.values()].includes(last + 1) ? last + 1 : last,
+    last: hasNewRemoval ? next : last,
     released,
     reserved,
-    generations: new Map(generations),
-    createdAtMs: new Map(
-      generations.map(([name]) => [name, before.removals?.createdAtMs.get(name) ?? wallMs]),
-    ),
-    recent: [...recent, ...before.removed]
-      .filter((name) => !after.removed.has(name) && !after.buckets.has(name))
-      .slice(-RECENT_MAX),
+    generations,
+    createdAtMs,
+    recent: [...recent, ...before.removed].filter(isFree).slice(-RECENT_MAX),
   };
 }
 
@@ -123,12 +130,12 @@ export function parseRemovals(json: unknown): Removals | undefined {
   if (typeof last !== "number" || typeof released !== "number" || !Array.isArray(names))
     return undefined;
   const recent = names.map((name) => parseBucketName(String(name)));
-  return reserved && generations && { last, released, reserved, generations, createdAtMs, recent };
+  if (reserved === undefined || generations === undefined) return undefined;
+  return { last, released, reserved, generations, createdAtMs, recent };
 }
 
 function parseNumbers(json: unknown): ReadonlyMap<BucketName, number> | undefined {
   const fields = fieldsOf(json);
-  return (
-    fields && new Map([...fields].map(([name, number]) => [parseBucketName(name), Number(number)]))
-  );
+  if (fields === undefined) return undefined;
+  return new Map([...fields].map(([name, number]) => [parseBucketName(name), Number(number)]));
 }

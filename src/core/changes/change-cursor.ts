@@ -87,7 +87,7 @@ export function cursorText({ feed, clusterConfig }: CursorScope, cursor: ChangeC
   const hasIdentity = identity !== undefined;
   const writer = new ByteWriter(256);
   writer.u8(hasIdentity ? FORMAT_WITH_IDENTITY : FORMAT_WITHOUT_IDENTITY);
-  writer.u8(snapshot === undefined ? 0 : IN_SNAPSHOT | (snapshot.hasCopy ? HAS_COPY : 0));
+  writer.u8(flagsOf(snapshot));
   if (hasIdentity) writer.hex(identity);
   writer.u64(since);
   writer.u64(fence);
@@ -109,6 +109,11 @@ export function cursorText({ feed, clusterConfig }: CursorScope, cursor: ChangeC
   return base64url(writer.written());
 }
 
+function flagsOf(snapshot: SnapshotProgress | undefined): number {
+  if (snapshot === undefined) return 0;
+  return snapshot.hasCopy ? IN_SNAPSHOT | HAS_COPY : IN_SNAPSHOT;
+}
+
 /** @throws KvError `cursor-invalid`; `cursor-too-old` if another cluster issued it */
 export function parseCursor(scope: CursorScope, text: string): ChangeCursor {
   const bytes = fromBase64url(text);
@@ -128,6 +133,12 @@ export function cursorTooOld(why: string): KvError {
   return new KvError("cursor-too-old", `${why}: discard your copy and start without a cursor`);
 }
 
+/** Whether the cursor is in the middle of a snapshot. It does not validate the cursor. */
+export function isSnapshotCursor(text: string): boolean {
+  const flags = fromBase64url(text)?.[1] ?? 0;
+  return (flags & IN_SNAPSHOT) !== 0;
+}
+
 /** The identity of the cluster that issued a cursor; undefined if the cursor does not carry one. */
 export function identityOfCursor(text: string): string | undefined {
   const bytes = fromBase64url(text);
@@ -137,8 +148,8 @@ export function identityOfCursor(text: string): string | undefined {
     : undefined;
 }
 
-/** The field `since` of a cursor; undefined if the cursor carries no cluster identity. */
-export function sinceOfCursor(text: string): number | undefined {
+/** The configuration version that enabled the feed (`since`); undefined if the cursor has no cluster identity. */
+export function feedVersionOfCursor(text: string): number | undefined {
   const bytes = fromBase64url(text);
   const at = HEADER_BYTES + IDENTITY_BYTES;
   return bytes?.[0] === FORMAT_WITH_IDENTITY && bytes.length > at + 8
@@ -152,14 +163,11 @@ export function sinceOfCursor(text: string): number | undefined {
  */
 export function directoriesOfCursor(text: string): readonly string[] {
   const bytes = fromBase64url(text);
-  const hasIdentity = bytes?.[0] === FORMAT_WITH_IDENTITY;
-  if (
-    bytes === undefined ||
-    (!hasIdentity && bytes[0] !== FORMAT_WITHOUT_IDENTITY) ||
-    // Any flag means a snapshot.
-    bytes[1] !== 0
-  )
-    return [];
+  if (bytes === undefined) return [];
+  const [format, flags] = bytes;
+  // Any flag means a snapshot.
+  if (!isKnownFormat(format) || flags !== 0) return [];
+  const hasIdentity = format === FORMAT_WITH_IDENTITY;
   try {
     const reader = new ByteReader(bytes, 0, bytes.length - CHECKSUM_BYTES);
     // The format, the flags, the identity, `since` and the fence.
@@ -179,28 +187,31 @@ function decode({ feed, clusterConfig, members }: CursorScope, bytes: Uint8Array
   }
   const reader = new ByteReader(bytes, 0, end);
   const format = reader.u8();
-  if (format !== FORMAT_WITH_IDENTITY && format !== FORMAT_WITHOUT_IDENTITY)
-    throw new DecodeError("unknown format");
+  if (!isKnownFormat(format)) throw new DecodeError("unknown format");
   const hasIdentity = format === FORMAT_WITH_IDENTITY;
   const flags = reader.u8();
   if (hasIdentity) checkIdentity(clusterConfig, reader.hex(IDENTITY_BYTES));
   const since = reader.u64();
   const fence = timestampIn(reader);
-  const snapshot =
-    (flags & IN_SNAPSHOT) === 0
-      ? undefined
-      : {
-          fence: timestampIn(reader),
-          after: keyIn(reader, feed.prefix.subarray(0, hasIdentity ? reader.u16() : 0)),
-          hasCopy: (flags & HAS_COPY) !== 0,
-        };
+  let snapshot: SnapshotProgress | undefined;
+  if ((flags & IN_SNAPSHOT) !== 0) {
+    const snapshotFence = timestampIn(reader);
+    const sharedBytes = hasIdentity ? reader.u16() : 0;
+    const after = keyIn(reader, feed.prefix.subarray(0, sharedBytes));
+    snapshot = { fence: snapshotFence, after, hasCopy: (flags & HAS_COPY) !== 0 };
+  }
   const positions = positionsIn(reader, { hasIdentity });
   if (!hasIdentity) checkDirectories(clusterConfig, [...positions.values()]);
-  const known = members.flatMap((id) => {
+  const ofMembers = new Map<NodeId, LogPosition>();
+  for (const id of members) {
     const position = positions.get(hasIdentity ? hashOf(id) : id);
-    return position === undefined ? [] : [[id, position] as const];
-  });
-  return { since, fence, members: new Map(known), snapshot };
+    if (position !== undefined) ofMembers.set(id, position);
+  }
+  return { since, fence, members: ofMembers, snapshot };
+}
+
+function isKnownFormat(format: number | undefined): boolean {
+  return format === FORMAT_WITH_IDENTITY || format === FORMAT_WITHOUT_IDENTITY;
 }
 
 /** By member id, or by its hash in a cursor with a cluster identity. */
@@ -236,10 +247,9 @@ function checkDirectories(
   // `voters` maps each member to its data directory. A configuration without it records no directories to compare.
   if (voters === undefined) return;
   const current = new Set(voters.values());
-  if (
-    positions.some(({ directory }) => current.has(directory) || removedDirectories?.has(directory))
-  )
-    return;
+  const isOurs = ({ directory }: LogPosition): boolean =>
+    current.has(directory) || removedDirectories?.has(directory) === true;
+  if (positions.some(isOurs)) return;
   throw cursorTooOld(
     "another cluster issued the cursor, or every data directory has been replaced since",
   );
@@ -269,10 +279,4 @@ function hashOf(id: NodeId): string {
 /** Seeds the checksum, so that the cursor of another bucket or prefix fails it. */
 function seedOf({ bucket, prefix }: FeedScope): number {
   return crc32(prefix, crc32(utf8(`${bucket}\0`)));
-}
-
-/** Whether the cursor is in the middle of a snapshot. It does not validate the cursor. */
-export function isSnapshotCursor(text: string): boolean {
-  const flags = fromBase64url(text)?.[1] ?? 0;
-  return (flags & IN_SNAPSHOT) !== 0;
 }

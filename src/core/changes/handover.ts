@@ -1,7 +1,7 @@
 import {
   identityOfCursor,
   parseCursor,
-  sinceOfCursor,
+  feedVersionOfCursor,
   type ChangeCursor,
   type CursorScope,
 } from "./change-cursor.ts";
@@ -39,13 +39,13 @@ export function peerIdentityOf(local: Mirror, cursor: string | undefined): strin
  * @param checkpoint the target's progress in the source's feed, at the end of the logs of the read-only source
  */
 export function handoverFrom(source: SiteState, checkpoint: Checkpoint): Handover | undefined {
-  const since = sinceOfCursor(withoutPartition(checkpoint.cursor));
+  const since = feedVersionOfCursor(withoutPartition(checkpoint.cursor));
   if (since === undefined) return undefined;
   const keptMs = 1_000 * source.properties.deletesKeptSeconds;
-  const kept = timestampOfMs(Math.max(0, source.wallMs - keptMs));
+  const oldEnoughUpTo = timestampOfMs(Math.max(0, source.wallMs - keptMs));
   // The source keeps a tombstone until the target has it (`watermark`), and for at least `deletesKeptSeconds`. So
   // this is an upper bound on what it has collected. An overestimate is safe: it can only reject a usable cursor.
-  const collectedUpTo = Math.min(checkpoint.watermark, kept) as HlcTimestamp;
+  const collectedUpTo = Math.min(checkpoint.watermark, oldEnoughUpTo) as HlcTimestamp;
   return { epoch: checkpoint.epoch + 1, since, collectedUpTo };
 }
 
@@ -67,22 +67,26 @@ export function handedOverCursor(
   { mirror, ...scope }: CursorScope & { readonly mirror: Mirror | undefined },
   text: string,
 ): ChangeCursor | undefined {
-  const { handover, peerIdentity: identity } = mirror ?? {};
+  if (mirror === undefined) return undefined;
+  const { handover, peerIdentity } = mirror;
+  if (handover === undefined || handover.epoch !== mirror.epoch) return undefined;
+  if (peerIdentity === undefined || identityOfCursor(text) !== peerIdentity) return undefined;
+  // Parse it as the old source would. `parseCursor` takes the cluster's identity from `finalisation`.
   const { finalisation } = scope.clusterConfig;
-  if (handover === undefined || handover.epoch !== mirror?.epoch) return undefined;
-  if (!finalisation || identity === undefined || identityOfCursor(text) !== identity)
-    return undefined;
-  // Parse it as the old source would, under that cluster's identity. A cluster gets its identity when it first
-  // finalises an upgrade, so `parseCursor` looks for it in `finalisation`.
-  const clusterConfig = { finalisation: { ...finalisation, identity } };
+  if (!finalisation) return undefined;
+  const clusterConfig = { finalisation: { ...finalisation, identity: peerIdentity } };
   const cursor = parseCursor({ ...scope, clusterConfig }, text);
-  // A cursor's `fence` (not the replicas' write fence) is the timestamp up to which the subscriber has all changes. A
-  // subscriber that is still in its initial snapshot began with an empty copy. So it never had the keys that were
-  // deleted earlier, and needs only the deletes above the snapshot's own `fence`.
-  const initialSnapshot = cursor.snapshot?.hasCopy === false ? cursor.snapshot : undefined;
-  const needsDeletesAbove = (initialSnapshot ?? cursor).fence;
   const isSameFeed = cursor.since === handover.since;
-  return isSameFeed && needsDeletesAbove >= handover.collectedUpTo ? cursor : undefined;
+  return isSameFeed && needsDeletesAbove(cursor) >= handover.collectedUpTo ? cursor : undefined;
+}
+
+/**
+ * A subscriber has all changes up to its cursor's `fence`. One that is still in its initial snapshot began with an
+ * empty copy, so it never had the keys that were deleted up to the snapshot's own `fence`.
+ */
+function needsDeletesAbove({ fence, snapshot }: ChangeCursor): HlcTimestamp {
+  const isInInitialSnapshot = snapshot !== undefined && !snapshot.hasCopy;
+  return isInInitialSnapshot ? snapshot.fence : fence;
 }
 
 /** A checkpoint's cursor ends with a dot and a partition. */

@@ -30,13 +30,15 @@ export class LogMarks {
 
   /** To be called for each entry, in order. */
   add(number: number, timestamp: HlcTimestamp): void {
-    const last = this.#marks.at(-1);
+    if (timestamp <= this.#highest) return;
     // Place the mark just before the entry that raises the highest timestamp.
-    if (timestamp > this.#highest && number - 1 >= (last?.[0] ?? 0) + ENTRIES_PER_MARK) {
-      this.#marks.push([number - 1, this.#highest]);
+    const previous = number - 1;
+    const lastMarked = this.#marks.at(-1)?.[0] ?? 0;
+    if (previous >= lastMarked + ENTRIES_PER_MARK) {
+      this.#marks.push([previous, this.#highest]);
       if (this.#marks.length > MARKS_MAX) this.#thin();
     }
-    if (timestamp > this.#highest) this.#highest = timestamp;
+    this.#highest = timestamp;
   }
 
   /** The last marked entry up to which no timestamp is above the fence; undefined if there is none. */

@@ -20,29 +20,43 @@ export function sliceLogs(
   limit: number,
 ): ReadonlyMap<NodeId, LogSlice> {
   let entriesPerLog = limit;
-  for (;;) {
-    const slices = new Map<NodeId, LogSlice>();
-    const names = new Set<string>();
-    for (const [node, { entries, through, ended }] of responses) {
-      if (through === undefined) continue;
-      const next = entries[entriesPerLog];
-      const slice =
-        next === undefined
-          ? { entries, through, ended }
-          : { entries: entries.slice(0, entriesPerLog), through: next.number - 1, ended: false };
-      slices.set(node, slice);
-      for (const { key } of slice.entries) names.add(latin1Text(key));
-    }
-    // Always allow one entry per log, or the feed would never advance.
-    if (names.size <= limit || entriesPerLog === 1) return slices;
+  let slices = firstEntries(responses, entriesPerLog);
+  // Always allow one entry per log, or the feed would never advance.
+  while (distinctKeys(slices) > limit && entriesPerLog !== 1) {
     entriesPerLog = Math.ceil(entriesPerLog / 2);
+    slices = firstEntries(responses, entriesPerLog);
   }
+  return slices;
+}
+
+function firstEntries(
+  responses: ReadonlyMap<NodeId, LogResponse>,
+  count: number,
+): ReadonlyMap<NodeId, LogSlice> {
+  const slices = new Map<NodeId, LogSlice>();
+  for (const [node, { entries, through, ended }] of responses) {
+    if (through !== undefined) slices.set(node, truncated({ entries, through, ended }, count));
+  }
+  return slices;
+}
+
+function distinctKeys(slices: ReadonlyMap<NodeId, LogSlice>): number {
+  const keys = new Set<string>();
+  for (const { entries } of slices.values()) {
+    for (const { key } of entries) keys.add(latin1Text(key));
+  }
+  return keys.size;
 }
 
 /** Ends the slice before its first entry for any of these keys (as latin1 text), so that the next page has them. */
 export function sliceBefore(slice: LogSlice, keys: Pick<ReadonlySet<string>, "has">): LogSlice {
   const at = slice.entries.findIndex(({ key }) => keys.has(latin1Text(key)));
-  const first = slice.entries[at];
-  if (first === undefined) return slice;
-  return { entries: slice.entries.slice(0, at), through: first.number - 1, ended: false };
+  return at < 0 ? slice : truncated(slice, at);
+}
+
+/** The slice with at most `count` entries. Its position is then just before the first entry that is left out. */
+function truncated(slice: LogSlice, count: number): LogSlice {
+  const next = slice.entries[count];
+  if (next === undefined) return slice;
+  return { entries: slice.entries.slice(0, count), through: next.number - 1, ended: false };
 }

@@ -15,6 +15,13 @@ import { divideStorageMemory } from "../limits/storage-memory.ts";
 /** Raw option values from one source, by option name. */
 export type OptionTexts = ReadonlyMap<string, string>;
 
+/** One source of options. */
+interface Layer {
+  readonly texts: OptionTexts;
+  /** How this source spells an option, for error messages. */
+  readonly displayName: (name: OptionName) => string;
+}
+
 /**
  * Merges the sources (flag over variable over file over default) and validates the result.
  *
@@ -25,49 +32,20 @@ export function parseConfig(sources: {
   variables: OptionTexts;
   file: OptionTexts;
 }): Config {
-  const layers = [
+  const layers: readonly Layer[] = [
     { texts: sources.flags, displayName: flagOf },
     { texts: sources.variables, displayName: variableOf },
     { texts: sources.file, displayName: (name: OptionName) => `'${name}' in the file` },
   ];
-  for (const { texts } of layers) {
-    for (const name of texts.keys()) {
-      if (!Object.hasOwn(OPTIONS, name)) {
-        throw new KvError("option-invalid", `there is no option '${name}'`);
-      }
-    }
-  }
-  const values = new Map<OptionName, unknown>();
-  for (const name of OPTION_NAMES) {
-    const layer = layers.find(({ texts }) => texts.has(name));
-    if (layer === undefined) {
-      values.set(name, OPTIONS[name].default);
-      continue;
-    }
-    try {
-      values.set(name, OPTIONS[name].parse(layer.texts.get(name) ?? ""));
-    } catch (error) {
-      if (!(error instanceof KvError)) throw error;
-      throw new KvError(
-        "option-invalid",
-        `${layer.displayName(name)}: ${error.message}`,
-        {},
-        { cause: error },
-      );
-    }
-  }
+  checkNames(layers);
+  const values = new Map(OPTION_NAMES.map((name) => [name, valueOf(layers, name)]));
   // The record cache defaults to a share of the storage memory, which may itself have been set.
-  if (!layers.some(({ texts }) => texts.has("recordCacheBytes"))) {
+  if (layerWith(layers, "recordCacheBytes") === undefined) {
     const { recordCacheBytes } = divideStorageMemory(Number(values.get("storageMemoryBytes")));
     values.set("recordCacheBytes", recordCacheBytes);
   }
   if (values.get("role") === "coordinator") {
-    // `--workers 0` is accepted, because a deployment may turn workers off for all of its nodes at once.
-    const isOff = (name: OptionName): boolean => name === "workers" && values.get(name) === 0;
-    const unused = UNUSED_BY_COORDINATORS.find(
-      (name) => !isOff(name) && layers.some(({ texts }) => texts.has(name)),
-    );
-    if (unused !== undefined) throw new KvError("option-invalid", unusedOption(unused));
+    checkCoordinatorOptions(layers, values);
     // Placeholders for the two required options that a coordinator-only node does not need.
     values.set("id", values.get("id") ?? parseNodeId("coordinator"));
     values.set("data", "");
@@ -78,34 +56,41 @@ export function parseConfig(sources: {
     }
   }
   const config = Object.fromEntries(values) as unknown as Config;
-  checkRelations(config);
-  // The rest protects the peer port, which a coordinator-only node does not have.
-  if (config.role === "coordinator") return config;
-  const hasNoSecret = config.secret === undefined && config.secretFile === undefined;
-  // `--secret-former none` means "also admit peers without a secret", for a cluster that introduces one.
-  if (hasNoSecret || config.secretFormer === NO_SECRET) {
-    const why = hasNoSecret ? "no secret is set" : `${flagOf("secretFormer")} ${NO_SECRET} is set`;
-    checkWithoutSecret(config, why, (name) => {
-      const layer = layers.find(({ texts }) => texts.has(name));
-      return layer?.displayName(name) ?? flagOf(name);
-    });
-  }
+  checkPeers(config);
+  checkPairs(config);
+  checkTls(config);
+  checkSecrets(config);
+  // A coordinator-only node has no peer port.
+  if (config.role === "member") checkPeerPort(config, layers);
   return config;
 }
 
-/** The first of each pair is at most the second. */
-const ORDERED_PAIRS = [
-  ["requestTimeoutMs", "requestTimeoutMaxMs"],
-  ["clientHeadersTimeoutMs", "clientRequestTimeoutMs"],
-  ["peerSuspectAfterMinMs", "peerSuspectAfterMaxMs"],
-] as const;
+function checkNames(layers: readonly Layer[]): void {
+  for (const { texts } of layers) {
+    for (const name of texts.keys()) {
+      if (!Object.hasOwn(OPTIONS, name)) {
+        throw new KvError("option-invalid", `there is no option '${name}'`);
+      }
+    }
+  }
+}
 
-/** The first of each pair requires the second. */
-const REQUIRED_PAIRS = [
-  ["tlsCert", "tlsKey"],
-  ["tlsKey", "tlsCert"],
-  ["tlsCa", "tlsCert"],
-] as const;
+function valueOf(layers: readonly Layer[], name: OptionName): unknown {
+  const layer = layerWith(layers, name);
+  if (layer === undefined) return OPTIONS[name].default;
+  try {
+    return OPTIONS[name].parse(layer.texts.get(name) ?? "");
+  } catch (error) {
+    if (!(error instanceof KvError)) throw error;
+    const detail = `${layer.displayName(name)}: ${error.message}`;
+    throw new KvError("option-invalid", detail, {}, { cause: error });
+  }
+}
+
+/** The first source that gives the option. */
+function layerWith(layers: readonly Layer[], name: OptionName): Layer | undefined {
+  return layers.find(({ texts }) => texts.has(name));
+}
 
 /** Options for storage, workers and the peer port, none of which a coordinator-only node has. */
 export const UNUSED_BY_COORDINATORS: readonly OptionName[] = [
@@ -125,21 +110,49 @@ export const UNUSED_BY_COORDINATORS: readonly OptionName[] = [
   "finaliseAfterMs",
 ];
 
-function unusedOption(name: OptionName): string {
-  if (name === "workers")
-    return `${flagOf(name)} is only for members: start more coordinator-only nodes instead`;
-  return `${flagOf(name)} is not for a node of ${flagOf("role")} coordinator, which stores no data and accepts no peer connections`;
-}
-
-function checkRelations(config: Config): void {
-  const isNamed = config.peers.some((peer) => peer.id === config.id);
-  // `--peers` lists the members, so it must name a member, and must not name a coordinator-only node.
-  if (isNamed !== (config.role === "member")) {
-    const does = isNamed ? "names" : "does not name";
-    const why = isNamed ? ", which is not a member" : "";
-    const detail = `${flagOf("peers")} ${does} this node, '${config.id}'${why}`;
+function checkCoordinatorOptions(
+  layers: readonly Layer[],
+  values: ReadonlyMap<OptionName, unknown>,
+): void {
+  for (const name of UNUSED_BY_COORDINATORS) {
+    if (layerWith(layers, name) === undefined) continue;
+    // `--workers 0` is accepted, because a deployment may turn workers off for all of its nodes at once.
+    if (name === "workers" && values.get(name) === 0) continue;
+    const detail =
+      name === "workers"
+        ? `${flagOf(name)} is only for members: start more coordinator-only nodes instead`
+        : `${flagOf(name)} is not for a node of ${flagOf("role")} coordinator, which stores no data and accepts no peer connections`;
     throw new KvError("option-invalid", detail);
   }
+}
+
+/** `--peers` lists the members, so it must name a member, and must not name a coordinator-only node. */
+function checkPeers({ id, peers, role }: Config): void {
+  const isNamed = peers.some((peer) => peer.id === id);
+  if (role === "member" && !isNamed) {
+    throw new KvError("option-invalid", `${flagOf("peers")} does not name this node, '${id}'`);
+  }
+  if (role === "coordinator" && isNamed) {
+    const detail = `${flagOf("peers")} names this node, '${id}', which is not a member`;
+    throw new KvError("option-invalid", detail);
+  }
+}
+
+/** The first of each pair is at most the second. */
+const ORDERED_PAIRS = [
+  ["requestTimeoutMs", "requestTimeoutMaxMs"],
+  ["clientHeadersTimeoutMs", "clientRequestTimeoutMs"],
+  ["peerSuspectAfterMinMs", "peerSuspectAfterMaxMs"],
+] as const;
+
+/** The first of each pair requires the second. */
+const REQUIRED_PAIRS = [
+  ["tlsCert", "tlsKey"],
+  ["tlsKey", "tlsCert"],
+  ["tlsCa", "tlsCert"],
+] as const;
+
+function checkPairs(config: Config): void {
   for (const [lower, upper] of ORDERED_PAIRS) {
     if (config[lower] > config[upper]) {
       throw new KvError(
@@ -153,55 +166,13 @@ function checkRelations(config: Config): void {
       throw new KvError("option-invalid", `${flagOf(input)} needs ${flagOf(needed)}`);
     }
   }
+}
+
+function checkTls(config: Config): void {
   if (config.tlsOptional !== "none" && config.tlsCert === undefined) {
     throw new KvError("option-invalid", `${flagOf("tlsOptional")} needs ${flagOf("tlsCert")}`);
   }
   if (config.tlsCa === undefined) checkWithoutCa(config);
-  checkSecrets(config);
-}
-
-function checkSecrets(config: Config): void {
-  const [current, previous] = (["secret", "secretFormer"] as const).map((name) => {
-    const file = `${name}File` as const;
-    if (config[name] !== undefined && config[file] !== undefined) {
-      throw new KvError(
-        "option-invalid",
-        `${flagOf(name)} and ${flagOf(file)} are both given; use only one of them`,
-      );
-    }
-    return config[name] ?? config[file];
-  });
-  if (current === undefined && previous !== undefined) {
-    const detail = `a previous secret (${flagOf("secretFormer")}) needs a current one (${flagOf("secret")})`;
-    throw new KvError("option-invalid", detail);
-  }
-}
-
-/**
- * Without a secret, anyone who reaches the peer port can read and write everything. So this rejects a port that is not
- * on loopback, and options that would protect only the client port.
- *
- * @param why the option or omission that admits peers without a secret, for the error message
- * @param displayName how an option was given, since a variable may have been meant for another command
- */
-function checkWithoutSecret(
-  { peerListen, tlsClients, users }: Config,
-  why: string,
-  displayName: (name: OptionName) => string,
-): void {
-  const port = `${flagOf("peerListen")} ${addressText(peerListen)}`;
-  if (!isLoopback(peerListen)) {
-    throw new KvError("secret-required", `${port} can be reached from other machines, but ${why}`);
-  }
-  const guards = [
-    ...(users === undefined ? [] : [`${displayName("users")} (${users})`]),
-    ...(tlsClients === "verified" ? [`${displayName("tlsClients")} (verified)`] : []),
-  ];
-  if (guards.length === 0) return;
-  throw new KvError(
-    "secret-required",
-    `${guards.join(" and ")} would protect only the client port: without a secret, every process on this machine may read and write all keys at ${port}`,
-  );
 }
 
 function checkWithoutCa({ peers, role, tlsCert, tlsClients, workers }: Config): void {
@@ -219,6 +190,51 @@ function checkWithoutCa({ peers, role, tlsCert, tlsClients, workers }: Config): 
     const why = "the members verify each other's certificates";
     throw new KvError("option-invalid", `${flagOf("tlsCert")} needs ${ca}: ${why}`);
   }
+}
+
+function checkSecrets(config: Config): void {
+  const current = secretOrItsFile(config, "secret");
+  const previous = secretOrItsFile(config, "secretFormer");
+  if (current === undefined && previous !== undefined) {
+    const detail = `a previous secret (${flagOf("secretFormer")}) needs a current one (${flagOf("secret")})`;
+    throw new KvError("option-invalid", detail);
+  }
+}
+
+function secretOrItsFile(config: Config, name: "secret" | "secretFormer"): string | undefined {
+  const file = `${name}File` as const;
+  if (config[name] !== undefined && config[file] !== undefined) {
+    const detail = `${flagOf(name)} and ${flagOf(file)} are both given; use only one of them`;
+    throw new KvError("option-invalid", detail);
+  }
+  return config[name] ?? config[file];
+}
+
+/**
+ * Without a secret, anyone who reaches the peer port can read and write everything. So this rejects a port that is not
+ * on loopback, and options that would protect only the client port.
+ */
+function checkPeerPort(config: Config, layers: readonly Layer[]): void {
+  const hasSecret = config.secret !== undefined || config.secretFile !== undefined;
+  // `--secret-former none` means "also admit peers without a secret", for a cluster that introduces one.
+  if (hasSecret && config.secretFormer !== NO_SECRET) return;
+  const { peerListen, tlsClients, users } = config;
+  const port = `${flagOf("peerListen")} ${addressText(peerListen)}`;
+  if (!isLoopback(peerListen)) {
+    const why = hasSecret ? `${flagOf("secretFormer")} ${NO_SECRET} is set` : "no secret is set";
+    throw new KvError("secret-required", `${port} can be reached from other machines, but ${why}`);
+  }
+  // Say how each option was given, since a variable may have been meant for another command.
+  const asGiven = (name: OptionName): string =>
+    layerWith(layers, name)?.displayName(name) ?? flagOf(name);
+  const guards: string[] = [];
+  if (users !== undefined) guards.push(`${asGiven("users")} (${users})`);
+  if (tlsClients === "verified") guards.push(`${asGiven("tlsClients")} (verified)`);
+  if (guards.length === 0) return;
+  throw new KvError(
+    "secret-required",
+    `${guards.join(" and ")} would protect only the client port: without a secret, every process on this machine may read and write all keys at ${port}`,
+  );
 }
 
 export function isLoopback({ host }: Address): boolean {

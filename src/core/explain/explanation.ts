@@ -53,22 +53,20 @@ export function explain({ key, properties, clock, responses }: Responses): Expla
   const { mode, n, r, w, readRepair } = properties;
   // The values of R to forecast. In a `strong` bucket, R cannot be chosen.
   const sizes = hasProperty(mode, "r") ? Array.from({ length: n }, (_, i) => i + 1) : [r];
-  const successful = new Map(
-    [...responses].flatMap(([node, response]) =>
-      response.kind === "ok" ? [[node, response.value] as const] : [],
-    ),
-  );
-  const records = new Map([...successful].map(([node, { record }]) => [node, record]));
-  const merged = [...records.values()].reduce(
-    (all, record) => (record === undefined ? all : merge(key, all, record)),
-    undefined,
-  );
+  const successful = new Map<NodeId, ReadResponse>();
+  let merged: KvRecord | undefined;
+  for (const [node, response] of responses) {
+    if (response.kind !== "ok") continue;
+    successful.set(node, response.value);
+    const { record } = response.value;
+    if (record !== undefined) merged = merge(key, merged, record);
+  }
   const factsOf = (node: NodeId, response: ReplicaResponse<ReadResponse>): ReplicaFacts => {
     if (response.kind !== "ok") return { node, failure: response };
     const { record, clock: replica } = response.value;
-    const others = [...records]
+    const others = [...successful]
       .filter(([other]) => other !== node)
-      .map(([, otherRecord]) => otherRecord);
+      .map(([, value]) => value.record);
     return {
       node,
       failure: undefined,

@@ -1,6 +1,6 @@
 import { ByteReader, ByteWriter, DecodeError } from "../encoding/codec.ts";
 import type { HlcTimestamp } from "../hlc.ts";
-import { Seal, unverified, type SealOptions } from "../access/seal.ts";
+import { Seal, unverifiedClaims, type SealOptions } from "../access/seal.ts";
 import type { ClusterConfig } from "../layout/cluster-config.ts";
 import { majority } from "../buckets/bucket.ts";
 import { isWritable, type Mirror } from "../mirror/mirror.ts";
@@ -73,7 +73,9 @@ export class SessionTokens {
   parse(token: string, mirror?: Mirror): Session {
     if (token === NEW_SESSION) return FRESH_SESSION;
     try {
-      return this.#handedOver(token, mirror) ?? decode(this.#seal.open(token, (bytes) => [bytes]));
+      const fromPeer = this.#handedOver(token, mirror);
+      if (fromPeer !== undefined) return fromPeer;
+      return decode(this.#seal.open(token, (bytes) => [bytes]));
     } catch (error) {
       if (error instanceof DecodeError) throw this.#seal.refusal("it contains no session");
       throw error;
@@ -90,10 +92,10 @@ export class SessionTokens {
    */
   #handedOver(token: string, mirror: Mirror | undefined): Session | undefined {
     const config = this.#clusterConfig?.();
-    // The issuing cluster and the body, as the token states them. Only a cluster with mirrors needs to look.
-    const claimed = config?.mirrors && unverified(token);
-    // `finalisation.identity` is this cluster's own identity.
-    if (!claimed || claimed.identity === config.finalisation?.identity) return undefined;
+    if (!config?.mirrors) return undefined;
+    const claimed = unverifiedClaims(token);
+    const ownIdentity = config.finalisation?.identity;
+    if (claimed === undefined || claimed.identity === ownIdentity) return undefined;
     const staleReplicas = staleReplicasAfterHandover(config, claimed.identity, mirror);
     return staleReplicas === undefined ? undefined : decode(claimed.body).handedOver(staleReplicas);
   }

@@ -64,18 +64,13 @@ export class Session {
 
   /** The maximum of {@link replicasToRead} over all keys. */
   get replicasToReadMax(): number {
-    return (
-      1 +
-      Math.max(
-        this.state.staleReplicas,
-        ...this.state.seen.map(({ staleReplicas }) => staleReplicas),
-      )
-    );
+    const { staleReplicas, seen } = this.state;
+    return 1 + Math.max(staleReplicas, ...seen.map((it) => it.staleReplicas));
   }
 
   /** The session's next write of the key must have a higher timestamp than this. */
   timestampOf(key: Fingerprint): HlcTimestamp {
-    const timestamp = this.#find(key)?.timestamp ?? NO_TIMESTAMP;
+    const timestamp = this.#seenTimestamp(key);
     return timestamp > this.state.clock ? timestamp : this.state.clock;
   }
 
@@ -84,15 +79,16 @@ export class Session {
    * than `replicasToRead`, and stop if they return that version (`hasSeen`).
    */
   knowsVersionOf(key: Fingerprint): boolean {
-    return (this.#find(key)?.timestamp ?? NO_TIMESTAMP) !== NO_TIMESTAMP;
+    return this.#seenTimestamp(key) !== NO_TIMESTAMP;
   }
 
   /** Whether this is the very `lww` version that the session saw last of the key. */
   hasSeen(key: Fingerprint, record: KvRecord | undefined): boolean {
     const seen = this.#find(key);
-    if (seen === undefined || record?.mode !== "lww" || record.timestamp !== seen.timestamp)
-      return false;
-    return writeIdHashOf(record.version.writeId) === seen.writer;
+    if (seen === undefined || record?.mode !== "lww") return false;
+    return (
+      record.timestamp === seen.timestamp && writeIdHashOf(record.version.writeId) === seen.writer
+    );
   }
 
   /**
@@ -107,7 +103,7 @@ export class Session {
     record: KvRecord | undefined,
     clusterWatermark = NO_TIMESTAMP,
   ): boolean {
-    return (record?.timestamp ?? clusterWatermark) < (this.#find(key)?.timestamp ?? NO_TIMESTAMP);
+    return (record?.timestamp ?? clusterWatermark) < this.#seenTimestamp(key);
   }
 
   /** @param staleReplicas the maximum number of replicas that may be missing the record */
@@ -149,12 +145,10 @@ export class Session {
    */
   afterNonSupersedingWrite(key: Fingerprint, staleReplicas: number): Session {
     // Either the new version or what was seen before may have more stale replicas.
-    const both = Math.max(staleReplicas, this.replicasToRead(key) - 1);
-    return this.at(this.timestampOf(key)).#withSeen({
-      ...NO_SINGLE_VERSION,
-      key,
-      staleReplicas: both,
-    });
+    const worst = Math.max(staleReplicas, this.replicasToRead(key) - 1);
+    // The key's entry loses its timestamp, so the clock must cover it.
+    const advanced = this.at(this.timestampOf(key));
+    return advanced.#withSeen({ ...NO_SINGLE_VERSION, key, staleReplicas: worst });
   }
 
   /** The session with its clock advanced to at least this reading. */
@@ -194,6 +188,10 @@ export class Session {
       staleReplicas: Math.max(this.state.staleReplicas, evicted.staleReplicas),
       seen: [...others.filter((it) => it !== evicted), seen],
     });
+  }
+
+  #seenTimestamp(key: Fingerprint): HlcTimestamp {
+    return this.#find(key)?.timestamp ?? NO_TIMESTAMP;
   }
 
   #find(key: Fingerprint): Seen | undefined {
