@@ -211,14 +211,14 @@ export class Coordinator implements Operations {
     const { clock, clusterConfig, reusedNames, telemetry } = this.#modules;
     const admission = this.#admission;
     const begun = clock.now();
-    const until = admission.endOf(begun, timeoutMs);
+    const until = admission.deadlineOf(begun, timeoutMs);
 
     // 1. Wait for a newer cluster configuration, if this node knows of one.
     const configWait = admission.caughtUp(refused, until, operation);
     if (configWait !== undefined) await configWait;
     // If the bucket was just removed and created again, a delayed write may be meant for the old one. The protocol
     // refuses it in step 5 if its client has closed the connection, so wait briefly for such a close to be read.
-    const closeWait = op === "read" ? undefined : reusedNames.settled(request);
+    const closeWait = op === "read" ? undefined : reusedNames.awaitClientClose(request);
     if (closeWait !== undefined) await closeWait;
 
     // 2. Pick the replicas and the quorum size. Quorums that must overlap need the configuration lease, a majority's
@@ -285,7 +285,7 @@ export class Coordinator implements Operations {
   checkPut(request: Omit<WriteRequest, "content">): ValueLimits | Promise<ValueLimits> {
     const { clock, clusterConfig } = this.#modules;
     const { bucket, timeoutMs } = request;
-    const until = this.#admission.endOf(clock.now(), timeoutMs);
+    const until = this.#admission.deadlineOf(clock.now(), timeoutMs);
     const refused = refusedOutcome(request);
     const configWait = this.#admission.caughtUp(refused, until, { op: "write", bucket });
     if (configWait === undefined) return valueLimitsOf(request, clusterConfig(), timeoutMs);
@@ -331,7 +331,8 @@ export class Coordinator implements Operations {
       this.#quotas.batch(request, (admitted) => this.#batches.run(admitted));
     // As in step 1 of `#coordinate`. The items came in one request, so one wait serves them all.
     for (const item of request.items) {
-      const closeWait = item.kind === "write" ? this.#modules.reusedNames.settled(item) : undefined;
+      const closeWait =
+        item.kind === "write" ? this.#modules.reusedNames.awaitClientClose(item) : undefined;
       if (closeWait !== undefined) return closeWait.then(run);
     }
     return run();
@@ -351,7 +352,7 @@ export class Coordinator implements Operations {
    * @throws KvError if one of its keys is unavailable
    */
   resolve(key: RecordKey, intent: Intent): Promise<void> {
-    const until = this.#admission.endOf(this.#modules.clock.now(), undefined);
+    const until = this.#admission.deadlineOf(this.#modules.clock.now(), undefined);
     return resolveIntent(key, intent, { until }, this.#modules);
   }
 
@@ -362,13 +363,13 @@ export class Coordinator implements Operations {
    */
   async checkNotDelayed(request: SentRequest): Promise<void> {
     const { reusedNames } = this.#modules;
-    await reusedNames.settled(request);
+    await reusedNames.awaitClientClose(request);
     if (reusedNames.isDelayed(request)) throw newerBucketError(request.bucket);
   }
 
   /** Waits for the newest configuration that this node knows of. Returns undefined if it has that already. */
   caughtUp(outcome: Outcome, timeoutMs?: number): Promise<void> | undefined {
-    const until = this.#admission.endOf(this.#modules.clock.now(), timeoutMs);
+    const until = this.#admission.deadlineOf(this.#modules.clock.now(), timeoutMs);
     return this.#admission.caughtUp(outcome, until);
   }
 

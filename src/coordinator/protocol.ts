@@ -99,7 +99,7 @@ export interface WriteOperation {
 export interface ProtocolModules extends ReadModules, WriteModules, StepModules {
   readonly generateWriteId: () => WriteId;
   /** Recognises requests that may be meant for a removed bucket of the same name; see {@link checkNotDelayed}. */
-  readonly reusedNames: Pick<ReusedNames, "isDelayed" | "settled">;
+  readonly reusedNames: Pick<ReusedNames, "isDelayed" | "awaitClientClose">;
   /** Encodes and parses the tokens of client sessions, which give guarantees such as read-your-writes. */
   readonly sessions: SessionTokens;
   /** Encodes and parses the causal context tokens of `siblings` keys. */

@@ -1,5 +1,5 @@
 import type { NodeId } from "../core/ids.ts";
-import { stamped } from "../core/layout/bucket-change.ts";
+import { withGenerationStamp } from "../core/layout/bucket-change.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import type { ConfigChange } from "../core/layout/config-change.ts";
 import type { MemberView } from "../ports/node-view.ts";
@@ -108,7 +108,9 @@ export abstract class BaseNode {
     const send = (leftMs: number | undefined): Promise<ClusterConfig> => {
       const isOfBucket = change.kind === "put" || change.kind === "remove";
       // `stamped` ties the change to the bucket that has the name now. A delayed change then cannot hit a later one.
-      const sent = isOfBucket ? stamped(change, this.clusterConfig, this.clock.wallMs()) : change;
+      const sent = isOfBucket
+        ? withGenerationStamp(change, this.clusterConfig, this.clock.wallMs())
+        : change;
       return changes.change(sent, leftMs);
     };
     if (change.kind === "put" && change.expect !== "present") {

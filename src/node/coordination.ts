@@ -50,7 +50,7 @@ export class Coordination {
 
   constructor(options: CoordinationOptions, modules: CoordinationModules) {
     const { clusterConfig, tombstoneGc, secret } = modules;
-    const secrets = secret.textsOr(options.clusterId);
+    const secrets = secret.macKeys(options.clusterId);
     const signer = (): number => secret.signer;
     const identity = (): TokenIdentity => tokenIdentityOf(clusterConfig());
     this.coordinator = new Coordinator(options, {

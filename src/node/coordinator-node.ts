@@ -5,7 +5,7 @@ import { NO_TIMESTAMP } from "../core/hlc.ts";
 import { parseActorId, parseNodeId, type NodeId } from "../core/ids.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import type { MemberReleaseInfo } from "../core/layout/member-releases.ts";
-import { refusalOfPeer, removalOf } from "../core/membership/peer-rejection.ts";
+import { refusalOfPeer, refusalOfRemovedPeer } from "../core/membership/peer-rejection.ts";
 import { VERSION } from "../core/releases/build.ts";
 import { FEATURES, type NodeInfo } from "../core/releases/features.ts";
 import type { UpgradeView } from "../ports/node-view.ts";
@@ -133,10 +133,10 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
       nodeInfo: (peer) => nodeInfoOf(clusterConfig(), peer),
       refusalOfPeer: (peer, nodeInfo) => refusalOf(self, clusterConfig(), { peer, nodeInfo }),
       onConnected: (peer) => {
-        membership.connected(peer);
+        membership.onConnected(peer);
         // Members send no heartbeats to this node, because it has no data directory that they could check. A member
         // counts towards quorums only after it has sent one, so `recordRequest` counts the connection as one.
-        membership.recordRequest(peer);
+        membership.recordInboundHeartbeat(peer);
         heartbeats.beat(peer);
       },
     });
@@ -187,7 +187,7 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
   }
 
   /** Updates the gauges before a metrics scrape. */
-  showState(): void {
+  updateGauges(): void {
     const { metrics } = this.#parts.environment.telemetry;
     metrics.layoutEpoch.with().set(this.clusterConfig.layout.epoch.number);
     metrics.configVersion.with().set(this.clusterConfig.version);
@@ -262,7 +262,7 @@ function refusalOf(
   clusterConfig: ClusterConfig,
   member: { readonly peer: NodeId; readonly nodeInfo: NodeInfo | undefined },
 ): string | undefined {
-  if (clusterConfig.layout.isDead(member.peer)) return removalOf(clusterConfig, member);
+  if (clusterConfig.layout.isDead(member.peer)) return refusalOfRemovedPeer(clusterConfig, member);
   return refusalOfPeer({ id, finalisation: clusterConfig.finalisation }, member);
 }
 

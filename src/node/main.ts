@@ -258,7 +258,7 @@ export async function runWorker(terminated: AbortSignal): Promise<void> {
 
 /** Updates the gauges before a metrics scrape. */
 function showState(node: ServedNode, telemetry: SystemTelemetry): void {
-  node.showState();
+  node.updateGauges();
   const { buckets } = node.clusterConfig;
   showUsageMetrics(telemetry, node.memberStatus?.latestUsage(), (name) => buckets.has(name));
   showMirrorMetrics(telemetry, node.mirrors.latest());

@@ -140,7 +140,7 @@ export class Maintenance {
       telemetry,
     });
     // Called for each client write that a peer has missed.
-    replicas.watch((peer, key) => this.missed(peer, key));
+    replicas.watch((peer, key) => this.addHint(peer, key));
     this.#sweeper = createSweeper(options, modules);
     this.purger = createPurger(modules);
     this.intents = createIntentRecovery(modules);
@@ -199,13 +199,13 @@ export class Maintenance {
 
   /** Either node may have missed writes while they were disconnected, and repairs may have waited for the peer. */
   onPeerConnected(): void {
-    this.treeExchange.onMissed();
+    this.treeExchange.requestUrgentRound();
     this.scrub.requestPass();
     this.#damageRepair.onPeerConnected();
   }
 
   /** Records a hint: the peer has missed a write of this key. */
-  missed(peer: NodeId, key: RecordKey): void {
+  addHint(peer: NodeId, key: RecordKey): void {
     this.#hints.add(peer, key);
   }
 
@@ -281,7 +281,7 @@ function createPurger(modules: MaintenanceModules): BucketPurger {
   });
   // The store and the configuration manager exist before the purger, so their hooks are set here. The first refuses
   // records of removed buckets, and the second purges old records before a bucket's name is reused.
-  store.commits.admits = (key) => purger.admits(key);
+  store.commits.bucketAdmits = (key) => purger.admits(key);
   configManager.prepare = (next) => purger.prepareFor(next);
   configManager.watch(() => purger.wake());
   return purger;

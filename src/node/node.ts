@@ -255,14 +255,14 @@ export class Node extends BaseNode implements ServedNode {
    * Ends, on all members, the configuration lease of a worker process that has exited. To the members, a worker is a
    * coordinator-only node, and a configuration change would otherwise wait for its lease to expire.
    */
-  release(worker: NodeId): Promise<void> {
+  endWorkerLease(worker: NodeId): Promise<void> {
     const { cluster, environment, persistent } = this.#parts;
     // Acts as the worker's last heartbeat, first here and then on the peers. `isLeaving` makes the version irrelevant.
-    persistent.coordinators.recordRequest({ from: worker, configVersion: 0, isLeaving: true });
+    persistent.coordinators.recordHeartbeat({ from: worker, configVersion: 0, isLeaving: true });
     return announceLeave(worker, { ...environment, membership: cluster.membership });
   }
 
-  showState(): void {
+  updateGauges(): void {
     this.#parts.control.maintenance.convergence.updateGauges();
     this.#parts.control.gauges.show();
   }
@@ -383,7 +383,7 @@ function createRequestParts(
   // Wake the requests that wait for a key to change.
   store.commits.watch((key) => coordination.changed(key));
   store.commits.watch((key) => sequencer.waitQueues.changed(key));
-  cluster.configManager.watch(() => sequencer.waitQueues.review());
+  cluster.configManager.watch(() => sequencer.waitQueues.refreshAll());
   cluster.configManager.watch(() => quotaCounter.onConfig());
   return { replica, replicas, sequencer, coordination, quotaCounter, hedging };
 }
@@ -562,10 +562,10 @@ function memberStatusOf(
       return store.space.readOnly;
     },
     get diskLacks() {
-      return store.space.lacks;
+      return store.space.scarceResource;
     },
     get diskShortfall() {
-      return store.space.shortfall;
+      return store.space.spaceToFree;
     },
     get diskRefusesCopies() {
       return !store.space.admits("repair");

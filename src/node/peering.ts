@@ -132,7 +132,7 @@ export class Peering {
         respondWithState(call, this.#onCoordinatorHeartbeat(heartbeat)),
       // Hints: the replica `missed.replica` has missed writes of these keys.
       missed: ({ missed }, { respond }) => {
-        for (const key of missed.keys) maintenance.missed(missed.replica, key);
+        for (const key of missed.keys) maintenance.addHint(missed.replica, key);
         respond({ kind: "ok", value: "applied" });
       },
       // A peer sends its status report (`peer-report`), or asks for this node's (`report`).
@@ -162,7 +162,7 @@ export class Peering {
     const state = { ...this.#heartbeats.ownState(), wantsReport };
     // A node that is leaving is recorded even while there is no version to report, so that its lease is dropped.
     const isRecorded =
-      (state.configVersion > 0 || heartbeat.isLeaving) && coordinators.recordRequest(heartbeat);
+      (state.configVersion > 0 || heartbeat.isLeaving) && coordinators.recordHeartbeat(heartbeat);
     return isRecorded ? state : { ...state, configVersion: 0 };
   }
 
@@ -250,7 +250,7 @@ export class Peering {
       // An unknown node has a later layout (epoch), so this node may have started with an outdated list of peers.
       onLaterEpoch: () => configManager.onLaterEpoch(),
       onConnected: (peer) => {
-        membership.connected(peer);
+        membership.onConnected(peer);
         this.#heartbeats.beat(peer);
         maintenance.onPeerConnected();
       },

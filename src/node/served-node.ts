@@ -1,4 +1,4 @@
-import type { DiskLack, DiskShortfall } from "../core/limits/free-space.ts";
+import type { ScarceResource, DiskShortfall } from "../core/limits/free-space.ts";
 import type { NodeId } from "../core/ids.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import type { ConfigChange } from "../core/layout/config-change.ts";
@@ -56,7 +56,7 @@ export interface ServedNode {
   /** Requests the progress of a compaction from all members, and may start one. Takes at most 1.5 seconds. */
   compaction(action: CompactionAction, timeoutMs?: number): Promise<CompactionStatus>;
   /** Updates the gauges of the node's state before a scrape. */
-  showState(): void;
+  updateGauges(): void;
   /** Resolves when the node has heard enough from its peers to serve clients safely. */
   startupChecked(): Promise<void>;
   /**
@@ -90,7 +90,7 @@ export interface MemberStatus {
   /** The disk is too full for client writes. */
   readonly readOnly: boolean;
   /** Why the node is read-only. */
-  readonly diskLacks: DiskLack | undefined;
+  readonly diskLacks: ScarceResource | undefined;
   /** The disk is too full even for repairs and copied partitions. */
   readonly diskRefusesCopies: boolean;
   /** How much space must be freed on the disk. */

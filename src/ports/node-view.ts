@@ -1,6 +1,6 @@
 import type { MirrorStatus } from "../core/mirror/status.ts";
 import type { BucketProperties } from "../core/buckets/bucket.ts";
-import type { DiskLack, DiskShortfall } from "../core/limits/free-space.ts";
+import type { ScarceResource, DiskShortfall } from "../core/limits/free-space.ts";
 import type { BucketName, NodeId } from "../core/ids.ts";
 import type { Report } from "../core/messages/report.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
@@ -117,7 +117,7 @@ export interface NodeView {
   /** Describes the unreachable members while this node is partitioned from others that may still be serving. */
   readonly cutOff: string | undefined;
   /** What the disk is short of, if the state is `read-only`. */
-  readonly diskLacks: DiskLack | undefined;
+  readonly diskLacks: ScarceResource | undefined;
   /** The disk is too full even for repairs and copies. */
   readonly diskRefusesCopies: boolean;
   readonly diskShortfall: DiskShortfall | undefined;

@@ -44,7 +44,7 @@ async function filterAfterMisses(path: string, partitionBytes = 0): Promise<KeyF
   onTestFinished(() => db.close());
   db.approximateSize = () => Promise.resolve(partitionBytes);
   const filter = new KeyFilter(new KeyBits(1024 * 1024), db);
-  for (const key of ABSENT_KEYS) filter.missed(key);
+  for (const key of ABSENT_KEYS) filter.recordMiss(key);
   await filter.idle();
   return filter;
 }
@@ -128,7 +128,7 @@ test.for(["nextv", "close"] as const)(
     vi.spyOn(iterator, method).mockRejectedValueOnce(new Error("read failed"));
     vi.spyOn(db, "keys").mockReturnValueOnce(iterator);
     const filter = new KeyFilter(new KeyBits(1024), db);
-    for (const key of ABSENT_KEYS) filter.missed(key);
+    for (const key of ABSENT_KEYS) filter.recordMiss(key);
     await filter.idle();
     expect(ABSENT_KEYS.every((key) => filter.mayHave(key))).toBe(true);
   },

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import { KvError } from "../../core/errors.ts";
-import { SILENT_RELEASE } from "../../core/releases/release.ts";
+import { RELEASE_WITHOUT_NODE_INFO } from "../../core/releases/release.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import { sentChange } from "../interrupted-change.ts";
 import { openClient } from "../open-client.ts";
@@ -118,7 +118,7 @@ async function show(output: Output, { members, status }: Upgrade): Promise<void>
 
 function stateText(status: Upgrade["status"]): string {
   if (status === undefined) {
-    return `The nodes that responded run ${SILENT_RELEASE} and report no upgrade.`;
+    return `The nodes that responded run ${RELEASE_WITHOUT_NODE_INFO} and report no upgrade.`;
   }
   const { release, final, awaited } = status;
   if (awaited !== null) return `The upgrade to ${release} cannot become final yet: ${awaited}.`;

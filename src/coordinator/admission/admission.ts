@@ -57,7 +57,7 @@ export interface AdmissionRequest {
 
 /** The keys of a batch that run as one operation. Each counts as an operation in the limit and the metrics. */
 export interface AdmittedKeys {
-  /** Only {@link Admission.release} changes it. */
+  /** Only {@link Admission.releaseKey} changes it. */
   count: number;
   /** One for each key that has failed by itself. They are only counted, so their order is not that of the keys. */
   readonly errors: KvError[];
@@ -111,7 +111,7 @@ export class Admission {
   readonly #options: AdmissionOptions;
   readonly #modules: AdmissionModules;
   readonly #log: OperationLog;
-  /** The operations in flight per authenticated user. Unlike `#inflight`, it is not lowered by {@link release}. */
+  /** The operations in flight per authenticated user. Unlike `#inflight`, it is not lowered by {@link releaseKey}. */
   readonly #shares = new TenantShares();
   #inflight = 0;
   #onIdle: (() => void)[] = [];
@@ -132,7 +132,7 @@ export class Admission {
   }
 
   /** The deadline of a request that started at `begun`. All of its waits share this one timeout. */
-  endOf(begun: Instant, requestedMs: number | undefined): Instant {
+  deadlineOf(begun: Instant, requestedMs: number | undefined): Instant {
     return begun + this.timeoutMs(requestedMs);
   }
 
@@ -187,7 +187,7 @@ export class Admission {
   }
 
   /** Takes one key out of a running operation, because it continues as an operation of its own. */
-  release(keys: AdmittedKeys): void {
+  releaseKey(keys: AdmittedKeys): void {
     keys.count -= 1;
     this.#inflight -= 1;
   }

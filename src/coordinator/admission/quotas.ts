@@ -38,7 +38,7 @@ const READS_MAX = 8;
 const COUNTER_BYTES = 17;
 
 export interface QuotasModules {
-  readonly admission: Pick<Admission, "endOf">;
+  readonly admission: Pick<Admission, "deadlineOf">;
   readonly clock: Clock;
   readonly clusterConfig: () => ClusterConfig;
   /** Queries the members for a bucket's size. Never rejects. */
@@ -430,7 +430,7 @@ export class Quotas {
 
   #begin(user: Tenant, timeoutMs: number | undefined): Check {
     const { admission, clock } = this.#modules;
-    return { user, until: admission.endOf(clock.now(), timeoutMs), reserved: [] };
+    return { user, until: admission.deadlineOf(clock.now(), timeoutMs), reserved: [] };
   }
 
   /** What is left of the client's timeout. If it gave none, the write gets the node's whole default timeout. */

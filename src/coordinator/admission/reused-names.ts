@@ -46,7 +46,7 @@ export class ReusedNames {
    *
    * @returns undefined unless the request may be older than its bucket
    */
-  settled(request: SentRequest): Promise<void> | undefined {
+  awaitClientClose(request: SentRequest): Promise<void> | undefined {
     const isUndecided = this.#mayPredate(request) && request.arrival !== undefined;
     return isUndecided ? sleep(this.#clock, CLOSE_WAIT_MS) : undefined;
   }

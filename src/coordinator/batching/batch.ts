@@ -105,7 +105,7 @@ export class Batch {
     const runAsSingle: GroupRun["runAsSingle"] = (key, size) => {
       dropped.add(key.at);
       // This decrements `keys.count`, which is therefore the number of keys still in the group.
-      admission.release(keys);
+      admission.releaseKey(keys);
       this.#startSingle(key, size);
     };
     const begun = clock.now();

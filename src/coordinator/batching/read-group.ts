@@ -40,7 +40,7 @@ export function readGroup(
   }: EndedSubgroup<SubgroupRead>): void {
     // The subgroup has not reached its quorum, so all of its keys fail.
     if (end !== "met") {
-      const error = readFailure(end, { needed: tally.needed, acked: tally.yes }, selector);
+      const error = readFailure(end, { needed: tally.needed, acked: tally.succeeded }, selector);
       for (const key of keys) run.settle(key, { kind: "failed", error });
       return;
     }

@@ -7,7 +7,7 @@ import { responseAt, type GroupResponse } from "../../core/response.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import type { Instant } from "../../ports/clock.ts";
 import { replicationFailure, type WritePlan } from "../rounds/replicate.ts";
-import { endOf, type RoundEnd, type RoundModules } from "../rounds/round.ts";
+import { roundEndOf, type RoundEnd, type RoundModules } from "../rounds/round.ts";
 import { GroupRound, type EndedSubgroup, type SubgroupQuorum } from "../rounds/group-round.ts";
 
 export interface PlannedRecord {
@@ -64,7 +64,7 @@ export class SubgroupWrite<W extends PlannedRecord> implements SubgroupQuorum<W,
     this.keys.forEach((key, at) => {
       if (key.end !== undefined) return;
       key.quorum.add(node, responseAt(response, at));
-      key.end = endOf("write", key.quorum.verdict(), key.write.plan.deadline, now);
+      key.end = roundEndOf("write", key.quorum.verdict(), key.write.plan.deadline, now);
     });
   }
 

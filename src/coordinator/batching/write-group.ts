@@ -17,7 +17,7 @@ import {
 } from "../rounds/assign-timestamp.ts";
 import {
   announcedAttempt,
-  ifConclusive,
+  refuseIfInconclusive,
   queryFailure,
   querySizeOf,
 } from "../rounds/query-timestamp.ts";
@@ -234,9 +234,9 @@ class SubgroupQuery implements SubgroupQuorum<KeyWrite, TimestampQueryResponse> 
   add(node: NodeId, response: GroupResponse<TimestampQueryResponse>): void {
     this.#messages.add(node, response.kind === "ok" ? RESPONDED : response);
     const now = this.#clock.now();
-    // `ifConclusive` turns "write id not found" into a refusal if the replica's memory of ids is too short to tell.
+    // `refuseIfInconclusive` turns "write id not found" into a refusal if the replica's memory of ids is too short to tell.
     this.items.forEach(({ query, plan }, at) =>
-      query.add(node, ifConclusive(responseAt(response, at), plan, now)),
+      query.add(node, refuseIfInconclusive(responseAt(response, at), plan, now)),
     );
   }
 

@@ -150,7 +150,7 @@ export class ChangeFeed {
     const { admission, clock, clusterConfig } = this.#modules;
     const { bucket, timeoutMs } = request;
     const begun = clock.now();
-    const until = admission.endOf(begun, timeoutMs);
+    const until = admission.deadlineOf(begun, timeoutMs);
     const wanted = { op: "changes", bucket } as const;
     // Wait for the newest cluster configuration, and for the lease by which a majority confirms that it is current.
     // "not-applied" is the outcome that an error reports, since this request writes nothing.

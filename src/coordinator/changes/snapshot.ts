@@ -1,5 +1,5 @@
 import type { SnapshotProgress, ChangeCursor } from "../../core/changes/change-cursor.ts";
-import { membersNeeded, uncoveredPartitions } from "../../core/changes/coverage.ts";
+import { logsNeeded, uncoveredPartitions } from "../../core/changes/coverage.ts";
 import { mergedOf, type ReplicaVersions } from "../../core/changes/replica-versions.ts";
 import { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
@@ -236,7 +236,7 @@ async function queryGroup(
   const entriesMax = Math.min(LIST_ENTRIES_MAX, Math.max(ENTRIES_MIN, wanted));
   const range = { ...feed, after: snapshot.after };
   // Enough to overlap every write quorum. The partitions of a group share their replicas, so any of them will do.
-  const needed = membersNeeded(replicasOf(partitions[0] ?? 0));
+  const needed = logsNeeded(replicasOf(partitions[0] ?? 0));
   const responses = await queryMembers<ListResponse>(
     {
       nodes,

@@ -136,7 +136,7 @@ async function tryStep(
     update,
     // After a try without a response, `read` lets `forward` try the next replica, whereas `write` makes it report an
     // unknown outcome, because the client's write may have been staged.
-    intent: step.kind === "lock" && step.writes ? "write" : "read",
+    action: step.kind === "lock" && step.writes ? "write" : "read",
     attempt: 1,
     context: undefined,
     condition: undefined,

@@ -92,7 +92,7 @@ export class Listings {
    */
   async #list(request: ListRequest, begun: Instant): Promise<Listed> {
     const { admission, cursors, sessions } = this.#modules;
-    const until = admission.endOf(begun, request.timeoutMs);
+    const until = admission.deadlineOf(begun, request.timeoutMs);
     const waiter = { op: "list", bucket: request.bucket } as const;
     const configWait = admission.caughtUp("not-applied", until, waiter);
     if (configWait !== undefined) await configWait;

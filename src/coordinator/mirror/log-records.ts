@@ -1,5 +1,5 @@
 import type { ChangeCursor } from "../../core/changes/change-cursor.ts";
-import { membersNeeded, uncoveredPartitions } from "../../core/changes/coverage.ts";
+import { logsNeeded, uncoveredPartitions } from "../../core/changes/coverage.ts";
 import { sliceBefore, type LogSlice } from "../../core/changes/log-slice.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
 import { hasCode } from "../../core/errors.ts";
@@ -53,7 +53,7 @@ export async function readLogRecords(
   const uncovered = uncoveredPartitions(completeQuorums, coverage);
   const hasQuorumResponded = (partition: number): boolean => {
     const replicas = completeQuorums(partition);
-    return replicas.list.filter((node) => responses.has(node)).length >= membersNeeded(replicas);
+    return replicas.list.filter((node) => responses.has(node)).length >= logsNeeded(replicas);
   };
   if (uncovered.length > 0 && uncovered.every(hasQuorumResponded)) {
     // Enough members respond, but their logs do not cover every partition. If they can start a snapshot, the cursor is

@@ -1,5 +1,5 @@
 import type { ChangeCursor, SnapshotProgress } from "../../core/changes/change-cursor.ts";
-import { membersNeeded } from "../../core/changes/coverage.ts";
+import { logsNeeded } from "../../core/changes/coverage.ts";
 import type { NodeId } from "../../core/ids.ts";
 import { mergePages } from "../../core/listing/merge-pages.ts";
 import type { ScanPage, ScanRequest } from "../../core/messages/scan.ts";
@@ -55,14 +55,14 @@ export async function partitionSnapshotPage(
       stragglerMs: STRAGGLER_MS,
       send: (_, node, onResponse) => void modules.scan(node, request, deadline.at).then(onResponse),
       isRetried: ({ reason }) => reason === "overloaded",
-      isEnough: ({ size }) => size >= membersNeeded(replicas),
+      isEnough: ({ size }) => size >= logsNeeded(replicas),
     },
     modules,
   );
   const unresponsive = queried.filter((node) => !responses.has(node));
   const members = new Map([...cursor.members].filter(([node]) => !unresponsive.includes(node)));
   const noPage = { queried, unresponsive, page: undefined };
-  if (responses.size < membersNeeded(replicas)) return noPage;
+  if (responses.size < logsNeeded(replicas)) return noPage;
   // Even with a quorum for this partition, dropping a member may leave another partition without one. The snapshot
   // would then have to restart, so it is cheaper to fail this page and wait for the member.
   if (unresponsive.length > 0 && !canContinueSnapshot({ ...cursor, members }, plan)) return noPage;

@@ -4,7 +4,7 @@ import {
   parseCursor,
   type ChangeCursor,
 } from "../../core/changes/change-cursor.ts";
-import { membersNeeded } from "../../core/changes/coverage.ts";
+import { logsNeeded } from "../../core/changes/coverage.ts";
 import { base64url, EMPTY_BYTES } from "../../core/encoding/bytes.ts";
 import { hasCode, KvError } from "../../core/errors.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
@@ -270,8 +270,8 @@ function withQuorums(basePlan: ChangesPlan, quorum: "majority" | "complete" | "a
     const replicas = basePlan.replicasOf(partition);
     if (quorum === "all") return { ...replicas, r: replicas.n };
     const majority = Math.floor(replicas.n / 2) + 1;
-    // `extra` counts the additional replicas of a moving partition. `membersNeeded` adds it to the new `r` again.
-    const needed = quorum === "complete" ? membersNeeded(replicas) - replicas.extra : 0;
+    // `extra` counts the additional replicas of a moving partition. `logsNeeded` adds it to the new `r` again.
+    const needed = quorum === "complete" ? logsNeeded(replicas) - replicas.extra : 0;
     return { ...replicas, r: Math.max(majority, needed), w: majority };
   };
   return { ...basePlan, replicasOf };

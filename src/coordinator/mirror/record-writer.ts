@@ -47,7 +47,7 @@ const NO_REQUEST = {
   }),
   attempt: 1,
   durability: "sync",
-  intent: "repair",
+  action: "repair",
 } as const;
 
 interface RecordWriterModules

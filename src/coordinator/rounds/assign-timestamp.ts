@@ -33,7 +33,7 @@ const END_OF_TIME = Number.MAX_SAFE_INTEGER as HlcTimestamp;
 /**
  * Assigns a write's timestamp. This may wait for the local disk, which can be slow or fail.
  *
- * @throws KvError `clock-unsafe`, and as {@link beforeAssigning}
+ * @throws KvError `clock-unsafe`, and as {@link awaitPersisted}
  */
 export function assignTimestamp(
   plan: WritePlan,
@@ -84,7 +84,7 @@ function runAssignment<T>(plan: WritePlan, assign: () => T | Promise<T>): T | Pr
   try {
     const result = assign();
     if (!(result instanceof Promise)) return result;
-    return beforeAssigning(plan, result, { phase: "lease", what: "its clock lease" }).catch(fail);
+    return awaitPersisted(plan, result, { phase: "lease", what: "its clock lease" }).catch(fail);
   } catch (error) {
     return fail(error);
   }
@@ -96,7 +96,7 @@ function runAssignment<T>(plan: WritePlan, assign: () => T | Promise<T>): T | Pr
  * @throws KvError `write-unavailable`, `no-space`, or `write-unknown` for a retry, if the disk fails or is too slow.
  * Nothing has been sent at that point.
  */
-export async function beforeAssigning<T>(
+export async function awaitPersisted<T>(
   plan: WritePlan,
   stored: Promise<T>,
   { phase, what }: { readonly phase: string; readonly what: string },

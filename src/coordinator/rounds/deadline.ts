@@ -55,13 +55,13 @@ export class Deadline {
     this.#at = this.endsAt;
   }
 
-  /** When the deadline passes: `endsAt`, or earlier between {@link halve} and {@link extend}. */
+  /** When the deadline passes: `endsAt`, or earlier between {@link halve} and {@link restoreFullTimeout}. */
   get at(): Instant {
     return this.#at;
   }
 
   /**
-   * Makes the deadline pass after half of the time that is left, unless {@link extend} is called before. A sequencer,
+   * Makes the deadline pass after half of the time that is left, unless {@link restoreFullTimeout} is called before. A sequencer,
    * the replica to which a coordinator has forwarded a write, does this while it has not written yet: if it is stuck,
    * the coordinator has the other half to try another replica.
    */
@@ -79,7 +79,7 @@ export class Deadline {
    * Undoes {@link halve}, but a deadline that has passed stays passed. The timer is only reset when it fires,
    * since most operations end before that.
    */
-  extend(): void {
+  restoreFullTimeout(): void {
     if (this.#timer === undefined) this.#checkClock(this.#clock.now());
     this.#at = this.endsAt;
   }

@@ -26,13 +26,13 @@ export interface ForwardModules extends RoundModules {
 }
 
 /**
- * Everything that a sequencer needs to run the operation. `intent` is `write`, `read` or `repair`, not a transaction's
- * lock. `step` is one operation of a transaction on this key. `mustNotGrow` is set if the bucket is at its quota.
+ * Everything that a sequencer needs to run the operation. `action` is `write`, `read` or `repair`. `step` is one
+ * operation of a transaction on this key. `mustNotGrow` is set if the bucket is at its quota.
  */
 export interface ForwardPlan
   extends
     WritePlan,
-    Pick<SequencerRequest, "intent" | "context" | "condition" | "mustNotGrow" | "step"> {}
+    Pick<SequencerRequest, "action" | "context" | "condition" | "mustNotGrow" | "step"> {}
 
 export interface Forwarded extends Written {
   readonly context: CausalContext;
@@ -98,7 +98,7 @@ function mayRetryLocked(
 }
 
 /** The order in which to try the replicas after one of them has refused the write. */
-export function afterRefusal(
+export function withRefuserLast(
   order: readonly NodeId[],
   refusedBy: NodeId | undefined,
 ): readonly NodeId[] {
@@ -149,9 +149,9 @@ export function sequencerRequestOf(plan: ForwardPlan): SequencerRequest {
   const { key, identity, content, ttlSeconds, durability } = plan;
   // `USUAL_W` tells the sequencer to take the bucket's W from its own configuration.
   const w = plan.usesBucketW === true ? USUAL_W : plan.w;
-  const { intent, context, condition, update, sentAfter, isRetry, mustNotGrow, step } = plan;
+  const { action, context, condition, update, sentAfter, isRetry, mustNotGrow, step } = plan;
   return {
-    intent,
+    action,
     key,
     identity,
     content,
@@ -177,18 +177,18 @@ export function replicaResultOf(
   end: RoundEnd,
   round: { readonly failures: string },
 ): ReplicaResult {
-  const { identity, intent } = plan;
+  const { identity, action } = plan;
   // `quorum.end` is the sequencer's response. `unmet`, `step` and `locked` pass through unchanged. Without a response,
   // the sequencer has either refused the operation or stayed silent.
-  if (quorum.end?.kind === "written") {
-    const { timestamp, acked, context: seen, effects } = quorum.end;
+  if (quorum.result?.kind === "written") {
+    const { timestamp, acked, context: seen, effects } = quorum.result;
     const version = { timestamp, writeId: identity.writeId };
     return { kind: "written", version, acked, context: seen, effects };
   }
-  if (quorum.end?.kind === "failed") throw quorum.end.error;
-  if (quorum.end !== undefined) return quorum.end;
+  if (quorum.result?.kind === "failed") throw quorum.result.error;
+  if (quorum.result !== undefined) return quorum.result;
   // A read or repair is safe to repeat on another replica, whatever this one did.
-  const outcome = intent === "write" ? quorum.failedOutcome() : "not-applied";
+  const outcome = action === "write" ? quorum.failedOutcome() : "not-applied";
   if (outcome === "unknown" || end === "deadline") {
     throw unconfirmedError(plan, { outcome, end, failures: round.failures });
   }

@@ -5,7 +5,7 @@ import type { PeerHandler } from "../../ports/peer-handler.ts";
 import type { Span } from "../../ports/tracing.ts";
 import type { Deadline } from "./deadline.ts";
 import { ReplicaSelector, type ReplicaOrder, type SentRequest } from "./replica-selector.ts";
-import { endOf, type Quorum, type RoundEnd, type RoundModules } from "./round.ts";
+import { roundEndOf, type Quorum, type RoundEnd, type RoundModules } from "./round.ts";
 import { RoundMonitor } from "./round-monitor.ts";
 
 /** Subgroups that have ended wait for the others for at most this share of the remaining time. */
@@ -139,7 +139,7 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
       // Hedged requests are limited by a budget, to which each round adds. More messages mean more slow ones, so if one
       // key starts with 2 requests (`first`), a round of 6 messages adds as much as 3 single-key rounds.
       const messages = this.#outbox.size + this.#digestOutbox.size;
-      this.#modules.hedging.begun(messages / (quorums[0]?.first ?? 1));
+      this.#modules.hedging.addRoundToBudget(messages / (quorums[0]?.first ?? 1));
       this.#monitor.watch((at, isLongOverdue) => this.#onOverdue(at, isLongOverdue));
     }
     this.#flush();
@@ -269,7 +269,7 @@ export class GroupRound<I, T, Q extends SubgroupQuorum<I, T>> {
   }
 
   #decide(subgroup: SubgroupState<Q>, now: Instant): void {
-    const end = endOf(this.#plan.name, subgroup.quorum.verdict(), this.#plan.deadline, now);
+    const end = roundEndOf(this.#plan.name, subgroup.quorum.verdict(), this.#plan.deadline, now);
     if (end !== undefined) this.#finish(subgroup, end, now);
   }
 

@@ -46,7 +46,7 @@ export class Hedging {
   }
 
   /** Called at the start of a round that can hedge. @param weight how many rounds of one key it counts as */
-  begun(weight = 1): void {
+  addRoundToBudget(weight = 1): void {
     this.#budget = Math.min(BUDGET_MAX, this.#budget + weight * BUDGET_PER_ROUND);
   }
 

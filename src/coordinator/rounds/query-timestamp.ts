@@ -47,7 +47,7 @@ export async function queryTimestamp(
         replica.queryTimestamp(
           query,
           deadline.at,
-          (response) => onResponse(ifConclusive(response, plan, modules.clock.now())),
+          (response) => onResponse(refuseIfInconclusive(response, plan, modules.clock.now())),
           span,
         ),
     },
@@ -82,7 +82,7 @@ export class SharedQueries {
           if (response.kind !== "ok") return onResponse(response);
           const now = modules.clock.now();
           const value = queries.map(({ plan }, at) =>
-            ifConclusive(responseAt(response, at), plan, now),
+            refuseIfInconclusive(responseAt(response, at), plan, now),
           );
           onResponse({ kind: "ok", value });
         }),
@@ -158,7 +158,7 @@ export function hasOverlap({ extra, preferenceList, r, w }: WritePlan): boolean 
  * attempt, it must reach back to `plan.sentAfter`, and for a retry 60 s further (`earliestAttemptOf`). If n2 remembers
  * only the last 20 s, it may have stored an earlier attempt and dropped its id, so it does not count for a retry.
  */
-export function ifConclusive(
+export function refuseIfInconclusive(
   response: ReplicaResponse<TimestampQueryResponse>,
   plan: WritePlan,
   now: Instant,

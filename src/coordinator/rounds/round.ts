@@ -20,7 +20,7 @@ export type { RoundEnd };
 
 /**
  * The rounds that a write phase follows: the timestamp query, and the Paxos prepare. A quorum that they meet after the
- * deadline is useless, because no round starts then. Other rounds get a grace period: see {@link endOf}.
+ * deadline is useless, because no round starts then. Other rounds get a grace period: see {@link roundEndOf}.
  */
 export const HAS_NEXT_ROUND: ReadonlySet<RoundName> = new Set<RoundName>(["timestamp", "promise"]);
 
@@ -91,7 +91,7 @@ export class Round<T> {
       // The timer is needed only if a replica is left to hedge with, or the quorum may stop waiting for slow ones.
       if (first < replicas.length || quorum.noteLongDelay !== undefined) {
         // Each such round adds to the node's budget of hedged requests.
-        hedging.begun();
+        hedging.addRoundToBudget();
         this.#monitor.watch((at, isLongOverdue) => this.#onOverdue(at, isLongOverdue));
       }
       this.#sendRequired(now);
@@ -159,7 +159,7 @@ export class Round<T> {
   /** Ends the round if the quorum has a verdict. */
   #decide(now: Instant): void {
     const { deadline, name, quorum } = this.#plan;
-    const end = endOf(name, quorum.verdict(), deadline, now);
+    const end = roundEndOf(name, quorum.verdict(), deadline, now);
     if (end !== undefined) this.#finish?.(end, now);
   }
 }
@@ -172,7 +172,7 @@ export class Round<T> {
  * paused coordinator counted the lost disk's acknowledgement later, it would acknowledge a write that the copy may have
  * missed.
  */
-export function endOf(
+export function roundEndOf(
   name: RoundName,
   verdict: Verdict,
   deadline: Deadline,

@@ -13,7 +13,7 @@ import { Deadline } from "./deadline.ts";
 import { GroupRound, type SubgroupQuorum } from "./group-round.ts";
 import type { ReplicaFailure } from "./replica-selector.ts";
 import {
-  endOf,
+  roundEndOf,
   HAS_NEXT_ROUND,
   queryOrder,
   type Quorum,
@@ -324,7 +324,7 @@ class Subgroup<K extends KeyRound<T>, T> implements SubgroupQuorum<K, T> {
   /** Ends the key if its quorum has a verdict or its time is up. If not, the key's end is `otherwise`. */
   #decide(entry: Entry<K>, now: Instant, otherwise?: "alone"): void {
     const { deadline, name } = this.#round;
-    entry.end = endOf(name, entry.key.quorum.verdict(), deadline, now) ?? otherwise;
+    entry.end = roundEndOf(name, entry.key.quorum.verdict(), deadline, now) ?? otherwise;
     if (entry.end === undefined) return;
     this.#pending -= 1;
     this.#hasFailed ||= entry.end !== "met" && entry.end !== "alone";

@@ -314,7 +314,7 @@ export class LocalSequencer implements Sequencer {
     // not be on the local disk, yet this actor's next version would appear to supersede it.
     if (!plan.preferenceList.includes(this.#modules.replicas.self))
       throw notSequenced(plan, "no longer owns the key's partition");
-    if (plan.intent === "write") {
+    if (plan.action === "write") {
       if (!this.#hasSpaceFor(plan)) throw notSequenced(plan, reasonText("no-space"));
       if (!isWritable(plan.mirror))
         throw notSequenced(plan, "has the bucket as a read-only mirror");
@@ -360,7 +360,7 @@ function planOf(
     ttlSeconds,
     durability,
     w,
-    intent,
+    action,
     context,
     condition,
     update,
@@ -378,7 +378,7 @@ function planOf(
   const hasLeases =
     hasTtl && properties.mode === "strong" && isFinal({ finalisation }, FEATURES.leases.since);
   return {
-    intent,
+    action,
     key,
     keyId: latin1Text(key),
     content,
@@ -394,7 +394,7 @@ function planOf(
     step,
     durability,
     r: replicas.r,
-    w: wOf({ w, intent }, replicas),
+    w: wOf({ w, action }, replicas),
     context,
     condition,
     update,
@@ -412,9 +412,9 @@ function planOf(
  * `USUAL_W` stands for the bucket's W. For a repair, the requester counted replicas using its own configuration, in
  * which N may differ.
  */
-function wOf({ w, intent }: Pick<SequencerRequest, "w" | "intent">, replicas: ReplicaSet): number {
+function wOf({ w, action }: Pick<SequencerRequest, "w" | "action">, replicas: ReplicaSet): number {
   if (w === USUAL_W) return replicas.w;
-  return intent === "repair" ? Math.min(replicas.n, Math.max(w, replicas.w)) : w;
+  return action === "repair" ? Math.min(replicas.n, Math.max(w, replicas.w)) : w;
 }
 
 /**
@@ -428,7 +428,7 @@ async function awaitLock(
 ): Promise<() => void> {
   const begun = clock.now();
   // Undo `halve`: leaving a queue that advances would only put the write at the end of another replica's queue.
-  plan.deadline.extend();
+  plan.deadline.restoreFullTimeout();
   // `"turn"` only labels the wait in the log.
   const unlock = await plan.deadline.race(acquired, "turn");
   if (typeof unlock !== "function") {

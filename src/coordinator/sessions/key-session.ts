@@ -78,7 +78,7 @@ export class KeySession {
 
   /** The token after a write with an unknown outcome: the client's next write will supersede this timestamp. */
   tokenAfterUnknownWrite(timestamp: HlcTimestamp): string {
-    return this.#tokens.tokenOf(this.#session.at(timestamp));
+    return this.#tokens.tokenOf(this.#session.advancedTo(timestamp));
   }
 
   /**
@@ -90,7 +90,7 @@ export class KeySession {
     { record, holders }: Read,
     { shown, clock }: { readonly shown: RecordView; readonly clock: HlcTimestamp },
   ): string {
-    const session = shown.hidesExpired ? this.#session.at(clock) : this.#session;
+    const session = shown.hidesExpired ? this.#session.advancedTo(clock) : this.#session;
     return this.#tokens.tokenOf(session.afterRead(this.#key, record, this.#n - holders));
   }
 

@@ -22,7 +22,7 @@ export class ActorTrust {
   }
 
   /** Records that a version may have been sent to other replicas without reaching the local disk. */
-  lose(): void {
+  noteLostVersion(): void {
     this.#mayLackVersions = true;
   }
 
@@ -30,12 +30,12 @@ export class ActorTrust {
    * Call this before a write while some peer has not reported since the restart. That peer may know of versions from an
    * earlier run that the local disk has lost. An actor that this process has created has no such versions.
    */
-  doubt(): void {
+  distrustUnlessNew(): void {
     if (!this.#isNew) this.#mayLackVersions = true;
   }
 
   /** Resolves once the actor can be trusted, creating a new one if needed. @throws if storing the new actor fails */
-  restored(): Promise<void> {
+  ensureTrusted(): Promise<void> {
     if (this.isTrusted) return Promise.resolve();
     this.#renewal ??= this.#restore().finally(() => {
       this.#renewal = undefined;

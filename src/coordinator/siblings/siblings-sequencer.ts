@@ -22,7 +22,7 @@ import { confirmKnown } from "../rounds/known-write.ts";
 import { fenceAttempts } from "../rounds/fence-attempts.ts";
 import { announcedAttempt, queryTimestamp, SharedQueries } from "../rounds/query-timestamp.ts";
 import {
-  beforeAssigning,
+  awaitPersisted,
   assignTimestamp,
   versionOf,
   type WriteModules,
@@ -111,7 +111,7 @@ export class SiblingsSequencer {
       else {
         void localWrite.then((response) => {
           // Other replicas may now have a version that the local disk lacks, so the next write needs a new actor.
-          if (response.kind !== "ok") this.#trust.lose();
+          if (response.kind !== "ok") this.#trust.noteLostVersion();
           unlock();
         });
       }
@@ -160,7 +160,7 @@ export class SiblingsSequencer {
     if (witnesses.length > 0) {
       // A sequencer starts with half of the timeout, so that the coordinator can try another replica. `extend` gives it
       // the rest once it confirms or replicates a version.
-      plan.deadline.extend();
+      plan.deadline.restoreFullTimeout();
       const known = await confirmKnown(plan, order, { witnesses, attempt }, modules);
       return { ...known, context: plan.context ?? NOTHING_SEEN };
     }
@@ -193,7 +193,7 @@ export class SiblingsSequencer {
     this.#checkSpace(plan, { before, record, clock });
     const shared = this.#writes;
     const replicated = { record, timestamp, purpose: "client", watchLocalWrite, shared } as const;
-    plan.deadline.extend();
+    plan.deadline.restoreFullTimeout();
     const acked = await replicate(plan, order, replicated, modules);
     this.#settled.noteStored(plan, { before, record, wasRepaired: isUnsettled });
     // Step 6. `hasRival`: another attempt has queried a replica, and may still be running.
@@ -212,13 +212,13 @@ export class SiblingsSequencer {
   #trustsActor(): boolean {
     // A peer that has not reported yet may know of versions from before this node's restart that the local disk has
     // lost. `doubt` therefore forces a new actor, unless this process has created the current one.
-    if (!this.#modules.hasAllPeerReports()) this.#trust.doubt();
+    if (!this.#modules.hasAllPeerReports()) this.#trust.distrustUnlessNew();
     return this.#trust.isTrusted;
   }
 
   #renewActor(plan: SequencerPlan): Promise<void> {
     const wait = { phase: "renewal", what: "its new actor id" };
-    return beforeAssigning(plan, this.#trust.restored(), wait);
+    return awaitPersisted(plan, this.#trust.ensureTrusted(), wait);
   }
 
   /** @throws KvError if the bucket's quota or the local disk has no space for the record */

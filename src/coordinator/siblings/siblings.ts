@@ -6,7 +6,7 @@ import type { Protocol, ProtocolModules } from "../protocol.ts";
 import { readForClient, readFrom } from "../sessions/client-read.ts";
 import { FORWARDING, write } from "./write.ts";
 import {
-  hasExpired,
+  storesExpiredValue,
   hasNoValue,
   withoutExpired,
   withoutValues,
@@ -41,7 +41,10 @@ function contextOf(
 /** Repairs by reading with blocking read repair, then removes long-expired siblings from all replicas. */
 async function repair(plan: WriteBackPlan, modules: ReadModules): Promise<KvRecord | undefined> {
   const { record } = await read({ ...plan, readRepair: "blocking" }, modules);
-  if (record?.mode === "siblings" && hasExpired(record, modules.clusterWatermark(plan.key))) {
+  if (
+    record?.mode === "siblings" &&
+    storesExpiredValue(record, modules.clusterWatermark(plan.key))
+  ) {
     await dropExpired(plan, record, modules);
   }
   return record;

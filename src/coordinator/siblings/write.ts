@@ -8,7 +8,7 @@ import {
   type ProtocolModules,
   type WriteOperation,
 } from "../protocol.ts";
-import { afterRefusal, forward, type ForwardResult } from "../rounds/forward.ts";
+import { withRefuserLast, forward, type ForwardResult } from "../rounds/forward.ts";
 import { proposingOrder, queryOrder } from "../rounds/round.ts";
 import { KeySession } from "../sessions/key-session.ts";
 
@@ -25,7 +25,7 @@ export async function write(
   const session = KeySession.of(operation.request, operation.target, modules);
   const plan = FORWARDING.planOf(operation, modules);
   // A replica that has already refused to sequence this write (`refusedBy`) is tried last.
-  const order = afterRefusal(FORWARDING.orderOf(plan, modules), operation.request.refusedBy);
+  const order = withRefuserLast(FORWARDING.orderOf(plan, modules), operation.request.refusedBy);
   const forwarded = await forward(plan, order, modules);
   return resultOf(operation, forwarded, modules, session);
 }
@@ -34,7 +34,7 @@ export const FORWARDING: Forwarding = {
   // No object spread here: on Node 20, its result is slow to create and slow to read.
   planOf: (operation, modules) =>
     Object.assign(writePlanOf(operation, modules), {
-      intent: "write",
+      action: "write",
       context: contextOf(operation, modules),
       condition: undefined,
       mustNotGrow: operation.request.mustNotGrow,

@@ -70,8 +70,8 @@ export class Combiner {
     if (!isCombinable(plan)) return this.#runAlone(plan);
     const group = this.#openGroupsFor(plan).get(plan.keyId);
     if (group === undefined || !this.#canJoin(group, plan)) return this.#lead(plan);
-    if (plan.intent === "write") group.writes += 1;
-    plan.deadline.extend();
+    if (plan.action === "write") group.writes += 1;
+    plan.deadline.restoreFullTimeout();
     return new Promise((resolve) => {
       group.joined.push({ plan, resolve });
     });
@@ -83,7 +83,7 @@ export class Combiner {
     if (joined.length + 1 >= GROUP_OPERATIONS_MAX) return false;
     // Increments have their own, longer list of write ids, so `COMBINED_WRITES_MAX` does not apply to them.
     if (isIncrement(plan)) return true;
-    if (plan.intent === "write" && writes >= COMBINED_WRITES_MAX) return false;
+    if (plan.action === "write" && writes >= COMBINED_WRITES_MAX) return false;
     // A group waits by its leader's deadline, and proposes by the latest one, so the deadlines must be similar.
     // Otherwise an operation with a short timeout, such as a lock's renewal, could fail too late to try another
     // replica, or be applied long after its client gave up.
@@ -98,7 +98,7 @@ export class Combiner {
   }
 
   async #lead(leader: SequencerPlan): Promise<SequencerResponse> {
-    const group: Group = { leader, joined: [], writes: leader.intent === "write" ? 1 : 0 };
+    const group: Group = { leader, joined: [], writes: leader.action === "write" ? 1 : 0 };
     this.#openGroupsFor(leader).set(leader.keyId, group);
     let unlock: () => void;
     try {
@@ -138,7 +138,7 @@ export class Combiner {
     response: SequencerResponse,
     { writes }: Group,
   ): SequencerResponse | Promise<SequencerResponse> {
-    const mayRetry = plan.intent === "read" && writes > 0 && !plan.deadline.passed;
+    const mayRetry = plan.action === "read" && writes > 0 && !plan.deadline.passed;
     if (response.kind !== "failed" || !mayRetry) return response;
     plan.deadline.halve();
     return this.#runAlone(plan);
@@ -177,8 +177,8 @@ export class Combiner {
       return proposer.propose(plan, new StepBatch(plan, plan.step, this.#modules));
     const areIncrements = plans.every(isIncrement);
     if (plans.length > 1) {
-      for (const { intent } of plans) {
-        telemetry.metrics.combinedOperations.with(areIncrements ? "increment" : intent).add();
+      for (const { action } of plans) {
+        telemetry.metrics.combinedOperations.with(areIncrements ? "increment" : action).add();
       }
     }
     const batch = areIncrements
@@ -193,12 +193,12 @@ export class Combiner {
  * register, which other increments in the proposal would change.
  */
 function isCombinable(plan: SequencerPlan): boolean {
-  if (plan.intent === "repair" || plan.step !== undefined) return false;
+  if (plan.action === "repair" || plan.step !== undefined) return false;
   return plan.condition === undefined || !isIncrement(plan);
 }
 
 function isIncrement(plan: SequencerPlan): plan is IncrementPlan {
-  return plan.update?.kind === "increment" && plan.intent === "write";
+  return plan.update?.kind === "increment" && plan.action === "write";
 }
 
 function responseAt(responses: readonly SequencerResponse[], at: number): SequencerResponse {

@@ -1,5 +1,5 @@
 import { KvError } from "../../core/errors.ts";
-import type { SequencerIntent } from "../../core/messages/sequencer.ts";
+import type { SequencerAction } from "../../core/messages/sequencer.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { writeIdentity } from "../../core/version/write-identity.ts";
 import { forward } from "../rounds/forward.ts";
@@ -26,13 +26,13 @@ export interface RegisterRead {
  * through the key's proposer. If a majority agrees by the time the read gets the key's lock, that is the result.
  * Otherwise the proposer makes a no-op proposal, after which a majority agrees.
  *
- * @param intent `repair` forces a proposal
+ * @param action `repair` forces a proposal
  * @throws KvError `read-unconfirmed`
  */
 export async function confirmRegister(
   { key, preferenceList, extra, w, deadline, usesBucketW = true }: ConfirmPlan,
   modules: ProtocolModules,
-  intent: Exclude<SequencerIntent, "write"> = "read",
+  action: Exclude<SequencerAction, "write"> = "read",
 ): Promise<RegisterRead> {
   // The read travels as a forwarded write without content. The proposer responds as it does to a failed condition: with
   // `unmet` and the register's record.
@@ -51,7 +51,7 @@ export async function confirmRegister(
     r: w,
     w,
     usesBucketW,
-    intent,
+    action,
     context: undefined,
     condition: undefined,
   } as const;

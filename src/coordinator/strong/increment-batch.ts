@@ -7,7 +7,12 @@ import { addsNothing } from "../../core/usage/reserve-writes.ts";
 import { encodeRecord } from "../../core/version/lww/lww-record.ts";
 import { findRecent, type RecentWrites } from "../../core/version/recent-writes.ts";
 import { isMet } from "../../core/version/strong/condition.ts";
-import { contentOfCounter, counterOf, lookUp, sumOf } from "../../core/version/strong/counter.ts";
+import {
+  contentOfCounter,
+  counterOf,
+  lookUpIncrement,
+  sumOf,
+} from "../../core/version/strong/counter.ts";
 import { IncrementWindow } from "../../core/version/strong/increment-window.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { Increment } from "../../core/version/update.ts";
@@ -230,7 +235,7 @@ function evaluate(
   // The id belongs to a write that was not an increment.
   if (findRecent(recent, member.identity.idHash) !== undefined) return { kind: "reused" };
   // Any verdict but `new` means that it was applied before, that its id is reused, or that neither can be ruled out.
-  const verdict = lookUp(window, member, history && (() => history(member.plan)));
+  const verdict = lookUpIncrement(window, member, history && (() => history(member.plan)));
   if (verdict.kind !== "new") return verdict;
   if (locked !== undefined) return locked;
   if (!isMet(member.plan.condition, live)) return UNMET;

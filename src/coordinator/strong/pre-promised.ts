@@ -1,6 +1,6 @@
 import { msOfTimestamp, type HlcTimestamp } from "../../core/hlc.ts";
 import { PackedCache, type Packing } from "../../core/limits/packed-cache.ts";
-import { decodeSound, versionWithTtl } from "../../core/version/record.ts";
+import { decodeVerified, versionWithTtl } from "../../core/version/record.ts";
 import {
   BALLOT_BYTES,
   NO_BALLOT,
@@ -144,7 +144,7 @@ const PACKING: Packing<PrePromised> = {
     const endsAt = reader.double();
     const proposerSince = reader.double();
     const preemptedBy = reader.u8() === 0 ? NO_BALLOT : readBallot(reader);
-    const record = decodeSound(reader.rest()) as StrongRecord;
+    const record = decodeVerified(reader.rest()) as StrongRecord;
     const leaseEndsAt = Number.isNaN(endsAt) ? undefined : endsAt;
     return { record, leaseEndsAt, proposerSince, preemptedBy };
   },

@@ -228,7 +228,7 @@ export class Proposal {
     if (buggify("pause-before-write")) await sleep(clock, BUGGIFY_PAUSE_MS);
     // Before its first accept, a proposal has only half of the timeout, so that another replica can be tried. `extend`
     // gives it the rest.
-    deadline.extend();
+    deadline.restoreFullTimeout();
     const request = this.#acceptOf(prepared.ballot, { registerValue: next, window, intent });
     const votes = await this.#vote(request);
     if (votes === undefined) return undefined;

@@ -6,7 +6,7 @@ import {
 import { NO_TIMESTAMP } from "../../core/hlc.ts";
 import {
   isFull,
-  listedAfter,
+  completeAbove,
   RECENT_MS,
   type EarlierVerdict,
 } from "../../core/version/recent-writes.ts";
@@ -100,7 +100,7 @@ function incrementsEvictedBelow(register: StrongRecord | undefined): number | un
 /** The timestamp of the oldest of the last 16 writes; undefined if the register lists fewer. */
 function writesEvictedBelow(register: StrongRecord | undefined): number | undefined {
   if (register === undefined || !isFull(register.recent)) return undefined;
-  return listedAfter(register.recent);
+  return completeAbove(register.recent);
 }
 
 /** How long ago another attempt of the write may have been applied. */

@@ -18,7 +18,7 @@ import { growthError } from "../../core/usage/quota.ts";
 import { addsNothing, reserveWriteOf } from "../../core/usage/reserve-writes.ts";
 import { etagOf } from "../../core/version/etag.ts";
 import { encodeRecord, type LwwRecord } from "../../core/version/lww/lww-record.ts";
-import { appended, findRecent, recentOf } from "../../core/version/recent-writes.ts";
+import { withNewestEntry, findRecent, recentOf } from "../../core/version/recent-writes.ts";
 import { isMet } from "../../core/version/strong/condition.ts";
 import { contentOfCounter, counterOf, sumOf } from "../../core/version/strong/counter.ts";
 import {
@@ -339,7 +339,7 @@ export class StepBatch implements OperationBatch {
   ): LwwRecord {
     // Retries of writes up to this timestamp are no longer accepted, so their ids may leave the list.
     const { agedUpTo } = this.#modules.windowLimits();
-    const recent = appended(
+    const recent = withNewestEntry(
       registerValue?.recent ?? EMPTY_BYTES,
       recentOf(entry.timestamp, entry),
       agedUpTo,

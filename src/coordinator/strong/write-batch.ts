@@ -9,7 +9,7 @@ import type { SequencerResponse } from "../../core/messages/sequencer.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { encodeRecord, type LwwRecord } from "../../core/version/lww/lww-record.ts";
 import {
-  appended,
+  withNewestEntry,
   findRecent,
   hasEvicted,
   recentOf,
@@ -82,7 +82,7 @@ export class WriteBatch implements OperationBatch {
   readonly #modules: BatchModules;
 
   constructor(plans: readonly ForwardPlan[], modules: BatchModules) {
-    this.writes = plans.filter(({ intent }) => intent === "write");
+    this.writes = plans.filter(({ action }) => action === "write");
     // A prepare request does not show that a delete or a lease will follow. So those, and batches of only reads,
     // prepare as `repair`, which a nearly full disk still accepts.
     const mayUseReserve = this.writes.every((plan) => reserveWriteOf(plan) !== undefined);
@@ -99,7 +99,7 @@ export class WriteBatch implements OperationBatch {
   changesNothing(prepared: Prepared, live: Version | undefined): boolean {
     const locked = lockedOutcome(prepared);
     for (const { plan } of this.#members) {
-      if (plan.intent === "repair") return false;
+      if (plan.action === "repair") return false;
       if (locked === undefined && wouldWrite(plan, live)) return false;
       if (findEarlierAttempt(prepared, plan) !== undefined) return false;
     }
@@ -132,7 +132,7 @@ export class WriteBatch implements OperationBatch {
     let { timestamp } = assigned;
     for (const member of this.#members) {
       const { plan } = member;
-      if (plan.intent !== "write") continue;
+      if (plan.action !== "write") continue;
       member.outcome =
         repetitionOutcome(member, prepared, registerValue, live) ?? lockedOutcome(prepared);
       if (member.outcome !== undefined) continue;
@@ -144,7 +144,7 @@ export class WriteBatch implements OperationBatch {
       if (member.outcome !== undefined) continue;
       const dot = { timestamp, latest: assigned.latest, actor };
       const version = versionOf(effectivePlan(plan, live), dot, prepared.ballot);
-      const recent = appended(
+      const recent = withNewestEntry(
         registerValue?.recent ?? EMPTY_BYTES,
         recentOf(timestamp, plan.identity),
         agedUpTo,
@@ -170,7 +170,7 @@ export class WriteBatch implements OperationBatch {
   responses(decided: StrongRecord, acked: number): readonly SequencerResponse[] {
     return this.#members.map(({ plan, outcome }) => {
       // A read succeeds with `unmet`, because that is the response that carries the register.
-      if (plan.intent !== "write") return { kind: "unmet", record: decided, acked };
+      if (plan.action !== "write") return { kind: "unmet", record: decided, acked };
       if (outcome === undefined || outcome.kind === "unmet") {
         const found = outcome === undefined ? decided.registerValue : outcome.found;
         return { kind: "unmet", record: unmetRecordOf(plan.key, decided, found), acked };
@@ -253,7 +253,7 @@ function earlierRoundFailure(
 
 function wouldWrite(plan: ForwardPlan, live: Version | undefined): boolean {
   if (plan.update?.kind === "touch" && live === undefined) return false;
-  return plan.intent === "write" && isMet(plan.condition, live);
+  return plan.action === "write" && isMet(plan.condition, live);
 }
 
 /**

@@ -1,7 +1,7 @@
 import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import { NO_TIMESTAMP } from "../../core/hlc.ts";
-import { isMet, isRepair, isRuledOut } from "../../core/version/strong/condition.ts";
+import { isMet, isRepair, rulesOutEarlierAttempt } from "../../core/version/strong/condition.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import { etagOf } from "../../core/version/etag.ts";
 import { viewOf } from "../../core/version/view.ts";
@@ -12,7 +12,12 @@ import {
   type ProtocolModules,
   type WriteOperation,
 } from "../protocol.ts";
-import { afterRefusal, forward, type ForwardResult, type ForwardPlan } from "../rounds/forward.ts";
+import {
+  withRefuserLast,
+  forward,
+  type ForwardResult,
+  type ForwardPlan,
+} from "../rounds/forward.ts";
 import { proposingOrder } from "../rounds/round.ts";
 import { KeySession } from "../sessions/key-session.ts";
 import { assert } from "../../core/assert.ts";
@@ -31,7 +36,10 @@ export async function write(
   const session = KeySession.of(operation.request, operation.target, modules);
   const requested = forwardPlanOf(operation, modules);
   // If the write comes from a batch in which a proposer refused it (`refusedBy`), that one is tried last.
-  const order = afterRefusal(FORWARDING.orderOf(requested, modules), operation.request.refusedBy);
+  const order = withRefuserLast(
+    FORWARDING.orderOf(requested, modules),
+    operation.request.refusedBy,
+  );
   const decided = await forward(requested, order, modules);
   return writeResultOf(operation, requested, decided, session);
 }
@@ -51,10 +59,10 @@ function forwardPlanOf(operation: WriteOperation, modules: ProtocolModules): For
   const condition = request.condition && { ...request.condition, lease };
   // `kv key repair` sends `If-Match: "none"`, which no version matches. The proposer then proposes the current value
   // again, so that stale replicas catch up.
-  const intent = isRepair(condition) ? "repair" : "write";
+  const action = isRepair(condition) ? "repair" : "write";
   // No object spread here: on Node 20, it took a tenth of the coordinator's time.
   return Object.assign(writePlanOf(operation, modules), {
-    intent,
+    action,
     context: undefined,
     condition,
     mustNotGrow: request.mustNotGrow,
@@ -109,7 +117,8 @@ function unmetError(plan: ForwardPlan, record: StrongRecord | undefined): KvErro
     live === undefined ? "the key has no value" : `the key's current ETag is ${etagOf(live)}`;
   // A retry's condition may have failed because an earlier attempt changed the key, so its outcome is unknown. The
   // exception: it has `If-Match: "v1"`, and the key still lists every write since v1, none of which is this one.
-  const isNotApplied = plan.attempt === 1 || isRuledOut(condition, record?.recent ?? EMPTY_BYTES);
+  const isNotApplied =
+    plan.attempt === 1 || rulesOutEarlierAttempt(condition, record?.recent ?? EMPTY_BYTES);
   // A touch changes the TTL of an existing value. If its own condition holds, it failed only for lack of a value.
   const isMissing = plan.update?.kind === "touch" && live === undefined && isMet(condition, live);
   return new KvError(isMissing ? "key-not-found" : "condition-unmet", detail, {

@@ -80,7 +80,7 @@ export interface Rejected {
    * The anchor has ruled out an earlier commit. If false, it has not been asked, so the caller must ask it: the check
    * may have failed only because of that commit's writes.
    */
-  readonly isFirst: boolean;
+  readonly hasNoEarlierCommit: boolean;
 }
 
 /** The anchor's record of the write id: the earlier write or `absent`; `in-doubt` or `forgotten` if it cannot tell. */
@@ -167,7 +167,8 @@ export class Attempt {
       if (repeated !== undefined) return repeated;
       const rejected = firstRejection(ends);
       // The anchor may have responded after the key that was rejected.
-      if (rejected !== undefined) return { ...rejected, isFirst: this.#hasNoEarlierCommit };
+      if (rejected !== undefined)
+        return { ...rejected, hasNoEarlierCommit: this.#hasNoEarlierCommit };
       // Each end is now undefined, for a key that this attempt has locked, or a `conflict`, for a busy one.
       const busyAt = ends.findIndex((end) => end !== undefined);
       if (busyAt < 0) return undefined;
@@ -220,7 +221,7 @@ export class Attempt {
     if (earlier !== undefined && earlier !== "absent") return { kind: "repeated", earlier };
     this.#hasNoEarlierCommit ||= earlier === "absent";
     if (rejection === undefined) return { kind: "conflict" };
-    return { kind: "rejected", index, rejection, isFirst: this.#hasNoEarlierCommit };
+    return { kind: "rejected", index, rejection, hasNoEarlierCommit: this.#hasNoEarlierCommit };
   }
 
   async #commit(): Promise<AttemptEnd> {

@@ -110,14 +110,14 @@ class EarlierAttemptError extends KvError {
  * @throws KvError otherwise
  */
 async function reject(
-  { index, rejection, isFirst }: Rejected,
+  { index, rejection, hasNoEarlierCommit }: Rejected,
   plan: TransactionPlan,
   modules: StepModules,
 ): Promise<Committed> {
   const { anchor } = plan;
   const isRetry = anchor?.write?.isRetry === true;
   // If the anchor has already ruled out an earlier commit, the step is needed only to record a retry's rejection.
-  if (anchor?.write !== undefined && (isRetry || !isFirst)) {
+  if (anchor?.write !== undefined && (isRetry || !hasNoEarlierCommit)) {
     // Without a hash, the step only looks the write id up, and records nothing.
     const contentHash = isRetry ? hashOfRejection(plan, index, rejection) : undefined;
     const write = { ...anchor.write, content: undefined, update: undefined };

@@ -82,13 +82,13 @@ export class Transactions {
     const writeId = request.writeId ?? this.#modules.generateWriteId();
     // The earliest time at which the client can have sent this attempt, which bounds how long it has been delayed.
     const sentAfter = request.sentAfter ?? clock.now();
-    const until = admission.endOf(clock.now(), request.timeoutMs);
+    const until = admission.deadlineOf(clock.now(), request.timeoutMs);
     await this.#awaitConfig(operations, refused, until);
     const size = checkWrites(place(operations, clusterConfig()), clusterConfig(), refused);
     const writes = operations.flatMap((one) => writeRequestOf(one, request) ?? []);
     // A delayed request may be meant for a removed bucket of the same name. If it could be that old, wait briefly, so
     // that `checkNotDelayed` below sees whether the client has closed the connection.
-    for (const write of writes) await this.#modules.reusedNames.settled(write);
+    for (const write of writes) await this.#modules.reusedNames.awaitClientClose(write);
     // The request passes three gates, each of which passes on the time that is left: the buckets' quotas, the limit on
     // the keys of running transactions, and the memory for values being written.
     const afterQuotas = (admitted: readonly WriteRequest[], timeoutMs: number | undefined) =>
@@ -145,7 +145,7 @@ export class Transactions {
   async readAtomically(request: AtomicReadRequest): Promise<readonly ReadResult[]> {
     const { admission, clock, clusterConfig } = this.#modules;
     const { keys, user } = request;
-    const until = admission.endOf(clock.now(), request.timeoutMs);
+    const until = admission.deadlineOf(clock.now(), request.timeoutMs);
     await this.#awaitConfig(keys, "not-applied", until);
     // Keys in a read-only mirror of another cluster's bucket are read, but not compared or locked. Such a mirror
     // receives each key separately, so no order of reads could make it show whole transactions.

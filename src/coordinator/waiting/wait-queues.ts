@@ -83,7 +83,7 @@ export class WaitQueues {
   }
 
   /** Called with each new cluster configuration, in which a key may belong to other nodes. */
-  review(): void {
+  refreshAll(): void {
     for (const entry of this.#entries.values()) this.#refresh(entry);
   }
 

@@ -31,7 +31,7 @@ export class ClusterSecret {
    *
    * @param instead the key that stands for "no secret", such as the cluster id
    */
-  textsOr(instead: string): readonly [string, ...string[]] {
+  macKeys(instead: string): readonly [string, ...string[]] {
     const [current = instead, ...others] = this.accepted;
     return [current, ...others.map((other) => other ?? instead)];
   }
@@ -41,7 +41,7 @@ export class ClusterSecret {
    *
    * @param accepted the index of that secret in {@link ClusterSecret.accepted}; 0 if the member has both
    */
-  found(member: NodeId, accepted: number): void {
+  noteSecretOf(member: NodeId, accepted: number): void {
     if (accepted === 0) this.#membersOnPrevious.delete(member);
     else this.#membersOnPrevious.add(member);
   }

@@ -46,7 +46,7 @@ export const ANYBODY: User = {
 
 /** As long as the common name of a certificate may be (X.520). */
 const NAME_LENGTH_MAX = 64;
-/** The length of the fingerprint that `markOf` returns, short enough to compare by eye. */
+/** The length of the fingerprint that `usersFingerprint` returns, short enough to compare by eye. */
 const FINGERPRINT_DIGITS = 12;
 const FIELDS: ReadonlySet<string> = new Set([
   "role",
@@ -134,7 +134,7 @@ export function usersText(users: Users): string {
  * A fingerprint of the users that is independent of their order and of the node's release. It reveals nothing about
  * them, because checking a guess requires the cluster secret.
  */
-export function markOf(users: Users, secret: string): string {
+export function usersFingerprint(users: Users, secret: string): string {
   const sorted = new Map<string, User>();
   for (const user of [...users.values()].toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
     const buckets = user.buckets && new Set([...user.buckets].toSorted());

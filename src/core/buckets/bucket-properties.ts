@@ -187,7 +187,7 @@ function textOf(value: unknown, json: "number" | "text"): string | undefined {
 }
 
 /** Whether the cluster configuration omits the property: earlier releases do not know it, and it has its default. */
-export function isLeftOut(name: string, value: unknown): boolean {
+export function isOmittedFromConfig(name: string, value: unknown): boolean {
   const spec = Object.entries(PROPERTIES).find(([known]) => known === name)?.[1];
   return (
     spec?.isOmittedByDefault === true && (value ?? undefined) === spec.default({ members: 0, n: 0 })

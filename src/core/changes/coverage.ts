@@ -17,7 +17,7 @@ export function uncoveredPartitions(
   for (let partition = 0; partition < PARTITION_COUNT; partition++) {
     const replicas = replicasOf(partition);
     const counting = replicas.list.filter((node) => coverage.get(node)?.has(partition) === true);
-    if (counting.length < membersNeeded(replicas)) uncovered.push(partition);
+    if (counting.length < logsNeeded(replicas)) uncovered.push(partition);
   }
   return uncovered;
 }
@@ -26,7 +26,7 @@ export function uncoveredPartitions(
  * How many of a partition's replicas a page must read: N − W + 1 to overlap every write quorum, and at least R to be as
  * new as a read. A replica that is still copying the partition may respond too, so each one raises the number.
  */
-export function membersNeeded({ n, r, w, extra }: ReplicaSet): number {
+export function logsNeeded({ n, r, w, extra }: ReplicaSet): number {
   return Math.max(r, n - w + 1) + extra;
 }
 

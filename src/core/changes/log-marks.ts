@@ -42,7 +42,7 @@ export class LogMarks {
   }
 
   /** The last marked entry up to which no timestamp is above the fence; undefined if there is none. */
-  before(fence: HlcTimestamp): number | undefined {
+  lastPositionUpTo(fence: HlcTimestamp): number | undefined {
     return this.#marks.findLast(([, timestamp]) => timestamp <= fence)?.[0];
   }
 

@@ -59,7 +59,7 @@ export class FrameSplitter {
    * Whether a frame has arrived only in part, provided that `next` has returned undefined since the last `push`. Before
    * that, it is also true for complete frames that have not been taken.
    */
-  get isAmidFrame(): boolean {
+  get hasPartialFrame(): boolean {
     return this.#available > 0;
   }
 

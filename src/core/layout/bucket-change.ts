@@ -91,7 +91,7 @@ export const EMPTY_INSTEAD_ADVICE =
   "To empty a bucket and keep its name, use 'kv del --all' instead of removing it";
 
 /** Ties the change to the bucket that has its name in this configuration. */
-export function stamped<Change extends BucketChange | MirrorChange>(
+export function withGenerationStamp<Change extends BucketChange | MirrorChange>(
   change: Change,
   config: ClusterConfig,
   wallMs: number,

@@ -1,4 +1,4 @@
-import { isLeftOut, newBucket, parseProperties } from "../buckets/bucket-properties.ts";
+import { isOmittedFromConfig, newBucket, parseProperties } from "../buckets/bucket-properties.ts";
 import { DEFAULT_BUCKET, type BucketProperties } from "../buckets/bucket.ts";
 import { parseRemovals, removalsJson } from "../buckets/removals.ts";
 import { KvError } from "../errors.ts";
@@ -93,12 +93,12 @@ export function clusterConfigText(config: ClusterConfig): string {
 
 /**
  * A bucket as it appears in the configuration's JSON. `changesSince` is the configuration version that enabled its
- * change feed. A property that earlier releases do not know is omitted while it has its default (`isLeftOut`).
+ * change feed. A property that earlier releases do not know is omitted while it has its default (`isOmittedFromConfig`).
  */
 function bucketJson({ changesSince, ...bucket }: Bucket): unknown {
   const entries = Object.entries(propertiesJson(bucket));
   return {
-    ...Object.fromEntries(entries.filter(([name, value]) => !isLeftOut(name, value))),
+    ...Object.fromEntries(entries.filter(([name, value]) => !isOmittedFromConfig(name, value))),
     ...(changesSince !== undefined && { changesSince }),
   };
 }

@@ -75,7 +75,7 @@ export function notFinal(what: string, feature: Feature): KvError {
  * Whether a newer configuration can belong to the same cluster. Finalisation is never undone, even if a member rolls
  * back, and the cluster identity never changes. The newer configuration is the first argument.
  */
-export function canSucceed(
+export function keepsFinalisation(
   { finalisation: next }: ClusterConfig,
   { finalisation }: ClusterConfig,
 ): boolean {

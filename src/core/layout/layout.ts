@@ -230,14 +230,14 @@ export class Layout {
  * Whether the epochs are so far apart that a node in one could miss or misplace what a node in the other has written.
  * Only a node that was down or suspended is ever more than one stage behind.
  */
-export function isFarFrom(a: Epoch, b: Epoch): boolean {
+export function areOverOneEpochApart(a: Epoch, b: Epoch): boolean {
   return Math.abs(a.number - b.number) > 1;
 }
 
 /**
  * False only for equal numbers with different hashes, which come from different peer lists. Such nodes must not count
  * each other's responses. Nodes in adjacent epochs may, because their quorums intersect as those of one epoch do.
- * Larger gaps also pass here, so callers check them with {@link isFarFrom}.
+ * Larger gaps also pass here, so callers check them with {@link areOverOneEpochApart}.
  */
 export function areCompatible(a: Epoch, b: Epoch): boolean {
   return a.number !== b.number || a.hash === b.hash;

@@ -38,7 +38,7 @@ export function finalisationBlocker(
  *
  * @param finaliseAfterMs how long all members must have run the release; 0: an operator finalises
  */
-export function finalAtMs(
+export function autoFinaliseAtMs(
   releases: readonly MemberReleaseInfo[],
   { finaliseAfterMs }: { readonly finaliseAfterMs: number },
 ): number | undefined {

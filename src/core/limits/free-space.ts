@@ -68,7 +68,7 @@ export type ReserveWrite = "delete" | "lease";
 export type WriteClass = WritePurpose | MaintenanceWrite | ReserveWrite;
 
 /** The resource that a disk is short of. */
-export type DiskLack = "space" | "files";
+export type ScarceResource = "space" | "files";
 
 /** How much must be freed on a disk. */
 export interface DiskShortfall {
@@ -133,7 +133,7 @@ export class FreeSpace {
   measured(disk: DiskMeasurement): void {
     this.#disk = disk;
     if (!this.#isBelowDeleteFloor) this.#overdraftBytes = 0;
-    if (this.hasFreeSpace) {
+    if (this.mayResumeWrites) {
       this.#readOnly = false;
       this.#freeAtLastReopen = 0;
     }
@@ -194,23 +194,23 @@ export class FreeSpace {
 
   /** Records that the storage was reopened after it had run out of space. */
   reopened(): void {
-    this.#freeAtLastReopen = this.hasFreeSpace ? 0 : this.#disk.freeBytes;
+    this.#freeAtLastReopen = this.mayResumeWrites ? 0 : this.#disk.freeBytes;
   }
 
-  shortfall({ mustReopen }: { readonly mustReopen: boolean }): DiskShortfall {
+  bytesToFree({ mustReopen }: { readonly mustReopen: boolean }): DiskShortfall {
     const neededBytes = Math.max(
       this.#watermarkBytes * WATERMARKS.delete,
       this.#deleteFloorBytes,
       mustReopen ? this.#reopenBytes : 0,
     );
     return {
-      writeBytes: Math.ceil(this.shortfallBytes),
+      writeBytes: Math.ceil(this.bytesToResumeWrites),
       deleteBytes: Math.ceil(Math.max(0, neededBytes - this.#disk.freeBytes)),
     };
   }
 
   /** How much must be freed before a read-only node accepts client writes again. */
-  get shortfallBytes(): number {
+  get bytesToResumeWrites(): number {
     return Math.max(0, this.#watermarkBytes * WATERMARKS.resume - this.#disk.freeBytes);
   }
 
@@ -223,12 +223,12 @@ export class FreeSpace {
   }
 
   /** The scarcer resource, relative to its watermark. */
-  get scarcest(): DiskLack {
+  get scarcest(): ScarceResource {
     return this.#filesRatio < this.#bytesRatio ? "files" : "space";
   }
 
   /** Whether enough is free to accept client writes again. */
-  get hasFreeSpace(): boolean {
+  get mayResumeWrites(): boolean {
     return this.#freeRatio >= WATERMARKS.resume;
   }
 

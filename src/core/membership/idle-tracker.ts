@@ -1,5 +1,5 @@
 import type { NodeId } from "../ids.ts";
-import { isSameState, type HeartbeatResponse } from "../messages/heartbeat.ts";
+import { wasIdleBetween, type HeartbeatResponse } from "../messages/heartbeat.ts";
 
 /**
  * The idle interval is this many normal intervals for each peer. With 3 peers and a normal interval of 200 ms it is
@@ -32,7 +32,7 @@ export class IdleTracker {
 
   recordState(node: NodeId, response: HeartbeatResponse, now: number): void {
     const before = this.#lastResponses.get(node);
-    if (before === undefined || !isSameState(before, response)) this.#idleSince = now;
+    if (before === undefined || !wasIdleBetween(before, response)) this.#idleSince = now;
     this.#lastResponses.set(node, response);
   }
 

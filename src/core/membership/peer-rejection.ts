@@ -1,11 +1,11 @@
 import type { NodeInfo } from "../releases/features.ts";
 import type { NodeId } from "../ids.ts";
 import type { ClusterConfig, Finalisation } from "../layout/cluster-config.ts";
-import { isEarlier, PEER_RELEASE_MIN, SILENT_RELEASE } from "../releases/release.ts";
+import { isEarlier, PEER_RELEASE_MIN, RELEASE_WITHOUT_NODE_INFO } from "../releases/release.ts";
 import { refusalKindOf } from "./refusal-kind.ts";
 
 // Whether a node accepts a connection with an authenticated peer. It refuses a peer that was removed from the cluster
-// (`removalOf`), or that belongs to another cluster or runs too old a release (`refusalOfPeer`). Each reason is a
+// (`refusalOfRemovedPeer`), or that belongs to another cluster or runs too old a release (`refusalOfPeer`). Each reason is a
 // sentence that both sides log. Peers and `kv` parse these sentences across releases, so their wording is fixed.
 //
 // Each side sends its node info in the handshake: its release, the id of its data directory, the directory ids with
@@ -26,7 +26,7 @@ interface LocalNode extends Pick<NodeInfo, "directoryId" | "remembered"> {
  *
  * @returns undefined if the node was not removed
  */
-export function removalOf(
+export function refusalOfRemovedPeer(
   { removedDirectories, layout }: Pick<ClusterConfig, "removedDirectories" | "layout">,
   { peer, nodeInfo }: { readonly peer: NodeId; readonly nodeInfo: NodeInfo | undefined },
 ): string | undefined {
@@ -61,7 +61,7 @@ export function isSentToUnknownPeer(node: NodeId, reason: string): boolean {
 }
 
 /**
- * The reason for refusing a peer for its cluster or release; undefined if there is none. See also {@link removalOf}.
+ * The reason for refusing a peer for its cluster or release; undefined if there is none. See also {@link refusalOfRemovedPeer}.
  */
 export function refusalOfPeer(
   local: LocalNode,
@@ -73,7 +73,7 @@ export function refusalOfPeer(
     const ownIdentity = finalisation?.identity ?? "still to come";
     return `'${peer}' belongs to another cluster of the same name (its identity is ${peerIdentity}, that of '${id}' is ${ownIdentity}): correct --peers, and give each cluster a --cluster-id and a --secret of its own`;
   }
-  return releaseRefusal(local, peer, nodeInfo?.release ?? SILENT_RELEASE);
+  return releaseRefusal(local, peer, nodeInfo?.release ?? RELEASE_WITHOUT_NODE_INFO);
 }
 
 /** A peer needs the later of two releases: the finalised one, and the oldest that this build supports. */

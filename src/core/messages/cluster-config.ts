@@ -51,12 +51,12 @@ export function encodeConfigRequest(writer: ByteWriter, request: ConfigRequest):
   const json =
     request.ask === "change" ? { ...request, change: changeJson(request.change) } : request;
   const ask = request.ask === "get" ? "tell" : request.ask;
-  writeSealed(writer, utf8(JSON.stringify({ ...json, ask })));
+  writeChecksummed(writer, utf8(JSON.stringify({ ...json, ask })));
 }
 
 /** @throws DecodeError */
 export function decodeConfigRequest(reader: ByteReader): ConfigRequest {
-  const json = parseJson(readSealed(reader));
+  const json = parseJson(readChecksummed(reader));
   if (typeof json !== "object" || json === null)
     throw new DecodeError("invalid configuration request");
   const { ask, toTake, document, change } = json as Readonly<Record<string, unknown>>;
@@ -72,11 +72,11 @@ export function decodeConfigRequest(reader: ByteReader): ConfigRequest {
 export function encodeConfigResponse(writer: ByteWriter, response: ConfigResponse): void {
   if (response.kind === "failed") {
     writer.u8(FAILED);
-    return writeSealed(writer, errorBytes(response.error));
+    return writeChecksummed(writer, errorBytes(response.error));
   }
   writer.u8(response.kind === "document" ? CONFIG : VOTE);
   const body = response.kind === "document" ? response.document : response.vote;
-  writeSealed(writer, utf8(JSON.stringify(body)));
+  writeChecksummed(writer, utf8(JSON.stringify(body)));
 }
 
 /** @throws DecodeError */
@@ -87,7 +87,7 @@ export function decodeConfigResponse(
   const reader = new ByteReader(payload);
   const kind = reader.u8();
   if (kind !== CONFIG && kind !== FAILED && kind !== VOTE) return decodeFailure(reader, kind);
-  const bytes = readSealed(reader);
+  const bytes = readChecksummed(reader);
   if (kind === FAILED) return { kind: "ok", value: { kind: "failed", error: parseError(bytes) } };
   const json = parseJson(bytes);
   if (kind === CONFIG) return { kind: "ok", value: { kind: "document", document: json } };
@@ -119,13 +119,13 @@ function withDecodeErrors<T>(parse: () => T): T {
 }
 
 /** Writes a CRC-32 and then the bytes, which must be the last field of the message. */
-export function writeSealed(writer: ByteWriter, bytes: Uint8Array): void {
+export function writeChecksummed(writer: ByteWriter, bytes: Uint8Array): void {
   writer.u32(crc32(bytes));
   writer.bytes(bytes);
 }
 
-/** Reads what {@link writeSealed} wrote. @throws DecodeError if the checksum is wrong */
-export function readSealed(reader: ByteReader): Uint8Array {
+/** Reads what {@link writeChecksummed} wrote. @throws DecodeError if the checksum is wrong */
+export function readChecksummed(reader: ByteReader): Uint8Array {
   const stated = reader.u32();
   const bytes = reader.rest();
   if (stated !== crc32(bytes)) throw new DecodeError("corrupted in transit");

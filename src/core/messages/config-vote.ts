@@ -68,7 +68,7 @@ export interface ConfigVote {
 }
 
 /** Orders ballots by round, then by node, then by run. */
-export function isLater(a: ConfigBallot, b: ConfigBallot): boolean {
+export function isHigherBallot(a: ConfigBallot, b: ConfigBallot): boolean {
   if (a.round !== b.round) return a.round > b.round;
   return a.by === b.by ? a.run > b.run : a.by > b.by;
 }

@@ -222,7 +222,7 @@ function flagsOf(response: HeartbeatResponse): number {
 }
 
 /** Whether the node was idle between the responses: it has the same status, and has committed nothing. */
-export function isSameState(a: HeartbeatResponse, b: HeartbeatResponse): boolean {
+export function wasIdleBetween(a: HeartbeatResponse, b: HeartbeatResponse): boolean {
   return a.directory.position === b.directory.position && isSameStatus(a, b);
 }
 

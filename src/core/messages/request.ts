@@ -16,8 +16,8 @@ import {
 import {
   decodeConfigRequest,
   encodeConfigRequest,
-  readSealed,
-  writeSealed,
+  readChecksummed,
+  writeChecksummed,
   type ConfigRequest,
   type ConfigResponse,
 } from "./cluster-config.ts";
@@ -595,14 +595,14 @@ const REQUESTS = {
     buckets: "none",
   }),
   /**
-   * A `MemberRequest` about a mirror, as JSON after a CRC-32 (`writeSealed`). Needs the feature `mirrors`. It names a
+   * A `MemberRequest` about a mirror, as JSON after a CRC-32 (`writeChecksummed`). Needs the feature `mirrors`. It names a
    * bucket, but `buckets` is "none": no record travels in either direction, and the member deletes records only while
    * its own configuration says that the bucket's mirror is purging them.
    */
   mirror: row<Request<"mirror", { readonly json: Uint8Array }>, Report>({
     tag: 0xc6,
-    encode: (writer, { json }) => writeSealed(writer, json),
-    decode: (reader) => ({ kind: "mirror", json: copyBytes(readSealed(reader)) }),
+    encode: (writer, { json }) => writeChecksummed(writer, json),
+    decode: (reader) => ({ kind: "mirror", json: copyBytes(readChecksummed(reader)) }),
     response: REPORT,
     buckets: "none",
   }),
@@ -612,8 +612,8 @@ const REQUESTS = {
    */
   pause: row<Request<"pause", { readonly json: Uint8Array }>, Report>({
     tag: 0xb4,
-    encode: (writer, { json }) => writeSealed(writer, json),
-    decode: (reader) => ({ kind: "pause", json: copyBytes(readSealed(reader)) }),
+    encode: (writer, { json }) => writeChecksummed(writer, json),
+    decode: (reader) => ({ kind: "pause", json: copyBytes(readChecksummed(reader)) }),
     response: REPORT,
     buckets: "none",
     isQuery: true,

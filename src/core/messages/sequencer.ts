@@ -31,11 +31,11 @@ import type { Step, StepResult } from "./transaction-step.ts";
  * The operation requested from a sequencer. `read` and `repair` (`strong` buckets only) change nothing and return the
  * key's record. A `read` re-proposes it only if no majority agrees; a `repair` always does, to all replicas.
  */
-export type SequencerIntent = "write" | "read" | "repair";
+export type SequencerAction = "write" | "read" | "repair";
 
 /** A complete write to a `siblings` or `strong` key, sent to the replica that sequences it. */
 export interface SequencerRequest {
-  readonly intent: SequencerIntent;
+  readonly action: SequencerAction;
   readonly key: RecordKey;
   readonly identity: WriteIdentity;
   /** undefined: a delete or an update. */
@@ -91,8 +91,8 @@ export type SequencerResponse =
   | { readonly kind: "unmet"; readonly acked: number; readonly record: StrongRecord | undefined }
   | { readonly kind: "step"; readonly result: StepResult }
   /**
-   * A transaction holds the key, and nothing was written. `intent` is that transaction's lock, and is unrelated to
-   * {@link SequencerIntent}. It is not sent, so only the sequencer itself has it.
+   * A transaction holds the key, and nothing was written. `intent` is that transaction's lock. It is not sent, so
+   * only the sequencer itself has it.
    */
   | { readonly kind: "locked"; readonly intent: Intent | undefined }
   | { readonly kind: "failed"; readonly error: KvError };
@@ -119,10 +119,10 @@ const SECOND_FLAG_MUST_NOT_GROW = 4;
 const SENT_AFTER_BIAS_MS = 2 ** 48;
 
 /**
- * The intent has no field on the wire. A read or a repair is sent as a write whose condition no key can meet:
- * `If-Match` with no ETag, which the HTTP API rejects, or with `"none"`. `intentOf` reverses this.
+ * The action has no field on the wire. A read or a repair is sent as a write whose condition no key can meet:
+ * `If-Match` with no ETag, which the HTTP API rejects, or with `"none"`. `actionOf` reverses this.
  */
-const CONDITIONS: Readonly<Record<Exclude<SequencerIntent, "write">, Condition>> = {
+const CONDITIONS: Readonly<Record<Exclude<SequencerAction, "write">, Condition>> = {
   read: { ifMatch: [] },
   repair: REPAIR,
 };
@@ -150,8 +150,8 @@ const STEP_MARK = 0xffff;
  * The checksum is needed because the value is not yet part of a record, which has its own.
  */
 export function encodeSequencerRequest(writer: ByteWriter, request: SequencerRequest): void {
-  const { intent, content, ttlSeconds, context, sentAfter } = request;
-  const condition = intent === "write" ? request.condition : CONDITIONS[intent];
+  const { action, content, ttlSeconds, context, sentAfter } = request;
+  const condition = action === "write" ? request.condition : CONDITIONS[action];
   const withEffects =
     request.withEffects === true || (request.update ?? request.step) !== undefined;
   const start = writer.length;
@@ -217,15 +217,15 @@ export function decodeSequencerRequest(bytes: Uint8Array, key: RecordKey): Seque
   const sentCondition = flags & FLAG_CONDITION ? (readJson(reader) as Condition) : undefined;
   const step = withEffects ? readStep(reader) : undefined;
   const update = withEffects ? (readJson(reader) as Update | undefined) : undefined;
-  const intent = sentCondition === undefined ? "write" : intentOf(sentCondition);
-  const condition = intent === "write" ? sentCondition : undefined;
+  const action = sentCondition === undefined ? "write" : actionOf(sentCondition);
+  const condition = action === "write" ? sentCondition : undefined;
   let content: Content | undefined;
   if (flags & FLAG_NO_CONTENT) reader.finish();
   else content = { value: copyBytes(reader.rest()), contentType, contentEncoding };
   const durability = flags & FLAG_ASYNC ? "async" : "sync";
   const identity = writeIdentity({ writeId, content, ttlSeconds, update });
   return {
-    intent,
+    action,
     key,
     identity,
     content,
@@ -335,7 +335,7 @@ function readJson(reader: ByteReader): unknown {
   return length === 0 ? undefined : parseJson(reader.bytes(length));
 }
 
-function intentOf(condition: Condition): SequencerIntent {
+function actionOf(condition: Condition): SequencerAction {
   if (condition.ifMatch?.length === 0) return "read";
   return isRepair(condition) ? "repair" : "write";
 }

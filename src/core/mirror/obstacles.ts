@@ -10,7 +10,7 @@ import { restoreProblem } from "./restore.ts";
 // - `joining`: the site is asking the other one for a new copy.
 // - `diverged`: the site may have writes that the other one lacks, and is read-only until it is reseeded.
 //
-// A reseed deletes keys, so it is not advised if neither site recognises the other (`isOrigin`): the peer may be a
+// A reseed deletes keys, so it is not advised if neither site recognises the other (`recognisesPeer`): the peer may be a
 // rebuilt, empty cluster.
 
 export const LOST_SITE_DOC = "'Replace a lost site' in docs/operate/failover.md";
@@ -22,7 +22,7 @@ export const SOURCE_IS_TAKEN = "the peer's mirror already follows another site";
  * `id` is random, and changes if the mirror is removed and added again. Its `site` names the cluster's bucket, and
  * stays. `peerId` and `peerSite` are those of the partner when they were paired.
  */
-export function isOrigin(local: Mirror, peer: Mirror): boolean {
+export function recognisesPeer(local: Mirror, peer: Mirror): boolean {
   return local.peerId === peer.id || (local.peerSite !== undefined && local.peerSite === peer.site);
 }
 
@@ -59,9 +59,9 @@ export function obstacleOf(
 /** The peer's address leads to this cluster itself, or to a mirror that this site does not know. */
 function wrongPeerProblem(bucket: string, local: Mirror, peer: Mirror): string | undefined {
   if (peer.id === local.id) return "the peer's address is this cluster's own";
-  if (peer.peerId === local.id || isOrigin(local, peer)) return undefined;
+  if (peer.peerId === local.id || recognisesPeer(local, peer)) return undefined;
   // If the peer recognises this `site`, although no `id` matches, the mirror was added again here.
-  if (isOrigin(peer, local)) return readdedText(bucket, peer, "there");
+  if (recognisesPeer(peer, local)) return readdedText(bucket, peer, "there");
   return unrelatedPeerText(bucket, local);
 }
 
@@ -85,7 +85,7 @@ function pairingProblem(bucket: string, local: Mirror, peer: Mirror): string | u
 
 /** Whether the source was last paired with a site other than the joining one. */
 export function isPairedElsewhere(source: Mirror, joining: Mirror): boolean {
-  return source.peerId !== undefined && !isOrigin(source, joining);
+  return source.peerId !== undefined && !recognisesPeer(source, joining);
 }
 
 export function pairedElsewhereText(bucket: string, source: Mirror): string {

@@ -18,7 +18,7 @@ interface RequestedChanges {
  * Reconstructs the operator's plan for display, because the configuration stores only its target.
  * @returns undefined if no rebalance is in progress
  */
-export function requestedBy({ buckets, layout }: ClusterConfig): RequestedChanges | undefined {
+export function planInProgress({ buckets, layout }: ClusterConfig): RequestedChanges | undefined {
   // `fullMembers` are the members before the rebalance, and `transfer.to` those after it.
   const { fullMembers, transfer } = layout;
   if (transfer === undefined) return undefined;

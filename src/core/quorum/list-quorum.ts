@@ -23,7 +23,7 @@ export class ListQuorum {
   }
 
   get acked(): number {
-    return this.#tally.yes;
+    return this.#tally.succeeded;
   }
 
   get pages(): readonly ListResponse[] {

@@ -59,12 +59,14 @@ export class QueryQuorum {
   verdict(): Verdict {
     const verdict = this.#tally.verdict();
     if (verdict === "met" || (verdict === "pending" && !this.#hasWaitedLong)) return verdict;
-    if (this.#tally.yes >= this.#least) return "met";
-    return this.#tally.yes + this.#tally.outstanding >= this.#least ? "pending" : "unreachable";
+    if (this.#tally.succeeded >= this.#least) return "met";
+    return this.#tally.succeeded + this.#tally.outstanding >= this.#least
+      ? "pending"
+      : "unreachable";
   }
 
   get acked(): number {
-    return this.#tally.yes;
+    return this.#tally.succeeded;
   }
 
   get newest(): HlcTimestamp {

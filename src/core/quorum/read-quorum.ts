@@ -120,7 +120,7 @@ export class ReadQuorum {
   }
 
   get acked(): number {
-    return this.#tally.yes;
+    return this.#tally.succeeded;
   }
 
   /** The highest clock reading among the responding replicas, used to check expiry. */

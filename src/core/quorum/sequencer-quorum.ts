@@ -38,7 +38,7 @@ export class SequencerQuorum {
   }
 
   /** The replica's result, which may be an error; undefined if it rejected the write or has not responded. */
-  get end(): SequencerResponse | undefined {
+  get result(): SequencerResponse | undefined {
     return this.#response?.kind === "ok" ? this.#response.value : undefined;
   }
 
@@ -47,7 +47,7 @@ export class SequencerQuorum {
     return this.#refusal;
   }
 
-  /** The write's outcome if there is no {@link end}: an unresponsive replica may still perform it. */
+  /** The write's outcome if there is no {@link result}: an unresponsive replica may still perform it. */
   failedOutcome(): Outcome {
     return this.#isSent && this.#response?.kind !== "refused" ? "unknown" : "not-applied";
   }

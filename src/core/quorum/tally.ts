@@ -34,7 +34,7 @@ export class Tally {
   }
 
   /** Replicas that succeeded. */
-  get yes(): number {
+  get succeeded(): number {
     return this.#yes;
   }
 

@@ -47,6 +47,6 @@ export class WitnessQuorum {
   }
 
   get acked(): number {
-    return this.#tally.yes;
+    return this.#tally.succeeded;
   }
 }

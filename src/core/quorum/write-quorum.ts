@@ -46,7 +46,7 @@ export class WriteQuorum {
   }
 
   get acked(): number {
-    return this.#tally.yes;
+    return this.#tally.succeeded;
   }
 
   /**

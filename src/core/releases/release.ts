@@ -1,5 +1,5 @@
 /** The release assumed for a peer that sends no node info. */
-export const SILENT_RELEASE = "0.1.0";
+export const RELEASE_WITHOUT_NODE_INFO = "0.1.0";
 /** Peers on earlier releases are rejected. Their data directories remain readable. */
 export const PEER_RELEASE_MIN = "0.7.0";
 

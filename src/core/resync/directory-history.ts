@@ -34,7 +34,7 @@ export function updatedHistory(
   if (known === undefined) return directory;
   if (known.directoryId !== directory.directoryId) {
     // `succeeded` lists the ids of the directories that this one has replaced.
-    if (!resynchronising) return { ...directory, succeeded: idsOf(known) };
+    if (!resynchronising) return { ...directory, succeeded: directoryIdsOf(known) };
     const isUnchanged = directory.position === 0 || known.position === SUPERSEDED;
     return isUnchanged ? known : { ...known, position: SUPERSEDED };
   }
@@ -45,7 +45,10 @@ export function updatedHistory(
 }
 
 /** Ids of the directory and of those before it, the newest last. */
-export function idsOf({ directoryId, succeeded = [] }: RememberedDirectory): readonly string[] {
+export function directoryIdsOf({
+  directoryId,
+  succeeded = [],
+}: RememberedDirectory): readonly string[] {
   return withId(succeeded, directoryId);
 }
 

@@ -49,7 +49,7 @@ export function sourcesOf(copy: Copy): readonly NodeId[] {
  *
  * @param skippable previous replicas that have been down for so long that an inbound transfer goes on without them
  */
-export function areEnough(
+export function hasCopiedEnough(
   copied: ReadonlySet<NodeId>,
   copy: Copy,
   skippable: ReadonlySet<NodeId> = NOBODY,

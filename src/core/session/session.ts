@@ -147,12 +147,12 @@ export class Session {
     // Either the new version or what was seen before may have more stale replicas.
     const worst = Math.max(staleReplicas, this.replicasToRead(key) - 1);
     // The key's entry loses its timestamp, so the clock must cover it.
-    const advanced = this.at(this.timestampOf(key));
+    const advanced = this.advancedTo(this.timestampOf(key));
     return advanced.#withSeen({ ...NO_SINGLE_VERSION, key, staleReplicas: worst });
   }
 
   /** The session with its clock advanced to at least this reading. */
-  at(clock: HlcTimestamp): Session {
+  advancedTo(clock: HlcTimestamp): Session {
     return clock > this.state.clock ? new Session({ ...this.state, clock }) : this;
   }
 
@@ -184,7 +184,7 @@ export class Session {
       Math.max(staleReplicas, this.state.staleReplicas);
     const evicted = others.reduce((least, it) => (costOf(it) < costOf(least) ? it : least));
     return new Session({
-      clock: this.at(evicted.timestamp).state.clock,
+      clock: this.advancedTo(evicted.timestamp).state.clock,
       staleReplicas: Math.max(this.state.staleReplicas, evicted.staleReplicas),
       seen: [...others.filter((it) => it !== evicted), seen],
     });

@@ -40,7 +40,7 @@ export function reserveWriteOf(request: RequestedWrite): ReserveWrite | undefine
 }
 
 /** Classifies a record by its last write, so that replicas need no flag from the coordinator. */
-export function reserveWriteIn(record: KvRecord): ReserveWrite | undefined {
+export function reserveWriteOfRecord(record: KvRecord): ReserveWrite | undefined {
   // A transaction has locked the key and staged its next version, so that version is the write.
   if (record.mode === "strong" && record.intent?.kind === "pending" && record.intent.staged)
     return record.intent.staged.isDeleted ? "delete" : undefined;

@@ -75,7 +75,7 @@ export function hasNoValue({ versions }: KvRecord, clusterWatermark: HlcTimestam
  * removes the value: from a `siblings` record with {@link withoutExpired}, and from a `strong` record by proposing a
  * tombstone in a Paxos round.
  */
-export function hasExpired(record: KvRecord, clusterWatermark: HlcTimestamp): boolean {
+export function storesExpiredValue(record: KvRecord, clusterWatermark: HlcTimestamp): boolean {
   // An `lww` record has one version, so once that has expired, the whole record is collectable.
   if (record.mode === "lww") return false;
   return record.versions.some(

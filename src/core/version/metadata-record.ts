@@ -75,7 +75,7 @@ export class MetadataRecord {
   }
 
   /** Whether these bytes are the separately stored record, by size and checksum. Always false for a small record. */
-  isOf(bytes: Uint8Array): boolean {
+  describes(bytes: Uint8Array): boolean {
     if (this.#checksum === undefined || bytes.length !== this.recordBytes) return false;
     return equalBytes(checksumOf(bytes), this.#checksum);
   }

@@ -14,14 +14,14 @@ import type { WriteIdentity, WriteIdHash } from "./write-identity.ts";
  * and then a delayed attempt of X arrives: the record shows only B, so X would look new, and A would replace B. Two
  * rules keep the list usable as proof:
  *
- * - The oldest entries leave first. So the list is complete above {@link listedAfter}, and a replica can compute which
+ * - The oldest entries leave first. So the list is complete above {@link completeAbove}, and a replica can compute which
  *   entries a commit evicts ({@link evictionsOf}). It moves those into its write history, on disk, atomically with
  *   the record.
  * - In `lww` and `siblings` records, what is kept depends only on the set of writes: the newest RECENT_MAX of those
  *   within RECENT_MS of the newest. Merging thus stays commutative, associative and idempotent, and replicas converge
  *   on the same bytes. Entries are ordered as their bytes are.
  *
- * The record of a `strong` key (a register) is never merged, and its list grows by {@link appended} instead.
+ * The record of a `strong` key (a register) is never merged, and its list grows by {@link withNewestEntry} instead.
  * docs/design/017-write-ids.md has the whole protocol.
  */
 export type RecentWrites = Uint8Array;
@@ -101,7 +101,7 @@ export function withEntry(recent: RecentWrites, entry: RecentWrites): RecentWrit
  * @param entry newer than all others
  * @param agedUpTo no attempt of a write with this timestamp or an earlier one is accepted any more
  */
-export function appended(
+export function withNewestEntry(
   recent: RecentWrites,
   entry: RecentWrites,
   agedUpTo: HlcTimestamp,
@@ -140,7 +140,7 @@ export function hasRoomFor(recent: RecentWrites, writes: number): boolean {
 }
 
 /** No write above this timestamp has been evicted from the list, which must not be empty. */
-export function listedAfter(recent: RecentWrites): HlcTimestamp {
+export function completeAbove(recent: RecentWrites): HlcTimestamp {
   const last = recent.length - RECENT_ENTRY_BYTES;
   return (isFull(recent) ? timestampAt(recent, last) : oldestKept(recent)) as HlcTimestamp;
 }
@@ -205,7 +205,7 @@ export function findRecent(recent: RecentWrites, id: WriteIdHash): KnownWrite | 
  * Whether the write with exactly this timestamp, such as the one that an `If-Match` names, is listed. All later writes
  * then are too, because the oldest entries are evicted first.
  */
-export function remembersSince(recent: RecentWrites, timestamp: HlcTimestamp): boolean {
+export function listsWriteAt(recent: RecentWrites, timestamp: HlcTimestamp): boolean {
   for (let at = 0; at < recent.length; at += RECENT_ENTRY_BYTES) {
     if (timestampAt(recent, at) === timestamp) return true;
   }
@@ -217,7 +217,7 @@ export function remembersSince(recent: RecentWrites, timestamp: HlcTimestamp): b
  * by a single one whose clock was far ahead.
  */
 export function hasEvicted(recent: RecentWrites, timestamp: HlcTimestamp): boolean {
-  return recent.length > 0 && timestamp <= listedAfter(recent);
+  return recent.length > 0 && timestamp <= completeAbove(recent);
 }
 
 /**

@@ -90,18 +90,18 @@ export function digestOf(record: KvRecord | undefined): Digest {
  *
  * @param key the unvalidated storage key; the checksum covers it too
  */
-export function isSoundTombstone(key: Uint8Array, bytes: Uint8Array): boolean {
+export function isIntactTombstone(key: Uint8Array, bytes: Uint8Array): boolean {
   return isTombstone(bytes) && hasValidChecksum(key, bytes);
 }
 
 function verifyAndDecode(key: RecordKey, bytes: Uint8Array): KvRecord | DamagedRecord {
   return hasValidChecksum(key, bytes)
-    ? decodeSound(bytes)
+    ? decodeVerified(bytes)
     : { kind: "damaged", reason: "checksum" };
 }
 
 /** Decodes sound bytes: their checksum has been verified. @throws DecodeError */
-export function decodeSound(bytes: Uint8Array): KvRecord {
+export function decodeVerified(bytes: Uint8Array): KvRecord {
   const reader = new ByteReader(bytes, 0, bytes.length - CHECKSUM_BYTES);
   const format = reader.u8();
   const mode = reader.u8();

@@ -1,6 +1,6 @@
 import { clusterConfigJson } from "../../core/layout/config-json.ts";
 import {
-  isLater,
+  isHigherBallot,
   parseAccepted,
   parseBallot,
   type AcceptedConfig,
@@ -34,7 +34,7 @@ interface AcceptorState {
 }
 
 interface BallotsModules {
-  readonly coordinators: Pick<Coordinators, "quietMs">;
+  readonly coordinators: Pick<Coordinators, "previousLeaseAgeMs">;
   readonly configManager: Pick<ConfigManager, "adopt" | "current" | "stored">;
   readonly membership: {
     readonly propagation: Pick<ConfigurationPropagation, "previousLeaseAgesMs">;
@@ -92,7 +92,7 @@ export class Ballots {
     // Nodes may use the previous configuration until their leases on it expire. So that the proposer can wait for
     // that, report how long ago this voter last renewed each member's lease, and any coordinator-only node's. The
     // latter is Infinity if none of them can still use it.
-    const coordinatorsQuietMs = coordinators.quietMs;
+    const coordinatorsQuietMs = coordinators.previousLeaseAgeMs;
     return this.#response({
       granted,
       quietMs: membership.propagation.previousLeaseAgesMs(),
@@ -152,7 +152,7 @@ export class Ballots {
 
 /** A promise needs a ballot above the promised one. An accept may also have that ballot itself. */
 function isPreempted({ ask, ballot }: BallotRequest, promised: ConfigBallot): boolean {
-  return ask === "promise" ? !isLater(ballot, promised) : isLater(promised, ballot);
+  return ask === "promise" ? !isHigherBallot(ballot, promised) : isHigherBallot(promised, ballot);
 }
 
 /**

@@ -5,7 +5,7 @@ import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { changedConfig, type ConfigChange } from "../../core/layout/config-change.ts";
 import { clusterConfigText } from "../../core/layout/config-json.ts";
-import { canSucceed } from "../../core/layout/finalisation.ts";
+import { keepsFinalisation } from "../../core/layout/finalisation.ts";
 import { adoptRequest, type ConfigQuery } from "../../core/messages/cluster-config.ts";
 import { finalisationBlocker, type MemberReleaseInfo } from "../../core/layout/member-releases.ts";
 import { FEATURES } from "../../core/releases/features.ts";
@@ -132,7 +132,7 @@ export class ConfigChanges {
    * voters, that is the sequencer. With voters, there is no sequencer despite the name: the next member takes over
    * while the first is down, and it is harmless if two propose at once.
    */
-  get isSequencer(): boolean {
+  get drivesAutomaticChanges(): boolean {
     const { configManager, isResponding, self } = this.#modules;
     const { layout, voters } = configManager.current;
     if (voters === undefined) return this.#layoutSequencer === self;
@@ -166,7 +166,7 @@ export class ConfigChanges {
     // The rest is the protocol for a cluster without voters: read from all members, then write to all.
     const change = this.#withVoters(requested);
     // The previous change may have made another member the sequencer.
-    if (!this.isSequencer) {
+    if (!this.drivesAutomaticChanges) {
       const detail = `${this.#layoutSequencer} now orders configuration changes, not ${this.#modules.self}; retry the change`;
       throw new KvError("members-missing", detail);
     }
@@ -297,7 +297,7 @@ function confirmationOf(
 function isNewer(a: ClusterConfig, b: ClusterConfig): boolean {
   if (a.version !== b.version) return a.version > b.version;
   // True if replacing `a` with `b` would undo the finalisation of `a`.
-  return !canSucceed(b, a);
+  return !keepsFinalisation(b, a);
 }
 
 function isSame(a: ClusterConfig, b: ClusterConfig): boolean {

@@ -1,7 +1,7 @@
 import { KvError, type Outcome } from "../../core/errors.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { canSucceed } from "../../core/layout/finalisation.ts";
+import { keepsFinalisation } from "../../core/layout/finalisation.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Membership } from "../membership/membership.ts";
@@ -233,7 +233,7 @@ export class ConfigManager {
   async #store(clusterConfig: ClusterConfig): Promise<void> {
     if (clusterConfig.version <= this.current.version) return;
     // A successor must keep this cluster's identity, and must not undo the finalisation of an upgrade.
-    if (!canSucceed(clusterConfig, this.current)) {
+    if (!keepsFinalisation(clusterConfig, this.current)) {
       throw new KvError(
         "change-unknown",
         "this member belongs to a different cluster, which is already finalised",
@@ -267,7 +267,7 @@ export class ConfigManager {
       const response = await client.send(peer, { ask: "get" }, clock.now() + CATCH_UP_MS_MAX);
       if (response.kind !== "ok") return;
       const fetched = response.value;
-      if (fetched.version > this.current.version && !canSucceed(fetched, this.current)) {
+      if (fetched.version > this.current.version && !keepsFinalisation(fetched, this.current)) {
         this.#ignorePeerOfOtherCluster(peer);
         return;
       }

@@ -3,7 +3,7 @@ import { IDENTITY_BYTES } from "../../core/ids.ts";
 import { FORMAT_RELEASE } from "../../core/releases/features.ts";
 import { finaliseChange, isFinal } from "../../core/layout/finalisation.ts";
 import {
-  finalAtMs,
+  autoFinaliseAtMs,
   finalisationBlocker,
   type MemberReleaseInfo,
 } from "../../core/layout/member-releases.ts";
@@ -24,7 +24,7 @@ export interface FinaliserOptions {
 }
 
 interface FinaliserModules {
-  readonly changes: Pick<ConfigChanges, "change" | "isSequencer">;
+  readonly changes: Pick<ConfigChanges, "change" | "drivesAutomaticChanges">;
   readonly clock: Clock;
   readonly configManager: Pick<ConfigManager, "current" | "isBehind">;
   /** Whether this node's clock agrees with the other members' clocks. */
@@ -53,7 +53,7 @@ export class Finaliser extends Worker {
 
   get view(): UpgradeView {
     const releases = this.#modules.releases();
-    return { releases, finalAtMs: finalAtMs(releases, this.#options) };
+    return { releases, finalAtMs: autoFinaliseAtMs(releases, this.#options) };
   }
 
   async #check(): Promise<void> {
@@ -71,12 +71,12 @@ export class Finaliser extends Worker {
     if (isBehind) return undefined;
     const memberReleases = releases();
     // Only the member that sequences configuration changes proposes this one.
-    if (!changes.isSequencer) return undefined;
+    if (!changes.drivesAutomaticChanges) return undefined;
     // Every member must be connected and run `FORMAT_RELEASE`, this build's release without its patch number, or a
     // later one. No rebalance may be in progress.
     if (finalisationBlocker(FORMAT_RELEASE, current, memberReleases) !== undefined)
       return undefined;
-    const atMs = finalAtMs(memberReleases, this.#options);
+    const atMs = autoFinaliseAtMs(memberReleases, this.#options);
     // Finalisation is left to an operator, or it is not known since when a member has run the release.
     if (atMs === undefined) return undefined;
     // Time 0 means a new cluster, which has no earlier release to roll back to.

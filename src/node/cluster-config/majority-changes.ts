@@ -7,7 +7,7 @@ import { clusterConfigJson } from "../../core/layout/config-json.ts";
 import { isVoter, votesNeeded } from "../../core/layout/voters.ts";
 import { readClusterConfig } from "../../core/messages/cluster-config.ts";
 import {
-  isLater,
+  isHigherBallot,
   type AcceptedConfig,
   type ConfigBallot,
   type ConfigVote,
@@ -387,7 +387,7 @@ function latestAccepted({ responses }: Votes): AcceptedConfig | undefined {
   const proposals = votes.flatMap((vote) => (vote.granted ? (vote.accepted ?? []) : []));
   let latest: AcceptedConfig | undefined;
   for (const proposal of proposals)
-    if (latest === undefined || isLater(proposal.ballot, latest.ballot)) latest = proposal;
+    if (latest === undefined || isHigherBallot(proposal.ballot, latest.ballot)) latest = proposal;
   return latest;
 }
 

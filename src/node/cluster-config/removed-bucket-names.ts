@@ -25,7 +25,7 @@ interface PurgeQueryModules extends PeerRequestModules {
 }
 
 interface RemovedBucketNamesModules extends PurgeQueryModules {
-  readonly changes: Pick<ConfigChanges, "enqueue" | "isSequencer">;
+  readonly changes: Pick<ConfigChanges, "enqueue" | "drivesAutomaticChanges">;
   readonly telemetry: Telemetry;
 }
 
@@ -64,7 +64,7 @@ export class RemovedBucketNames extends Worker {
     const { changes, clock, clusterConfig } = this.#modules;
     const { removals } = clusterConfig();
     if (removals === undefined || removals.reserved.size === 0) return undefined;
-    if (!changes.isSequencer) return POLL_MS_MAX;
+    if (!changes.drivesAutomaticChanges) return POLL_MS_MAX;
     // Removals are numbered, and each member reports up to which number it has purged. An unreachable one counts as 0.
     const upTo = Math.min(...(await queryMembers(this.#modules)).map((state) => state.upTo));
     if (upTo > removals.released && !this.isStopped)

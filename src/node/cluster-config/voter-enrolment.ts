@@ -16,7 +16,7 @@ const RETRY_MS = 1_000;
 
 interface VoterEnrolmentModules {
   readonly self: NodeId;
-  readonly changes: Pick<ConfigChanges, "enqueue" | "isSequencer">;
+  readonly changes: Pick<ConfigChanges, "enqueue" | "drivesAutomaticChanges">;
   readonly clock: Clock;
   readonly configManager: Pick<ConfigManager, "current" | "isBehind">;
   readonly membership: Pick<Membership, "addressOf" | "nodeInfoOf">;
@@ -67,7 +67,7 @@ export class VoterEnrolment extends Worker {
     if (shouldVote && voters.get(self) !== directoryId) {
       return { kind: "introduce", id: self, directory: directoryId, claims, address: undefined };
     }
-    if (!changes.isSequencer) return undefined;
+    if (!changes.drivesAutomaticChanges) return undefined;
     // `votedSince` is the version that introduced voters. It stays set until `settle` records that all members have it.
     if (votedSince !== undefined) return { kind: "settle" };
     const id = nextToRetire(configManager.current, isUp);

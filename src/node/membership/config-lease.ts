@@ -157,7 +157,7 @@ export class ConfigLease {
     if (everyChangeNeedsThisNode) return FOREVER;
     const needed = this.#quorumOf(voters) - (isVoting ? 1 : 0);
     const confirmed = this.#otherVoters(voters)
-      .flatMap((member) => member.confirmed ?? [])
+      .flatMap((member) => member.leaseConfirmedAt ?? [])
       .toSorted((a, b) => b.at - a.at)
       .slice(0, needed);
     // If this node's own vote is enough, no confirmation is needed, and the lease runs from now.

@@ -174,7 +174,7 @@ export class Coordinators {
    * @returns whether the response may include the configuration version. That extends a lease, so it is allowed only
    * once the marker is on disk: after a restart, it shows that such leases may still be valid.
    */
-  recordRequest(heartbeat: CoordinatorHeartbeatMessage): boolean {
+  recordHeartbeat(heartbeat: CoordinatorHeartbeatMessage): boolean {
     const { configVersion, from, isLeaving, oldestEpoch = 0 } = heartbeat;
     if (isLeaving) {
       this.#leaseHolders.delete(from);
@@ -219,7 +219,7 @@ export class Coordinators {
    * How long ago this node last confirmed an earlier configuration to a node that may still use it; else Infinity. The
    * proposer of a configuration change computes from it when those leases expire.
    */
-  get quietMs(): number {
+  get previousLeaseAgeMs(): number {
     const now = this.#modules.clock.now();
     // An unknown lease from before the restart counts as confirmed at the start.
     const openMs = now - this.#openedAt;
@@ -232,7 +232,7 @@ export class Coordinators {
 
   /** Some coordinator-only node may still hold a lease on an earlier configuration that this node confirmed. */
   get areLagging(): boolean {
-    return this.quietMs < LEASE_EXPIRY_MS;
+    return this.previousLeaseAgeMs < LEASE_EXPIRY_MS;
   }
 
   /** The layouts that the operations of coordinator-only nodes may still use. */

@@ -111,7 +111,7 @@ export class Heartbeats {
   respond(heartbeat: Heartbeat): HeartbeatResponse {
     const { membership, onHeartbeatRequest } = this.#modules;
     onHeartbeatRequest(heartbeat);
-    membership.recordRequest(heartbeat.from);
+    membership.recordInboundHeartbeat(heartbeat.from);
     if (this.#stopping !== undefined) countHeartbeat(heartbeat.from, this.#stopping);
     const ownState = this.ownState();
     // Version 0 means that this node does not know yet whether its configuration is current. That extends no lease.

@@ -63,7 +63,7 @@ export class KnownMember {
   /** Since when the failure detector has found the peer slow or unresponsive; undefined if it responds promptly. */
   suspectSince: number | undefined;
   /** For this node's lease: when it sent the last heartbeat whose response showed no newer configuration. */
-  confirmed: DualClockTime | undefined;
+  leaseConfirmedAt: DualClockTime | undefined;
   /** When the peer first reported its present version. Its grants for older versions expire a lease time later. */
   versionSeenAt: Instant = 0;
   /** For the peer's lease: when this node last extended it, by reporting its configuration version. */
@@ -132,7 +132,7 @@ export class KnownMember {
     // The peer knows no newer configuration, which extends this node's lease. A peer reports version 0 while it does
     // not know whether its own is current.
     if (configVersion > 0 && configVersion <= version) {
-      this.confirmed = { at: sentAt, wallMs: sentWallMs };
+      this.leaseConfirmedAt = { at: sentAt, wallMs: sentWallMs };
     }
     if (configVersion !== this.response?.configVersion) this.versionSeenAt = respondedAt;
     const before = this.response?.directory;

@@ -118,12 +118,12 @@ export class Membership {
   }
 
   /** Called when a new connection to the peer has been established. */
-  connected(peer: NodeId): void {
+  onConnected(peer: NodeId): void {
     this.#members.get(peer)?.connected();
   }
 
   /** Called when the peer has sent a heartbeat. */
-  recordRequest(peer: NodeId): void {
+  recordInboundHeartbeat(peer: NodeId): void {
     this.#members.get(peer)?.recordRequest();
   }
 
@@ -153,7 +153,7 @@ export class Membership {
   }
 
   /** Called when the peer has announced its shutdown. Other replicas are preferred from then on. */
-  stopping(peer: NodeId): void {
+  onPeerStopping(peer: NodeId): void {
     const member = this.#members.get(peer);
     if (member !== undefined) member.isStopping = true;
   }
@@ -209,7 +209,7 @@ export class Membership {
   }
 
   /** Translates an instant of this node's monotonic clock to the peer's, erring on the early side. */
-  readingBefore(peer: NodeId, instant: number): number | undefined {
+  toPeerClock(peer: NodeId, instant: number): number | undefined {
     return this.#members.get(peer)?.readingBefore(instant);
   }
 

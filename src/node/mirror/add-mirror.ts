@@ -7,7 +7,7 @@ import type { BucketName, Key } from "../../core/ids.ts";
 import { liveVersions } from "../../core/mirror/differences.ts";
 import { isWritable, mirrorOf, mirrorRefused, type Mirror } from "../../core/mirror/mirror.ts";
 import {
-  isOrigin,
+  recognisesPeer,
   isPairedElsewhere,
   readdedText,
   reseedAdvice,
@@ -156,7 +156,7 @@ export async function checkOrigin(
   { local, peer }: { readonly local: Mirror; readonly peer: Mirror },
   { localSite }: Pick<MirrorModules, "localSite">,
 ): Promise<void> {
-  if (isOrigin(local, peer)) return;
+  if (recognisesPeer(local, peer)) return;
   // An unrelated peer is harmless if no member has a record of the bucket.
   if ((await localSite.barrier(bucket, local, "check")).isEmpty !== true)
     throw mirrorRefused(unrelatedPeerText(bucket, local));
@@ -248,7 +248,8 @@ export async function writablePeer(
   if (!isWritable(peer)) {
     const promote = `. If its source is lost, run 'kv mirror promote ${bucket} --force --yes' there first`;
     // Advise a promotion only if the peer is a complete copy of some third site, and not paired with this one.
-    const isCopy = peer.role === "target" && peer.phase === "active" && !isOrigin(local, peer);
+    const isCopy =
+      peer.role === "target" && peer.phase === "active" && !recognisesPeer(local, peer);
     throw mirrorRefused(
       `the peer is not a writable source (it is ${peer.role}, ${peer.phase}), so this site cannot be copied from it${isCopy ? promote : ""}`,
     );

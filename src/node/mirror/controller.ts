@@ -167,7 +167,11 @@ export class Controller {
       case "accept":
         if (!(await this.#mergeFrom(local, peer.mirror))) return local;
         // The current timestamp, from a majority of the members, starts the inbound fence of a two-way site.
-        return acceptPeer(local, peer, (await localSite.quorum(local, { bucket })).timestamp);
+        return acceptPeer(
+          local,
+          peer,
+          (await localSite.queryMajority(local, { bucket })).timestamp,
+        );
       case "clear":
         // The last argument is `keepsOldCopy`: the bucket has records, which `#clear` must purge.
         return startClearing(local, peer, !(await localSite.isEmpty(bucket, local, "check")));
@@ -290,7 +294,7 @@ export class Controller {
       if (scanned.mirror.id !== peer.id || scanned.mirror.revision !== peer.revision) return false;
       // Read before the local keys, so that every client write that the comparison misses is above `summary.fence`, the
       // write fence.
-      const summary = await localSite.quorum(local, { bucket });
+      const summary = await localSite.queryMajority(local, { bucket });
       // Reads the local records of the same key range.
       const page = await peerSite.compare(bucket, local, this.#merge.after, scanned);
       if (localSite.mirror(bucket).revision !== local.revision) return false;

@@ -2,7 +2,7 @@ import { majority } from "../../core/buckets/bucket.ts";
 import { EMPTY_BYTES, utf8 } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import type { BucketName, NodeId } from "../../core/ids.ts";
-import { stamped, type MirrorChange } from "../../core/layout/bucket-change.ts";
+import { withGenerationStamp, type MirrorChange } from "../../core/layout/bucket-change.ts";
 import { isFinal } from "../../core/layout/finalisation.ts";
 import type { Report } from "../../core/messages/report.ts";
 import { newestCheckpoint, type Checkpoint } from "../../core/mirror/checkpoint.ts";
@@ -93,7 +93,7 @@ export class LocalSite {
       const dated = withPromotionTime({ expected, next }, clock);
       const change = { kind: "mirror", ...rest, expected, next: dated } as const;
       // `stamped` adds the bucket's generation, so a delayed change cannot apply to a later bucket of the same name.
-      return stamped(change, clusterConfig(), clock.wallMs());
+      return withGenerationStamp(change, clusterConfig(), clock.wallMs());
     });
     if (changes.length === 0) return;
     if (isFinal(clusterConfig(), FEATURES["site-promotions"].since))
@@ -109,11 +109,12 @@ export class LocalSite {
 
   /** The checkpoint in this member's memory, or else the newest of a majority. */
   async checkpoint(bucket: BucketName, mirror: Mirror): Promise<Checkpoint> {
-    return (this.cached(bucket, mirror) ?? (await this.quorum(mirror, { bucket }))).checkpoint;
+    return (this.cached(bucket, mirror) ?? (await this.queryMajority(mirror, { bucket })))
+      .checkpoint;
   }
 
   /** Sends the request to all members, and waits for a majority. @throws KvError `members-missing` */
-  async quorum(mirror: Mirror, request: MemberRequest): Promise<SiteSummary> {
+  async queryMajority(mirror: Mirror, request: MemberRequest): Promise<SiteSummary> {
     const { length } = this.#modules.clusterConfig().layout.members;
     return summaryOf(mirror, await this.#query(request, majority(length)));
   }

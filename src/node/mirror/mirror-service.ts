@@ -161,7 +161,7 @@ export class MirrorService implements Mirrors {
     const { checkpoint, report, timestamp } =
       afterBarrier ??
       localSite.cached(bucket, mirror) ??
-      (await localSite.quorum(mirror, { bucket }));
+      (await localSite.queryMajority(mirror, { bucket }));
     const wallMs = clock.wallMs();
     let page = await this.#page(bucket, mirror, request, afterBarrier !== undefined);
     const { id, revision } = localSite.mirror(bucket);
@@ -277,7 +277,7 @@ export class MirrorService implements Mirrors {
   }
 
   async #status(bucket: BucketName, mirror: Mirror): Promise<MirrorStatus> {
-    const summary = await this.#modules.localSite.quorum(mirror, { bucket });
+    const summary = await this.#modules.localSite.queryMajority(mirror, { bucket });
     return statusOf(bucket, mirror, summary, this.#modules);
   }
 

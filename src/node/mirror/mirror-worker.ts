@@ -152,7 +152,7 @@ export class MirrorWorker {
       this.#modules.checkClock();
       // A new worker continues from its predecessor's checkpoint, which a majority has stored.
       if (!this.#hasCheckpoint)
-        member.remember(bucket, (await localSite.quorum(local, { bucket })).checkpoint);
+        member.remember(bucket, (await localSite.queryMajority(local, { bucket })).checkpoint);
       this.#hasCheckpoint = true;
       const requestedMs = clock.wallMs();
       const response = await peerSite.request(bucket, local);
@@ -273,7 +273,7 @@ export class MirrorWorker {
     };
     const checkpoint = newestCheckpoint(local, [member.state(bucket).checkpoint]);
     // One exchange stores this member's checkpoint on a majority, and fetches any newer one from another worker.
-    const summary = await localSite.quorum(local, { bucket, checkpoint, report });
+    const summary = await localSite.queryMajority(local, { bucket, checkpoint, report });
     member.remember(bucket, summary.checkpoint);
     return TICK_MS;
   }

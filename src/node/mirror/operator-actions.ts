@@ -57,7 +57,7 @@ export async function removeMirror(bucket: BucketName, modules: MirrorModules): 
   const local = localSite.mirror(bucket);
   if (isPurging(local))
     throw mirrorRefused("the old copy is being deleted; retry when that has finished");
-  const { checkpoint } = await localSite.quorum(local, { bucket });
+  const { checkpoint } = await localSite.queryMajority(local, { bucket });
   // A target becomes writable, as in a forced promotion. Its writes must then get timestamps above the source's.
   const timestampFloor =
     local.role === "target"

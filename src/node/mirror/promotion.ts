@@ -87,7 +87,7 @@ export async function forcePromotion(
   const updates = await checkAll(buckets, async (name) => {
     const local = localSite.mirror(name);
     if (!needsPromotion(local)) return undefined;
-    const { checkpoint } = await localSite.quorum(local, { bucket: name });
+    const { checkpoint } = await localSite.queryMajority(local, { bucket: name });
     const next = promoteByForce(
       local,
       checkpoint,
@@ -144,7 +144,7 @@ async function checkCaughtUp(
   local: Mirror,
   { clock, clockOffsetMaxMs, localSite, peerSite }: MirrorModules,
 ): Promise<void> {
-  const { checkpoint } = await localSite.quorum(local, { bucket });
+  const { checkpoint } = await localSite.queryMajority(local, { bucket });
   const { mirror: source, clockOffset } = await peerSite.request(bucket, local);
   if (!canReplicate(source, local)) {
     const why =

@@ -95,7 +95,7 @@ export class Puller {
     const { clock, localSite, member } = this.#modules;
     const begun = clock.now();
     if (this.#position === undefined) {
-      const { checkpoint } = await localSite.quorum(this.#mirror, { bucket: this.#bucket });
+      const { checkpoint } = await localSite.queryMajority(this.#mirror, { bucket: this.#bucket });
       member.remember(this.#bucket, checkpoint);
       this.#position = checkpoint;
     }
@@ -188,7 +188,7 @@ export class Puller {
       const checkpoint = member.updateCheckpoint(bucket, mirror, ({ ceiling }) => ({
         ceiling: highest(ceiling, newest + margin),
       }));
-      await localSite.quorum(mirror, { bucket, checkpoint });
+      await localSite.queryMajority(mirror, { bucket, checkpoint });
       this.#storedCeiling = checkpoint.ceiling;
     }
     await writer.write(records, { bucket, mirror, origin: "peer", page });
@@ -218,7 +218,7 @@ export class Puller {
       page.mirror.phase === "demoting" &&
       page.mirror.peerRevision === mirror.revision;
     if (mirror.phase !== "copying" && !isDrained) return;
-    await localSite.quorum(mirror, { bucket, checkpoint });
+    await localSite.queryMajority(mirror, { bucket, checkpoint });
     // This site may soon send to the peer. Everything in its log so far came from the peer, which can start after that.
     const cursor = await feed.end(bucket);
     const local = localSite.mirror(bucket);
@@ -261,6 +261,6 @@ export class Puller {
     // `updates` has only the buckets that are drained. Without `promotion`, this bucket is promoted alone.
     if (updates.length === (this.#mirror.promotion?.size ?? 1)) return localSite.changeAll(updates);
     // Other buckets are not ready. Send this checkpoint to the members, where the workers of those buckets will see it.
-    await localSite.quorum(this.#mirror, { bucket: this.#bucket, checkpoint });
+    await localSite.queryMajority(this.#mirror, { bucket: this.#bucket, checkpoint });
   }
 }

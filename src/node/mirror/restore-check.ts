@@ -85,7 +85,7 @@ export class RestoreCheck {
     const { localSite, member } = this.#modules;
     const bucket = this.#bucket;
     const checkpoint = member.updateCheckpoint(bucket, local, () => ({ mark }));
-    await localSite.quorum(local, { bucket, checkpoint });
+    await localSite.queryMajority(local, { bucket, checkpoint });
     member.updateCheckpoint(bucket, local, () => ({ storedMark: mark }));
   }
 

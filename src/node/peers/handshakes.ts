@@ -4,8 +4,8 @@ import { isFinal } from "../../core/layout/finalisation.ts";
 import type { MemberReleaseInfo } from "../../core/layout/member-releases.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { NodeId } from "../../core/ids.ts";
-import { refusalOfPeer, removalOf } from "../../core/membership/peer-rejection.ts";
-import { idsOf } from "../../core/resync/directory-history.ts";
+import { refusalOfPeer, refusalOfRemovedPeer } from "../../core/membership/peer-rejection.ts";
+import { directoryIdsOf } from "../../core/resync/directory-history.ts";
 import type { ConfigManager } from "../cluster-config/config-manager.ts";
 import type { Resync } from "../resync/resync.ts";
 import type { Store } from "../store/store.ts";
@@ -44,7 +44,7 @@ export class Handshakes {
       release: VERSION,
       features: Object.keys(FEATURES),
       // When an earlier release last used this data directory.
-      since: directory.since,
+      since: directory.releaseSinceMs,
       // The cluster's identity. It has none until it is finalised, which ends the option of a downgrade.
       identity: configManager.current.finalisation?.identity,
       directoryId: directory.state.directoryId,
@@ -82,7 +82,7 @@ export class Handshakes {
     const { configManager, membership } = this.#modules;
     const { layout } = configManager.current;
     const isLeaving = membership.has(peer) && !layout.members.some(({ id }) => id === peer);
-    return isLeaving ? undefined : removalOf(configManager.current, { peer, nodeInfo });
+    return isLeaving ? undefined : refusalOfRemovedPeer(configManager.current, { peer, nodeInfo });
   }
 
   /** The release that each member runs, as far as this node is connected to it. */
@@ -102,6 +102,6 @@ export class Handshakes {
     // clusters, and reject each other. So a node that has lost its configuration reports none: it must be able to
     // connect to any member and adopt that member's configuration.
     const known = configManager.hasClusterConfig ? resync.remembered(peer) : undefined;
-    return known && idsOf(known);
+    return known && directoryIdsOf(known);
   }
 }

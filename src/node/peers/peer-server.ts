@@ -2,7 +2,7 @@ import type { ReplicaResponse, Refusal, OnResponse } from "../../core/response.t
 import { DecodeError, NewerFormatError, type ByteWriter } from "../../core/encoding/codec.ts";
 import { isKnownTo, type NodeInfo } from "../../core/releases/features.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import { areCompatible, isFarFrom } from "../../core/layout/layout.ts";
+import { areCompatible, areOverOneEpochApart } from "../../core/layout/layout.ts";
 import { LogRateLimiter } from "../../core/limits/log-rate-limiter.ts";
 import { encodeFailure } from "../../core/messages/response.ts";
 import {
@@ -102,7 +102,7 @@ export class PeerServer {
     // - Not compatible: equal numbers with different hashes, because they were started with different peer lists.
     // - Far: the numbers differ by more than 1. Only a majority of `voters` can leave a node that far behind, and the
     //   requests with which it catches up (`isServedInAnyEpoch`) are exempt.
-    const isFar = voters !== undefined && isFarFrom(epoch, layout.epoch);
+    const isFar = voters !== undefined && areOverOneEpochApart(epoch, layout.epoch);
     if (!areCompatible(epoch, layout.epoch) || (isFar && !isServedInAnyEpoch)) {
       return "epoch-mismatch";
     }

@@ -182,7 +182,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
    */
   #onPeerClock(request: SequencerRequest): SequencerRequest {
     if (request.sentAfter === undefined) return request;
-    const sentAfter = this.#modules.membership.readingBefore(this.#node, request.sentAfter);
+    const sentAfter = this.#modules.membership.toPeerClock(this.#node, request.sentAfter);
     return { ...request, sentAfter };
   }
 
@@ -205,7 +205,7 @@ export class RemoteReplica implements PeerHandler, Sequencer {
   #watchingForShutdown<T>(onResponse: OnResponse<T>): OnResponse<T> {
     return (response) => {
       if (response.kind === "refused" && response.reason === "stopping") {
-        this.#modules.membership.stopping(this.#node);
+        this.#modules.membership.onPeerStopping(this.#node);
       }
       onResponse(response);
     };

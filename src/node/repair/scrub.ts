@@ -12,7 +12,7 @@ import {
   type RecordKey,
   type PlacedBucket,
 } from "../../core/record-key.ts";
-import { hasExpired, isCollectable } from "../../core/version/gc-eligibility.ts";
+import { storesExpiredValue, isCollectable } from "../../core/version/gc-eligibility.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import type { ClientLoad } from "../background/client-load.ts";
 import { Pacer } from "../background/pacer.ts";
@@ -418,7 +418,7 @@ export class Scrub extends Worker {
     const hasChangeFeed = clusterConfig().buckets.get(bucket)?.changesSince !== undefined;
     if (first.mode === "siblings" && !hasChangeFeed && isCollectable(first, watermark))
       return "alike";
-    return hasExpired(first, clusterWatermark) ? "expired" : "alike";
+    return storesExpiredValue(first, clusterWatermark) ? "expired" : "alike";
   }
 
   #request(

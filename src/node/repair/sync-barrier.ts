@@ -28,7 +28,7 @@ interface SyncBarrierModules {
 }
 
 /** The members' data directories at the start of a segment of the scrub. */
-export interface Opening {
+export interface SegmentStart {
   /** The layout and all directory ids, as text. If it changes, the scrub's pass starts again. */
   readonly scope: string;
   /** Identifies each member's current run, the time from one start of its process to the next. */
@@ -67,7 +67,7 @@ export class SyncBarrier {
   }
 
   /** Changes nothing, so `close` calls it too. @returns undefined while a member is down or needs a resync */
-  open(): Opening | undefined {
+  open(): SegmentStart | undefined {
     const { clusterConfig, membership, resync, self, store } = this.#modules;
     const { layout } = clusterConfig();
     if (!resync.isFullyInSync) return undefined;
@@ -83,7 +83,7 @@ export class SyncBarrier {
   }
 
   /** @returns whether the segment since `open` counts */
-  async close({ runs, scope }: Opening, worker: Worker): Promise<boolean> {
+  async close({ runs, scope }: SegmentStart, worker: Worker): Promise<boolean> {
     const flushes = this.#isFinal ? [...runs].map((run) => this.#flushMember(...run, worker)) : [];
     const isFlushed = (await Promise.all(flushes)).every(Boolean);
     return isFlushed && this.open()?.scope === scope;

@@ -71,7 +71,7 @@ export class TreeBuilder extends Worker {
   override start(): void {
     const { trees } = this.#modules.store;
     trees.watch(() => this.wake(START_AFTER_MS));
-    if (trees.unbuilt.length > 0) this.wake(START_AFTER_MS);
+    if (trees.partitionsToRebuild.length > 0) this.wake(START_AFTER_MS);
   }
 
   /** @returns the delay before the next run; `Infinity` waits for `wake` */
@@ -82,7 +82,7 @@ export class TreeBuilder extends Worker {
       this.#hasRebuilt = false;
     });
     if (!isComplete) await this.pause(RETRY_MS);
-    return store.trees.unbuilt.length > 0 ? START_AFTER_MS : Infinity;
+    return store.trees.partitionsToRebuild.length > 0 ? START_AFTER_MS : Infinity;
   }
 
   /**
@@ -94,7 +94,7 @@ export class TreeBuilder extends Worker {
     const { commits, space, trees } = store;
     let isComplete = true;
     const begun = clock.now();
-    for (const partition of trees.unbuilt) {
+    for (const partition of trees.partitionsToRebuild) {
       if (this.isStopped || !space.admits("repair")) return false;
       // `unbuilt` lists the partitions of both cases. A stale one has no trees.
       const isStale = trees.of(partition) === undefined;

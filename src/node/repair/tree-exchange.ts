@@ -142,7 +142,7 @@ export class TreeExchange extends Worker {
   }
 
   /** Schedules a round, because this node may have missed writes. */
-  onMissed(): void {
+  requestUrgentRound(): void {
     this.#urgency = "requested";
     this.#retryMs = SETTLE_MS;
     if (this.#isEnabled) this.wake(SETTLE_MS);
@@ -154,7 +154,7 @@ export class TreeExchange extends Worker {
    */
   onRebuilt(): void {
     if (!this.#isEnabled || this.isStopped) return;
-    this.onMissed();
+    this.requestUrgentRound();
     for (const peer of this.#others()) {
       if (this.#modules.replicas.isConnected(peer)) void this.notifyBehind(peer);
     }
@@ -164,7 +164,7 @@ export class TreeExchange extends Worker {
   onConfigChanged(): void {
     if (!this.#awaitsRebalance || this.#isGainingPartitions()) return;
     this.#awaitsRebalance = false;
-    this.onMissed();
+    this.requestUrgentRound();
   }
 
   /** Starts a round now, or after the running one. @returns its number */
@@ -185,7 +185,7 @@ export class TreeExchange extends Worker {
   async respond(request: TreeRequest): Promise<ReplicaResponse<TreeResponse>> {
     if (this.isStopped) return { kind: "refused", reason: "stopping" };
     if (request.kind === "behind") {
-      this.onMissed();
+      this.requestUrgentRound();
       // `notifyBehind` ignores the reason for a refusal, so `resynchronising` stands for any obstacle to pulling. The
       // successful response is `{ kind: "behind" }`, the same as the request.
       const canPull =

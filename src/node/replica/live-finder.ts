@@ -13,7 +13,7 @@ import {
   MetadataRecord,
   valueBytesOf,
 } from "../../core/version/metadata-record.ts";
-import { isSoundTombstone, type KvRecord } from "../../core/version/record.ts";
+import { isIntactTombstone, type KvRecord } from "../../core/version/record.ts";
 import { isLive } from "../../core/version/view.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { MetadataStorage, ScanRange, StoragePage } from "../../ports/storage.ts";
@@ -222,7 +222,7 @@ export class LiveFinder {
     const live: PageEntry<KvRecord>[] = [];
     for (const { key, value } of entries) {
       // Skips an `lww` tombstone with a valid checksum without decoding it, because there may be very many.
-      if (isSoundTombstone(key, value)) {
+      if (isIntactTombstone(key, value)) {
         dead.passDead(key, NO_TIMESTAMP);
         continue;
       }

@@ -87,7 +87,7 @@ export class LogReader {
     // watermark, or `#coveredPartitions` would exclude the copied partitions from the subscriber's next request.
     let watermark = changeLog.watermarkOf(request.bucket, clusterWatermark());
     for (let partition = 0; partition < PARTITION_COUNT; partition++) {
-      const copiedTo = changeLog.copiedTo(partition, request.bucket);
+      const copiedTo = changeLog.unloggedUpTo(partition, request.bucket);
       if (copiedTo > watermark) watermark = copiedTo;
     }
     // `counts` has the partitions for which this response counts towards the coordinator's quorum.
@@ -112,7 +112,7 @@ export class LogReader {
     for (let partition = 0; partition < PARTITION_COUNT; partition++) {
       if (!isInSync(partition)) continue;
       // A subscriber that starts at the end gets the existing keys from a snapshot, not from the log.
-      if (position === "end" || changeLog.copiedTo(partition, bucket) <= fence)
+      if (position === "end" || changeLog.unloggedUpTo(partition, bucket) <= fence)
         covered.add(partition);
     }
     return covered;
@@ -128,7 +128,7 @@ export class LogReader {
     if (position === "end") return changeLog.endOf(logged);
     const isKnown =
       position?.directory === directory.state.directoryId &&
-      changeLog.isKnown(logged, position.number);
+      changeLog.canResumeFrom(logged, position.number);
     return isKnown ? position.number : changeLog.resumeAfter(logged, fence);
   }
 

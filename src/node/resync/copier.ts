@@ -4,7 +4,12 @@ import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { RecordKey } from "../../core/record-key.ts";
 import { CopyProgress } from "../../core/resync/copy-progress.ts";
 import { SourceCursors } from "../../core/resync/source-cursors.ts";
-import { areEnough, mayBeCollected, sourcesOf, type Copy } from "../../core/resync/sources.ts";
+import {
+  hasCopiedEnough,
+  mayBeCollected,
+  sourcesOf,
+  type Copy,
+} from "../../core/resync/sources.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { CopyView } from "../../ports/node-view.ts";
 import { StorageError } from "../../ports/storage.ts";
@@ -102,7 +107,7 @@ interface Range {
  * reported as absent.
  * `#copyPartition` therefore takes these steps in order:
  *
- * 1. It reads enough in-sync sources from their first key to their last. Enough (`areEnough`) is N − W + 1 for each
+ * 1. It reads enough in-sync sources from their first key to their last. Enough (`hasCopiedEnough`) is N − W + 1 for each
  *    bucket, or all if there are fewer. An inbound transfer needs every previous replica, but see `RESTART_MS_MAX`.
  * 2. It purges the local keys that the sources have deleted and garbage-collected (`LocalOnlyKeys`).
  * 3. It calls `beforeInSync`, and then marks the partition as copied. That call stores the write fence, the timestamp
@@ -239,7 +244,7 @@ export class Copier extends Worker {
   }
 
   /**
-   * One attempt at a partition. Copies from as few sources as `areEnough` allows, and from further ones if some fail.
+   * One attempt at a partition. Copies from as few sources as `hasCopiedEnough` allows, and from further ones if some fail.
    *
    * @returns the sources that were copied; undefined unless they together have every acknowledged write
    */
@@ -264,7 +269,8 @@ export class Copier extends Worker {
       ...sources.filter(hasFailedBefore),
       ...sources.filter((peer) => !hasFailedBefore(peer)),
     ];
-    const suffice = (peers: ReadonlySet<NodeId>): boolean => areEnough(peers, copy, skippable);
+    const suffice = (peers: ReadonlySet<NodeId>): boolean =>
+      hasCopiedEnough(peers, copy, skippable);
     while (untried.length > 0 && !suffice(copied)) {
       // Give up a repeated attempt as soon as the sources that have not failed can no longer be enough.
       if (blockedBefore !== undefined && !suffice(without(blockedNow, sources))) break;
@@ -311,7 +317,7 @@ export class Copier extends Worker {
     const sources = sourcesOf(copy).filter((peer) => !isWrittenOff(peer));
     const down = sources.filter((peer) => !isResponding(peer));
     // A surviving source is down, and the others are not enough without it. Wait for it to return.
-    if (down.length > 0 && !areEnough(new Set(sources.filter(isResponding)), copy)) {
+    if (down.length > 0 && !hasCopiedEnough(new Set(sources.filter(isResponding)), copy)) {
       for (const peer of down) this.#blockerReasons.set(peer, "unreachable");
       return undefined;
     }
@@ -321,7 +327,7 @@ export class Copier extends Worker {
     const failures = await this.#copyFrom(sources, copy.partition, localOnly);
     if (this.isStopped) return undefined;
     const copied = without(failures, sources);
-    if (areEnough(copied, copy)) return copied;
+    if (hasCopiedEnough(copied, copy)) return copied;
     // The in-sync sources are not enough, so also take what the sources with gaps can still read.
     for (const peer of failures.keys()) watermarks.delete(peer);
     for (const [peer, reason] of failures) {

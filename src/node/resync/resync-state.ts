@@ -4,7 +4,7 @@ import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { Heartbeat, RememberedDirectory } from "../../core/messages/heartbeat.ts";
 import {
   contradicts,
-  idsOf,
+  directoryIdsOf,
   withId,
   type DirectoryProgress,
 } from "../../core/resync/directory-history.ts";
@@ -320,7 +320,7 @@ export class ResyncState {
     const survivors = new Set([...(this.acceptedLoss?.survivors ?? []), ...this.#reportingPeers]);
     this.#apply({
       kind: "contradicted",
-      rememberedIds: idsOf(remembered),
+      rememberedIds: directoryIdsOf(remembered),
       ownId: own.directoryId,
       allPartitions: allPartitions(clusterConfig()),
       acceptedLoss: isAccepted ? { survivors: [...survivors] } : undefined,

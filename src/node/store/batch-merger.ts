@@ -44,7 +44,7 @@ export class BatchMerger {
     const uncached: KeyCommit[] = [];
     const needingValues: KeyCommit[] = [];
     for (const commit of commits) {
-      const cached = cache.lookUpMetadata(commit.key, commit.id);
+      const cached = cache.lookUpMetadata(commit.key, commit.keyText);
       if (cached === undefined) uncached.push(commit);
       else if (budget.charge(commit, cached)) {
         commit.merge(cached, watermark.fence, this.#sizes);

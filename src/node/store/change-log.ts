@@ -86,7 +86,7 @@ interface ChangeLogModules {
  * The log has one deliberate gap. Old `lww` records that a resync or a rebalance copies here get no entry, or
  * subscribers would receive the whole partition again. Say that partition 7 is copied, and records up to timestamp 200
  * are skipped (`State.skipped`). When the copy ends, 200 is noted for partition 7 (`State.copied`). For that partition,
- * this log then serves only subscribers that already have everything up to 200 ({@link copiedTo}).
+ * this log then serves only subscribers that already have everything up to 200 ({@link unloggedUpTo}).
  */
 export class ChangeLog {
   readonly #modules: ChangeLogModules;
@@ -171,7 +171,7 @@ export class ChangeLog {
    * Whether a subscriber can resume from this position. No entry need have that number: numbers are never reused, so
    * every later change is above it.
    */
-  isKnown(logged: BucketLog, number: number): boolean {
+  canResumeFrom(logged: BucketLog, number: number): boolean {
     return number >= logged.from - 1 && number <= this.endOf(logged);
   }
 
@@ -179,7 +179,7 @@ export class ChangeLog {
    * The timestamp up to which records of the partition were copied here without a log entry. This log is complete only
    * for a subscriber that already has everything up to it.
    */
-  copiedTo(partition: number, bucket: BucketName): HlcTimestamp {
+  unloggedUpTo(partition: number, bucket: BucketName): HlcTimestamp {
     const copied = this.#skippedByPartition.get(partition) ?? NO_TIMESTAMP;
     // A mirror replicates a bucket between clusters, called sites. While this site receives the bucket, `stage` skips
     // none of its records, so the gap ends no later than `inbound.start`, when it began to receive. The result is
@@ -206,7 +206,7 @@ export class ChangeLog {
    */
   resumeAfter({ from, stamp }: BucketLog, receivedUpTo: HlcTimestamp): number | undefined {
     if (stamp > receivedUpTo) return undefined;
-    return Math.max(from - 1, this.#marks.before(receivedUpTo) ?? 0);
+    return Math.max(from - 1, this.#marks.lastPositionUpTo(receivedUpTo) ?? 0);
   }
 
   /**

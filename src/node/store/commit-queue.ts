@@ -1,6 +1,6 @@
 import type { ReplicaResponse, Failure, OnResponse, Refusal } from "../../core/response.ts";
 import type { MaintenanceWrite, WritePurpose } from "../../core/limits/free-space.ts";
-import { reserveWriteIn } from "../../core/usage/reserve-writes.ts";
+import { reserveWriteOfRecord } from "../../core/usage/reserve-writes.ts";
 import { NO_HASH } from "../../core/merkle/record-hash.ts";
 import { compareBytes, concatBytes, latin1Text } from "../../core/encoding/bytes.ts";
 import type { RecordKey } from "../../core/record-key.ts";
@@ -156,7 +156,7 @@ export class CommitQueue {
    * Whether the key's bucket accepts records; unrelated to `space.admits`, which is about disk space. The node sets it
    * before the first write.
    */
-  admits: (key: RecordKey) => boolean = () => true;
+  bucketAdmits: (key: RecordKey) => boolean = () => true;
   /** The bytes stored of each bucket with a quota. Every commit updates them. */
   readonly sizes: StoredSizes;
   readonly #options: CommitQueueOptions;
@@ -267,7 +267,7 @@ export class CommitQueue {
    * @returns the entries that were not stored. The caller must write each of them separately.
    */
   copy(range: CopiedRange): Promise<CopiedRange["entries"]> {
-    const isAdmitted = range.entries.every(({ key }) => this.admits(key));
+    const isAdmitted = range.entries.every(({ key }) => this.bucketAdmits(key));
     if (this.#state !== "open" || !isAdmitted || !this.#modules.space.admits("repair")) {
       return Promise.resolve(range.entries);
     }
@@ -327,7 +327,7 @@ export class CommitQueue {
 
   /** Maintenance without a record is always admitted, because it purges the records of removed buckets. */
   #isAdmitted({ isMaintenance, key, record }: QueuedWrite): boolean {
-    return (isMaintenance === true && record === undefined) || this.admits(key);
+    return (isMaintenance === true && record === undefined) || this.bucketAdmits(key);
   }
 
   /**
@@ -345,7 +345,7 @@ export class CommitQueue {
     if (purpose === "repair" && key !== undefined && intents.has(key))
       return space.admits("upkeep");
     if (record === undefined) return purpose === "repair" && space.admits("delete");
-    const kind = reserveWriteIn(record);
+    const kind = reserveWriteOfRecord(record);
     return kind !== undefined && space.admits(kind);
   }
 
@@ -562,8 +562,8 @@ export class CommitQueue {
     // Quarantined records are not cached, and the tombstones of a bulk delete would push out live ones. `commit.id` is
     // the key as text, and only saves converting it again.
     if (!commit.isConfirmed || merged === undefined || quarantine.has(key)) cache.drop(key);
-    else if (commit.isBulkDelete) cache.drop(key, commit.id);
-    else if (commit.isChanged) cache.addCommitted(key, merged, commit.id);
+    else if (commit.isBulkDelete) cache.drop(key, commit.keyText);
+    else if (commit.isChanged) cache.addCommitted(key, merged, commit.keyText);
     for (const writer of commit.writers) writer.onResponse(commit.responseTo(writer));
   }
 
@@ -584,7 +584,7 @@ export class CommitQueue {
     leases.reset();
     trees.suspend();
     const isFull = storageErrorKind(error) === "no-space";
-    if (isFull) space.filled(error);
+    if (isFull) space.onDiskFull(error);
     else this.#state = "failed";
     for (const { onResponse } of commits.flatMap(({ writers }) => writers))
       onResponse(OUTCOME_UNKNOWN);

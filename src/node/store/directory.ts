@@ -56,7 +56,7 @@ interface Identity {
   readonly placement?: Placement;
   /** The release that uses it, without the patch level. Release 0.1.0 drops this and `since` at each start. */
   readonly release?: string;
-  /** See {@link Directory.since}. */
+  /** See {@link Directory.releaseSinceMs}. */
   readonly since?: number;
   /** The release that uses it maintains the Merkle trees. Releases up to 0.6.0 drop this at each start. */
   readonly keepsTrees?: true;
@@ -239,7 +239,7 @@ export class Directory {
    * When this release took the directory over from another, in Unix milliseconds; 0 if no other ever used it. The delay
    * before an upgrade is finalised automatically counts from the latest such time among the members (`finalAtMs`).
    */
-  get since(): number {
+  get releaseSinceMs(): number {
     return this.#identity.since ?? 0;
   }
 

@@ -53,7 +53,7 @@ interface KeyCommitModules {
 export class KeyCommit {
   readonly key: RecordKey;
   /** The key as text, for use in Maps. */
-  readonly id: string;
+  readonly keyText: string;
   readonly writers: QueuedWrite[];
   /** Writes rejected because a tombstone that superseded them may have been garbage-collected. Very rare. */
   #fencedWrites: Set<QueuedWrite> | undefined;
@@ -81,7 +81,7 @@ export class KeyCommit {
     this.#modules = modules;
     this.key = first.key;
     this.writers = [first];
-    this.id = id;
+    this.keyText = id;
   }
 
   static group(writers: readonly QueuedWrite[], modules: KeyCommitModules): readonly KeyCommit[] {

@@ -82,7 +82,7 @@ export class Quarantine {
    * The number of keys repaired so far. If it changes during a storage read, the reader must read again: it may have
    * got the corrupt bytes from before the repair, and would quarantine the key a second time.
    */
-  get released(): number {
+  get releasedCount(): number {
     return this.#released;
   }
 

@@ -4,7 +4,7 @@ import { PackedCache, type Packing } from "../../core/limits/packed-cache.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
 import { partitionOfRecordKey, type RecordKey } from "../../core/record-key.ts";
 import { MetadataRecord } from "../../core/version/metadata-record.ts";
-import { decodeSound, type KvRecord } from "../../core/version/record.ts";
+import { decodeVerified, type KvRecord } from "../../core/version/record.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 
 /** The number of commit counters. Keys share them by hash; see `slotOf`. */
@@ -177,9 +177,9 @@ const PACKING: Packing<KnownRecord> = {
   read(reader) {
     const recordBytes = reader.u32();
     if (recordBytes === 0)
-      return { kind: "full", record: reader.ended ? undefined : decodeSound(reader.rest()) };
+      return { kind: "full", record: reader.ended ? undefined : decodeVerified(reader.rest()) };
     const checksum = reader.bytes(CHECKSUM_BYTES);
-    const metadata = new MetadataRecord(decodeSound(reader.rest()), { recordBytes, checksum });
+    const metadata = new MetadataRecord(decodeVerified(reader.rest()), { recordBytes, checksum });
     return { kind: "metadata", metadata };
   },
 };

@@ -1,6 +1,6 @@
 import {
   FreeSpace,
-  type DiskLack,
+  type ScarceResource,
   type DiskShortfall,
   type WriteClass,
 } from "../../core/limits/free-space.ts";
@@ -62,7 +62,7 @@ export class SpaceWatch extends Worker {
   }
 
   /** Whether the disk is short of bytes (`space`) or of inodes; undefined if it accepts writes. */
-  get lacks(): DiskLack | undefined {
+  get scarceResource(): ScarceResource | undefined {
     return this.readOnly ? this.#freeSpace.scarcest : undefined;
   }
 
@@ -77,9 +77,9 @@ export class SpaceWatch extends Worker {
   }
 
   /** How many bytes must be freed; undefined if the disk accepts writes, or lacks inodes rather than bytes. */
-  get shortfall(): DiskShortfall | undefined {
-    return this.lacks === "space"
-      ? this.#freeSpace.shortfall({ mustReopen: this.#isFull })
+  get spaceToFree(): DiskShortfall | undefined {
+    return this.scarceResource === "space"
+      ? this.#freeSpace.bytesToFree({ mustReopen: this.#isFull })
       : undefined;
   }
 
@@ -98,7 +98,7 @@ export class SpaceWatch extends Worker {
   }
 
   /** Called when a batch has failed for lack of space. No write is accepted until the storage has been reopened. */
-  filled(error: unknown): void {
+  onDiskFull(error: unknown): void {
     this.#isFull = true;
     this.#modules.telemetry.log.error({ err: error }, "the disk is full");
     this.#reportState();
@@ -149,7 +149,7 @@ export class SpaceWatch extends Worker {
     this.#loggedReadOnly = this.readOnly;
     if (this.readOnly)
       telemetry.log.warn(
-        { lacks: this.lacks },
+        { lacks: this.scarceResource },
         "the disk is nearly full: the node rejects client writes",
       );
     else telemetry.log.info({}, "the disk has free space again: the node accepts client writes");

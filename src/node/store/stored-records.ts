@@ -89,10 +89,10 @@ export class StoredRecords {
     const startedAt = clock.now();
     let found: readonly Found[] = [];
     for (let attempt = 1; attempt <= READS_MAX; attempt++) {
-      const repairsBefore = quarantine.released;
+      const repairsBefore = quarantine.releasedCount;
       found = await this.#find(keys, read);
       // Otherwise a key was repaired during the read, which may have returned its old, corrupt bytes.
-      if (quarantine.released === repairsBefore) break;
+      if (quarantine.releasedCount === repairsBefore) break;
     }
     telemetry.metrics.readDuration.with().observe((clock.now() - startedAt) / 1_000);
     const classified = keys.map((key, i) =>

@@ -75,7 +75,7 @@ export class ValueReader {
     const mismatched: MetadataEntry[] = [];
     for (const [i, entry] of metadata.entries()) {
       const value = values[i];
-      if (value !== undefined && entry.metadataRecord.isOf(value)) joined[entry.at] = value;
+      if (value !== undefined && entry.metadataRecord.describes(value)) joined[entry.at] = value;
       else mismatched.push(entry);
     }
     if (mismatched.length === 0) return joined;
@@ -108,7 +108,7 @@ export class ValueReader {
     const metadata = metadataAmong(keys, joined).filter(({ key }) => isWanted(key));
     for (const { at, key, metadataRecord } of metadata) {
       const value = values.get(key);
-      joined[at] = value !== undefined && metadataRecord.isOf(value) ? value : DAMAGED;
+      joined[at] = value !== undefined && metadataRecord.describes(value) ? value : DAMAGED;
     }
     if (metadata.length > 0) this.#speculativeReadsLeft = SPECULATIVE_READS;
     else if (wanted.length > 0) this.#speculativeReadsLeft -= 1;

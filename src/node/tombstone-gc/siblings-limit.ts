@@ -15,7 +15,7 @@ export class SiblingsLimit {
   #above: HlcTimestamp | undefined;
 
   /** undefined until this node knows of a limit. */
-  get above(): HlcTimestamp | undefined {
+  get threshold(): HlcTimestamp | undefined {
     return this.#above;
   }
 

@@ -184,7 +184,7 @@ export class TombstoneGc extends Worker {
     return {
       ...state,
       highestFence: this.#highestReportedFence,
-      siblingsAbove: this.siblingsLimit.above,
+      siblingsAbove: this.siblingsLimit.threshold,
     };
   }
 
@@ -419,7 +419,7 @@ export class TombstoneGc extends Worker {
     if (!this.collectsRegisters || !isFinal("siblings-gc")) return;
     // Any member's limit is safe for all, and `note` keeps the lowest. So after the first tick this changes nothing.
     this.siblingsLimit.note(this.highestFence);
-    const siblingsAbove = this.siblingsLimit.above;
+    const siblingsAbove = this.siblingsLimit.threshold;
     if (siblingsAbove !== watermark.siblingsAbove) await put(watermark.raise({ siblingsAbove }));
   }
 

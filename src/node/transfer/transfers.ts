@@ -3,7 +3,7 @@ import type { NodeId } from "../../core/ids.ts";
 import type { AdvanceChange } from "../../core/layout/member-change.ts";
 import { nextToRetire, remainsMember, type RetireChange } from "../../core/layout/voters.ts";
 import type { RememberedDirectory } from "../../core/messages/heartbeat.ts";
-import { idsOf } from "../../core/resync/directory-history.ts";
+import { directoryIdsOf } from "../../core/resync/directory-history.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { ConfigChanges } from "../cluster-config/config-changes.ts";
@@ -21,7 +21,7 @@ const TAKEOVER_AFTER_MS = 15_000;
 
 interface TransfersModules {
   readonly clock: Clock;
-  readonly changes: Pick<ConfigChanges, "enqueue" | "isSequencer">;
+  readonly changes: Pick<ConfigChanges, "enqueue" | "drivesAutomaticChanges">;
   readonly configManager: Pick<ConfigManager, "current">;
   /** Whether the member is responding, or is this node. */
   readonly isUp: (member: NodeId) => boolean;
@@ -94,7 +94,7 @@ export class Transfers extends Worker {
     const { changes, clock, configManager } = this.#modules;
     const forMs = clock.now() - (this.#doneSince ?? clock.now());
     return (
-      changes.isSequencer ||
+      changes.drivesAutomaticChanges ||
       (configManager.current.voters !== undefined && forMs >= TAKEOVER_AFTER_MS)
     );
   }
@@ -120,7 +120,7 @@ export class Transfers extends Worker {
     const leavingDirectories = fullMembers
       .filter(({ id }) => !transfer.to.some((member) => member.id === id))
       .flatMap(({ id }) => remembered(id) ?? [])
-      .flatMap(idsOf);
+      .flatMap(directoryIdsOf);
     return { ...advance, gone: leavingDirectories };
   }
 }

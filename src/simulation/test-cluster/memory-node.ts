@@ -52,7 +52,7 @@ export class MemoryNode {
       base: { version: VERSION, node: id },
       destination: { write: (line) => this.#diagnostics.events.add(line) },
     });
-    this.#telemetry.onScrape(() => this.node?.showState());
+    this.#telemetry.onScrape(() => this.node?.updateGauges());
   }
 
   /** undefined while it is stopped. */

@@ -23,7 +23,7 @@ type Secrets = readonly [Secret, ...Secret[]];
 
 /** Session tokens as a node with this secret signs and verifies them. */
 function tokensOf(secret: ClusterSecret): SessionTokens {
-  return new SessionTokens(secret.textsOr(CLUSTER), () => secret.signer);
+  return new SessionTokens(secret.macKeys(CLUSTER), () => secret.signer);
 }
 
 test.each<[string, Secret]>([

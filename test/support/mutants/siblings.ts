@@ -10,7 +10,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     also: [
       {
         file: "src/coordinator/siblings/siblings-sequencer",
-        find: "this.#trust.doubt();",
+        find: "this.#trust.distrustUnlessNew();",
         replace: ";",
       },
     ],
@@ -130,7 +130,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
       },
       {
         file: "src/coordinator/siblings/siblings-sequencer",
-        find: "this.#trust.doubt();",
+        find: "this.#trust.distrustUnlessNew();",
         replace: ";",
       },
     ],
@@ -157,7 +157,7 @@ export const SIBLINGS: Readonly<Record<string, Mutant>> = {
     breaks: "a node keeps its actor id although its disk lacks versions that it has replicated",
     checkers: ["lost-siblings"],
     file: "src/coordinator/siblings/siblings-sequencer",
-    find: "this.#trust.lose();",
+    find: "this.#trust.noteLostVersion();",
     replace: ";",
   },
   "sequencer-ignores-write-id": {

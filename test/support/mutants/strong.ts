@@ -47,7 +47,7 @@ export const STRONG: Readonly<Record<string, Mutant>> = {
     file: "src/coordinator/strong/write",
     find: "const decided = await forward(requested, order, modules);",
     replace:
-      'const { ifMatch, ifNoneMatch } = requested.condition ?? {}; let decided = await forward({ ...requested, intent: "read" }, order, modules); const found = decided.kind === "unmet" ? viewOf(decided.record, NO_TIMESTAMP).version : undefined; const etag = found?.content === undefined ? undefined : etagOf(found); const isMet = (ifMatch?.includes(etag) ?? true) && (ifNoneMatch === undefined || etag === undefined); if (decided.kind === "unmet" && isMet) decided = await forward({ ...requested, condition: undefined }, order, modules);',
+      'const { ifMatch, ifNoneMatch } = requested.condition ?? {}; let decided = await forward({ ...requested, action: "read" }, order, modules); const found = decided.kind === "unmet" ? viewOf(decided.record, NO_TIMESTAMP).version : undefined; const etag = found?.content === undefined ? undefined : etagOf(found); const isMet = (ifMatch?.includes(etag) ?? true) && (ifNoneMatch === undefined || etag === undefined); if (decided.kind === "unmet" && isMet) decided = await forward({ ...requested, condition: undefined }, order, modules);',
   },
   "wiped-replica-votes": {
     breaks: "a replica votes although it may have lost its promises and accepted values",

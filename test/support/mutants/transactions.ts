@@ -93,7 +93,7 @@ export const TRANSACTIONS: Readonly<Record<string, Mutant>> = {
   "rejection-without-anchor": {
     breaks: "a retry is rejected without looking for an earlier attempt's commit",
     file: RUN,
-    find: "(isRetry || !isFirst)",
+    find: "(isRetry || !hasNoEarlierCommit)",
     replace: "false",
   },
   "rejection-not-recorded": {

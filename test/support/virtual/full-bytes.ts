@@ -15,5 +15,5 @@ export function fullRecordBytes(
   const metadataRecord = bytes && decodeMetadataRecord(address, bytes);
   if (metadataRecord?.kind !== "metadata" || metadataRecord.hasValues) return bytes;
   const value = disk.get(valueKey(address));
-  return value !== undefined && metadataRecord.isOf(value) ? value : EMPTY_BYTES;
+  return value !== undefined && metadataRecord.describes(value) ? value : EMPTY_BYTES;
 }

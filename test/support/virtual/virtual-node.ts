@@ -116,7 +116,7 @@ export class VirtualNode extends Machine {
 
   /** Brings the metrics up to date, as before a scrape. */
   showState(): void {
-    this.#running.showState();
+    this.#running.updateGauges();
   }
 
   get operations(): Node["operations"] {

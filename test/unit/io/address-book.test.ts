@@ -14,7 +14,7 @@ function dialled(addressBook: AddressBook, count: number): readonly string[] {
   return Array.from({ length: count }, () => {
     const { next } = addressBook;
     // `isUnreachable` is true only if the connection was refused or the host name did not resolve.
-    addressBook.missed(next, { isUnreachable: false });
+    addressBook.onDialFailed(next, { isUnreachable: false });
     return addressText(next);
   });
 }
@@ -33,7 +33,7 @@ test("an address learned during a dial is tried next if that dial fails", () => 
   const addressBook = new AddressBook(configured);
   const { next } = addressBook;
   addressBook.advertise(NEWER);
-  addressBook.missed(next, { isUnreachable: true });
+  addressBook.onDialFailed(next, { isUnreachable: true });
   expect(addressBook.next).toEqual(NEWER);
 });
 
@@ -43,8 +43,8 @@ test("a peer's last working address is dialled first if the peer advertises no n
   addressBook.advertise(NEWER);
   const [old] = configured;
   if (old === undefined) throw new Error("expected an address");
-  addressBook.found(old);
-  addressBook.missed(old, { isUnreachable: true });
+  addressBook.onDialSucceeded(old);
+  addressBook.onDialFailed(old, { isUnreachable: true });
   addressBook.advertise(NEWER);
   expect(addressBook.next).toEqual(old);
 });
@@ -54,12 +54,12 @@ test("a peer counts as terminated only if its last working address is unreachabl
   const [old, moved] = configured;
   if (old === undefined || moved === undefined) throw new Error("expected two addresses");
   // No address has worked yet, so all of them would have to be unreachable.
-  addressBook.missed(old, { isUnreachable: true });
+  addressBook.onDialFailed(old, { isUnreachable: true });
   expect(addressBook.hasEnded).toBe(false);
-  addressBook.found(moved);
-  addressBook.missed(old, { isUnreachable: false });
+  addressBook.onDialSucceeded(moved);
+  addressBook.onDialFailed(old, { isUnreachable: false });
   expect(addressBook.hasEnded).toBe(false);
-  addressBook.missed(moved, { isUnreachable: true });
+  addressBook.onDialFailed(moved, { isUnreachable: true });
   expect(addressBook.hasEnded).toBe(true);
   addressBook.advertise(NEWER);
   expect(addressBook.hasEnded).toBe(false);
@@ -68,9 +68,9 @@ test("a peer counts as terminated only if its last working address is unreachabl
 test("a peer does not count as terminated just because its advertised address is unreachable", () => {
   const addressBook = new AddressBook(configured);
   const { next } = addressBook;
-  addressBook.found(next);
+  addressBook.onDialSucceeded(next);
   addressBook.advertise(NEWER);
-  addressBook.missed(addressBook.next, { isUnreachable: true });
-  addressBook.missed(next, { isUnreachable: false });
+  addressBook.onDialFailed(addressBook.next, { isUnreachable: true });
+  addressBook.onDialFailed(next, { isUnreachable: false });
   expect(addressBook.hasEnded).toBe(false);
 });

@@ -1,6 +1,6 @@
 import { KvError } from "../../errors.ts";
 import { etagOf, timestampOfEtag } from "../etag.ts";
-import { remembersSince, type RecentWrites } from "../recent-writes.ts";
+import { listsWriteAt, type RecentWrites } from "../recent-writes.ts";
 import type { Version } from "../version.ts";
 
 /** A write's precondition, checked atomically with the write (RFC 9110, section 13.1). */
@@ -54,11 +54,14 @@ export function isMet(condition: Condition | undefined, current: Version | undef
  * write of v1, it has all writes since, so there was no such attempt. Nor can one succeed later, because versions never
  * reappear.
  */
-export function isRuledOut(condition: Condition | undefined, recent: RecentWrites): boolean {
+export function rulesOutEarlierAttempt(
+  condition: Condition | undefined,
+  recent: RecentWrites,
+): boolean {
   return (
     condition?.ifMatch?.every((etag) => {
       const timestamp = timestampOfEtag(etag);
-      return timestamp !== undefined && remembersSince(recent, timestamp);
+      return timestamp !== undefined && listsWriteAt(recent, timestamp);
     }) === true
   );
 }

@@ -72,7 +72,7 @@ export type WindowVerdict =
  *
  * @param history what the replicas' write histories say; undefined until the cluster keeps increments in them
  */
-export function lookUp(
+export function lookUpIncrement(
   window: IncrementWindow,
   { identity, increment, unknownSince }: PendingIncrement,
   history?: () => EarlierVerdict,
@@ -154,7 +154,7 @@ function verdictWithoutHistories(window: IncrementWindow, increment: Increment):
   // Pinned entries are limited, and retries with `after` have the higher limit. The client library's own retries send
   // it, and calls that the application marks as retries do not. So an application that marks every call cannot crowd
   // out the library's retries.
-  const canPin = increment.after === undefined ? window.acceptsRetries : window.hasRetryReserve;
+  const canPin = increment.after === undefined ? window.canPinRetry : window.canPinRetryFromReserve;
   return { kind: increment.attempt === "retry" && !canPin ? "retries-full" : "new" };
 }
 

@@ -20,7 +20,7 @@ import type { WriteIdentity, WriteIdHash } from "../write-identity.ts";
 // - With histories: nothing is pinned, and every entry has `FLAG_HISTORY`. If entries were forgotten before the switch,
 //   the window begins with a "gap" entry, which has the timestamp of the newest of them.
 //
-// Three timestamps tell `lookUp` in `counter.ts` whether a miss proves that an increment is new:
+// Three timestamps tell `lookUpIncrement` in `counter.ts` whether a miss proves that an increment is new:
 //
 //     above `evictedUpTo`   every increment is in the window                (`isCompleteAfter`)
 //     above `gapUpTo`       every one is in the window or in the histories  (`isRememberedAfter`)
@@ -167,7 +167,7 @@ export class IncrementWindow {
   }
 
   /** Without histories: whether there is room to pin the entry of one more retry. */
-  get acceptsRetries(): boolean {
+  get canPinRetry(): boolean {
     return this.#retries < this.#limits.entriesMax;
   }
 
@@ -175,7 +175,7 @@ export class IncrementWindow {
    * A higher limit than `acceptsRetries`, reserved for retries with the `KV-After` header, such as the client library's
    * own. It counts the pinned entries' bytes. Most are well below `ENTRY_BYTES_MAX`, so more than `entriesMax` fit.
    */
-  get hasRetryReserve(): boolean {
+  get canPinRetryFromReserve(): boolean {
     return this.#retryBytes + ENTRY_BYTES_MAX <= this.#limits.entriesMax * ENTRY_BYTES_MAX;
   }
 

@@ -163,7 +163,7 @@ export class KeyFilterSaver extends Worker {
   }
 
   /** Call this after anything that may have begun a new log. */
-  changed(): void {
+  checkForNewLogSoon(): void {
     this.wake(CHECK_AFTER_MS);
   }
 

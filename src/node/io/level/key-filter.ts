@@ -91,7 +91,7 @@ export class KeyFilter {
   }
 
   /** Call this when the storage did not have a key. */
-  missed(key: Uint8Array): void {
+  recordMiss(key: Uint8Array): void {
     if (!isRecordKey(key)) return;
     const partition = partitionOfRecordKey(key);
     if (this.#bits.isComplete[partition] !== 0) return;

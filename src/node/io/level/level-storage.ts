@@ -37,7 +37,7 @@ import {
 } from "./level-options.ts";
 import { parseLevelStats, type LevelStats } from "./level-stats.ts";
 import { RangeCompactor } from "./range-compactor.ts";
-import { findMisorderedKeys, markOrdered, repairsOf } from "./misordered-keys.ts";
+import { findMisorderedKeys, markOrdered, repairWritesFor } from "./misordered-keys.ts";
 import { Reopener } from "./reopener.ts";
 import { SnapshotGate } from "./snapshot-gate.ts";
 import type { KeyRange } from "./split-range.ts";
@@ -136,7 +136,7 @@ export class LevelStorage implements Storage {
       {
         clock,
         tableBytes: () => this.stats().tableBytes,
-        hasSpace: () => this.#freeSpace.shortfallBytes === 0 && !this.#hasFailedWrite,
+        hasSpace: () => this.#freeSpace.bytesToResumeWrites === 0 && !this.#hasFailedWrite,
         onError: (err) => telemetry?.log.warn({ err }, "the key filter could not be saved"),
       },
     );
@@ -147,7 +147,7 @@ export class LevelStorage implements Storage {
       sizeOf: ({ start, end }) => db.approximateSize(start, end),
       canCompact: async () =>
         (await this.#compactionObstacle()) === undefined && !this.#isLevel0Busy,
-      shortfallBytes: () => this.#freeSpace.shortfallBytes,
+      shortfallBytes: () => this.#freeSpace.bytesToResumeWrites,
       urgentGarbageBytes: () => this.#freeSpace.urgentGarbageBytes,
       compact: (range) => this.#compactRange(range),
       save: (counts) => writeGarbage(path, counts),
@@ -162,7 +162,7 @@ export class LevelStorage implements Storage {
         isOrdered: () => this.#isOrdered,
         onReopened: () => {
           this.#hasFailedWrite = false;
-          this.#filterSaver.changed();
+          this.#filterSaver.checkForNewLogSoon();
         },
       },
     );
@@ -195,7 +195,7 @@ export class LevelStorage implements Storage {
       // The compactor's counts of deleted bytes that still await compaction, as saved by the previous process.
       storage.#compactor.restore(await readGarbage(path));
       // Opening began a new log.
-      storage.#filterSaver.changed();
+      storage.#filterSaver.checkForNewLogSoon();
       return storage;
     } catch (error) {
       const cause = storageError(error);
@@ -218,7 +218,7 @@ export class LevelStorage implements Storage {
     misordered: readonly Uint8Array[] | undefined,
     { telemetry }: LevelStorageModules,
   ): Promise<void> {
-    const repairs = await repairsOf(this.#db, misordered ?? []);
+    const repairs = await repairWritesFor(this.#db, misordered ?? []);
     // LevelDB has just renamed CURRENT into place, and does not fsync the directory after that.
     await syncDirectory(this.#path);
     if (repairs.length > 0) {
@@ -245,7 +245,7 @@ export class LevelStorage implements Storage {
         if (key !== wanted[next]) return undefined;
         const value = values[next++];
         // After enough misses in a partition, the filter loads that partition's keys.
-        if (value === undefined) this.#filter.missed(key);
+        if (value === undefined) this.#filter.recordMiss(key);
         return value;
       });
     } catch (error) {
@@ -292,7 +292,7 @@ export class LevelStorage implements Storage {
       await this.#throttle.run(bytes, () => this.#gate.write(() => batch.write({ sync })));
       this.#reaper.written(bytes);
       this.#compactor.written(writes);
-      this.#filterSaver.changed();
+      this.#filterSaver.checkForNewLogSoon();
     } catch (error) {
       this.#hasFailedWrite = true;
       throw storageError(error);
@@ -331,7 +331,7 @@ export class LevelStorage implements Storage {
         compactionBytes: this.#reserveBytes(COMPACTION_BUFFERS) + 2 * this.#writeBufferBytes,
       };
       this.#freeSpace.measured(space);
-      if (this.#freeSpace.shortfallBytes > 0) this.#compactor.checkSoon();
+      if (this.#freeSpace.bytesToResumeWrites > 0) this.#compactor.checkSoon();
       return space;
     } catch (error) {
       throw storageError(error);
@@ -430,7 +430,7 @@ export class LevelStorage implements Storage {
       // Wrapped in an object, so that the gate does not await the compaction itself.
       return { compaction };
     });
-    this.#filterSaver.changed();
+    this.#filterSaver.checkForNewLogSoon();
     await compaction;
   }
 

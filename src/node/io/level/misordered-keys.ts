@@ -57,7 +57,7 @@ export async function findMisorderedKeys(
  * and each write stores that version again. They suffice: the new version is first in lookup order, and a compaction
  * that moves it down takes in every table of the next level that has its key, and drops the older versions there.
  */
-export async function repairsOf(
+export async function repairWritesFor(
   db: Level<Uint8Array, Uint8Array>,
   keys: readonly Uint8Array[],
 ): Promise<readonly StorageWrite[]> {

@@ -45,7 +45,7 @@ export class AddressBook {
    * Replaces the configured addresses. The last is the newest, and is dialled first.
    * @returns whether they changed
    */
-  list(listed: readonly Address[]): boolean {
+  setConfigured(listed: readonly Address[]): boolean {
     if (listed.map(addressText).join() === this.#configured.map(addressText).join()) return false;
     this.#configured = listed;
     this.#next = listed.at(-1) ?? this.#next;
@@ -75,7 +75,7 @@ export class AddressBook {
   }
 
   /** Records a successful dial. */
-  found(at: Address): void {
+  onDialSucceeded(at: Address): void {
     this.#lastReachedAt = at;
     this.#bestGuess = at;
     this.#unreachable.delete(addressText(at));
@@ -85,7 +85,7 @@ export class AddressBook {
    * Records a failed dial.
    * @param isUnreachable the connection was refused, or the host name did not resolve
    */
-  missed(at: Address, { isUnreachable }: { readonly isUnreachable: boolean }): void {
+  onDialFailed(at: Address, { isUnreachable }: { readonly isUnreachable: boolean }): void {
     const all = this.#candidates;
     // After any other failure, such as a timeout, a process may be listening there.
     if (isUnreachable) this.#unreachable.add(addressText(at));

@@ -20,7 +20,7 @@ import {
   proofOf,
   REFUSAL_HEADER,
   RUN_HEADER,
-  secretBehind,
+  provenSecretIndex,
   UPGRADE_PROTOCOL,
   type PeerIdentity,
 } from "./handshake.ts";
@@ -143,7 +143,7 @@ async function handshake(
   const peerRun = String(upgrade.headers[RUN_HEADER]);
   // The peer's proof covers the nonce in this node's headers, so it cannot be replayed.
   const transcript = { accepted, challenge, headers, run: peerRun };
-  const secret = secretBehind(upgrade.headers[PROOF_HEADER], "listener", transcript);
+  const secret = provenSecretIndex(upgrade.headers[PROOF_HEADER], "listener", transcript);
   const peerInfo = nodeInfoIn(upgrade.headers);
   const reject = (reason: string): Error => {
     upgrade.socket.destroy();

@@ -74,17 +74,17 @@ export class FrameConnection {
 
   /** Bytes appended that the operating system has not taken yet. */
   get queuedBytes(): number {
-    return this.leavingBytes + this.#largeQueueBytes;
+    return this.bytesAheadOfSmallFrame + this.#largeQueueBytes;
   }
 
   /** Like {@link queuedBytes}, without the queued large frames: what a new small frame would wait behind. */
-  get leavingBytes(): number {
+  get bytesAheadOfSmallFrame(): number {
     return this.#writer.length + this.#socket.writableLength;
   }
 
   /** Only a part of an incoming frame has arrived. */
   get isAmidFrame(): boolean {
-    return this.#splitter.isAmidFrame;
+    return this.#splitter.hasPartialFrame;
   }
 
   /** Queues a frame, whose payload `encode` writes during this call. Does nothing on a closed connection. */

@@ -129,7 +129,7 @@ export function proofOf(
 }
 
 /** @returns which of the accepted secrets `side` has proved to know, as an index; undefined: none. */
-export function secretBehind(
+export function provenSecretIndex(
   proof: unknown,
   side: "dialler" | "listener",
   { accepted, ...opts }: ProofOptions & Pick<ClusterSecret, "accepted">,

@@ -129,7 +129,7 @@ export class PeerLink {
     if (this.#inFlight.size >= peerInFlightMax)
       return this.#refuseAsBusy("peerInFlightMax", request);
     // `leavingBytes` are being written, and delay every request. `queuedBytes`, below, adds the waiting large frames.
-    if (connection.leavingBytes >= peerQueueBytesMax) {
+    if (connection.bytesAheadOfSmallFrame >= peerQueueBytesMax) {
       return this.#refuseAsBusy("peerQueueBytesMax", request);
     }
     const correlation = this.#inFlight.add(request);
@@ -170,7 +170,7 @@ export class PeerLink {
    * it, because it may be an old instance of the peer.
    */
   relocate(addresses: readonly Address[]): void {
-    if (!this.#addressBook.list(addresses)) return;
+    if (!this.#addressBook.setConfigured(addresses)) return;
     const { next, advertised } = this.#addressBook;
     if (this.#connection === undefined) this.dial();
     else if (!isSameAddress(next, this.#reachedAt) && !isSameAddress(next, advertised)) {
@@ -216,18 +216,18 @@ export class PeerLink {
         return;
       }
       this.#redialDelayMs = peerReconnectDelayMs;
-      this.#addressBook.found(at);
+      this.#addressBook.onDialSucceeded(at);
       this.#reachedAt = at;
       // Record which cluster secret the peer has. During a rotation, tokens are signed with the previous secret while
       // any member has only that one.
-      this.#options.identity.secret.found(peer.id, responder.secret);
+      this.#options.identity.secret.noteSecretOf(peer.id, responder.secret);
       this.#peerProcess = { run: responder.run, nodeInfo: responder.nodeInfo };
       this.#onConnected(responder.socket);
       this.#modules.onAddresses(responder.others);
     } catch (error) {
       telemetry.metrics.peerConnections.with(peer.id, "failed").add();
       const isUnreachable = NOT_LISTENING.some((code) => hasErrno(error, code));
-      this.#addressBook.missed(at, { isUnreachable });
+      this.#addressBook.onDialFailed(at, { isUnreachable });
       this.#markUnreachable(reasonOf(error), { hasEnded: this.#addressBook.hasEnded });
     } finally {
       timer.cancel();

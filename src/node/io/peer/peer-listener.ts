@@ -27,7 +27,7 @@ import {
   REFUSAL_HEADER,
   helloRefusalOf,
   RUN_HEADER,
-  secretBehind,
+  provenSecretIndex,
   UPGRADE_PROTOCOL,
   type PeerIdentity,
 } from "./handshake.ts";
@@ -116,7 +116,7 @@ export class PeerListener {
   readonly #challenges = new WeakMap<Socket, string>();
   readonly #connections = new Map<NodeId, Inbound>();
   readonly #sockets = new Set<Socket>();
-  /** Each member's last refusal that its node info caused, for the method `refusalOf`. */
+  /** Each member's last refusal that its node info caused, for the method `recentRefusalOf`. */
   readonly #nodeInfoRefusals = new Map<NodeId, PastRefusal>();
   /** The peers that may connect; none once this node has left the cluster. */
   #members: readonly ReachablePeer[] = [];
@@ -171,7 +171,7 @@ export class PeerListener {
   }
 
   /** Sets the members that may connect, and closes existing connections that would now be refused. */
-  accept(members: readonly ReachablePeer[]): void {
+  setMembers(members: readonly ReachablePeer[]): void {
     this.#members = members;
     for (const [peer, { connection, nodeInfo }] of this.#connections) {
       const isExpected = members.some(({ id }) => id === peer) || isCoordinator(nodeInfo);
@@ -186,7 +186,7 @@ export class PeerListener {
    * Why a process with this peer's id was recently refused because of its node info. The transport adds it to the
    * reason why the peer is unreachable. It is only a diagnostic: the process may not have authenticated.
    */
-  refusalOf(peer: NodeId): string | undefined {
+  recentRefusalOf(peer: NodeId): string | undefined {
     const last = this.#nodeInfoRefusals.get(peer);
     const isRecent =
       last !== undefined && this.#modules.clock.now() < last.at + REFUSAL_REPORTED_MS;
@@ -197,7 +197,7 @@ export class PeerListener {
    * Called when the outbound link has reached the peer. Closes an inbound connection from a different process with the
    * same id.
    */
-  reached(peer: NodeId): void {
+  closeDuplicateOf(peer: NodeId): void {
     const inbound = this.#connections.get(peer);
     if (inbound === undefined || inbound.run === this.#modules.runAt(peer)) return;
     this.#logRefused(peer, duplicateIdReason(peer));
@@ -236,7 +236,7 @@ export class PeerListener {
     const isUpgrade = challenge !== "" && head.length === 0 && headers.upgrade === UPGRADE_PROTOCOL;
     // During a secret rotation the dialler proves two secrets. The one that it prefers wins if this node accepts both.
     const secretIndex = [headers[PREFERRED_PROOF_HEADER], headers[PROOF_HEADER]]
-      .map((proof) => secretBehind(proof, "dialler", { accepted, challenge, headers }))
+      .map((proof) => provenSecretIndex(proof, "dialler", { accepted, challenge, headers }))
       .find((secret) => secret !== undefined);
     const isProven = isUpgrade && secretIndex !== undefined;
     if (isProven && this.#hasLaterEpoch(request)) {

@@ -95,7 +95,7 @@ export class PeerTransport implements Transport {
     };
     const onConnected = (peer: NodeId): void => {
       // The peer's `run` is now known, so the listener closes an inbound connection from another process with its id.
-      listener?.reached(peer);
+      listener?.closeDuplicateOf(peer);
       events.onConnected?.(peer);
     };
     const ownAddress = ownAddressIn(this.#options.peers, id);
@@ -109,7 +109,7 @@ export class PeerTransport implements Transport {
   reach(members: readonly Member[]): void {
     const { listener, linkTo } = this.#running;
     const peers = members.map((member) => this.#withAddresses(member));
-    listener?.accept(peers);
+    listener?.setMembers(peers);
     for (const [peer, link] of this.#links) {
       if (members.some(({ id }) => id === peer)) continue;
       link.close();
@@ -171,7 +171,7 @@ export class PeerTransport implements Transport {
     // A reason that is already a rejection, such as another cluster or release, needs no addition.
     if (state.kind === "connected" || partsOfRefusal(state.reason) !== undefined) return state;
     // The peer's address is unreachable, but a misconfigured node from another cluster may be dialling in under its id.
-    const refusal = this.#opened?.listener?.refusalOf(peer);
+    const refusal = this.#opened?.listener?.recentRefusalOf(peer);
     if (refusal === undefined) return state;
     return {
       ...state,

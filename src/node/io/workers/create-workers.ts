@@ -15,7 +15,7 @@ interface Member {
   readonly clusterConfig: ClusterConfig;
   readonly memberStatus: { readonly isMember: boolean };
   /** Ends the configuration lease of a worker that has exited, so that no configuration change waits for it. */
-  release(worker: NodeId): Promise<void>;
+  endWorkerLease(worker: NodeId): Promise<void>;
 }
 
 interface WorkersModules {
@@ -44,7 +44,7 @@ export function createWorkers(config: Config, modules: WorkersModules): WorkerPo
       appliedFiles,
       telemetry,
       obstacle: () => obstacleOf(member()),
-      release: (id) => member().release(id),
+      release: (id) => member().endWorkerLease(id),
     },
   );
   telemetry.beforeScrape(() => pool.collectMetrics());

@@ -237,7 +237,7 @@ export class WorkerPool implements Workers {
     // A worker that gets SIGTERM does not exit, but reports it (`isTerminated`), and is stopped here. If the member got
     // the signal too, `drain` stops it.
     if (!this.#isStopping)
-      this.#stopWorkers(this.#ready.filter(({ isTerminated }) => isTerminated));
+      this.#stopWorkers(this.#ready.filter(({ hasReceivedSigterm: isTerminated }) => isTerminated));
     void this.collectMetrics();
     this.#checkObstacle();
     this.#fillEmptySlots();

@@ -40,7 +40,7 @@ export class WorkerProcess {
   readonly ended: Promise<string>;
   isReady = false;
   /** It has received a SIGTERM but is still running: it keeps serving until `WorkerPool` stops it. */
-  isTerminated = false;
+  hasReceivedSigterm = false;
   /** The client connections that were handed over, and have not been closed or lost since. */
   connections = 0;
   /** `WorkerPool`'s ticks, one a second, since its last response. The pool detects a hung worker by them. */
@@ -138,7 +138,7 @@ export class WorkerProcess {
         this.connections -= 1;
         return;
       case "terminated":
-        this.isTerminated = true;
+        this.hasReceivedSigterm = true;
         return;
       case "log":
         return this.#modules.telemetry.writeLine(message.line);

@@ -16,7 +16,7 @@ import {
   findRecent,
   hasEvicted,
   isFull,
-  listedAfter,
+  completeAbove,
   RECENT_MS,
   type PastWrite,
   type RecentWrites,
@@ -321,7 +321,7 @@ export class WriteHistory implements EvictedWrites {
     if (recent.length === 0 || (record?.mode === "strong" && !isFull(recent))) return msMax;
     const gap = this.#gaps[partitionOfRecordKey(key)] ?? this.#latestGap;
     const rememberedMs = this.#now() - Math.max(gap, this.#table.droppedUpTo);
-    const listedMs = wallMs - msOfTimestamp(listedAfter(recent)) - CLOCK_MARGIN_MS;
+    const listedMs = wallMs - msOfTimestamp(completeAbove(recent)) - CLOCK_MARGIN_MS;
     return Math.min(msMax, Math.max(rememberedMs, listedMs));
   }
 

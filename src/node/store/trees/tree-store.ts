@@ -91,7 +91,7 @@ export class TreeStore {
   }
 
   /** The partitions whose trees must be rebuilt, because one is stale or has too many keys for its segments. */
-  get unbuilt(): readonly number[] {
+  get partitionsToRebuild(): readonly number[] {
     return [...this.#forest.partitions]
       .filter(([, it]) => it.isStale || [...it.trees.values()].some((tree) => tree.isOverfull))
       .map(([partition]) => partition);

@@ -39,7 +39,7 @@ test("halve() makes a deadline expire in half the time, and extend() restores th
     const deadline = new Deadline(time.clock(), 10);
     deadline.halve();
     deadline.onPass(() => passedAt.push(time.now()));
-    if (isExtended) deadline.extend();
+    if (isExtended) deadline.restoreFullTimeout();
     expect(deadline.at).toBe(isExtended ? 10 : 5);
   }
   await time.advance(20);

@@ -53,9 +53,9 @@ describe("the hedge budget", () => {
     };
     expect(takeAll()).toBe(10);
     // `begun` records the start of one quorum request.
-    for (let round = 0; round < 101; round++) hedging.begun();
+    for (let round = 0; round < 101; round++) hedging.addRoundToBudget();
     expect(takeAll()).toBe(5);
-    for (let round = 0; round < 100_000; round++) hedging.begun();
+    for (let round = 0; round < 100_000; round++) hedging.addRoundToBudget();
     expect(takeAll()).toBe(10);
   });
 });

@@ -23,7 +23,7 @@ const TIMEOUT_MS = 1_000;
 function repairRequest(w: number): SequencerRequest {
   const noValue = { content: undefined, ttlSeconds: undefined };
   return {
-    intent: "repair",
+    action: "repair",
     key: KEY,
     identity: writeIdentity({ writeId: parseWriteId("repair"), ...noValue }),
     ...noValue,

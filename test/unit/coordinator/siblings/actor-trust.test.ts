@@ -12,11 +12,11 @@ describe("a node's id in version vectors (ActorTrust)", () => {
     const trust = new ActorTrust(async () => {
       renewals += 1;
     });
-    await trust.restored();
+    await trust.ensureTrusted();
     expect([trust.isTrusted, renewals]).toEqual([true, 0]);
-    trust.lose();
+    trust.noteLostVersion();
     expect(trust.isTrusted).toBe(false);
-    await Promise.all([trust.restored(), trust.restored()]);
+    await Promise.all([trust.ensureTrusted(), trust.ensureTrusted()]);
     expect([trust.isTrusted, renewals]).toEqual([true, 1]);
   });
 
@@ -24,17 +24,17 @@ describe("a node's id in version vectors (ActorTrust)", () => {
     let renewals = 0;
     const trust = new ActorTrust(async () => {
       renewals += 1;
-      if (renewals === 1) trust.lose();
+      if (renewals === 1) trust.noteLostVersion();
     });
-    trust.lose();
-    await trust.restored();
+    trust.noteLostVersion();
+    await trust.ensureTrusted();
     expect(renewals).toBe(2);
   });
 
   test("stays untrusted if its replacement cannot be stored", async () => {
     const trust = new ActorTrust(() => Promise.reject(new Error("the disk is full")));
-    trust.lose();
-    await expect(trust.restored()).rejects.toThrow("the disk is full");
+    trust.noteLostVersion();
+    await expect(trust.ensureTrusted()).rejects.toThrow("the disk is full");
     expect(trust.isTrusted).toBe(false);
   });
 });

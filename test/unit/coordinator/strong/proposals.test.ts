@@ -222,7 +222,7 @@ class ProposerFixture implements Replicas {
     const { configVersion } = this;
     const plan: ForwardPlan & { configVersion: number; keyId: string } = {
       configVersion,
-      intent: "write",
+      action: "write",
       key: KEY,
       content,
       identity,

@@ -11,10 +11,10 @@ const N2 = parseNodeId("n2");
 test("during a secret rotation, a node signs with the previous secret while any member has only that one", () => {
   const secret = new ClusterSecret("new", "old");
   expect(secret.signer).toBe(0);
-  secret.found(N1, 1);
-  secret.found(N2, 1);
+  secret.noteSecretOf(N1, 1);
+  secret.noteSecretOf(N2, 1);
   expect(secret.signer).toBe(1);
-  secret.found(N1, 0);
+  secret.noteSecretOf(N1, 0);
   expect(secret.signer).toBe(1);
   secret.forget(N2);
   expect(secret.signer).toBe(0);
@@ -23,6 +23,6 @@ test("during a secret rotation, a node signs with the previous secret while any 
 // `textsOr` lists the accepted secrets. A node that rotates from having no secret has undefined as its
 // previous one.
 test("ClusterSecret.textsOr replaces a missing secret with the given fallback", () => {
-  expect(new ClusterSecret("new", undefined).textsOr("berlin")).toEqual(["new", "berlin"]);
-  expect(new ClusterSecret(undefined).textsOr("")).toEqual([""]);
+  expect(new ClusterSecret("new", undefined).macKeys("berlin")).toEqual(["new", "berlin"]);
+  expect(new ClusterSecret(undefined).macKeys("")).toEqual([""]);
 });

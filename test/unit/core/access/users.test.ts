@@ -4,7 +4,7 @@ import type { BucketName } from "../../../../src/core/ids.ts";
 import {
   ANYBODY,
   checkAllowed,
-  markOf,
+  usersFingerprint,
   parseUsers,
   ROLES,
   usersText,
@@ -44,7 +44,7 @@ describe("the users file", () => {
 
   test("has a fingerprint that ignores order but changes with the users or the secret", () => {
     const fingerprint = (users: object, secret = "s") =>
-      markOf(parseUsers(usersFile(users)), secret);
+      usersFingerprint(parseUsers(usersFile(users)), secret);
     const twoUsers = (buckets: readonly string[]) => ({
       a: { role: "reader", buckets },
       b: entries.shop,

@@ -29,7 +29,7 @@ test("seeking to a timestamp in the change log's index skips no entry with a hig
         ...marks.all.map(([, timestamp]) => timestamp),
       ]) {
         // A reader skips the entries up to this number.
-        const through = marks.before(fence) ?? 0;
+        const through = marks.lastPositionUpTo(fence) ?? 0;
         expect(Math.max(0, ...timestamps.slice(0, through))).toBeLessThanOrEqual(fence);
       }
       // Conversely, the index never underestimates the highest timestamp up to a random entry.
@@ -49,5 +49,5 @@ test("the index of a 300,000-entry change log has at most 256 marks, and locates
   // Timestamps grow by about 10 per entry, so this is near entry 290,000.
   const fence = 10 * 290_000;
   const first = timestamps.findIndex((timestamp) => timestamp > fence);
-  expect(marks.before(fence as HlcTimestamp)).toBeGreaterThan(first - 1_024);
+  expect(marks.lastPositionUpTo(fence as HlcTimestamp)).toBeGreaterThan(first - 1_024);
 });

@@ -146,10 +146,10 @@ describe("free space", () => {
     const space = spaceOf(999, { min: 1_000 });
     for (const freeBytes of [1_000, 1_249, 999, 1_249]) {
       space.measured(disk(freeBytes, 10_000));
-      expect([space.readOnly, space.hasFreeSpace]).toEqual([true, false]);
+      expect([space.readOnly, space.mayResumeWrites]).toEqual([true, false]);
     }
     space.measured(disk(1_250, 10_000));
-    expect([space.readOnly, space.hasFreeSpace]).toEqual([false, true]);
+    expect([space.readOnly, space.mayResumeWrites]).toEqual([false, true]);
     space.measured(disk(1_001, 10_000));
     expect(space.readOnly).toBe(false);
   });

@@ -53,7 +53,7 @@ describe("peer requests", () => {
     ["repair", '{"ifMatch":["\\"none\\""]}'],
   ] as const)(
     "for a %s in a strong bucket carry the dummy condition %s, as in earlier releases",
-    (intent, expected) => {
+    (action, expected) => {
       const noValue = { content: undefined, ttlSeconds: undefined };
       const identity = writeIdentity({ ...noValue, writeId: parseWriteId("w") });
       const key = recordKey(parseBucketName("b"), parseKey(utf8("k")));
@@ -65,7 +65,7 @@ describe("peer requests", () => {
         w: 2,
         context: undefined,
       } as const;
-      const forward = { ...fields, intent, condition: undefined };
+      const forward = { ...fields, action, condition: undefined };
       expect(latin1Text(encoded((writer) => encodeSequencerRequest(writer, forward)))).toContain(
         expected,
       );

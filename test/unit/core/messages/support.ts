@@ -161,10 +161,10 @@ const forward: fc.Arbitrary<PeerRequest & { kind: "forward" }> = fc
       { sentAfter: 7, isRetry: true, mustNotGrow: true },
     ),
     asked: fc.constantFrom(
-      { intent: "read", condition: undefined } as const,
-      { intent: "repair", condition: undefined } as const,
+      { action: "read", condition: undefined } as const,
+      { action: "repair", condition: undefined } as const,
       ...[undefined, { ifMatch: ["*"] }, { ifNoneMatch: ['"a-b"'] }].map(
-        (condition) => ({ intent: "write", condition }) as const,
+        (condition) => ({ action: "write", condition }) as const,
       ),
     ),
     extension: fc.constantFrom<{ withEffects: boolean; update?: Update }>(

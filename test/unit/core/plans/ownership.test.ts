@@ -15,7 +15,7 @@ import {
 import { advanced, NO_PLAN, planned, type PlanChange } from "../../../../src/core/layout/plan.ts";
 import { PARTITION_COUNT } from "../../../../src/core/partition.ts";
 import { ownershipOf } from "../../../../src/core/plans/ownership.ts";
-import { requestedBy } from "../../../../src/core/plans/requested-changes.ts";
+import { planInProgress } from "../../../../src/core/plans/requested-changes.ts";
 
 const [logs, carts] = [parseBucketName("logs"), parseBucketName("carts")];
 const [n1, n2, n4, n5] = ["n1", "n2", "n4", "n5"].map(parseNodeId) as [never, never, never, never];
@@ -71,7 +71,7 @@ test("when N is lowered, the rebalance preview has each member copy every partit
 });
 
 test("requestedBy recovers the requested membership changes from a rebalance in progress", () => {
-  expect(requestedBy(FOUR_MEMBERS)).toBeUndefined();
+  expect(planInProgress(FOUR_MEMBERS)).toBeUndefined();
   // Removes n1's zone.
   const adjust = [{ id: n1, zone: null }];
   const [joining] = parsePeers("n5@a=h:5");
@@ -82,12 +82,12 @@ test("requestedBy recovers the requested membership changes from a rebalance in 
     adjust,
     acceptsLoss: true,
   });
-  expect(requestedBy(plan)).toMatchObject({
+  expect(planInProgress(plan)).toMatchObject({
     join: [joining],
     leave: [n2],
     dead: [n4],
     adjust: [{ id: n1, zone: undefined }],
     sizes: new Map(),
   });
-  expect(requestedBy(plan)?.join.map(({ id }) => id)).toEqual([n5]);
+  expect(planInProgress(plan)?.join.map(({ id }) => id)).toEqual([n5]);
 });

@@ -24,7 +24,7 @@ describe("a quorum's response tally", () => {
           if (last !== undefined) tally.add(last[0], last[1].kind);
           const kinds = soFar.map(([, response]) => response.kind);
           expect(tally.verdict()).toBe(naiveVerdict(round, soFar));
-          expect(tally.yes).toBe(kinds.filter((kind) => kind === "ok").length);
+          expect(tally.succeeded).toBe(kinds.filter((kind) => kind === "ok").length);
           expect(tally.outstanding).toBe(round.replicas.length - soFar.length);
           expect(tally.responded).toBe(soFar.length);
           expect(tally.refused).toBe(kinds.filter((kind) => kind === "refused").length);
@@ -77,7 +77,7 @@ describe("a quorum's response tally", () => {
     expect(() => tally.add(n2, "ok")).toThrow(AssertionError);
     tally.add(n1, "refused");
     expect(() => tally.add(n1, "ok")).toThrow(AssertionError);
-    expect(tally.yes).toBe(0);
+    expect(tally.succeeded).toBe(0);
   });
 
   test("fails an assertion for a quorum size outside 1..N", () => {

@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
   contradicts,
-  idsOf,
+  directoryIdsOf,
   updatedHistory,
   type EndedRun,
 } from "../../../../src/core/resync/directory-history.ts";
@@ -42,7 +42,7 @@ describe("what a node remembers of a peer's data directory", () => {
     forAll([state, state], (known, directory) => {
       fc.pre(known.directoryId !== directory.directoryId);
       const during = updatedHistory(known, { directory, resynchronising: true });
-      expect(idsOf(during)).toEqual([known.directoryId]);
+      expect(directoryIdsOf(during)).toEqual([known.directoryId]);
       // The old directory may return only while the new one has committed nothing.
       expect(contradicts(during, { ...known, runs: [] }, [])).toBe(directory.position > 0);
       expect(updatedHistory(during, { directory, resynchronising: true })).toBe(during);
@@ -50,7 +50,7 @@ describe("what a node remembers of a peer's data directory", () => {
       const succeeded = [known.directoryId];
       const next = updatedHistory(known, { directory, resynchronising: false });
       expect(next).toEqual({ ...directory, succeeded });
-      expect(idsOf(next)).toEqual([known.directoryId, directory.directoryId]);
+      expect(directoryIdsOf(next)).toEqual([known.directoryId, directory.directoryId]);
     });
   });
 });

@@ -1,7 +1,7 @@
 // Which replicas (sources) a node must copy a partition from, after losing its disk or when it gains
 // the partition in a rebalance.
 
-// `areEnough(copied, copy, down)` says whether the sources copied so far complete the copy. `isInbound` is true in
+// `hasCopiedEnough(copied, copy, down)` says whether the sources copied so far complete the copy. `isInbound` is true in
 // a rebalance and false in a resync.
 import { describe, expect, test } from "vitest";
 import { DEFAULT_BUCKET } from "../../../../src/core/buckets/bucket.ts";
@@ -13,7 +13,7 @@ import {
 } from "../../../../src/core/layout/cluster-config.ts";
 import { changedConfig } from "../../../../src/core/layout/config-change.ts";
 import { NO_PLAN } from "../../../../src/core/layout/plan.ts";
-import { areEnough, partitionsOf, sourcesOf } from "../../../../src/core/resync/sources.ts";
+import { hasCopiedEnough, partitionsOf, sourcesOf } from "../../../../src/core/resync/sources.ts";
 
 const N1 = parseNodeId("n1");
 
@@ -85,12 +85,12 @@ describe("a resync after disk loss", () => {
         const copy = { clusterConfig, partition, node: N1, isInbound: false };
         const sources = sourcesOf(copy);
         for (const copied of subsets(sources).map((nodes) => new Set(nodes))) {
-          expect(areEnough(copied, copy)).toBe(
+          expect(hasCopiedEnough(copied, copy)).toBe(
             referenceAreEnough(clusterConfig, partition, copied),
           );
         }
         // All sources together must suffice, or a resync would never finish.
-        expect(areEnough(new Set(sources), copy)).toBe(true);
+        expect(hasCopiedEnough(new Set(sources), copy)).toBe(true);
       }
     },
   );
@@ -151,7 +151,7 @@ describe.each(MOVES)("copying a partition in a rebalance (%o)", ({ n, w, ...to }
       const oldReplicas = clusterConfig.layout.sources(copy.partition, bucket);
       const others = oldReplicas.filter((node) => node !== copy.node);
       for (const copied of subsets(others)) {
-        expect(areEnough(new Set(copied), copy)).toBe(copied.length === others.length);
+        expect(hasCopiedEnough(new Set(copied), copy)).toBe(copied.length === others.length);
       }
     }
   });
@@ -165,7 +165,7 @@ describe.each(MOVES)("copying a partition in a rebalance (%o)", ({ n, w, ...to }
         const holdsAll = subsets(oldReplicas)
           .filter((quorum) => quorum.length === w)
           .every((quorum) => quorum.some((node) => node === copy.node || copied.has(node)));
-        expect(areEnough(copied, copy, down)).toBe(holdsAll);
+        expect(hasCopiedEnough(copied, copy, down)).toBe(holdsAll);
       }
     }
   });
@@ -182,7 +182,7 @@ test("a rebalance neither copies from nor waits for a member that was removed as
     for (const node of clusterConfig.layout.gaining(partition, { n: 3 })) {
       const copy = { clusterConfig, partition, node, isInbound: true };
       expect(sourcesOf(copy)).not.toContain(dead);
-      expect(areEnough(new Set(sourcesOf(copy)), copy)).toBe(true);
+      expect(hasCopiedEnough(new Set(sourcesOf(copy)), copy)).toBe(true);
     }
   }
 });

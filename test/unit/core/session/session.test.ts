@@ -128,8 +128,8 @@ describe("a read-your-writes session, which tracks a limited number of keys", ()
     // `at` advances the session's clock, which never goes back and is a lower bound for every key.
     expect(
       session
-        .at(9 as HlcTimestamp)
-        .at(8 as HlcTimestamp)
+        .advancedTo(9 as HlcTimestamp)
+        .advancedTo(8 as HlcTimestamp)
         .timestampOf(hashOf(0)),
     ).toBe(9);
     for (let key = 1; key <= SEEN_MAX; key++) {

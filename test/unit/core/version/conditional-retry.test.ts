@@ -1,10 +1,10 @@
 // A retried conditional write may fail its condition because its own first attempt succeeded.
-// `isRuledOut` is true if the record's list of recent writes proves that this did not happen.
+// `rulesOutEarlierAttempt` is true if the record's list of recent writes proves that this did not happen.
 
 import { describe, expect, test } from "vitest";
 import { timestampOfMs, type HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseActorId, parseWriteId } from "../../../../src/core/ids.ts";
-import { isRuledOut } from "../../../../src/core/version/strong/condition.ts";
+import { rulesOutEarlierAttempt } from "../../../../src/core/version/strong/condition.ts";
 import { etagOf, timestampOfEtag } from "../../../../src/core/version/etag.ts";
 import {
   mergeRecent,
@@ -41,20 +41,20 @@ function recentAfter(count: number): RecentWrites {
 describe("if a retried write fails its condition, its first attempt", () => {
   test("is known to have failed only while the record lists every write since the If-Match version", () => {
     const condition = { ifMatch: [write(0).etag] };
-    expect(isRuledOut(condition, recentAfter(2))).toBe(true);
-    expect(isRuledOut(condition, recentAfter(RECENT_MAX))).toBe(true);
+    expect(rulesOutEarlierAttempt(condition, recentAfter(2))).toBe(true);
+    expect(rulesOutEarlierAttempt(condition, recentAfter(RECENT_MAX))).toBe(true);
     // One more write evicts write 0 from the list.
-    expect(isRuledOut(condition, recentAfter(RECENT_MAX + 1))).toBe(false);
+    expect(rulesOutEarlierAttempt(condition, recentAfter(RECENT_MAX + 1))).toBe(false);
   });
 
   test("has an unknown outcome if the condition names no version or an unknown one", () => {
     // Lists the writes 0, 1 and 2.
     const recent = recentAfter(3);
-    expect(isRuledOut(undefined, recent)).toBe(false);
-    expect(isRuledOut({ ifNoneMatch: ["*"] }, recent)).toBe(false);
-    expect(isRuledOut({ ifMatch: ["*"] }, recent)).toBe(false);
-    expect(isRuledOut({ ifMatch: [write(1).etag, write(9).etag] }, recent)).toBe(false);
-    expect(isRuledOut({ ifMatch: [write(1).etag, write(2).etag] }, recent)).toBe(true);
+    expect(rulesOutEarlierAttempt(undefined, recent)).toBe(false);
+    expect(rulesOutEarlierAttempt({ ifNoneMatch: ["*"] }, recent)).toBe(false);
+    expect(rulesOutEarlierAttempt({ ifMatch: ["*"] }, recent)).toBe(false);
+    expect(rulesOutEarlierAttempt({ ifMatch: [write(1).etag, write(9).etag] }, recent)).toBe(false);
+    expect(rulesOutEarlierAttempt({ ifMatch: [write(1).etag, write(2).etag] }, recent)).toBe(true);
   });
 });
 

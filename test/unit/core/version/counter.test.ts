@@ -19,7 +19,7 @@ import { ballotAfter, ballotOf } from "../../../../src/core/version/strong/ballo
 import {
   contentOfCounter,
   counterOf,
-  lookUp,
+  lookUpIncrement,
   sumOf,
 } from "../../../../src/core/version/strong/counter.ts";
 import {
@@ -113,7 +113,7 @@ describe("a counter's deduplication window", () => {
         const identity = identityOf(id);
         // "new": apply it. "known": a duplicate, with its first result. "evicted": it may have been applied.
         // "retries-full": it was not applied, but the window has no room for another retry.
-        const verdict = lookUp(window, { identity, increment, unknownSince: undefined });
+        const verdict = lookUpIncrement(window, { identity, increment, unknownSince: undefined });
         seen.add(verdict.kind);
         const firstResult = applied.get(id);
         const mustBeInWindow = firstResult !== undefined && firstResult > applied.size - entriesMax;
@@ -153,8 +153,8 @@ describe("a counter's deduplication window", () => {
       const accepts = (after?: HlcTimestamp): boolean => {
         const increment: Increment = { ...ADD_ONE, attempt: "retry", after };
         return (
-          lookUp(window, { identity: identityOf(id), increment, unknownSince: undefined }).kind ===
-          "new"
+          lookUpIncrement(window, { identity: identityOf(id), increment, unknownSince: undefined })
+            .kind === "new"
         );
       };
       while (accepts()) add(true);
@@ -170,7 +170,7 @@ describe("a counter's deduplication window", () => {
     const window = new IncrementWindow(EMPTY_BYTES, LIMITS);
     for (let id = 1; id <= 3 * INCREMENT_WINDOW_MAX; id++) {
       const timestamp = (id * 2 ** 41) as HlcTimestamp;
-      window.add(identityOf(id), { timestamp, value: id - MAX, isRetry: window.acceptsRetries });
+      window.add(identityOf(id), { timestamp, value: id - MAX, isRetry: window.canPinRetry });
     }
     expect(window.encode().length).toBeLessThanOrEqual(INCREMENT_WINDOW_BYTES_MAX);
     expect(INCREMENT_WINDOW_BYTES_MAX).toBeLessThan(2 ** 16);

@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { EMPTY_BYTES } from "../../../../src/core/encoding/bytes.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../../../src/core/hlc.ts";
 import { parseWriteId } from "../../../../src/core/ids.ts";
-import { lookUp } from "../../../../src/core/version/strong/counter.ts";
+import { lookUpIncrement } from "../../../../src/core/version/strong/counter.ts";
 import {
   evictedEntries,
   IncrementWindow,
@@ -43,7 +43,7 @@ function proposed(
 function verdictOnNewId(bytes: Uint8Array, agedUpTo = 0): string {
   const window = new IncrementWindow(bytes, { ...FINALISED, agedUpTo: agedUpTo as HlcTimestamp });
   const pending = { identity: identityOf(99), increment: RETRY, unknownSince: undefined };
-  return lookUp(window, pending, () => ({ kind: "absent" })).kind;
+  return lookUpIncrement(window, pending, () => ({ kind: "absent" })).kind;
 }
 
 test("an increment that was evicted before finalisation blocks retries until it has aged out", () => {
@@ -82,7 +82,7 @@ test("a proposal keeps its own increments, and only those of earlier ones are kn
 function verdictBeforeFinalisation(bytes: Uint8Array, after?: number): string {
   const increment = { ...RETRY, attempt: "first", after: after as HlcTimestamp } as const;
   const pending = { identity: identityOf(1), increment, unknownSince: undefined };
-  return lookUp(new IncrementWindow(bytes, UPGRADING), pending).kind;
+  return lookUpIncrement(new IncrementWindow(bytes, UPGRADING), pending).kind;
 }
 
 test("a proposer that has not learned of the finalisation adds nothing after another has evicted into the history", () => {

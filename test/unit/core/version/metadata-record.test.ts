@@ -68,9 +68,9 @@ describe.each(["lww", "siblings", "strong"] as const)(
 
     test("matches its own record, but not one with a different value", () => {
       if (metadataRecord.kind !== "metadata") throw new Error(metadataRecord.kind);
-      expect(metadataRecord.isOf(record.bytes)).toBe(true);
-      expect(metadataRecord.isOf(recordsOf("VALUE".repeat(1_000))[mode].bytes)).toBe(false);
-      expect(metadataRecord.isOf(recordsOf("value".repeat(999))[mode].bytes)).toBe(false);
+      expect(metadataRecord.describes(record.bytes)).toBe(true);
+      expect(metadataRecord.describes(recordsOf("VALUE".repeat(1_000))[mode].bytes)).toBe(false);
+      expect(metadataRecord.describes(recordsOf("value".repeat(999))[mode].bytes)).toBe(false);
     });
 
     test("is not decoded as a full record", () => {

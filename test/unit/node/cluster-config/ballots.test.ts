@@ -30,7 +30,7 @@ test("a member does not vote on configuration changes while its disk may have lo
     space: { admits: () => true },
   };
   const ballots = await Ballots.open(storage, {
-    coordinators: { quietMs: Infinity },
+    coordinators: { previousLeaseAgeMs: Infinity },
     configManager: {
       current,
       stored: () => Promise.resolve(current),

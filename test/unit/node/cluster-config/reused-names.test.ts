@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import type { BucketProperties, Mode } from "../../../../src/core/buckets/bucket.ts";
 import { utf8, utf8Text } from "../../../../src/core/encoding/bytes.ts";
-import { stamped } from "../../../../src/core/layout/bucket-change.ts";
+import { withGenerationStamp } from "../../../../src/core/layout/bucket-change.ts";
 import {
   changedConfig,
   changeJson,
@@ -165,7 +165,7 @@ describe("a delayed request for the removed bucket", () => {
     const n1 = cluster.node(1);
     const next = { phase: "removed" } as Mirror;
     const change = { kind: "mirror", name: bucket, expected: undefined, next } as const;
-    const sent = parseChange(changeJson(stamped(change, n1.clusterConfig, 0)));
+    const sent = parseChange(changeJson(withGenerationStamp(change, n1.clusterConfig, 0)));
     await recreate(cluster);
     expect(() => sent && changedConfig(n1.clusterConfig, sent)).toThrow(/created after/);
   });

@@ -28,7 +28,7 @@ async function afterFirstHeartbeat(put: () => Promise<void>) {
     },
   );
   // The first heartbeat only starts the disk write (`put`) that records that such nodes exist.
-  expect(coordinators.recordRequest(HEARTBEAT)).toBe(false);
+  expect(coordinators.recordHeartbeat(HEARTBEAT)).toBe(false);
   await drain();
   return { time, coordinators };
 }
@@ -36,25 +36,25 @@ async function afterFirstHeartbeat(put: () => Promise<void>) {
 test("a member grants a coordinator-only node a lease only after recording on disk that such nodes exist", async () => {
   let sync = (): void => {};
   const { coordinators } = await afterFirstHeartbeat(() => new Promise((done) => (sync = done)));
-  expect(coordinators.recordRequest(HEARTBEAT)).toBe(false);
+  expect(coordinators.recordHeartbeat(HEARTBEAT)).toBe(false);
   sync();
   await drain();
-  expect(coordinators.recordRequest(HEARTBEAT)).toBe(true);
+  expect(coordinators.recordHeartbeat(HEARTBEAT)).toBe(true);
 });
 
 test("a member stops tracking a coordinator-only node whose heartbeats have ended, and leaves no timer running", async () => {
   const { time, coordinators } = await afterFirstHeartbeat(() => Promise.resolve());
-  coordinators.recordRequest(HEARTBEAT);
+  coordinators.recordHeartbeat(HEARTBEAT);
   await time.advance(1_000);
   // c2 still uses an older configuration.
-  coordinators.recordRequest({ ...HEARTBEAT, configVersion: 0, from: parseNodeId("c2") });
+  coordinators.recordHeartbeat({ ...HEARTBEAT, configVersion: 0, from: parseNodeId("c2") });
   // `onConfig` signals that the member has just switched to CONFIG. The lease granted to c2
   // 0 ms ago therefore counts as a lease on an older configuration.
   coordinators.onConfig();
-  expect(coordinators.quietMs).toBe(0);
+  expect(coordinators.previousLeaseAgeMs).toBe(0);
   await time.advance(2 * LEASE_EXPIRY_MS);
   // Infinity means that no lease on an older configuration remains.
-  expect(coordinators.quietMs).toBe(Infinity);
+  expect(coordinators.previousLeaseAgeMs).toBe(Infinity);
   // `drainReports` lists the nodes that may still be running operations. c1 and c2 may have
   // started some just before their leases expired.
   expect(coordinators.drainReports).toHaveLength(2);
@@ -87,22 +87,22 @@ async function memberWithLease(release: string) {
 }
 
 async function grant(coordinators: Coordinators): Promise<void> {
-  expect(coordinators.recordRequest(HEARTBEAT)).toBe(false);
+  expect(coordinators.recordHeartbeat(HEARTBEAT)).toBe(false);
   await drain();
-  expect(coordinators.recordRequest(HEARTBEAT)).toBe(true);
+  expect(coordinators.recordHeartbeat(HEARTBEAT)).toBe(true);
 }
 
 test("after a graceful stop, a change waits only for the nodes that held a lease", async () => {
   const { first, open, state } = await memberWithLease("0.8.0");
   await first.close();
-  expect(first.recordRequest(HEARTBEAT)).toBe(false);
+  expect(first.recordHeartbeat(HEARTBEAT)).toBe(false);
   const second = await open();
   expect(second.areLagging).toBe(false);
   expect(second.drainReports).toMatchObject([{ coordinator: "c1" }]);
   state.config = { ...state.config, version: CONFIG.version + 1 };
   second.onConfig();
   expect(second.areLagging).toBe(true);
-  second.recordRequest({ ...HEARTBEAT, isLeaving: true });
+  second.recordHeartbeat({ ...HEARTBEAT, isLeaving: true });
   expect(second.areLagging).toBe(false);
 });
 

@@ -137,7 +137,7 @@ function setUp() {
     /** By default the peer also dials this node and sends its own heartbeat. */
     connect: (peer: NodeId, { sendsHeartbeat = true }: { sendsHeartbeat?: boolean } = {}): void => {
       connected.add(peer);
-      membership.connected(peer);
+      membership.onConnected(peer);
       heartbeats.beat(peer);
       if (sendsHeartbeat)
         heartbeats.respond({ from: peer, directory: DIRECTORY, remembered: undefined });

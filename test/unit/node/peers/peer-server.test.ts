@@ -250,7 +250,7 @@ const WRITTEN = {
 };
 const SEQUENCER_REQUEST: SequencerRequest = {
   ...WRITTEN,
-  intent: "write",
+  action: "write",
   key: KEY,
   identity: writeIdentity({ ...WRITTEN, writeId: parseWriteId("write-1") }),
   durability: "sync",

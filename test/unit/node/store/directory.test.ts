@@ -428,7 +428,7 @@ describe("the time since which only the current release has used a data director
     const directory = await Directory.open(OWNER, { ...modules, rng: new SeededRng(ms) });
     await directory.close(NO_TIMESTAMP);
     await storage.close();
-    return directory.since;
+    return directory.releaseSinceMs;
   }
 
   test("is 0 if this release created the directory", async () => {

@@ -56,6 +56,6 @@ test("the cache tells an absent record and a record's metadata from a full recor
   expect(cache.lookUp(large)).toBeUndefined();
   const known = cache.lookUpMetadata(large);
   assert(known?.kind === "metadata");
-  expect(known.metadata.isOf(record.bytes)).toBe(true);
+  expect(known.metadata.describes(record.bytes)).toBe(true);
   expect(known.metadata.digest).toBe(digestOf(record));
 });

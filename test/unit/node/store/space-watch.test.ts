@@ -192,16 +192,16 @@ describe("after a batch fails for lack of space", () => {
       expect([capacity, harness.recoveries]).toEqual([capacity, 0]);
     }
     const { disk, store, time } = harness;
-    disk.capacityBytes += store.space.shortfall?.deleteBytes ?? 0;
+    disk.capacityBytes += store.space.spaceToFree?.deleteBytes ?? 0;
     await time.advance(DISK_POLL_MS);
     expect(harness.recoveries).toBe(1);
     disk.capacityBytes += WATERMARK / 8 - disk.freeBytes;
     await time.advance(DISK_POLL_MS);
     expect([store.space.admits("delete"), store.space.readOnly]).toEqual([true, true]);
-    store.space.filled(new Error("full again"));
+    store.space.onDiskFull(new Error("full again"));
     await time.advance(60 * DISK_POLL_MS);
     expect(harness.recoveries).toBe(1);
-    disk.capacityBytes += store.space.shortfall?.deleteBytes ?? 0;
+    disk.capacityBytes += store.space.spaceToFree?.deleteBytes ?? 0;
     await time.advance(DISK_POLL_MS);
     expect(harness.recoveries).toBe(2);
   });

@@ -63,7 +63,7 @@ class ClusterView {
       clock: this.time.clock(),
       changes: {
         enqueue: (change) => Promise.resolve(this.change(change)),
-        get isSequencer() {
+        get drivesAutomaticChanges() {
           return isSequencer();
         },
       },

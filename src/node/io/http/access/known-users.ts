@@ -4,7 +4,7 @@ import type { Socket } from "node:net";
 import { fileText } from "../../../../core/encoding/file-text.ts";
 import { KvError, messageOf } from "../../../../core/errors.ts";
 import {
-  markOf,
+  usersFingerprint,
   parseUsers,
   type User,
   type Users,
@@ -144,7 +144,9 @@ export class KnownUsers {
   #apply(text: string): void {
     this.#byName = parseUsers(text);
     // A cluster without a secret uses the empty string as the key.
-    this.#fingerprints = this.#secret.textsOr("").map((secret) => markOf(this.#byName, secret));
+    this.#fingerprints = this.#secret
+      .macKeys("")
+      .map((secret) => usersFingerprint(this.#byName, secret));
     const byToken = new Map<string, User>();
     for (const user of this.#byName.values()) {
       if (user.tokenSha256 !== undefined) byToken.set(user.tokenSha256, user);

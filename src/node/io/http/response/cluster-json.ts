@@ -8,7 +8,7 @@ import type { Member } from "../../../../core/layout/member.ts";
 import { finalisationBlocker } from "../../../../core/layout/member-releases.ts";
 import { refusalKindOf } from "../../../../core/membership/refusal-kind.ts";
 import type { MirrorStatus } from "../../../../core/mirror/status.ts";
-import { requestedBy } from "../../../../core/plans/requested-changes.ts";
+import { planInProgress } from "../../../../core/plans/requested-changes.ts";
 import { FORMAT_RELEASE } from "../../../../core/releases/features.ts";
 import type { NodeView, SalvageLoss } from "../../../../ports/node-view.ts";
 
@@ -167,7 +167,7 @@ function transferJson({
   clusterConfig,
 }: Pick<NodeView, "awaited" | "clusterConfig">): unknown {
   const { fullMembers, transfer } = clusterConfig.layout;
-  const wanted = requestedBy(clusterConfig);
+  const wanted = planInProgress(clusterConfig);
   if (transfer === undefined || wanted === undefined) return null;
   const from = fullMembers.map(({ id }) => id);
   const to = transfer.to.map(({ id }) => id);

@@ -3,7 +3,7 @@ import { KvError } from "../../../../core/errors.ts";
 import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
 import { changedConfig } from "../../../../core/layout/config-change.ts";
 import { ownershipOf } from "../../../../core/plans/ownership.ts";
-import { requestedBy } from "../../../../core/plans/requested-changes.ts";
+import { planInProgress } from "../../../../core/plans/requested-changes.ts";
 import { TRANSFER_LIMITS, transferLimitChange } from "../../../../core/limits/transfer-limit.ts";
 import { rejectConditionalHeaders } from "../request/conditions.ts";
 import { parsePlanRequest } from "../request/plan-request.ts";
@@ -83,7 +83,7 @@ function planJson(clusterConfig: ClusterConfig): unknown {
 /** The rebalance in progress; null if there is none. */
 function rebalanceJson(clusterConfig: ClusterConfig): object | null {
   const { layout } = clusterConfig;
-  const wanted = requestedBy(clusterConfig);
+  const wanted = planInProgress(clusterConfig);
   if (wanted === undefined) return null;
   return {
     stage: layout.transfer?.stage,

@@ -59,8 +59,8 @@ function requestSummaryOf(request: PeerRequest): MessageSummary | undefined {
       return { kind: "brings", values: valuesOf(record.versions) };
     }
     case "forward": {
-      const { content, intent } = request.forward;
-      return intent === "write"
+      const { content, action } = request.forward;
+      return action === "write"
         ? { kind: "brings", values: valuesOf([{ content }]) }
         : { kind: "asks" };
     }
