@@ -135,7 +135,7 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
       onConnected: (peer) => {
         membership.onConnected(peer);
         // Members send no heartbeats to this node, because it has no data directory that they could check. A member
-        // counts towards quorums only after it has sent one, so `recordRequest` counts the connection as one.
+        // counts towards quorums only after it has sent one, so `recordInboundHeartbeat` counts the connection as one.
         membership.recordInboundHeartbeat(peer);
         heartbeats.beat(peer);
       },
@@ -171,7 +171,7 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
     return this.#usage.all(timeoutMs);
   }
 
-  /** The members' releases. This node does not know when the upgrade will be finalised (`finalAtMs`). */
+  /** The members' releases. This node does not know when the upgrade will be finalised (`autoFinaliseAtMs`). */
   get upgrade(): UpgradeView {
     const { membership } = this.#parts.cluster;
     const releases = this.clusterConfig.layout.members.map(({ id }): MemberReleaseInfo => {

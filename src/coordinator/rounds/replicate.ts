@@ -50,7 +50,7 @@ export interface WritePlan {
   readonly attempt: number;
   /**
    * The client sent the attempt after this instant, so replicas must remember write ids at least that far back
-   * (`ifConclusive`). undefined for internal writes, and until an upgrade has enabled the feature `attempts`.
+   * (`refuseIfInconclusive`). undefined for internal writes, and until an upgrade has enabled the feature `attempts`.
    */
   readonly sentAfter?: Instant | undefined;
   /** An earlier attempt may have been applied, so look for it. Unlike `attempt`, it is accurate on a sequencer. */

@@ -120,7 +120,7 @@ export class Layout {
    * The member that orders changes to the cluster configuration; unrelated to a key's sequencer. It is the lowest id
    * among those that are members both before and after any rebalance, so that no member decides on its own joining or
    * leaving. Once the members decide changes by majority, another member takes over while this one is down
-   * (`ConfigChanges.isSequencer`).
+   * (`ConfigChanges.drivesAutomaticChanges`).
    */
   get sequencer(): NodeId {
     const to = this.transfer?.to ?? this.fullMembers;

@@ -77,7 +77,7 @@ interface CoordinatorsModules {
  *
  * Two things are tracked for each node, because an operation can outlast the lease under which it began:
  *
- * - `#leaseHolders`: its lease. A configuration change waits for that (`quietMs`, `areLagging`).
+ * - `#leaseHolders`: its lease. A configuration change waits for that (`previousLeaseAgeMs`, `areLagging`).
  * - `#operations`: the oldest layout that its operations may still use. A rebalance waits for that (`drainReports`).
  *
  * See docs/design/010-coordinators.md.

@@ -33,7 +33,7 @@ type ChangedKeys = Pick<LogResponse, "ended"> & {
  * A request also has a `fence`, unrelated to the write fence: the timestamp up to which the subscriber already has
  * every change. It is the cluster GC watermark from when the subscriber was last up to date, because all replicas are
  * identical below that. It matters for a partition that a resync or a rebalance copied here. If its records up to
- * timestamp 200 got no log entry (`changeLog.copiedTo`), this log is complete for it only from a fence of 200.
+ * timestamp 200 got no log entry (`changeLog.unloggedUpTo`), this log is complete for it only from a fence of 200.
  */
 export class LogReader {
   readonly #modules: ReplicaModules;
@@ -83,7 +83,7 @@ export class LogReader {
     // Computed before reading: a copy that ends during the read may log entries that this page lacks.
     const covered = this.#coveredPartitions(request);
     const begin = this.#startNumber(request, logged);
-    // The reported watermark becomes the subscriber's fence. It is raised to `copiedTo`, which was the other members'
+    // The reported watermark becomes the subscriber's fence. It is raised to `unloggedUpTo`, which was the other members'
     // watermark, or `#coveredPartitions` would exclude the copied partitions from the subscriber's next request.
     let watermark = changeLog.watermarkOf(request.bucket, clusterWatermark());
     for (let partition = 0; partition < PARTITION_COUNT; partition++) {

@@ -87,7 +87,7 @@ export class Transfers extends Worker {
   }
 
   /**
-   * Whether this member proposes the next stage. The one that drives automatic configuration changes (`isSequencer`)
+   * Whether this member proposes the next stage. The one that drives automatic configuration changes (`drivesAutomaticChanges`)
    * does so at once. Others take over after a delay, but only with `voters`, which make two such proposals harmless.
    */
   get #isDriving(): boolean {

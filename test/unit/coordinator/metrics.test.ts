@@ -119,7 +119,7 @@ describe("node state metrics", () => {
     const all = layout.partitionCount;
     const gauge = (state: string) => node.telemetry.gauge("partitions", state);
     await cluster.time.advance(1_000);
-    // `showState` refreshes the gauges.
+    // `updateGauges` refreshes the gauges.
     node.showState();
     expect([gauge("ok"), gauge("degraded"), gauge("no-quorum")]).toEqual([all, 0, 0]);
     const lists = Array.from({ length: all }, (_, p) => layout.preferenceList(p, 3));

@@ -82,7 +82,7 @@ const GAP = {
 };
 
 export interface WindowLimits {
-  /** The number of latest increments to keep. It also limits pinned entries: see `acceptsRetries`. */
+  /** The number of latest increments to keep. It also limits pinned entries: see `canPinRetry`. */
   readonly entriesMax: number;
   /** No attempt of an increment with this timestamp or an earlier one is expected any more. */
   readonly agedUpTo: HlcTimestamp;
@@ -172,7 +172,7 @@ export class IncrementWindow {
   }
 
   /**
-   * A higher limit than `acceptsRetries`, reserved for retries with the `KV-After` header, such as the client library's
+   * A higher limit than `canPinRetry`, reserved for retries with the `KV-After` header, such as the client library's
    * own. It counts the pinned entries' bytes. Most are well below `ENTRY_BYTES_MAX`, so more than `entriesMax` fit.
    */
   get canPinRetryFromReserve(): boolean {

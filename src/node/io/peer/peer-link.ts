@@ -128,7 +128,7 @@ export class PeerLink {
     const { peerInFlightMax, peerQueueBytesMax } = this.#options;
     if (this.#inFlight.size >= peerInFlightMax)
       return this.#refuseAsBusy("peerInFlightMax", request);
-    // `leavingBytes` are being written, and delay every request. `queuedBytes`, below, adds the waiting large frames.
+    // `bytesAheadOfSmallFrame` are being written, and delay every request. `queuedBytes`, below, adds the waiting large frames.
     if (connection.bytesAheadOfSmallFrame >= peerQueueBytesMax) {
       return this.#refuseAsBusy("peerQueueBytesMax", request);
     }

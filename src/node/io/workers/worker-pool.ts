@@ -234,7 +234,7 @@ export class WorkerPool implements Workers {
     const { release } = this.#modules;
     for (const id of this.#toReleaseAgain.splice(0)) void release(id);
     this.#killSilentWorkers();
-    // A worker that gets SIGTERM does not exit, but reports it (`isTerminated`), and is stopped here. If the member got
+    // A worker that gets SIGTERM does not exit, but reports it (`hasReceivedSigterm`), and is stopped here. If the member got
     // the signal too, `drain` stops it.
     if (!this.#isStopping)
       this.#stopWorkers(this.#ready.filter(({ hasReceivedSigterm: isTerminated }) => isTerminated));

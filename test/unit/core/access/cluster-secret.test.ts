@@ -20,7 +20,7 @@ test("during a secret rotation, a node signs with the previous secret while any 
   expect(secret.signer).toBe(0);
 });
 
-// `textsOr` lists the accepted secrets. A node that rotates from having no secret has undefined as its
+// `macKeys` lists the accepted secrets. A node that rotates from having no secret has undefined as its
 // previous one.
 test("ClusterSecret.textsOr replaces a missing secret with the given fallback", () => {
   expect(new ClusterSecret("new", undefined).macKeys("berlin")).toEqual(["new", "berlin"]);

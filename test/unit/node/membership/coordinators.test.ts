@@ -1,5 +1,5 @@
-// A member's record of coordinator-only nodes. `recordRequest` returns whether it granted a
-// configuration lease; `quietMs` is the time since it last granted one for an older configuration.
+// A member's record of coordinator-only nodes. `recordHeartbeat` returns whether it granted a
+// configuration lease; `previousLeaseAgeMs` is the time since it last granted one for an older configuration.
 
 import { expect, test } from "vitest";
 import { parseNodeId } from "../../../../src/core/ids.ts";
