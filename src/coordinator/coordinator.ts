@@ -169,8 +169,8 @@ export class Coordinator implements Operations {
   }
 
   /**
-   * Reserves the write's bytes in its bucket's quota, if there is one, and in the budget for large values, if it is large.
-   * Then coordinates the write, and releases both. Most writes need neither, and do not wait here.
+   * Reserves the write's bytes in its bucket's quota, if there is one, and in the budget for large values, if it is
+   * large. Then coordinates the write, and releases both. Most writes need neither, and do not wait here.
    */
   async #write(request: WriteRequest): Promise<WriteResult> {
     const { content, user, wait } = request;
@@ -201,8 +201,8 @@ export class Coordinator implements Operations {
   }
 
   /**
-   * The steps of every read and write of one key. Each wait is undefined unless it is needed, so that a request normally
-   * reaches its replicas synchronously. All steps share one timeout.
+   * The steps of every read and write of one key. Each wait is undefined unless it is needed, so that a request
+   * normally reaches its replicas synchronously. All steps share one timeout.
    */
   #coordinate(operation: KeyRead): Promise<ReadResult>;
   #coordinate(operation: KeyWrite): Promise<WriteResult>;

@@ -107,7 +107,8 @@ export abstract class BaseNode {
     const { changes, cluster, environment, purger } = this.#parts;
     const send = (leftMs: number | undefined): Promise<ClusterConfig> => {
       const isOfBucket = change.kind === "put" || change.kind === "remove";
-      // `stamped` ties the change to the bucket that has the name now. A delayed change then cannot hit a later one.
+      // `withGenerationStamp` ties the change to the bucket that has the name now. A delayed change then cannot hit a
+      // later one.
       const sent = isOfBucket
         ? withGenerationStamp(change, this.clusterConfig, this.clock.wallMs())
         : change;

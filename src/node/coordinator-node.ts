@@ -171,7 +171,7 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
     return this.#usage.all(timeoutMs);
   }
 
-  /** The members' releases. This node does not know when the upgrade will be finalised (`autoFinaliseAtMs`). */
+  /** The members' releases. This node does not know when the upgrade will be finalised (`finalAtMs`). */
   get upgrade(): UpgradeView {
     const { membership } = this.#parts.cluster;
     const releases = this.clusterConfig.layout.members.map(({ id }): MemberReleaseInfo => {

@@ -61,7 +61,8 @@ interface PeeringModules {
 
 /**
  * Connects this member to its peers. It opens the transport, routes each peer request to the part that serves it, and
- * assembles the state that this node reports in heartbeats. It is created last, because it needs nearly every other part.
+ * assembles the state that this node reports in heartbeats. It is created last, because it needs nearly every other
+ * part.
  *
  * Much of the wiring guards against a data directory that was lost or restored from an old copy. A node cannot detect
  * that alone: after it starts, its peers report what they remember of its directory, and `resync` compares.

@@ -14,8 +14,8 @@ import type { CopyEstimate } from "../core/resync/copy-progress.ts";
 import type { CompactionAction, CompactionStatus } from "../core/compaction.ts";
 import type { ConvergenceAction, RepairStatus } from "../core/convergence.ts";
 
-// What a node reports about itself and its cluster. The HTTP layer renders `NodeView` as the status and health routes, which
-// `kv status` and the console read. `node/live-view.ts` implements it.
+// What a node reports about itself and its cluster. The HTTP layer renders `NodeView` as the status and health routes,
+// which `kv status` and the console read. `node/live-view.ts` implements it.
 
 export type MemberState =
   | PeerState

@@ -288,7 +288,7 @@ export class Admission {
     deadline.cancel();
     const error = failure ?? keys?.errors[0];
     deadline.span?.end(error === undefined ? undefined : resultOf(error));
-    // Not `weight`: `release` has already subtracted the keys that continue on their own.
+    // Not `weight`: `releaseKey` has already subtracted the keys that continue on their own.
     this.#inflight -= keys?.count ?? 1;
     if (user !== undefined) this.#shares.add(user, -weight);
     const durationMs = clock.now() - begun;

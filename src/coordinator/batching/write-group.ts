@@ -234,7 +234,8 @@ class SubgroupQuery implements SubgroupQuorum<KeyWrite, TimestampQueryResponse> 
   add(node: NodeId, response: GroupResponse<TimestampQueryResponse>): void {
     this.#messages.add(node, response.kind === "ok" ? RESPONDED : response);
     const now = this.#clock.now();
-    // `refuseIfInconclusive` turns "write id not found" into a refusal if the replica's memory of ids is too short to tell.
+    // `refuseIfInconclusive` turns "write id not found" into a refusal if the replica's memory of ids is too short to
+    // tell.
     this.items.forEach(({ query, plan }, at) =>
       query.add(node, refuseIfInconclusive(responseAt(response, at), plan, now)),
     );

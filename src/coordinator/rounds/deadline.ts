@@ -61,9 +61,9 @@ export class Deadline {
   }
 
   /**
-   * Makes the deadline pass after half of the time that is left, unless {@link restoreFullTimeout} is called before. A sequencer,
-   * the replica to which a coordinator has forwarded a write, does this while it has not written yet: if it is stuck,
-   * the coordinator has the other half to try another replica.
+   * Makes the deadline pass after half of the time that is left, unless {@link restoreFullTimeout} is called before. A
+   * sequencer, the replica to which a coordinator has forwarded a write, does this while it has not written yet: if it
+   * is stuck, the coordinator has the other half to try another replica.
    */
   halve(): void {
     const now = this.#clock.now();
@@ -163,7 +163,7 @@ export class Deadline {
   #passAfter(ms: number): Timer {
     return this.#clock.after(ms, () => {
       const leftMs = this.#at - this.#clock.now();
-      // `extend` has moved the deadline since the timer was set.
+      // `restoreFullTimeout` has moved the deadline since the timer was set.
       if (leftMs >= TIMER_GRAIN_MS) {
         this.#timer = this.#passAfter(leftMs);
         return;

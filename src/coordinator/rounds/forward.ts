@@ -178,8 +178,8 @@ export function replicaResultOf(
   round: { readonly failures: string },
 ): ReplicaResult {
   const { identity, action } = plan;
-  // `quorum.end` is the sequencer's response. `unmet`, `step` and `locked` pass through unchanged. Without a response,
-  // the sequencer has either refused the operation or stayed silent.
+  // `quorum.result` is the sequencer's response. `unmet`, `step` and `locked` pass through unchanged. Without a
+  // response, the sequencer has either refused the operation or stayed silent.
   if (quorum.result?.kind === "written") {
     const { timestamp, acked, context: seen, effects } = quorum.result;
     const version = { timestamp, writeId: identity.writeId };

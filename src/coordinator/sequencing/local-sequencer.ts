@@ -81,8 +81,8 @@ interface LocalSequencerModules
  *
  * The local disk may hang, so a write must start within half of its time, which leaves the coordinator the rest to try
  * another replica. With a timeout of 2 s, `deadline.endsAt` stays at 2 s, and `halve` moves `deadline.at`, when it
- * passes, to 1 s. A write that queues for the mutex may use all 2 s (`extend`). If it gets the mutex at 1.2 s, `halve`
- * moves `at` to 1.6 s.
+ * passes, to 1 s. A write that queues for the mutex may use all 2 s (`restoreFullTimeout`). If it gets the mutex at 1.2
+ * s, `halve` moves `at` to 1.6 s.
  */
 export class LocalSequencer implements Sequencer {
   /** Holds writes back during a backup. */

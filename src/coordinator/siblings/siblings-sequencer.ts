@@ -158,8 +158,8 @@ export class SiblingsSequencer {
     }
     const { witnesses } = query;
     if (witnesses.length > 0) {
-      // A sequencer starts with half of the timeout, so that the coordinator can try another replica. `extend` gives it
-      // the rest once it confirms or replicates a version.
+      // A sequencer starts with half of the timeout, so that the coordinator can try another replica.
+      // `restoreFullTimeout` gives it the rest once it confirms or replicates a version.
       plan.deadline.restoreFullTimeout();
       const known = await confirmKnown(plan, order, { witnesses, attempt }, modules);
       return { ...known, context: plan.context ?? NOTHING_SEEN };
@@ -211,7 +211,7 @@ export class SiblingsSequencer {
   /** Whether the local disk certainly has every version that the current actor has created. */
   #trustsActor(): boolean {
     // A peer that has not reported yet may know of versions from before this node's restart that the local disk has
-    // lost. `doubt` therefore forces a new actor, unless this process has created the current one.
+    // lost. `distrustUnlessNew` therefore forces a new actor, unless this process has created the current one.
     if (!this.#modules.hasAllPeerReports()) this.#trust.distrustUnlessNew();
     return this.#trust.isTrusted;
   }

@@ -51,9 +51,9 @@ interface Group {
  * A plan describes one operation: a write, a read, or a repair (propose the current value again to all replicas).
  *
  * Deadlines: a wait for the lock, or a proposal before its accept phase, gives up after half of the remaining time, so
- * that the coordinator can still try another replica. With 2 s left, `halve` makes a deadline pass in 1 s and `extend`
- * undoes that; `endsAt` never moves. A plan arrives halved. A joiner is extended, because its leader's deadline limits
- * the wait. It is halved again when its own deadline is to limit a wait or a proposal.
+ * that the coordinator can still try another replica. With 2 s left, `halve` makes a deadline pass in 1 s and
+ * `restoreFullTimeout` undoes that; `endsAt` never moves. A plan arrives halved. A joiner is extended, because its
+ * leader's deadline limits the wait. It is halved again when its own deadline is to limit a wait or a proposal.
  */
 export class Combiner {
   readonly #modules: CombinerModules;

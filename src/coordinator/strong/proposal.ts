@@ -226,8 +226,8 @@ export class Proposal {
     const intent = intentAfter(applied, prepared);
     const leaseEndsAt = leaseEndOf(next, prepared, awakeNow(clock));
     if (buggify("pause-before-write")) await sleep(clock, BUGGIFY_PAUSE_MS);
-    // Before its first accept, a proposal has only half of the timeout, so that another replica can be tried. `extend`
-    // gives it the rest.
+    // Before its first accept, a proposal has only half of the timeout, so that another replica can be tried.
+    // `restoreFullTimeout` gives it the rest.
     deadline.restoreFullTimeout();
     const request = this.#acceptOf(prepared.ballot, { registerValue: next, window, intent });
     const votes = await this.#vote(request);

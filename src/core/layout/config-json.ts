@@ -93,7 +93,8 @@ export function clusterConfigText(config: ClusterConfig): string {
 
 /**
  * A bucket as it appears in the configuration's JSON. `changesSince` is the configuration version that enabled its
- * change feed. A property that earlier releases do not know is omitted while it has its default (`isOmittedFromConfig`).
+ * change feed. A property that earlier releases do not know is omitted while it has its default
+ * (`isOmittedFromConfig`).
  */
 function bucketJson({ changesSince, ...bucket }: Bucket): unknown {
   const entries = Object.entries(propertiesJson(bucket));

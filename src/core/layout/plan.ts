@@ -90,7 +90,8 @@ export const NO_PLAN: PlanChange = {
  * The configuration with a rebalance that combines this change with any earlier one. A rebalance in progress restarts,
  * or is cancelled if the result equals the current layout.
  *
- * @param unreachable members that are down and cannot copy data; they are assigned no new partitions if that can be avoided
+ * @param unreachable members that are down and cannot copy data; they are assigned no new partitions if that can be
+ * avoided
  * @throws KvError `members-refused`, `member-not-found`, `bucket-not-found`, `bucket-property-invalid`, `data-at-stake`
  */
 export function planned(

@@ -5,8 +5,8 @@ import { isEarlier, PEER_RELEASE_MIN, RELEASE_WITHOUT_NODE_INFO } from "../relea
 import { refusalKindOf } from "./refusal-kind.ts";
 
 // Whether a node accepts a connection with an authenticated peer. It refuses a peer that was removed from the cluster
-// (`refusalOfRemovedPeer`), or that belongs to another cluster or runs too old a release (`refusalOfPeer`). Each reason is a
-// sentence that both sides log. Peers and `kv` parse these sentences across releases, so their wording is fixed.
+// (`refusalOfRemovedPeer`), or that belongs to another cluster or runs too old a release (`refusalOfPeer`). Each reason
+// is a sentence that both sides log. Peers and `kv` parse these sentences across releases, so their wording is fixed.
 //
 // Each side sends its node info in the handshake: its release, the id of its data directory, the directory ids with
 // which it has seen the other side (`remembered`), and its cluster identity. Unlike `--cluster-id`, that is random. A
@@ -61,7 +61,8 @@ export function isSentToUnknownPeer(node: NodeId, reason: string): boolean {
 }
 
 /**
- * The reason for refusing a peer for its cluster or release; undefined if there is none. See also {@link refusalOfRemovedPeer}.
+ * The reason for refusing a peer for its cluster or release; undefined if there is none. See also {@link
+ * refusalOfRemovedPeer}.
  */
 export function refusalOfPeer(
   local: LocalNode,

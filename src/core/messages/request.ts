@@ -160,7 +160,9 @@ interface Row<Q, R> {
    * members are not affected, so one that only members send does not need the flag.
    */
   readonly isQuery?: true;
-  /** Served even to a peer whose layout epoch is far from this node's: it needs this to catch up, or to show its status. */
+  /**
+   * Served even to a peer whose layout epoch is far from this node's: it needs this to catch up, or to show its status.
+   */
   readonly isServedInAnyEpoch?: true;
   /** A healthy receiver may hold the request until its deadline. */
   readonly isLongPoll?: true;
@@ -595,9 +597,9 @@ const REQUESTS = {
     buckets: "none",
   }),
   /**
-   * A `MemberRequest` about a mirror, as JSON after a CRC-32 (`writeChecksummed`). Needs the feature `mirrors`. It names a
-   * bucket, but `buckets` is "none": no record travels in either direction, and the member deletes records only while
-   * its own configuration says that the bucket's mirror is purging them.
+   * A `MemberRequest` about a mirror, as JSON after a CRC-32 (`writeChecksummed`). Needs the feature `mirrors`. It
+   * names a bucket, but `buckets` is "none": no record travels in either direction, and the member deletes records only
+   * while its own configuration says that the bucket's mirror is purging them.
    */
   mirror: row<Request<"mirror", { readonly json: Uint8Array }>, Report>({
     tag: 0xc6,

@@ -10,8 +10,8 @@ import { restoreProblem } from "./restore.ts";
 // - `joining`: the site is asking the other one for a new copy.
 // - `diverged`: the site may have writes that the other one lacks, and is read-only until it is reseeded.
 //
-// A reseed deletes keys, so it is not advised if neither site recognises the other (`recognisesPeer`): the peer may be a
-// rebuilt, empty cluster.
+// A reseed deletes keys, so it is not advised if neither site recognises the other (`recognisesPeer`): the peer may be
+// a rebuilt, empty cluster.
 
 export const LOST_SITE_DOC = "'Replace a lost site' in docs/operate/failover.md";
 /** The start of the message for a joining site whose source is paired with a third site. */

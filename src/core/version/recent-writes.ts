@@ -14,9 +14,9 @@ import type { WriteIdentity, WriteIdHash } from "./write-identity.ts";
  * and then a delayed attempt of X arrives: the record shows only B, so X would look new, and A would replace B. Two
  * rules keep the list usable as proof:
  *
- * - The oldest entries leave first. So the list is complete above {@link completeAbove}, and a replica can compute which
- *   entries a commit evicts ({@link evictionsOf}). It moves those into its write history, on disk, atomically with
- *   the record.
+ * - The oldest entries leave first. So the list is complete above {@link completeAbove}, and a replica can compute
+ *   which entries a commit evicts ({@link evictionsOf}). It moves those into its write history, on disk, atomically
+ *   with the record.
  * - In `lww` and `siblings` records, what is kept depends only on the set of writes: the newest RECENT_MAX of those
  *   within RECENT_MS of the newest. Merging thus stays commutative, associative and idempotent, and replicas converge
  *   on the same bytes. Entries are ordered as their bytes are.

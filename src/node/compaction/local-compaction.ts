@@ -27,8 +27,8 @@ const PASSES_MAX = 4;
 const PEERS_WAIT_BASE_MS = 120_000;
 const PEERS_WAIT_FACTOR = 3;
 /**
- * Deletions of two keys that never exist, and that enclose all others. LevelDB rewrites a table of its lowest level only
- * if a higher table overlaps it, and a small database may have nothing else.
+ * Deletions of two keys that never exist, and that enclose all others. LevelDB rewrites a table of its lowest level
+ * only if a higher table overlaps it, and a small database may have nothing else.
  */
 export const SPANNING_WRITES = [0x00, 0xff].map((byte) => ({
   key: Uint8Array.of(byte),

@@ -92,7 +92,8 @@ export class LocalSite {
     const changes = updates.map(({ expected, next, ...rest }) => {
       const dated = withPromotionTime({ expected, next }, clock);
       const change = { kind: "mirror", ...rest, expected, next: dated } as const;
-      // `stamped` adds the bucket's generation, so a delayed change cannot apply to a later bucket of the same name.
+      // `withGenerationStamp` adds the bucket's generation, so a delayed change cannot apply to a later bucket of the
+      // same name.
       return withGenerationStamp(change, clusterConfig(), clock.wallMs());
     });
     if (changes.length === 0) return;

@@ -43,7 +43,7 @@ const CONFIG_WAIT_MS_MAX = 2_000;
  *
  * A mirror's role and phase (`Mirror`) are in the cluster configuration. Its replication progress (`Checkpoint`) and
  * its worker's report are kept by the members, and `localSite` combines theirs into a `SiteSummary`: `cached` from
- * this member alone, `quorum` from a majority, and `barrier` from all.
+ * this member alone, `queryMajority` from a majority, and `barrier` from all.
  *
  * A planned promotion swaps the roles. The target first drains the source: it reads every replica's log to its end. The
  * source then enters the phase `demoting`, in which it is read-only, and the target drains it once more.

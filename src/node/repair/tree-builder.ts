@@ -96,7 +96,7 @@ export class TreeBuilder extends Worker {
     const begun = clock.now();
     for (const partition of trees.partitionsToRebuild) {
       if (this.isStopped || !space.admits("repair")) return false;
-      // `unbuilt` lists the partitions of both cases. A stale one has no trees.
+      // `partitionsToRebuild` lists the partitions of both cases. A stale one has no trees.
       const isStale = trees.of(partition) === undefined;
       if (isStale && !(await this.#rebuildWithBackoff(partition))) isComplete = false;
       const overfull = [...(trees.of(partition) ?? [])].filter(([, tree]) => tree.isOverfull);

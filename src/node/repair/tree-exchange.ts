@@ -66,8 +66,8 @@ interface TreeExchangeModules extends Omit<RecordPullerModules, "isEnded" | "rea
  * An exchange ends as `verified` (this node has all that the peer had), `unreachable` or `incomplete`. A round starts:
  *
  * - routinely, `antiEntropyEveryMs` after the last one;
- * - urgently, when this node may have missed writes (`requestUrgentRound`): a peer has connected or has reported that this node
- *   is behind, trees were rebuilt, or a rebalance has brought new partitions;
+ * - urgently, when this node may have missed writes (`requestUrgentRound`): a peer has connected or has reported that
+ *   this node is behind, trees were rebuilt, or a rebalance has brought new partitions;
  * - urgently, when an operator requests a repair (`runNow`);
  * - as a retry with exponential backoff, while a connected peer is not `verified`.
  *

@@ -83,8 +83,9 @@ export class LogReader {
     // Computed before reading: a copy that ends during the read may log entries that this page lacks.
     const covered = this.#coveredPartitions(request);
     const begin = this.#startNumber(request, logged);
-    // The reported watermark becomes the subscriber's fence. It is raised to `unloggedUpTo`, which was the other members'
-    // watermark, or `#coveredPartitions` would exclude the copied partitions from the subscriber's next request.
+    // The reported watermark becomes the subscriber's fence. It is raised to `unloggedUpTo`, which was the other
+    // members' watermark, or `#coveredPartitions` would exclude the copied partitions from the subscriber's next
+    // request.
     let watermark = changeLog.watermarkOf(request.bucket, clusterWatermark());
     for (let partition = 0; partition < PARTITION_COUNT; partition++) {
       const copiedTo = changeLog.unloggedUpTo(partition, request.bucket);

@@ -131,7 +131,8 @@ export class Replica implements PeerHandler {
     onResponse: OnResponse<TimestampQueryResponse>,
     span?: Span,
   ): void {
-    // Noted before the read. Another attempt of this write may be committed during the read, and not show in its result.
+    // Noted before the read. Another attempt of this write may be committed during the read, and not show in its
+    // result.
     this.#attemptLog.note(query);
     this.#read({ key: query.key, withValues: false, span }, deadline, (response) => {
       if (response.kind !== "ok") return onResponse(response);

@@ -107,8 +107,9 @@ interface Range {
  * reported as absent.
  * `#copyPartition` therefore takes these steps in order:
  *
- * 1. It reads enough in-sync sources from their first key to their last. Enough (`hasCopiedEnough`) is N − W + 1 for each
- *    bucket, or all if there are fewer. An inbound transfer needs every previous replica, but see `RESTART_MS_MAX`.
+ * 1. It reads enough in-sync sources from their first key to their last. Enough (`hasCopiedEnough`) is N − W + 1 for
+ *    each bucket, or all if there are fewer. An inbound transfer needs every previous replica, but see
+ *    `RESTART_MS_MAX`.
  * 2. It purges the local keys that the sources have deleted and garbage-collected (`LocalOnlyKeys`).
  * 3. It calls `beforeInSync`, and then marks the partition as copied. That call stores the write fence, the timestamp
  *    up to which replicas reject writes and ballots. It stands in for the Paxos promises of collected keys.
@@ -244,7 +245,8 @@ export class Copier extends Worker {
   }
 
   /**
-   * One attempt at a partition. Copies from as few sources as `hasCopiedEnough` allows, and from further ones if some fail.
+   * One attempt at a partition. Copies from as few sources as `hasCopiedEnough` allows, and from further ones if some
+   * fail.
    *
    * @returns the sources that were copied; undefined unless they together have every acknowledged write
    */

@@ -86,7 +86,7 @@ interface Batch {
 const NO_BACKLOG: Backlog = { count: 0, bytes: 0 };
 /** Appended to a key, it gives the next possible key. */
 const ZERO = Uint8Array.of(0);
-/** The refusal of a write whose bucket accepts no records here (`admits`), for example because it was removed. */
+/** The refusal of a write whose bucket accepts no records here (`bucketAdmits`), for example because it was removed. */
 const NO_BUCKET: Failure = { kind: "refused", reason: "epoch-mismatch" };
 const OUTCOME_UNKNOWN: Failure = { kind: "unknown", reason: "storage-error" };
 
@@ -277,7 +277,9 @@ export class CommitQueue {
     });
   }
 
-  /** Refuses the queued writes that `admits` no longer allows. Once it has resolved, none of them is being stored. */
+  /**
+   * Refuses the queued writes that `bucketAdmits` no longer allows. Once it has resolved, none of them is being stored.
+   */
   rejectUnadmitted(): Promise<void> {
     const waiting = this.#waitingWrites;
     this.#waitingWrites = new WaitingWrites();
@@ -559,8 +561,8 @@ export class CommitQueue {
       this.sizes.changed(key, merged, commit.replacedCharge);
     if (commit.endsQuarantine) quarantine.release(key);
     if (commit.isVisibleChange) this.#notifyListeners(key);
-    // Quarantined records are not cached, and the tombstones of a bulk delete would push out live ones. `commit.id` is
-    // the key as text, and only saves converting it again.
+    // Quarantined records are not cached, and the tombstones of a bulk delete would push out live ones.
+    // `commit.keyText` is the key as text, and only saves converting it again.
     if (!commit.isConfirmed || merged === undefined || quarantine.has(key)) cache.drop(key);
     else if (commit.isBulkDelete) cache.drop(key, commit.keyText);
     else if (commit.isChanged) cache.addCommitted(key, merged, commit.keyText);
@@ -572,8 +574,9 @@ export class CommitQueue {
   }
 
   /**
-   * The writes of the failed batch get an unknown outcome, and the writes that are still queued are refused. After a full
-   * disk, `space` admits nothing until the storage has been reopened. After any other failure the queue stays closed.
+   * The writes of the failed batch get an unknown outcome, and the writes that are still queued are refused. After a
+   * full disk, `space` admits nothing until the storage has been reopened. After any other failure the queue stays
+   * closed.
    */
   #fail({ commits, puts, records }: Batch, error: unknown): void {
     const { intents, leases, space, trees } = this.#modules;

@@ -237,7 +237,8 @@ export class Directory {
 
   /**
    * When this release took the directory over from another, in Unix milliseconds; 0 if no other ever used it. The delay
-   * before an upgrade is finalised automatically counts from the latest such time among the members (`autoFinaliseAtMs`).
+   * before an upgrade is finalised automatically counts from the latest such time among the members
+   * (`autoFinaliseAtMs`).
    */
   get releaseSinceMs(): number {
     return this.#identity.since ?? 0;

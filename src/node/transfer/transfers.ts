@@ -87,8 +87,9 @@ export class Transfers extends Worker {
   }
 
   /**
-   * Whether this member proposes the next stage. The one that drives automatic configuration changes (`drivesAutomaticChanges`)
-   * does so at once. Others take over after a delay, but only with `voters`, which make two such proposals harmless.
+   * Whether this member proposes the next stage. The one that drives automatic configuration changes
+   * (`drivesAutomaticChanges`) does so at once. Others take over after a delay, but only with `voters`, which make two
+   * such proposals harmless.
    */
   get #isDriving(): boolean {
     const { changes, clock, configManager } = this.#modules;

@@ -51,7 +51,9 @@ function balanceTowards(
   for (const [member, extra] of surplus.entries()) loads[member] = (targets[member] ?? 0) + extra;
 }
 
-/** Reassigns the positions along each path, and updates `surplus`. It skips a path that an earlier one has invalidated. */
+/**
+ * Reassigns the positions along each path, and updates `surplus`. It skips a path that an earlier one has invalidated.
+ */
 function applyPaths(paths: readonly (readonly Step[])[], surplus: number[]): void {
   const moved = new Set<Place>();
   for (const path of paths) {

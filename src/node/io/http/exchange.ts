@@ -222,7 +222,7 @@ export class Exchange {
     if (refusal !== undefined) throw refusal;
   }
 
-  // The request body, in the order in which `readBody` uses these.
+  // The request body.
 
   /**
    * Waits until the announced size of a large body is reserved.

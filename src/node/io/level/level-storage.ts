@@ -81,7 +81,8 @@ interface LevelStorageModules {
  *   while a read's snapshot lacks the latest write, so the gate delays whatever may switch until such reads end.
  * - `findMisorderedKeys` finds the keys that this fault has hit under releases without the gate, up to 0.7.0.
  * - `KeyFilter`, a Bloom filter, answers most lookups of absent keys, which would otherwise cause compactions.
- *   `KeyFilterSaver` saves it for the next start. A new LevelDB log outdates the file, hence the calls of `changed`.
+ *   `KeyFilterSaver` saves it for the next start. A new LevelDB log outdates the file, hence the calls of
+ *   `checkForNewLogSoon`.
  * - `WriteThrottle` slows writes down gradually when compactions fall behind.
  * - `RangeCompactor` frees the space of deleted records.
  * - `FileReaper` keeps the deletion of large files from blocking reads and writes.

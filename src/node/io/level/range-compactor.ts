@@ -63,8 +63,8 @@ interface Step {
 /**
  * Compacts partitions in three cases that LevelDB handles badly:
  *
- * - **After deletions.** LevelDB compacts when a level grows. Deletions add almost nothing, so it would keep the deleted
- *   data indefinitely.
+ * - **After deletions.** LevelDB compacts when a level grows. Deletions add almost nothing, so it would keep the
+ *   deleted data indefinitely.
  * - **On a nearly full disk.** Much less garbage is then worth a compaction, and every overwrite counts as garbage.
  * - **When idle after a bulk load.** Reads that pass through several levels make LevelDB merge those levels ("seek
  *   compactions"). It would do that work just when clients begin to read.
@@ -300,8 +300,8 @@ export class RangeCompactor extends Worker {
 }
 
 /**
- * The partitions of records, then those of separated values, in key order. Indexes and logs have no range: their entries
- * are deleted all the time, and are too small to be worth flushing the write buffer.
+ * The partitions of records, then those of separated values, in key order. Indexes and logs have no range: their
+ * entries are deleted all the time, and are too small to be worth flushing the write buffer.
  */
 function rangeOf(key: Uint8Array): number | undefined {
   const isValue = key[0] === VALUE_RANGE.after[0];

@@ -8,7 +8,7 @@ import { readManifest } from "./format/manifest.ts";
 import { TableFile, type BlockEntries } from "./format/table-file.ts";
 
 /**
- * Far nextBlock than the tables that can overlap at one key: one of each level, except for level 0, where LevelDB stops
+ * Far more than the tables that can overlap at one key: one of each level, except for level 0, where LevelDB stops
  * writes at 12.
  */
 const OPEN_TABLES_MAX = 64;

@@ -55,14 +55,17 @@ export class TableRelease implements CopyProgress {
     this.resumeAfter = latin1(range[1]);
   }
 
-  /** Whether tables of this database may have been freed. Rejects if the disk cannot tell, since "no" permits a deletion. */
+  /**
+   * Whether tables of this database may have been freed. Rejects if the disk cannot tell, since "no" permits a
+   * deletion.
+   */
   static hasBegun(database: string): Promise<boolean> {
     return exists(join(database, COPIED));
   }
 
   /**
-   * If `COPIED` is lost, the salvage copies what is left from the beginning, which loses nothing. It also does so if the
-   * seal is gone, because LevelDB may have written to the copied range since.
+   * If `COPIED` is lost, the salvage copies what is left from the beginning, which loses nothing. It also does so if
+   * the seal is gone, because LevelDB may have written to the copied range since.
    */
   static async open(database: string, reader: SalvageReader): Promise<TableRelease> {
     const range = await orDamage(readFile(join(database, COPIED)).then(decodeRange));

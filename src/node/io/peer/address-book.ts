@@ -13,7 +13,9 @@ export class AddressBook {
   /** The address that another member has gossiped. */
   #gossiped: Address | undefined;
   #next: Address;
-  /** Where to dial once the peer is known to be up: `#lastReachedAt`, or an address that it has newly advertised since. */
+  /**
+   * Where to dial once the peer is known to be up: `#lastReachedAt`, or an address that it has newly advertised since.
+   */
   #bestGuess: Address | undefined;
   /** Where the last successful dial reached the peer. Its advertised address may not be reachable from here. */
   #lastReachedAt: Address | undefined;

@@ -47,11 +47,11 @@ interface PeerLinkModules extends DialModules {
 }
 
 /**
- * The outbound connection to one peer: dials, reconnects with backoff, sends requests and matches responses to them. Each
- * pair of members has two connections, and each carries the requests of the node that dialled it.
+ * The outbound connection to one peer: dials, reconnects with backoff, sends requests and matches responses to them.
+ * Each pair of members has two connections, and each carries the requests of the node that dialled it.
  *
- * A request fails as `not-sent` only if no byte of it can have left this process. Any other failure is `unknown`, because
- * the peer may have executed it, and a client must not be told that its write was not applied.
+ * A request fails as `not-sent` only if no byte of it can have left this process. Any other failure is `unknown`,
+ * because the peer may have executed it, and a client must not be told that its write was not applied.
  *
  * The connection writes small frames at once. Large frames wait in a queue, where small ones overtake them, and can be
  * withdrawn until their first byte is written.
@@ -128,7 +128,8 @@ export class PeerLink {
     const { peerInFlightMax, peerQueueBytesMax } = this.#options;
     if (this.#inFlight.size >= peerInFlightMax)
       return this.#refuseAsBusy("peerInFlightMax", request);
-    // `bytesAheadOfSmallFrame` are being written, and delay every request. `queuedBytes`, below, adds the waiting large frames.
+    // `bytesAheadOfSmallFrame` are being written, and delay every request. `queuedBytes`, below, adds the waiting large
+    // frames.
     if (connection.bytesAheadOfSmallFrame >= peerQueueBytesMax) {
       return this.#refuseAsBusy("peerQueueBytesMax", request);
     }

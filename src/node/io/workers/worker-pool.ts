@@ -234,10 +234,10 @@ export class WorkerPool implements Workers {
     const { release } = this.#modules;
     for (const id of this.#toReleaseAgain.splice(0)) void release(id);
     this.#killSilentWorkers();
-    // A worker that gets SIGTERM does not exit, but reports it (`hasReceivedSigterm`), and is stopped here. If the member got
-    // the signal too, `drain` stops it.
+    // A worker that gets SIGTERM does not exit, but reports it (`hasReceivedSigterm`), and is stopped here. If the
+    // member got the signal too, `drain` stops it.
     if (!this.#isStopping)
-      this.#stopWorkers(this.#ready.filter(({ hasReceivedSigterm: isTerminated }) => isTerminated));
+      this.#stopWorkers(this.#ready.filter(({ hasReceivedSigterm }) => hasReceivedSigterm));
     void this.collectMetrics();
     this.#checkObstacle();
     this.#fillEmptySlots();

@@ -97,7 +97,7 @@ export class TreeStore {
       .map(([partition]) => partition);
   }
 
-  /** Calls the listener when `unbuilt` may have grown. */
+  /** Calls the listener when `partitionsToRebuild` may have grown. */
   watch(onBuildNeeded: () => void): void {
     this.#onBuildNeeded = onBuildNeeded;
   }

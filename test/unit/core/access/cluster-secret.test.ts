@@ -22,7 +22,7 @@ test("during a secret rotation, a node signs with the previous secret while any 
 
 // `macKeys` lists the accepted secrets. A node that rotates from having no secret has undefined as its
 // previous one.
-test("ClusterSecret.textsOr replaces a missing secret with the given fallback", () => {
+test("ClusterSecret.macKeys replaces a missing secret with the given fallback", () => {
   expect(new ClusterSecret("new", undefined).macKeys("berlin")).toEqual(["new", "berlin"]);
   expect(new ClusterSecret(undefined).macKeys("")).toEqual([""]);
 });

@@ -70,7 +70,7 @@ test("when N is lowered, the rebalance preview has each member copy every partit
   for (const { next, toCopy } of group?.members ?? []) expect(toCopy).toBe(next);
 });
 
-test("requestedBy recovers the requested membership changes from a rebalance in progress", () => {
+test("planInProgress recovers the requested membership changes from a rebalance in progress", () => {
   expect(planInProgress(FOUR_MEMBERS)).toBeUndefined();
   // Removes n1's zone.
   const adjust = [{ id: n1, zone: null }];

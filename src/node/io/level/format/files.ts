@@ -45,8 +45,8 @@ export async function readAt(
 }
 
 /**
- * Resolves to a DecodeError if the file's content is lost: malformed, missing, or in an unreadable sector. Other errors,
- * such as a lack of permissions or of file descriptors, say nothing about the content, and reject.
+ * Resolves to a DecodeError if the file's content is lost: malformed, missing, or in an unreadable sector. Other
+ * errors, such as a lack of permissions or of file descriptors, say nothing about the content, and reject.
  */
 export async function orDamage<T>(reading: Promise<T>): Promise<T | DecodeError> {
   try {

@@ -22,8 +22,8 @@ const FILE_BYTES = CHECKSUM_AT + 4;
  * Records how much of each write-ahead log has been fsynced. Without that, a truncated log, which has lost
  * acknowledged writes, would look exactly like one whose last write was merely interrupted.
  *
- * Invariant: the file never claims a byte whose fsync has not returned. So no crash or power cut can leave a log that is
- * shorter than its claim, and a shorter one is damaged. The claim is written after the fsync and before the batch is
+ * Invariant: the file never claims a byte whose fsync has not returned. So no crash or power cut can leave a log that
+ * is shorter than its claim, and a shorter one is damaged. The claim is written after the fsync and before the batch is
  * acknowledged. It is fsynced only on `close`: after a crash of the process it is exact, and after a power cut it may
  * be too low. A low claim is never mistaken for damage, so a failure to write one is ignored too.
  */
@@ -51,8 +51,8 @@ export class SyncWitness {
   }
 
   /**
-   * Call this after every successful batch, and before the next one begins. A log grows only by batches, so the one that
-   * has grown is the one that received this batch, and that its fsync covered.
+   * Call this after every successful batch, and before the next one begins. A log grows only by batches, so the one
+   * that has grown is the one that received this batch, and that its fsync covered.
    *
    * The usual `stat` and `write` are synchronous: they touch only cached data, so the thread pool would cost more.
    */
