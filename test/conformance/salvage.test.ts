@@ -20,7 +20,7 @@ import { systemClock } from "../../src/node/io/system-clock.ts";
 import {
   SEPARATED_BYTES_MIN,
   ValueSeparatingStorage,
-} from "../../src/node/store/value-separation.ts";
+} from "../../src/node/store/values/value-separation.ts";
 import { Directory } from "../../src/node/store/directory.ts";
 import { salvageDatabase } from "../../src/node/resync/salvage.ts";
 import { LOSS_KEY } from "../../src/node/resync/sole-copies.ts";

@@ -5,7 +5,11 @@ import { isBucketName, KEY_BYTES_MAX, type Key } from "../ids.ts";
 import { recordKey, type PlacedBucket } from "../record-key.ts";
 import { recordOf, type KvRecord } from "../version/record.ts";
 import { readPartitionSegments } from "./list.ts";
-import { BITMAP_BYTES, partitionsInBitmap, writePartitionBitmap } from "./partition-bitmap.ts";
+import {
+  BITMAP_BYTES,
+  partitionsInBitmap,
+  writePartitionBitmap,
+} from "../layout/partition-bitmap.ts";
 
 // The `log` request, with which the coordinator of a change feed reads one member's change log, and its response. Each
 // member numbers its log entries by itself, so a position is valid only for one data directory. See

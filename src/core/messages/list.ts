@@ -7,7 +7,11 @@ import { isWithin, orderOf, type KeyRange } from "../listing/key-range.ts";
 import { LIST_ENTRIES_MAX, type OrderedPage, type PageEntry } from "../listing/merge-pages.ts";
 import { partitionOfRecordKey, recordKey, type RecordKey } from "../record-key.ts";
 import { recordOf, type KvRecord } from "../version/record.ts";
-import { BITMAP_BYTES, partitionsInBitmap, writePartitionBitmap } from "./partition-bitmap.ts";
+import {
+  BITMAP_BYTES,
+  partitionsInBitmap,
+  writePartitionBitmap,
+} from "../layout/partition-bitmap.ts";
 
 // The `list` request, with which the coordinator of a listing reads a range of keys from one replica, and the page that
 // the replica returns. Keys are placed by hash, so a range spans many partitions. The request names those to search.

@@ -9,7 +9,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Rng } from "../../ports/rng.ts";
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { ValueSeparatingStorage } from "./value-separation.ts";
+import { ValueSeparatingStorage } from "./values/value-separation.ts";
 import { ChangeLog } from "./change-log.ts";
 import { CommitQueue, type CommitQueueOptions } from "./commit-queue.ts";
 import type { CurrentConfig } from "./current-config.ts";

@@ -24,7 +24,7 @@ import {
   HOLD_AFTER_MS,
   PASS_EVERY_MS,
 } from "../../../src/node/io/level/integrity/table-verifier.ts";
-import { SalvageReader } from "../../../src/node/io/level/salvage-reader.ts";
+import { SalvageReader } from "../../../src/node/io/level/salvage/salvage-reader.ts";
 import type { Storage, StorageError } from "../../../src/ports/storage.ts";
 import { RecordingTelemetry } from "../../../src/simulation/adapters/recording-telemetry.ts";
 import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";

@@ -22,7 +22,7 @@ import { salvageDatabase } from "../../../src/node/resync/salvage.ts";
 import {
   ValueSeparatingStorage,
   SEPARATED_BYTES_MIN,
-} from "../../../src/node/store/value-separation.ts";
+} from "../../../src/node/store/values/value-separation.ts";
 import { StorageError, type Storage, type StorageReader } from "../../../src/ports/storage.ts";
 import { RecordingTelemetry } from "../../../src/simulation/adapters/recording-telemetry.ts";
 import { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";

@@ -56,7 +56,7 @@ test.each(Object.keys(OPERATIONS))(
     const coordinator = new Coordinator(OPTIONS, {
       clock,
       clusterConfig: () => cluster.clusterConfig,
-      reusedNames: { settled: () => undefined },
+      reusedNames: { awaitClientClose: () => undefined },
       subscribers: new WaitingSubscribers(),
       telemetry: new RecordingTelemetry(),
       // The two waits record their deadlines. The first uses up part of the timeout; the second fails.

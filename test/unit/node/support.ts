@@ -20,7 +20,7 @@ import { decodeRecord, type Digest, type KvRecord } from "../../../src/core/vers
 import { writeIdentity, type WriteIdHash } from "../../../src/core/version/write-identity.ts";
 import type { PeerHandler, ReplicaWrite } from "../../../src/ports/peer-handler.ts";
 import type { StorageWrite } from "../../../src/ports/storage.ts";
-import { SEPARATED_BYTES_MIN } from "../../../src/node/store/value-separation.ts";
+import { SEPARATED_BYTES_MIN } from "../../../src/node/store/values/value-separation.ts";
 import { CurrentConfig } from "../../../src/node/store/current-config.ts";
 import { Store } from "../../../src/node/store/store.ts";
 import { Replica } from "../../../src/node/replica/replica.ts";

@@ -18,9 +18,9 @@ import {
 import { ENDING_CODES, isLocked, storageError } from "./level-errors.ts";
 import type { StorageLimits } from "./level-options.ts";
 import { diskUsageAt, LevelStorage } from "./level-storage.ts";
-import { SalvageReader } from "./salvage-reader.ts";
+import { SalvageReader } from "./salvage/salvage-reader.ts";
 import { COPY_SPACE_FACTOR, spaceAdvice } from "./salvage-space.ts";
-import { TableRelease } from "./table-release.ts";
+import { TableRelease } from "./salvage/table-release.ts";
 import { closeToOthers, makePrivateFolder } from "../files/folders.ts";
 import { syncDirectory } from "../files/sync-directory.ts";
 import { exists } from "../files/exists.ts";

@@ -4,7 +4,7 @@
 import { expect, test } from "vitest";
 import { utf8 } from "../../../../src/core/encoding/bytes.ts";
 import { valueKey } from "../../../../src/core/value-key.ts";
-import { SEPARATED_BYTES_MIN } from "../../../../src/node/store/value-separation.ts";
+import { SEPARATED_BYTES_MIN } from "../../../../src/node/store/values/value-separation.ts";
 import { ValueCheck } from "../../../../src/node/repair/value-check.ts";
 import { storageKeyOf, ReplicaHarness, writeOf } from "../support.ts";
 

@@ -1,14 +1,14 @@
 import { mkdir, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
-import { latin1, latin1Text } from "../../../core/encoding/bytes.ts";
-import { DecodeError } from "../../../core/encoding/codec.ts";
-import type { CopyProgress } from "../../../ports/storage.ts";
-import { syncDirectory } from "../files/sync-directory.ts";
-import { maskedCrc32c } from "./format/crc32c.ts";
-import { orDamage } from "./format/files.ts";
-import { findTableDamage, HELD } from "./integrity/held-tables.ts";
+import { latin1, latin1Text } from "../../../../core/encoding/bytes.ts";
+import { DecodeError } from "../../../../core/encoding/codec.ts";
+import type { CopyProgress } from "../../../../ports/storage.ts";
+import { syncDirectory } from "../../files/sync-directory.ts";
+import { maskedCrc32c } from "../format/crc32c.ts";
+import { orDamage } from "../format/files.ts";
+import { findTableDamage, HELD } from "../integrity/held-tables.ts";
 import type { SalvageReader } from "./salvage-reader.ts";
-import { exists } from "../files/exists.ts";
+import { exists } from "../../files/exists.ts";
 
 /** A file in the damaged database: a big-endian masked CRC-32C of the rest, and then the `Range` as JSON. */
 const COPIED = "COPIED";

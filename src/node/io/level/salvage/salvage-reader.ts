@@ -1,11 +1,16 @@
 import { join } from "node:path";
-import { latin1, latin1Text } from "../../../core/encoding/bytes.ts";
-import { DecodeError } from "../../../core/encoding/codec.ts";
-import type { ScanBounds, ScanRange, StoragePage, StorageReader } from "../../../ports/storage.ts";
-import { compareKeys, filesIn, orDamage, type Entry } from "./format/files.ts";
-import { batchEntries, readLog } from "./format/log-file.ts";
-import { readManifest } from "./format/manifest.ts";
-import { TableFile, type BlockEntries } from "./format/table-file.ts";
+import { latin1, latin1Text } from "../../../../core/encoding/bytes.ts";
+import { DecodeError } from "../../../../core/encoding/codec.ts";
+import type {
+  ScanBounds,
+  ScanRange,
+  StoragePage,
+  StorageReader,
+} from "../../../../ports/storage.ts";
+import { compareKeys, filesIn, orDamage, type Entry } from "../format/files.ts";
+import { batchEntries, readLog } from "../format/log-file.ts";
+import { readManifest } from "../format/manifest.ts";
+import { TableFile, type BlockEntries } from "../format/table-file.ts";
 
 /**
  * Far more than the tables that can overlap at one key: one of each level, except for level 0, where LevelDB stops

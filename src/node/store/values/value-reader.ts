@@ -1,12 +1,12 @@
-import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";
-import { isRecordKey, type RecordKey } from "../../core/record-key.ts";
-import { valueKey } from "../../core/value-key.ts";
+import { EMPTY_BYTES } from "../../../core/encoding/bytes.ts";
+import { isRecordKey, type RecordKey } from "../../../core/record-key.ts";
+import { valueKey } from "../../../core/value-key.ts";
 import {
   isMetadataEntry,
   decodeMetadataRecord,
   type MetadataRecord,
-} from "../../core/version/metadata-record.ts";
-import { storageErrorKind, type Storage } from "../../ports/storage.ts";
+} from "../../../core/version/metadata-record.ts";
+import { storageErrorKind, type Storage } from "../../../ports/storage.ts";
 
 type Found = readonly (Uint8Array | undefined)[];
 

@@ -1,7 +1,7 @@
-import { isRecordKey } from "../../core/record-key.ts";
-import { valueKey } from "../../core/value-key.ts";
-import { isMetadataEntry, metadataBytes } from "../../core/version/metadata-record.ts";
-import { decodeRecord, type KvRecord } from "../../core/version/record.ts";
+import { isRecordKey } from "../../../core/record-key.ts";
+import { valueKey } from "../../../core/value-key.ts";
+import { isMetadataEntry, metadataBytes } from "../../../core/version/metadata-record.ts";
+import { decodeRecord, type KvRecord } from "../../../core/version/record.ts";
 import {
   restOfRange,
   type BatchOptions,
@@ -14,7 +14,7 @@ import {
   type StoragePage,
   type StorageSpace,
   type StorageWrite,
-} from "../../ports/storage.ts";
+} from "../../../ports/storage.ts";
 import { recordBytesAt, ValueReader } from "./value-reader.ts";
 
 /**
