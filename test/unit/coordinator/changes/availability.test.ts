@@ -217,3 +217,37 @@ describe("the change feed with all nodes up", () => {
     });
   });
 });
+
+test.each([
+  // [name, bucket, the pause before each write]. The last write comes just before the page reads the value.
+  ["R=1 W=2", { r: 1, w: 2 }, [50, 250]],
+  ["background read repair", { readRepair: "background" }, [50]],
+] as const)(
+  "a page with values does not deliver an unfinished write that a later read could miss (%s)",
+  async (_, bucket, pausesMs) => {
+    const cluster = await VirtualCluster.open({ bucket });
+    await enableChanges(cluster);
+    const [n1, n2] = [cluster.node(1), cluster.node(2)];
+    const { cursor } = await cluster.run(n1.changes({ since: "now" }));
+    await cluster.run(n1.put("k", "old"));
+    await cluster.time.advance(100);
+    // Logs and repairs are slow, and new writes reach n1 alone.
+    cluster.deliveryPolicy = ({ leg, payload }) => {
+      if (leg !== "request") return [1];
+      const { kind } = decodeRequest(payload).request;
+      if (kind === "write") return [];
+      return [kind === "log" || kind === "repair" ? 200 : 1];
+    };
+    const page = n1.changes({ since: cursor, withValues: true });
+    for (const ms of pausesMs) {
+      await cluster.time.advance(ms);
+      void n1.put("k", `new after ${ms}`).catch(() => {});
+    }
+
+    const [change] = (await cluster.run(page)).changes;
+    expect(change?.version?.timestamp).toBe(n1.record("k")?.timestamp);
+    cluster.silence([n1]);
+    const { version } = await cluster.run(n2.get("k"));
+    expect(version?.content).toEqual(change?.version?.content);
+  },
+);
