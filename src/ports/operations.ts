@@ -36,6 +36,8 @@ export interface ReadRequest extends Traced {
   readonly key: Key;
   /** R. Defaults to the bucket's. */
   readonly r: QuorumChoice | undefined;
+  /** Overrides a bucket's background read repair. Only the change feed sets it. */
+  readonly readRepair?: "blocking" | undefined;
   readonly timeoutMs: number | undefined;
   /**
    * The session token from the client's last response, or `new`. The result is no older than what the session has seen.

@@ -165,14 +165,9 @@ export class ChangeFeed {
       const { version } = clusterConfig();
       const addValues: ChangesPlan["addValues"] = async (changes) =>
         request.withValues
-          ? this.#values.add(changes, { plan, request, timeoutMs: admission.timeoutMs(timeoutMs) })
+          ? this.#values.add(changes, request, admission.timeoutMs(timeoutMs))
           : changes;
-      const plan: ChangesPlan = planOf(clusterConfig(), {
-        feed,
-        limit: request.limit,
-        deadline,
-        addValues,
-      });
+      const plan = planOf(clusterConfig(), { feed, limit: request.limit, deadline, addValues });
       const { changes, cursor, start, isCurrent } = await this.#pageAfter(request.since, plan);
       // If the lease ran out during the read, the page may come from members that no longer own the keys.
       const outcome = "not-applied";

@@ -27,7 +27,7 @@ export async function readForClient(
   const session = KeySession.of(request, target, modules);
   const { key, preferenceList, extra, replicas } = target;
   const { w } = replicas;
-  const { readRepair } = target.properties;
+  const readRepair = request.readRepair ?? target.properties.readRepair;
   const plan = { key, preferenceList, extra, r, w, readRepair, deadline };
   const found = await (session === undefined ? read(plan, modules) : session.read(plan, modules));
   return resultOf(found, { target, session, contextOf }, modules);
