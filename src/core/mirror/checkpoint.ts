@@ -2,14 +2,8 @@ import { NO_TIMESTAMP, type HlcTimestamp } from "../hlc.ts";
 import type { Handover, Mirror } from "./mirror.ts";
 
 // A mirror replicates a bucket asynchronously between two clusters, called sites, normally from a writable source to a
-// read-only target. A promotion makes the target the source. A forced one does so without the source. A planned one
-// loses no write, and has these steps:
-//
-// 1. The target reads to the end of the source's logs, and sets `drainedRevision`.
-// 2. The source sees that, and becomes read-only.
-// 3. The target reads to the end again, sets `drained`, and becomes the source. The old source becomes its target.
-//
-// Each site's `Mirror.revision` counts its changes of state, and so tells one attempt at a promotion from another.
+// read-only target. Each site keeps a checkpoint: what it has received, its steps in a promotion, the lag, and a mark
+// by which the other site notices a restore.
 
 /**
  * How far this site has received the change feed of a mirror's other site, the peer. The member that runs the mirror,
@@ -21,8 +15,9 @@ import type { Handover, Mirror } from "./mirror.ts";
  * would resume after the page. The peer would see the watermark pass k's tombstone and collect it, and k would stay
  * here for ever.
  *
- * `ceiling` is the opposite: a majority stores it before the records that it covers. A promotion's `timestampFloor` can
- * depend on it, so it must cover even a page that a crashed worker has stored only in part.
+ * `ceiling` is the opposite: a majority stores it before the records that it covers, so it covers even a page that a
+ * crashed worker has stored only in part. A promoted site can then give its clients' writes timestamps above everything
+ * that it has received.
  */
 export interface Checkpoint {
   readonly mirrorId: string;
@@ -36,10 +31,22 @@ export interface Checkpoint {
   readonly ceiling: HlcTimestamp;
   /** This site has everything that the peer's clients wrote up to this timestamp. Tombstone GC relies on it. */
   readonly watermark: HlcTimestamp;
-  /** The mirror's revision when this site last completed step 1 of a planned promotion. */
+
+  // A planned promotion makes the target the source, and loses no write:
+  //
+  // 1. The target reads to the end of the source's logs, which shows that it can, and sets `drainedRevision`.
+  // 2. The source sees that, and becomes read-only.
+  // 3. The target reads the writes that came in between, sets `drained`, and becomes the source.
+  //
+  // Each site's `Mirror.revision` counts its changes of state, and so tells one attempt at a promotion from another.
+
+  /** The mirror's revision when this site last completed step 1. */
   readonly drainedRevision?: number | undefined;
   /** Set by step 3. */
   readonly drained?: Drained | undefined;
+
+  // The lag, and the offset between the sites' clocks.
+
   readonly receivedRecords: number;
   /** Up to when this site's copy is complete, and the peer's. Unlike `watermark`, in wall time, to show the lag. */
   readonly complete?: CompletePoint | undefined;
@@ -50,12 +57,18 @@ export interface Checkpoint {
   readonly timestampOffsetMs?: number | undefined;
   /** The true clock offset is within this of `clockOffsetMs`. */
   readonly clockOffsetErrorMs?: number | undefined;
+
+  // Detection of a restore.
+
   /**
    * A counter, unrelated to `watermark`, that grows with this site's progress, across epochs. The peer remembers it. If
    * the peer has seen 7 and no member here has more than 3, this site was restored from older disks (`RestoreCheck`).
    */
   readonly mark?: number | undefined;
-  /** Set to `mark` once a majority has stored that. The peer remembers only this, so a crash is no false alarm. */
+  /**
+   * Set to `mark` once a majority has stored that. The peer remembers only this. If it remembered a mark that the worker
+   * then lost in a crash, this site would look restored.
+   */
   readonly storedMark?: number | undefined;
   /** The highest `storedMark` that the peer has shown, and the id of its mirror. */
   readonly peerMark?: { readonly id: string; readonly mark: number } | undefined;

@@ -73,8 +73,8 @@ export async function addMirror(
         `bucket '${bucket}' already has a mirror (${existing.role}, with ${existing.peerUrls.join(", ")})`,
       );
     if (action.direction === "from") {
-      // A changed peer id fails either way. An unrelated peer gets the error of `checkOrigin`, with its own advice, and
-      // one whose mirror was only removed and added again gets the second.
+      // A changed peer id is always refused. `checkOrigin` comes first because its message, that the peer is an
+      // unrelated site, is the better one. Otherwise the peer's mirror was only removed and added again.
       const { mirror: peer } = await modules.peerSite.request(bucket, existing);
       await checkOrigin(bucket, { local: existing, peer }, modules);
       if (peer.id !== existing.peerId) throw mirrorRefused(readdedText(bucket, existing, "here"));
