@@ -40,7 +40,7 @@ export function addProxyConfig(program: KvCommand, shell: Shell): void {
     .addArgument(new Argument("<PROXY>", "the proxy").choices(Object.keys(GENERATORS)))
     .summary("print a configuration for nginx or HAProxy")
     .description(
-      "Prints a complete configuration that spreads requests over the nodes in -e, and safely retries failed ones. " +
+      "Prints a complete configuration that spreads requests over the nodes in -e, and retries failed ones if that is safe. " +
         "It contacts a node only with --discover. With https:// endpoints, the proxy uses TLS to the nodes. " +
         "Each FILE is a path on the proxy's machine, and is not read.",
     )

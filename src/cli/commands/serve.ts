@@ -16,8 +16,8 @@ export function addServe(program: KvCommand, shell: Shell): void {
     .command("serve")
     .summary("run one node")
     .description(
-      "Runs one node until SIGTERM, SIGINT or the closing of its terminal, then drains and stops it; a second signal " +
-        "stops it immediately. " +
+      "Runs one node until SIGTERM, SIGINT or the closing of its terminal, then drains and stops it; a further " +
+        "SIGTERM or SIGINT stops it immediately. " +
         'Each option can be set in a JSON file (--config, with keys such as "peerListen"), in a variable ' +
         "or on the command line. The command line overrides the variable, and the variable overrides the file.",
     )

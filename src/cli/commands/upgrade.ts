@@ -41,8 +41,8 @@ function addStatus(group: KvCommand, shell: Shell): void {
     .command("status")
     .summary("show which release each node runs")
     .description(
-      "Shows which release each member runs and since when, what the upgrade waits for, and when it " +
-        "becomes final automatically.",
+      "Shows which release each member runs and since when, what the upgrade waits for, and the time of its " +
+        "automatic finalisation, if one is scheduled.",
     )
     .examples("kv upgrade status", "kv upgrade status -o json")
     .run(async (output, _flags: unknown, self: Command) => {
@@ -57,7 +57,7 @@ function addFinalise(group: KvCommand, shell: Shell): void {
     .command("finalise")
     .summary("finalise the upgrade, which rules out a rollback")
     .description(
-      "Makes an upgrade final now, instead of at the time that `kv upgrade status` shows. All members have " +
+      "Makes an upgrade final now. All members have " +
         "to be up and run the new release. From then on they may store formats that earlier releases cannot read.",
     )
     .option("--yes", "confirm that no node will need to roll back")

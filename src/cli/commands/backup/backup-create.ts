@@ -78,14 +78,16 @@ up to", and a warning names the mirror.
 
 An ordinary backup may have part of a transaction. With --consistent, the strong
 buckets have the state of one moment. For that, writes to them pause for up to a
-second, at most 8 times. It needs the role operator, and changes=on in every
-strong bucket. Buckets of other modes and mirror targets are copied as usual.
+second, at most 8 times. It needs the role operator, a node (not a proxy) in -e,
+and changes=on in every strong bucket. Buckets of other modes and mirror targets
+are copied as usual.
 
 With --since the backup is incremental: it has only the changes, deletes
-included, of buckets with changes=on, and full copies of the others. It depends
-on the earlier backups, which must stay in the same directory. Their checksums
-are verified first: if one is damaged, nothing is written and the exit code is
-9. Each increment slows that check and a restore, so take full backups regularly.`;
+included, of buckets whose change feed reaches back to the earlier backup, and
+full copies of the others. The earlier backups must stay in the same directory.
+Their checksums are verified first: if one is damaged, nothing is written and
+the exit code is 9. Each increment slows that check and a restore, so take full
+backups regularly.`;
 
 async function create(
   path: string,

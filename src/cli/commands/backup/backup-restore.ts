@@ -74,9 +74,9 @@ missing or damaged. Each key gets its latest value, with its siblings and its
 remaining time to live. Keys that were deleted before the backup are not
 written.
 
-Buckets that are missing are created, and empty ones get the backup's
-properties, except n and partitionSegments. A bucket that has keys keeps its
-properties, and needs --existing:
+Missing buckets are created; existing ones must have the backup's mode. Empty
+ones get its properties, except n, partitionSegments and, if n differs, r and w.
+A bucket that has keys keeps its properties, and needs --existing:
   replace  overwrites every key that is in the backup, even if a client has
            written it since
   keep     writes only keys that have no value; this is also what happens to

@@ -117,7 +117,7 @@ function addSetUp(define: Define): void {
     .summary("add this site's half of a mirror")
     .description(
       "Run it with --to at the site that has the data, and then with --from at the other site, which creates the " +
-        "bucket and copies it. N, quorums, durability and the quota are not copied.",
+        "bucket and copies it. N, quorums, read repair, durability and the quota are not copied.",
     )
     .addOption(
       new Option("--to <URL,…>", "nodes or proxies of the site that gets the copy")
@@ -150,7 +150,7 @@ function addReplication(define: Define): void {
   define("pause", (context) => applyToEach(context, { action: "pause" }))
     .summary("pause replication")
     .description(
-      "Stops replication in both directions. Tombstones are kept for the peer meanwhile.",
+      "Stops replication in both directions. Tombstones are kept for the peer, up to --retained-bytes-max.",
     )
     .examples("kv mirror pause orders");
   define("resume", async (context) => {
@@ -203,7 +203,7 @@ function addChecks(define: Define): void {
     .description(
       "Compares all keys while clients keep writing. Keys that differ are compared again once the mirror has caught " +
         "up, for which it waits up to --timeout (60 s). Those that have changed by then count as changing, and the " +
-        "others are listed; -o json lists the first 1,000. Exit code 9: keys differ, or one site's clock hides values.",
+        "others are listed; -o json lists 1,000 per bucket at most. Exit code 9: keys differ, or one site's clock hides values.",
     )
     .examples("kv mirror verify orders", "kv mirror verify --all");
 }
@@ -244,7 +244,7 @@ function addFailover(define: Define): void {
     .description(
       "For a diverged or detached mirror. Makes the bucket read-only here, saves every key that could be lost, and " +
         "then deletes this copy and copies the peer's. Each line of the file has a kind (unreplicated, conflict, " +
-        "superseded, local-only, peer-only or lease), a row for `kv import`, and the versions of both sites. Without --yes, it only counts what it would discard.",
+        "superseded, local-only, peer-only or lease), a row for `kv import`, and the versions of both sites. Without --yes, it only counts what it would discard, for about 10 s at most.",
     )
     .requiredOption("--save <FILE>", "new file for the keys that differ")
     .option("--yes", "confirm: the bucket is unavailable here until it is copied")

@@ -23,7 +23,7 @@ export function addTestQuorum(group: KvCommand, shell: Shell): void {
         "unreachable, and whether reads and writes can meet their quorums. Without a key or prefix, it checks the " +
         "quorums of all partitions of the bucket and compares no keys. It writes and repairs nothing. " +
         "Exit code 0: R and W can be met, and all replicas are up and agree. 9: R and W can be met, but a replica " +
-        "is stale, unreachable, read-only or resyncing. 5: R or W cannot be met. 8: no endpoint responded.",
+        "is stale, unreachable, failing, read-only or resyncing. 5: R or W cannot be met. 8: no endpoint responded.",
     );
   addKeyArgument(command, "[KEY]")
     .option("--prefix <PREFIX>", "check every key that starts with this; '' checks all keys")

@@ -29,7 +29,7 @@ exits, also after an error or Ctrl-C. Faults affect all users of the cluster: us
 docs/operate/testing.md is the guide.
 
 Exit code 0: every guarantee held. 9: a guarantee was violated, or the result is undecided.
-1: the test could not run, or a fault could not be healed.`;
+1: a fault could not be healed. Other errors have the usual exit codes.`;
 
 export function addTestRun(group: KvCommand, shell: Shell): void {
   group

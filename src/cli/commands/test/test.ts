@@ -27,7 +27,7 @@ function addTestMatrix(group: KvCommand, shell: Shell): void {
     .command("matrix")
     .summary("compare every R/W pair under a network partition with theory")
     .description(
-      "Creates a scratch bucket with N=3 for each pair of R and W, partitions one node from the others, and reads " +
+      "Creates a scratch lww bucket with N=3 for each pair of R and W, partitions one node from the others, and reads " +
         "and writes on both sides. Prints which requests succeed and which anomalies appear, beside what the " +
         "guarantees predict. Without --nemesis it starts a temporary local cluster. With --nemesis it partitions " +
         "the last member in --endpoints for about 10 s. Afterwards it heals, and removes what it created. " +
@@ -61,7 +61,7 @@ function addTestHeal(group: KvCommand, shell: Shell): void {
     .summary("undo the faults of a test that was killed")
     .description(
       "Runs the resume, start and heal commands of the nemesis for every node. A test heals the cluster itself, " +
-        "unless it gets SIGKILL or its machine fails.",
+        "unless it gets SIGKILL, or its machine or one of these commands fails.",
     )
     .requiredOption("--nemesis <FILE|dev>", "the nemesis that the test used")
     .examples("kv test heal --nemesis nemesis.json", "kv test heal --nemesis dev")
