@@ -25,7 +25,7 @@ export const EXIT_DOC: Readonly<Record<keyof typeof EXIT, string>> = {
   unavailable: "too few replicas, or a limit was reached; the request was not applied",
   unknown: "no response in time; a write may have been applied",
   forbidden: "not allowed",
-  unreachable: "no endpoint could be reached",
+  unreachable: "no endpoint could be reached or trusted",
   checkFailed: "a check ran and found something wrong",
   leaseLost: "the lock or the leadership was lost",
   interrupted: "interrupted by a signal",

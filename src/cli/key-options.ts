@@ -55,16 +55,24 @@ export function addKeyArgument(command: KvCommand, argument = "<KEY>"): KvComman
 }
 
 export function addReadQuorum(command: KvCommand): KvCommand {
-  return command.option("-r <COUNT>", `replicas that must respond: ${QUORUMS}`, quorum);
+  return command.option(
+    "-r <COUNT>",
+    `replicas that must respond, except in strong buckets: ${QUORUMS}`,
+    quorum,
+  );
 }
 
 export function addWriteOptions(command: KvCommand): KvCommand {
   return command
-    .option("-w <COUNT>", `replicas that must acknowledge: ${QUORUMS}`, quorum)
+    .option(
+      "-w <COUNT>",
+      `replicas that must acknowledge, except in strong buckets: ${QUORUMS}`,
+      quorum,
+    )
     .addOption(
       new Option(
         "--durability <MODE>",
-        "sync: on disk before it is acknowledged; async: handed to the operating system",
+        "sync: on disk before it is acknowledged; async: handed to the operating system; not for strong buckets",
       ).choices(["sync", "async"]),
     );
 }
@@ -73,7 +81,7 @@ export function addWriteOptions(command: KvCommand): KvCommand {
 export function addSingleWriteOptions(command: KvCommand): KvCommand {
   return addUpdateOptions(addWriteOptions(command)).option(
     "--causal-context <CONTEXT>",
-    "replace what the read with this context returned, and nothing else",
+    "replace only what the read with this context returned (siblings buckets)",
   );
 }
 

@@ -84,11 +84,11 @@ The detected format is printed, and --dry-run stores nothing.
 they come from several buckets, the import stops. KV_BUCKET and a profile apply
 only to rows that name no bucket.
 
-A row that fails is retried under the same write id until --timeout (30 s) has
-passed. The import stops if no endpoint responds, a bucket is full or read-only,
-or row after row finds too few replicas. Other rejected rows are skipped, the
-first 10 are reported, and the exit code is not 0. Rows of one key are stored
-in the order of the file.`;
+A transient failure is retried under the same write id until --timeout (30 s)
+has passed. The import stops if no endpoint responds, a bucket is full or
+read-only, or row after row finds too few replicas. Other rejected rows are
+skipped, the first 10 are reported, and the exit code is not 0. Rows of one key
+are stored in the order of the file.`;
 
 async function importFrom(
   file: string,

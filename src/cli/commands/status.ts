@@ -35,13 +35,13 @@ export function addStatus(program: KvCommand, shell: Shell): void {
     .command("status")
     .summary("check the health of the cluster")
     .description(
-      "Queries every endpoint in -e for its state and the members that it reaches, and through them the other members. Prints what is wrong, " +
+      "Queries every endpoint in -e, and through them the other members. Prints what is wrong, " +
         "which buckets clients cannot read or write, and what to do. " +
         "Also prints the estimated keys and size of the largest buckets and of each member, " +
         "which members are behind, when each was last verified, and the state and lag of each mirror. " +
         "A full disk and a rebalance that has stopped fail the check; a full bucket is only reported. " +
         "A member that has been slow for under a minute does not fail the check while all buckets are available. " +
-        "Exit code 0: healthy. 9: something is wrong, as printed. 8: no endpoint responded.",
+        "Exit code 0: healthy. 9: something is wrong, as printed. 8: no endpoint gave its status.",
     )
     .option("--timeout <MS>", "timeout for each endpoint", wholeNumber, 2_000)
     .examples(

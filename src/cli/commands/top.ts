@@ -31,7 +31,7 @@ export function addTop(program: KvCommand, shell: Shell): void {
       "Measures the nodes in -e until you press Ctrl-C: their client requests, how fast each replica responds to " +
         "them, and the most requested keys and partition keys. A terminal is redrawn after each measurement; a pipe gets one after the " +
         "other. Needs the role operator and the client ports of the nodes. " +
-        "With --once, the exit code is 9 if some endpoints could not be measured.",
+        "With --once, exit code 9: only some endpoints could be measured.",
     )
     .option("--seconds <SECONDS>", "the length of each measurement", seconds, ACTIVITY_SECONDS)
     .option("--once", "print one measurement and exit; -o json implies it")

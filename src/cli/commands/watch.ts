@@ -31,10 +31,10 @@ export function addWatch(program: KvCommand, shell: Shell): void {
     .description(
       "Prints the value of a key, then its new value whenever it changes, until interrupted. If it changes several " +
         "times in quick succession, only the last value may be printed. -o jsonl prints one object per line, also " +
-        "when the key has no value. Without -o, siblings end the watch with exit code 4.\n\n" +
+        "when the key has no value. Unless it prints JSON, siblings end it with exit code 4.\n\n" +
         "Without KEY it reads the change feed of a bucket, or of the keys that begin with --prefix: the existing keys, " +
         "then each key that changes, is deleted or expires. The bucket needs the property 'changes'. Each line of -o jsonl has a " +
-        "cursor, from which --since resumes without missing a change.",
+        "cursor; until that expires, --since resumes from it without missing a change.",
     );
   addReadQuorum(addKeyArgument(command, "[KEY]"))
     .option("--prefix <TEXT>", "without KEY: only keys that begin with this text")

@@ -31,9 +31,9 @@ export function addBucketRestore(group: KvCommand, shell: Shell): void {
     .summary("create buckets from a saved list")
     .description(
       "Creates the buckets listed in a file written by `kv bucket ls -o jsonl`, with their properties. Existing buckets " +
-        "get the properties from the file.",
+        "get them too; a different mode or partitionSegments stops the restore.",
     )
-    .option("--no-ttl", "omit the buckets' TTLs, so that values imported next do not inherit them")
+    .option("--no-ttl", "clear the buckets' TTLs, so that values imported next do not inherit them")
     .examples("kv bucket restore buckets.jsonl");
   addTimeout(command);
   command.run(async (output, file: string, _flags: unknown, self: Command) => {

@@ -29,7 +29,7 @@ export function addKeyRepair(group: KvCommand, shell: Shell): void {
     .summary("repair a key: bring its replicas in sync")
     .description(
       "Reads the key from every replica that responds, writes the newest version to the stale ones, and prints " +
-        "what changed. Exit code 9: replicas still differ, or some did not respond.",
+        "what changed. A strong key needs a majority. Exit code 9: replicas still differ, or only some responded.",
     )
     .examples("kv key repair greeting", "kv key repair greeting -o json");
   inspectKey(command, shell, async (output, inspection) => {

@@ -39,7 +39,11 @@ export function addDel(program: KvCommand, shell: Shell): void {
   command
     .option("--dry-run", "for many keys: delete nothing, and count them")
     .option("--yes", "for many keys: confirm; this cannot be undone")
-    .option("-r <COUNT>", "for many keys: replicas to list (default: max(r, n - w + 1))", quorum)
+    .option(
+      "-r <COUNT>",
+      "for many keys, except in strong buckets: replicas to list (default: max(r, n - w + 1))",
+      quorum,
+    )
     .examples(
       "kv del greeting",
       "kv del greeting -w all",
