@@ -29,7 +29,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "parameter-invalid": {
     title: "A query parameter is unknown or out of range",
-    doc: "Unknown parameters are rejected, not ignored. `r` and `w` accept 1 to n, `one`, `quorum` or `all`; `timeout` accepts an integer number of milliseconds, at least 1; `durability` accepts `sync` or `async`; `limit` accepts 1 to 1,000.",
+    doc: "Unknown parameters are rejected, not ignored. `r` and `w` accept 1 to n, `one`, `quorum` or `all`; `timeout` accepts 1 to 999,999,999 whole milliseconds; `durability` accepts `sync` or `async`; `limit` accepts 1 to 1,000.",
   },
   "header-invalid": {
     title: "A KV header is unknown or malformed",
@@ -49,7 +49,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "key-not-found": {
     title: "The key has no value",
-    doc: "R replicas responded, and the key was never written, was deleted or has expired, or the sibling that `?version=` names does not exist. `deleted: true` means that a tombstone was found: the key was deleted by the write that `writeId` names.",
+    doc: "On the replicas that responded, the key is absent, deleted or expired, or the sibling that `?version=` names does not exist. `deleted: true` means that a tombstone was found: the key was deleted by the write that `writeId` names.",
   },
   "method-not-allowed": {
     title: "The method is not allowed on this route",
@@ -93,7 +93,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "bucket-read-only": {
     title: "The bucket is a read-only mirror",
-    doc: "This site is the target of a mirror, is being demoted, or has diverged from its peer. Send writes to the mirror's other site. If that site is lost, `kv mirror promote BUCKET --force` makes a target writable. `outcome` is `unknown` if the write, or an earlier attempt, may have been applied before the bucket became read-only.",
+    doc: "For example, this site is a mirror's target, is being demoted, or has diverged from its peer. Send writes to the mirror's other site. If that site is lost, `kv mirror promote BUCKET --force` makes a target writable. `outcome` is `unknown` if the write, or an earlier attempt, may have been applied before the bucket became read-only.",
   },
   "bucket-not-ready": {
     title: "The mirror's initial copy is incomplete",
@@ -125,7 +125,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "condition-unmet": {
     title: "The write's precondition failed",
-    doc: "The key's ETag is not listed in `If-Match`, or is excluded by `If-None-Match` (`--if-absent`). `etag` is the key's current ETag; it is absent if the key has no value. This attempt wrote nothing: read the key again before you retry. `outcome` is `unknown` if an earlier attempt got no response and may still be applied. With `wait`, the key still had a value when the timeout passed: send the request again. If `reason` is `superseded`, an earlier attempt was applied and its version has since expired or been replaced: use a new write id. In a transaction, `index`, `bucket` and `key` (or `key64`) name the operation, and no attempt has written anything.",
+    doc: "The key's ETag is not listed in `If-Match`, or is excluded by `If-None-Match` (`--if-absent`). `etag`, if present, is the key's current ETag. This attempt wrote nothing: read the key again before you retry. `outcome` is `unknown` if an earlier attempt got no response and may still be applied. With `wait`, the key still had a value when the timeout passed: send the request again. If `reason` is `superseded`, an earlier attempt was applied and its version has since expired or been replaced: use a new write id. In a transaction, `index`, `bucket` and `key` (or `key64`) name the operation, and no attempt has written anything.",
   },
   contention: {
     title: "The update conflicted with concurrent writes",
@@ -133,7 +133,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "lock-held": {
     title: "The lock was not acquired",
-    doc: "The key had another holder, and the caller's wait (`timeoutMs`, `--wait`), if any, has ended. The caller holds nothing. Try again, or read the key to see who holds it.",
+    doc: "The key had another holder, and the caller's wait (`timeoutMs`, `--wait`), if any, has ended. If `outcome` is `unknown`, the caller's own write may hold it until it expires. Try again, or read the key to see who holds it.",
   },
   "lease-lost": {
     title: "The holder must stop",
@@ -153,7 +153,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   overloaded: {
     title: "The node is overloaded",
-    doc: "The node rejected the request to apply backpressure, or the request timed out in a queue, for example while transactions held its key or a backup paused writes. Retry after a pause (`Retry-After`, if present), or try another node.",
+    doc: "The node or the client (`waitingMax`) applied backpressure, or the request timed out in a queue, for example while transactions held its key or a backup paused writes. Retry after a pause (`Retry-After`, if present), or try another node.",
   },
   "rate-limited": {
     title: "The user has exceeded its rate limit",
@@ -161,11 +161,11 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "context-invalid": {
     title: "The causal context does not belong to this key",
-    doc: "`KV-Context` must be copied unchanged from a response for the same bucket and key. Read the key and merge again. A context is also rejected if another cluster with the same name issued it, or if the cluster secret has since been replaced.",
+    doc: "`KV-Context` must be copied unchanged from a response for the same bucket and key. Read the key and merge again. Other causes: another cluster with the same name issued it, or the cluster secret was replaced.",
   },
   "cursor-invalid": {
     title: "The cursor belongs to another request",
-    doc: "The `cursor` of a listing and the `since` of a change feed must be copied unchanged from an earlier response for the same bucket, prefix and direction. Start again without it. A listing cursor is also rejected if another cluster with the same name issued it, or if the cluster secret has since been replaced.",
+    doc: "The `cursor` of a listing and the `since` of a change feed must be copied unchanged from an earlier response for the same bucket, prefix and direction. Start again without it. Other causes for a listing: another cluster with the same name issued it, or the cluster secret was replaced.",
   },
   "changes-off": {
     title: "The change feed is disabled for this bucket",
@@ -173,11 +173,11 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "cursor-too-old": {
     title: "The change feed cannot resume from this cursor",
-    doc: "The subscriber was disconnected for longer than tombstones are kept (`deletesKeptSeconds`, default seven days); the bucket's change feed was interrupted; or another cluster issued the cursor, for example before a rebuild from a backup or a forced failover. Discard your copy of the bucket and subscribe without a cursor, which starts with an initial snapshot of all keys.",
+    doc: "The subscriber was disconnected for longer than tombstones are kept (`deletesKeptSeconds`, default seven days); the bucket's change feed was interrupted; every data directory was replaced; or another cluster issued the cursor, for example before a rebuild from a backup or a forced failover. Discard your copy of the bucket and subscribe without a cursor, which starts with an initial snapshot of all keys.",
   },
   "session-invalid": {
     title: "The session does not belong to this cluster",
-    doc: "`KV-Session` must be `new`, or copied unchanged from the session's last response. Start a new session. A session token is also rejected if another cluster with the same name issued it (for example before a rebuild from a backup), or if the cluster secret has since been replaced.",
+    doc: "`KV-Session` must be `new`, or copied unchanged from the session's last response. Start a new session. Other causes: another cluster with the same name issued it (for example before a rebuild from a backup), or the cluster secret was replaced.",
   },
   "context-required": {
     title: "Writes to this bucket need a causal context",
@@ -193,7 +193,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "counter-limit": {
     title: "The increment would cross a bound",
-    doc: "The result would be below `min` or above `max`, so the counter is unchanged. `value` is its current value. `expiresAt` is present if the counter has a TTL: a rate limiter's window ends then. In a transaction, `index`, `bucket` and `key` (or `key64`) name the operation, and no attempt has written anything.",
+    doc: "The result would be below `min` or above `max`, so the counter is unchanged. `value`, if present, is its current value. Outside transactions, `expiresAt` is present if the counter has a TTL: a rate limiter's window ends then. In a transaction, `index`, `bucket` and `key` (or `key64`) name the operation, and no attempt has written anything.",
   },
   "counter-overflow": {
     title: "The counter would overflow",
@@ -205,7 +205,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "increment-unknown": {
     title: "The increment may already have been counted",
-    doc: "This request is a retry, and neither the counter's write-id window nor the replicas' write histories show whether an earlier attempt was applied. The retry was not applied. Do not wait for the histories to recover: a retry more than 10 minutes after its first attempt may count twice. Send the increment under a new write id only if counting it twice is better than losing it. If the write id was never sent before, send it as a first attempt: with `KV-Attempt: 1`, `isRetry: false` in the client, or `kv incr --new-write-id`.",
+    doc: "This request is a retry, and neither the counter's write-id window nor the replicas' write histories show whether an earlier attempt was applied, or the key can record no more retries. The retry was not applied. Do not wait for the histories to recover: a retry more than 10 minutes after its first attempt may count twice. Send the increment under a new write id only if counting it twice is better than losing it. If the write id was never sent before, send it as a first attempt: with `KV-Attempt: 1`, `isRetry: false` in the client, or `kv incr --new-write-id`.",
   },
   "write-id-reused": {
     title: "A write id was reused",
@@ -233,7 +233,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "starting-or-draining": {
     title: "This node cannot serve requests now",
-    doc: "Try another node. Despite its name, this code has several causes, which the field `reason` distinguishes. `starting`: the node is new and has not yet been contacted by its cluster, or is checking a mirror after an absence. `draining`: it is shutting down. `left-cluster`: it is no longer a member. `no-majority`: its configuration lease has expired because it has no contact with a majority of members. `config-stale`: it is waiting for the current cluster configuration. `peers-outdated`: its `--peers` lists none of the current members. `paused`: the request was delayed while the cluster configuration changed. `other-cluster`: it does not belong to the cluster that the header `Quorate-Cluster` names. `reason` is absent if the node relays the error of another node, and later releases may add values.",
+    doc: "Try another node. The field `reason` gives the cause. `starting`: the node is new and has not yet been contacted by its cluster, or is checking a mirror after an absence. `draining`: it is shutting down. `left-cluster`: it is no longer a member. `no-majority`: its configuration lease has expired because it has no contact with a majority of members. `config-stale`: it is waiting for the current cluster configuration. `peers-outdated`: its `--peers` lists none of the current members. `paused`: the request was delayed while the cluster configuration changed. `other-cluster`: it does not belong to the cluster that the header `Quorate-Cluster` names. `reason` is absent if the node relays the error of another node, and later releases may add values.",
   },
   "members-missing": {
     title: "The change cannot be completed yet",
@@ -253,7 +253,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "write-unknown": {
     title: "The write may or may not become visible",
-    doc: "Fewer than W replicas acknowledged the write in time, but at least one may have applied it or an earlier attempt. A transaction may have committed, and then all of its writes take effect. Retry with the same `KV-Write-Id`, the write's idempotency key.",
+    doc: "The write was not confirmed in time, but a replica may have applied it or an earlier attempt. A transaction may have committed, and then all of its writes take effect. Retry with the same `KV-Write-Id`.",
   },
   "read-timeout": {
     title: "Too few replicas responded in time",
@@ -265,7 +265,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "quota-exceeded": {
     title: "The bucket has reached its size quota",
-    doc: "The bucket rejects writes that add bytes. Reads, deletes, touches, overwrites that are no larger, and increments of existing counters still work. So do locks, up to 1/16 of the quota (at least 64 KiB). A transaction is rejected if it would create or enlarge any key of the bucket, even if it deletes others. Delete keys, wait for values to expire, or raise the quota with `kv bucket set NAME --quota-bytes N`.",
+    doc: "The bucket rejects writes that add bytes. Reads and deletes still work. So do touches, overwrites that are no larger, and increments of existing counters, unless they make a lock an ordinary value. New locks (up to 1/16 of the quota, at least 64 KiB) and `siblings` overwrites need release 0.8.0 finalised. A transaction is rejected if it would create or enlarge any key of the bucket, even if it deletes others. Delete keys, wait for values to expire, or raise the quota with `kv bucket set NAME --quota-bytes N`.",
   },
   "gateway-unavailable": {
     title: "No node could be reached",
@@ -277,7 +277,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   forbidden: {
     title: "The request is not allowed",
-    doc: "If the detail names your user, the node's `--users` file does not grant the role or bucket that the request needs. A node with `--tls-clients verified` requires a certificate signed by the CA in its `--tls-ca`: pass one with `--cert` and `--key` (`KV_CERT`, `KV_KEY`). A cross-origin browser write is rejected unless `--cors-origins` lists the origin. A browser request that uses a public host name for a node without authentication is rejected unless `--public-names` lists the name. Any other 401 or 403 comes from a node's peer port or from a proxy: use the client port, or check the proxy's rules.",
+    doc: "If the detail names your user, the node's `--users` file does not grant the role or bucket that the request needs. A node with `--tls-clients verified` requires a certificate signed by the CA in its `--tls-ca`: pass one with `--cert` and `--key` (`KV_CERT`, `KV_KEY`). A cross-origin browser write needs its origin in `--cors-origins`. If the detail names a host name, add it to `--public-names`, or require authentication. Any other 401 or 403 comes from a node's peer port or from a proxy: use the client port, or check the proxy's rules.",
   },
   "gateway-timeout": {
     title: "No node responded in time",
