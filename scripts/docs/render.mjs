@@ -43,7 +43,7 @@ export function renderOptions(options, docs, { flagOf, variableOf, addressText, 
     GENERATED,
     "# Node options",
     "`kv serve` accepts each option as a flag, an environment variable, or a key in the JSON file given by `--config`. A flag overrides the variable, and the variable overrides the file. With an unknown key, a value out of range or conflicting options, the node does not start: it reports [`option-invalid`](errors.md#option-invalid) and names the option.",
-    "A `SIZE`, here and in every `kv` command, is a number of bytes or a number with a unit, such as `500MB` or `1.5GiB`. `kB`, `MB`, `GB` and `TB` are powers of 1,000, and `KiB`, `MiB`, `GiB` and `TiB` powers of 1,024. The `B` may be omitted, as in Kubernetes.",
+    "A `SIZE`, here and in every `kv` command, is a number of bytes or a number with a unit, such as `500MB` or `1.5GiB`. `kB`, `MB`, `GB` and `TB` are powers of 1,000, and `KiB`, `MiB`, `GiB` and `TiB` powers of 1,024. The `B` may be omitted.",
     table(
       ["flag", "variable", "file key", "value", "default", "meaning"],
       Object.entries(options)
@@ -101,7 +101,7 @@ export function renderMetrics(metrics) {
   return page([
     GENERATED,
     "# Metrics",
-    "Every node serves these metrics at `/metrics`, in the Prometheus text format. [Monitoring](../operate/monitoring.md#what-to-alert-on) says which ones to alert on. The [glossary](../glossary.md#older-words-in-released-names) explains words such as `floor`, `spare` and `walk` in their names.",
+    "A node serves the metrics that apply to it at `/metrics`, in the Prometheus text format. [Monitoring](../operate/monitoring.md#what-to-alert-on) says which ones to alert on. The [glossary](../glossary.md#older-words-in-released-names) explains words such as `floor`, `spare` and `walk` in their names.",
     table(
       ["metric", "type", "labels", "meaning"],
       sorted.map(({ name, kind, labels, help }) => [
@@ -112,13 +112,13 @@ export function renderMetrics(metrics) {
       ]),
     ),
     "## Histogram buckets",
-    "Each histogram has `_bucket`, `_sum` and `_count` series. These are the upper bounds (`le`) of its buckets, in addition to `+Inf`:",
+    "The upper bounds (`le`) of the buckets, besides `+Inf`:",
     ...[...new Set(histograms.map(({ buckets }) => buckets.join(", ")))].map((bounds) => {
       const names = histograms.filter(({ buckets }) => buckets.join(", ") === bounds);
       return `- ${names.map(({ name }) => `\`${name}\``).join(", ")}: ${bounds}`;
     }),
     "## Process metrics",
-    "A node also serves the default metrics of the `prom-client` library: `process_*` for CPU time, memory and file descriptors, and `nodejs_*` for event loop lag, the heap, garbage collection, active handles and the Node.js version. The included alerts use `process_start_time_seconds` and `nodejs_eventloop_lag_max_seconds`.",
+    "A node also serves the default metrics of the `prom-client` library: `process_*` for CPU time, memory and file descriptors, and `nodejs_*` for event loop lag, the heap, garbage collection, active handles and the Node.js version.",
   ]);
 }
 

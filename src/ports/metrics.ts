@@ -76,7 +76,7 @@ export const METRICS = {
   retriedWrites: {
     kind: "counter",
     name: "kv_retried_writes_total",
-    help: "Writes that a client or a proxy sent as a retry",
+    help: "Writes, except transactions, that a client or proxy sent as a retry",
     labels: [],
   },
   batchItems: {
@@ -88,7 +88,7 @@ export const METRICS = {
   valueSize: {
     kind: "histogram",
     name: "kv_value_size_bytes",
-    help: "Size of the values read and written",
+    help: "Size of the values of single-key and batch operations",
     labels: ["op"],
     buckets: VALUE_BYTES,
   },
@@ -128,7 +128,7 @@ export const METRICS = {
   hedges: {
     kind: "counter",
     name: "kv_hedges_total",
-    help: "Hedged requests, by result: won = responded in time, wasted = not needed, over-budget = not sent",
+    help: "Hedged requests, by result: won = responded in time, wasted = late or failed, over-budget = rounds that withheld one",
     labels: ["result"],
   },
   suspicions: {
@@ -158,7 +158,7 @@ export const METRICS = {
   timestampsAhead: {
     kind: "counter",
     name: "kv_stamps_ahead_total",
-    help: "Writes received from peers whose HLC timestamp was more than clockOffsetMaxMs ahead of this node's clock",
+    help: "Client writes from peers whose HLC timestamp was more than clockOffsetMaxMs ahead of this node's clock",
     labels: [],
   },
   staleReplies: {
@@ -170,7 +170,7 @@ export const METRICS = {
   readRepairs: {
     kind: "counter",
     name: "kv_read_repairs_total",
-    help: "Read repairs: reads that wrote the newest version to stale replicas, before responding or in the background, by result",
+    help: "Read repairs: reads by clients or anti-entropy that wrote the newest version to stale replicas, by result",
     labels: ["result"],
   },
   sessionReads: {
@@ -182,13 +182,13 @@ export const METRICS = {
   antiEntropyKeys: {
     kind: "counter",
     name: "kv_anti_entropy_keys_total",
-    help: "Keys compared by anti-entropy, by result: alike, different, or expired (the expired value is then removed from disk)",
+    help: "Keys compared by the scrub: alike, different, or expired (the value is then removed); Merkle-tree exchanges add to different",
     labels: ["result"],
   },
   antiEntropyRepairs: {
     kind: "counter",
     name: "kv_anti_entropy_repairs_total",
-    help: "Anti-entropy repairs of keys whose replicas differed; result is ok or the error code",
+    help: "Background repairs of keys, mostly by anti-entropy and hints; result is ok or the error code",
     labels: ["result"],
   },
   antiEntropyWalks: {
@@ -230,7 +230,7 @@ export const METRICS = {
   replicaBehind: {
     kind: "gauge",
     name: "kv_replica_behind",
-    help: "1 while this member is known to lack writes that its peers have",
+    help: "1 while this member lacks writes, is copying partitions, or has corrupt records or a possibly stale configuration",
     labels: [],
   },
   replicaVerified: {
@@ -332,7 +332,7 @@ export const METRICS = {
   partitions: {
     kind: "gauge",
     name: "kv_partitions",
-    help: "Partitions by the number of replicas that are reachable from this node and in sync: ok = all, degraded = a majority, no-quorum = fewer",
+    help: "Partitions by their worst bucket's replicas that are reachable from this node and in sync: ok = all, degraded = a majority, no-quorum = fewer",
     labels: ["state"],
   },
   partitionsOwned: {
@@ -522,13 +522,13 @@ export const METRICS = {
   resyncRecords: {
     kind: "counter",
     name: "kv_resync_records_total",
-    help: "Records copied from other replicas",
+    help: "Records copied by resyncs and rebalances",
     labels: [],
   },
   resyncBytes: {
     kind: "counter",
     name: "kv_resync_bytes_total",
-    help: "Bytes of the records copied from other replicas, keys included",
+    help: "Bytes copied by resyncs and rebalances, keys included",
     labels: [],
   },
   mirrorState: {

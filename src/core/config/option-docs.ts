@@ -2,15 +2,15 @@ import type { OptionName } from "./config.ts";
 
 /** The description of each option, for `kv serve --help` and docs/options.md. */
 export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
-  id: "this node's id in --peers",
-  role: "coordinator: run a coordinator-only node, which serves requests but stores no data; it needs neither --id nor --data, and --peers lists only the members",
+  id: "this member's id in --peers",
+  role: "coordinator: run a coordinator-only node, which serves requests but stores no data; it needs no --id, rejects --data, and --peers lists only the members",
   workers:
     "processes that serve this member's client requests, so that it uses more cores; auto: up to 4, as the CPU and memory limits allow",
-  listen: "address of the client port: HTTP, or only HTTPS with --tls-cert",
+  listen: "address of the client port: HTTP, or HTTPS with --tls-cert",
   peerListen:
     "address of the peer port; a secret is required if it is not loopback, or with --users or --tls-clients verified",
   peers:
-    "all members, including this node; use the same list on every node. After `kv member` has changed the members, the list only supplies their addresses",
+    "all members, including this node; use the same list on every node. After a membership change, the list only supplies their addresses",
   data: "data directory; each node needs its own",
   clusterId: "name of the cluster; the node rejects data directories and peers of other clusters",
   secret: "shared secret with which the members authenticate each other",
@@ -52,13 +52,14 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   spareDelayMs:
     "maximum wait for a replica before sending a hedged request; the 99th percentile of response times is used if it is lower",
   spareDelayMinMs: "minimum wait before sending a hedged request, unless --spare-delay-ms is lower",
-  operationsMax: "maximum client operations in flight on this node; more are rejected with 429",
+  operationsMax:
+    "maximum client operations in flight on this node, plus 25% for users below their share; more are rejected with 429",
   backgroundRepairsMax:
     "maximum background read repairs in flight (buckets with readRepair=background); more are skipped and left to later reads",
   clientConnectionsMax:
     "maximum open connections on the client port, if the open-file limit allows; more are closed immediately",
   clientBytesMax:
-    "memory for large values in transit to and from clients; when it is full, more are rejected with 429. One eighth is for values being written; further writes wait",
+    "memory for large values in transit to and from clients, plus 25% for users below their share; more are rejected with 429. One eighth is for values being written; further writes wait",
   clientHeadersTimeoutMs:
     "timeout for receiving a request's headers, including on a new connection",
   clientRequestTimeoutMs:
@@ -99,13 +100,13 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   resyncBytesPerSecond:
     "rate limit, in bytes per second, for copying missing data from other replicas; `kv plan limit` overrides it",
   antiEntropyKeysPerSecond:
-    "keys per second that the anti-entropy scrub compares; hints repair up to 10 times and Merkle-tree exchanges up to 100 times as many; 0 disables all three and tombstone garbage collection, but not `kv repair`",
+    "keys per second that the routine anti-entropy scrub compares; hints repair up to 10 times and Merkle-tree exchanges up to 100 times as many; 0 disables all three and tombstone garbage collection, but not `kv repair`",
   antiEntropyEveryMs:
-    "pause between scrub passes, and between Merkle-tree exchanges (at least 10 s); it ends early when a peer reconnects",
+    "pause between scrub passes, and between Merkle-tree exchanges (at least 10 s); it can end early, as when a peer reconnects",
   forgetAfterMs:
     "minimum time before tombstones and expired values are garbage-collected, so that older versions cannot reappear; 0: keep them forever",
   finaliseAfterMs:
-    "how long all members must run a new release before the upgrade is finalised, which rules out a rollback; 0: only by `kv upgrade finalise`. The member with the lowest id decides",
+    "how long all members must run a new release before the upgrade is finalised, which rules out a rollback; 0: only by `kv upgrade finalise`. Normally the lowest member id decides",
   acceptDataLoss:
     "for one start: resync from the replicas that survive, and give up the writes that only permanently lost or salvaged ones had; also use a data directory whose keys were placed on other members",
   salvage: "for one start: copy the readable records of the database into a new one, and use that",
