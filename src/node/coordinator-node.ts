@@ -1,9 +1,9 @@
 import { Hedging, type HedgingOptions } from "../coordinator/rounds/hedging.ts";
-import { ACTOR_BYTES } from "../core/causal/causal-context.ts";
 import { hex } from "../core/encoding/bytes.ts";
 import { NO_TIMESTAMP } from "../core/hlc.ts";
-import { parseActorId, parseNodeId, type NodeId } from "../core/ids.ts";
+import { parseNodeId, type ActorId, type NodeId } from "../core/ids.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
+import { temporaryActorPrefix } from "../core/layout/finalisation.ts";
 import type { MemberReleaseInfo } from "../core/layout/member-releases.ts";
 import { refusalOfPeer, refusalOfRemovedPeer } from "../core/membership/peer-rejection.ts";
 import { VERSION } from "../core/releases/build.ts";
@@ -27,7 +27,7 @@ import type { MembershipOptions } from "./membership/membership.ts";
 import { MemberReplicas } from "./peers/member-replicas.ts";
 import { MissedWritesReporter } from "./repair/missed-writes.ts";
 import type { ServedNode } from "./served-node.ts";
-import { TimestampLease } from "./store/timestamp-lease.ts";
+import { createTemporaryActor, TimestampLease } from "./store/timestamp-lease.ts";
 import { UsageReports } from "./usage/usage-reports.ts";
 import type { UsageResponse } from "../core/usage/cluster-usage.ts";
 import type { CompactionAction, CompactionStatus } from "../core/compaction.ts";
@@ -143,7 +143,7 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
     heartbeats.start();
     membership.start();
     coordination.start();
-    telemetry.log.info({ actor: timestamps.actor }, "coordinator-only node is open");
+    telemetry.log.info({}, "coordinator-only node is open");
     const changes = new ForwardedChanges({ client, clock, configManager, membership });
     const parts = { environment, cluster, coordination, changes };
     const mirrorModules = mirrorModulesOf(options, parts);
@@ -244,16 +244,30 @@ function createHeartbeats(
 
 /**
  * A member persists an upper bound on its timestamps (its timestamp lease), so that it never repeats one under the same
- * actor, its identity as a writer. This node takes a random actor for each run, and so persists nothing.
+ * actor, its identity as a writer. This node takes a temporary actor for each run, and so persists nothing.
  */
 function openEphemeralTimestamps(
   { clockOffsetMaxMs }: CoordinatorNodeOptions,
-  { clock, rng }: Environment,
+  { clock, clusterConfig, rng }: Environment,
   { guards: { checkClock } }: ClusterParts,
 ): Promise<TimestampLease> {
-  const actor = parseActorId(hex(rng.bytes(ACTOR_BYTES)));
-  const modules = { checkClock, clock, clockOffsetMaxMs, rng, persist: async () => {} };
-  return TimestampLease.open({ actor, lease: NO_TIMESTAMP }, modules);
+  const actorPrefix = (): string | undefined => temporaryActorPrefix(clusterConfig());
+  const actor = createTemporaryActor({ actorPrefix, rng });
+  const identity = {
+    get actor(): ActorId {
+      return actor();
+    },
+    lease: NO_TIMESTAMP,
+  };
+  const modules = {
+    actorPrefix,
+    checkClock,
+    clock,
+    clockOffsetMaxMs,
+    rng,
+    persist: async () => {},
+  };
+  return TimestampLease.open(identity, modules);
 }
 
 /** A member that was removed as dead may come back. The other members ignore it, so this node refuses it too. */

@@ -3,7 +3,7 @@ import { Hedging, type HedgingOptions } from "../coordinator/rounds/hedging.ts";
 import { msOfTimestamp, NO_TIMESTAMP, type HlcTimestamp } from "../core/hlc.ts";
 import type { NodeId } from "../core/ids.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
-import { isFinal } from "../core/layout/finalisation.ts";
+import { isFinal, temporaryActorPrefix } from "../core/layout/finalisation.ts";
 import type { MemberReleaseInfo } from "../core/layout/member-releases.ts";
 import { FEATURES } from "../core/releases/features.ts";
 import type { UpgradeView } from "../ports/node-view.ts";
@@ -180,6 +180,7 @@ export class Node extends BaseNode implements ServedNode {
     });
     const { configManager, guards, membership, running } = cluster;
     const timestamps = await TimestampLease.open(store.directory, {
+      actorPrefix: () => temporaryActorPrefix(clusterConfig()),
       checkClock: guards.checkClock,
       clock,
       clockOffsetMaxMs: options.clockOffsetMaxMs,

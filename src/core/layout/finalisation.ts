@@ -72,6 +72,17 @@ export function notFinal(what: string, feature: Feature): KvError {
 }
 
 /**
+ * How the actors of this cluster begin that belong to no data directory, such as a worker's. A mirror's reseed thereby
+ * recognises their writes as this cluster's. undefined until the first finalisation, which mirrors require.
+ */
+export function temporaryActorPrefix({
+  finalisation,
+}: Pick<ClusterConfig, "finalisation">): string | undefined {
+  // 4 of an actor's 12 bytes. The other 8 are random, and keep it unique.
+  return finalisation?.identity.slice(0, 8);
+}
+
+/**
  * Whether a newer configuration can belong to the same cluster. Finalisation is never undone, even if a member rolls
  * back, and the cluster identity never changes. The newer configuration is the first argument.
  */

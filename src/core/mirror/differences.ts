@@ -1,6 +1,8 @@
 import { compareBytes, EMPTY_BYTES, equalBytes, latin1Text } from "../encoding/bytes.ts";
 import type { HlcTimestamp } from "../hlc.ts";
 import type { Key } from "../ids.ts";
+import type { ClusterConfig } from "../layout/cluster-config.ts";
+import { temporaryActorPrefix } from "../layout/finalisation.ts";
 import { keyOfRecordKey, type RecordKey } from "../record-key.ts";
 import { encodeRecord } from "../version/lww/lww-record.ts";
 import { merge } from "../version/merge.ts";
@@ -8,7 +10,7 @@ import { mergeLww } from "../version/lww/lww.ts";
 import type { KvRecord } from "../version/record.ts";
 import { isExpired, type Version } from "../version/version.ts";
 import type { KeyedRecord } from "./site-messages.ts";
-import type { CollectedDeletes } from "./mirror.ts";
+import type { CollectedDeletes, Mirror } from "./mirror.ts";
 
 // Compares the records of a mirror's two sites key by key. The sites are two clusters that replicate a bucket, and the
 // other one is the peer. `kv mirror verify` reports the differences. A reseed replaces one site's copy with the
@@ -112,18 +114,30 @@ export function reconcile(
   return encodeRecord(key, { ...local.version, ...tombstone }, local.recent);
 }
 
+/** How the actor ids of this site's present and former nodes begin, for {@link wasDeleted}. */
+export function ownActorPrefixes(
+  config: Pick<ClusterConfig, "finalisation" | "removedDirectories" | "voters">,
+  { peerIdentity, peerSite }: Pick<Mirror, "peerIdentity" | "peerSite">,
+): readonly string[] {
+  // `voters` maps each member to the id of its current data directory.
+  const directories = [...(config.voters?.values() ?? []), ...(config.removedDirectories ?? [])];
+  const prefix = temporaryActorPrefix(config);
+  // A peer that began as a copy of this site's disks has the same prefix, and its new writes must not count as deleted.
+  const isOwn = prefix !== undefined && !(peerIdentity ?? peerSite)?.startsWith(prefix);
+  return isOwn ? [...directories, prefix] : directories;
+}
+
 /**
  * Whether a site that has no record of the key counts as having deleted this version. A site keeps its tombstones for
  * the peer unless it has detached: given up on the peer, and collected them. Until then, this is false.
  *
  * Afterwards no evidence is left, so this is a presumption: a site that once had the version and now lacks it has
- * deleted it. It had the version if one of its present or former members wrote it (`directories`), and is presumed to
+ * deleted it. It had the version if one of its present or former nodes wrote it (`directories`), and is presumed to
  * have had it if it is old enough to have arrived and been collected (`upTo`).
  */
 function wasDeleted(
   { timestamp, actor }: Version,
   { upTo, directories }: CollectedDeletes,
 ): boolean {
-  // An actor id begins with the id of the data directory of the node that wrote the version.
   return timestamp <= upTo || directories.some((directory) => actor.startsWith(directory));
 }

@@ -69,12 +69,12 @@ export interface InboundFence {
 /**
  * Lets the reseed of a two-way mirror decide whether a key that only the peer has was deleted here or never arrived. A
  * detached site has collected the tombstones that would show it. So a missing value counts as deleted if this site may
- * have had it: the value is no newer than `upTo`, or was written in one of `directories`. Empty unless it has detached.
+ * have had it: the value is no newer than `upTo`, or was written here (`directories`). Empty unless it has detached.
  */
 export interface CollectedDeletes {
   /** This site may have received any value up to this timestamp. */
   readonly upTo: HlcTimestamp;
-  /** The ids of this site's data directories. A version's actor id begins with that of the directory that wrote it. */
+  /** How the actor ids of this site begin: with the id of a data directory, or with `temporaryActorPrefix`. */
   readonly directories: readonly string[];
 }
 

@@ -6,6 +6,7 @@ import { withGenerationStamp, type MirrorChange } from "../../core/layout/bucket
 import { isFinal } from "../../core/layout/finalisation.ts";
 import type { Report } from "../../core/messages/report.ts";
 import { newestCheckpoint, type Checkpoint } from "../../core/mirror/checkpoint.ts";
+import { ownActorPrefixes } from "../../core/mirror/differences.ts";
 import {
   isWritable,
   mirrorOf,
@@ -166,16 +167,16 @@ export class LocalSite {
    */
   collectedDeletes(
     bucket: BucketName,
-    { isDetached, seededUpTo }: Mirror,
+    mirror: Mirror,
     { checkpoint, fence }: SiteSummary,
   ): CollectedDeletes {
-    if (!isDetached) return { upTo: NO_TIMESTAMP, directories: [] };
+    if (!mirror.isDetached) return { upTo: NO_TIMESTAMP, directories: [] };
     const { clock, clusterConfig } = this.#modules;
-    const { buckets, voters, removedDirectories = [] } = clusterConfig();
+    const { buckets } = clusterConfig();
     // The newest timestamp of the peer's values that this site may have had. Up to `seededUpTo`, the peer copied them
     // from here. No received record is above `ceiling`. `complete` is the time up to which all have arrived.
     const received = highest(
-      seededUpTo,
+      mirror.seededUpTo,
       checkpoint.ceiling,
       timestampOfMs(checkpoint.complete?.senderMs ?? 0),
     );
@@ -184,8 +185,7 @@ export class LocalSite {
     // writes. `highest` only keeps the result from being negative.
     const keptMs = 1_000 * (buckets.get(bucket)?.deletesKeptSeconds ?? 0);
     const upTo = highest(Math.min(received, fence, timestampOfMs(clock.wallMs() - keptMs)));
-    // `voters` maps each member to the id of its current data directory.
-    return { upTo, directories: [...(voters?.values() ?? []), ...removedDirectories] };
+    return { upTo, directories: ownActorPrefixes(clusterConfig(), mirror) };
   }
 
   /**

@@ -36,6 +36,24 @@ interface TimestampLeaseModules {
   readonly checkClock: () => void;
   /** Stores the lease with fsync. */
   readonly persist: (lease: HlcTimestamp) => Promise<void>;
+  /** How a temporary actor begins: `temporaryActorPrefix` of the current configuration. */
+  readonly actorPrefix: () => string | undefined;
+}
+
+/** An actor for this run alone. It is random, and begins with the cluster's prefix as soon as that is known. */
+export function createTemporaryActor({
+  actorPrefix,
+  rng,
+}: Pick<TimestampLeaseModules, "actorPrefix" | "rng">): () => ActorId {
+  const random = parseActorId(hex(rng.bytes(ACTOR_BYTES)));
+  let prefixed: ActorId | undefined;
+  return () => {
+    if (prefixed !== undefined) return prefixed;
+    const prefix = actorPrefix();
+    if (prefix === undefined) return random;
+    prefixed = parseActorId(prefix + random.slice(prefix.length));
+    return prefixed;
+  };
 }
 
 /**
@@ -63,8 +81,8 @@ export class TimestampLease implements Timestamps {
   /** When the current renewal started. */
   #renewingSince: Instant = 0;
   #waiterCount = 0;
-  /** The temporary actor for versions created without a lease. It is random, so no other run or node uses it. */
-  #temporaryActor: ActorId | undefined;
+  /** The actor for versions created without a lease. No other run or node uses it. */
+  #temporaryActor: (() => ActorId) | undefined;
 
   private constructor(
     opts: { actor: ActorId; lease: HlcTimestamp },
@@ -163,8 +181,8 @@ export class TimestampLease implements Timestamps {
   }
 
   #assignWithoutLease(wallMs: number): Dot {
-    this.#temporaryActor ??= parseActorId(hex(this.#modules.rng.bytes(ACTOR_BYTES)));
-    return { timestamp: this.#hlc.assign(wallMs), actor: this.#temporaryActor };
+    this.#temporaryActor ??= createTemporaryActor(this.#modules);
+    return { timestamp: this.#hlc.assign(wallMs), actor: this.#temporaryActor() };
   }
 
   /** How much longer to wait for the current renewal. */

@@ -4,6 +4,7 @@
 
 import { expect, test } from "vitest";
 import { DEFAULT_BUCKET, type Mode } from "../../../../src/core/buckets/bucket.ts";
+import { ownActorPrefixes } from "../../../../src/core/mirror/differences.ts";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
 import { differingKeys, reseed, valuesAt, writeAt } from "./support.ts";
 
@@ -103,6 +104,35 @@ test("a reseed (full recopy) of a two-way mirror keeps a key that was never repl
   sites.network.heal();
   await reseed(sites, "b");
   expect(await valuesAt(sites, "a", "neverArrived", "arrived")).toEqual(["1", undefined]);
+});
+
+test("a reseed tells a deleted value of a coordinator-only node from one that was never replicated", async () => {
+  const sites = await openSites();
+  await sites.mirror({ twoWay: true, retainedBytesMax: 1 });
+  const [atA, atB] = [await sites.a.coordinator(), await sites.b.coordinator()];
+  // Drops only b's requests, so both values are newer than anything that b has received.
+  sites.network.cut(["b"]);
+  await sites.time.advance(5_000);
+  await sites.a.run(atA.put("neverArrived", "1"));
+  await sites.b.run(atB.put("arrived", "1"));
+  await sites.caughtUp("a");
+  sites.network.cut();
+  await writeAt(sites, "b", { arrived: undefined });
+  await passRetention(sites);
+  expect(sites.b.node(1).record("arrived")).toBeUndefined();
+
+  sites.network.heal();
+  await reseed(sites, "b");
+  expect(await valuesAt(sites, "a", "neverArrived", "arrived")).toEqual(["1", undefined]);
+});
+
+test.each([
+  [{ peerIdentity: "fedcba9876543210" }, ["01234567"]],
+  [{ peerIdentity: "0123456789abcdef" }, []],
+  [{ peerSite: "0123456789abcdef/1" }, []],
+])("a site claims temporary actors only if the peer's identity differs (%j)", (peer, prefixes) => {
+  const finalisation = { release: "0.8.0", identity: "0123456789abcdef" };
+  expect(ownActorPrefixes({ finalisation }, peer)).toEqual(prefixes);
 });
 
 test("a cluster that joins a two-way mirror with `replace` does not replicate its old keys", async () => {

@@ -47,6 +47,7 @@ class Harness {
       { actor: ACTOR, lease: this.#lease },
       {
         clock,
+        actorPrefix: () => "0123abcd",
         rng: this.#rng,
         clockOffsetMaxMs: 500,
         checkClock: () => {},
@@ -204,6 +205,7 @@ describe("assigning timestamps below a stored upper limit (the lease)", () => {
       { actor: ACTOR, lease: NO_TIMESTAMP },
       {
         clock: time.clock(),
+        actorPrefix: () => undefined,
         rng: new SeededRng(1),
         clockOffsetMaxMs: 500,
         checkClock: () => {},
@@ -236,6 +238,7 @@ describe("assigning a timestamp and actor id (writer identity) without blocking 
     const [first, second] = [await assignDot(harness), await assignDot(harness)];
     expect(harness.time.now()).toBe(0);
     expect(first.actor).not.toBe(ACTOR);
+    expect(first.actor).toMatch(/^0123abcd[0-9a-f]{16}$/);
     expect(second.actor).toBe(first.actor);
     harness.crash();
     await harness.start();
@@ -303,7 +306,14 @@ describe("at startup", () => {
       const persist = (): Promise<void> => Promise.resolve();
       const opening = TimestampLease.open(
         { actor: ACTOR, lease },
-        { clock, rng: new SeededRng(1), clockOffsetMaxMs: 500, checkClock: () => {}, persist },
+        {
+          actorPrefix: () => undefined,
+          clock,
+          rng: new SeededRng(1),
+          clockOffsetMaxMs: 500,
+          checkClock: () => {},
+          persist,
+        },
       );
       await time.settled(opening);
       expect(time.now()).toBe(Math.min(Math.max(aheadMs, 0), LEASE_MS));
