@@ -11,7 +11,7 @@ export function renderErrors(errors, docs) {
   return page([
     GENERATED,
     "# Errors",
-    "Every error is an `application/problem+json` document (RFC 9457). Its `type` is the path `/v1/errors/CODE`, at which every node serves this page's text for the code.",
+    "Every HTTP error is an `application/problem+json` document (RFC 9457). Its `type` is the path `/v1/errors/CODE`, at which every node serves this page's text for the code.",
     "`outcome` describes a failed write: `not-applied` means that it certainly had no effect, and `unknown` that it may still become visible. `retry` says what to do: `no` means do not retry, `same-write-id` means [retry with the same `KV-Write-Id`](reference/http.md#is-a-retry-safe), and `after` means retry after a pause (`Retry-After`, if present). The table shows the usual values; those in the response take precedence.",
     table(
       ["code", "status", "outcome", "retry"],
@@ -34,7 +34,7 @@ export function renderErrors(errors, docs) {
 /** docs/options.md: the order of precedence, then a table of all options except the internal ones. */
 export function renderOptions(options, docs, { flagOf, variableOf, addressText, byteSizeText }) {
   const defaultText = (value, placeholder) => {
-    if (value === undefined) return "–";
+    if (value === undefined || String(value) === "") return "–";
     if (placeholder === "SIZE") return `\`${byteSizeText(value)}\``;
     const isAddress = typeof value === "object" && "host" in value;
     return `\`${isAddress ? addressText(value) : String(value)}\``;

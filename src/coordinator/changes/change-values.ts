@@ -91,7 +91,7 @@ export class ChangeValues {
  * background read repair, it could return an unfinished write that only n1 has. If n1 then failed, the older version
  * could follow it in the feed, or the subscriber could keep a value that no read returns.
  *
- * This costs no availability, because `resolveChanges` has needed as many replicas. A `strong` bucket takes no R.
+ * This needs no more replicas than `resolveChanges` has needed. A `strong` bucket takes no R.
  */
 function stableReadSize({ properties, replicas }: Target): number | undefined {
   return properties.mode === "strong" ? undefined : writeBackQuorumSize(replicas);
