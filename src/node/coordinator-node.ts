@@ -143,7 +143,7 @@ export class CoordinatorNode extends BaseNode implements ServedNode {
     heartbeats.start();
     membership.start();
     coordination.start();
-    telemetry.log.info({}, "coordinator-only node is open");
+    telemetry.log.info({ actor: timestamps.actor }, "coordinator-only node is open");
     const changes = new ForwardedChanges({ client, clock, configManager, membership });
     const parts = { environment, cluster, coordination, changes };
     const mirrorModules = mirrorModulesOf(options, parts);
