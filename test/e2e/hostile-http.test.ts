@@ -16,6 +16,7 @@ import {
   type InputResult,
 } from "../support/processes/malformed-input.ts";
 import { startCluster, type Cluster } from "../support/processes/cluster.ts";
+import { needsLinuxFile } from "../support/needs.ts";
 import { send } from "../support/http/raw-http.ts";
 
 const CASES = 3_000;
@@ -336,30 +337,33 @@ function problemsOf(one: InputResult): readonly string[] {
   return problems.map((it) => `${it}: ${JSON.stringify(seen)}`);
 }
 
-test(`${CASES} malformed requests each get a well-formed response or a closed connection, and leak no sockets or memory`, async () => {
-  await expectServing();
-  const before = { sockets: openSocketCount(node().pid), heap: await heapUsedBytes(url) };
-  const cases = generateCases(malformedInputs, CASES);
-  const all: InputResult[] = [];
-  for (let batch = 0; batch < BATCHES; batch += 1) {
-    const some = cases.filter((_, index) => index % BATCHES === batch);
-    const inputResults = await sendMalformedInputs(some, port);
-    expect(inputResults.flatMap(problemsOf)).toEqual([]);
+test.skipIf(!needsLinuxFile("/proc/self/fd"))(
+  `${CASES} malformed requests each get a well-formed response or a closed connection, and leak no sockets or memory`,
+  async () => {
     await expectServing();
-    await waitUntilAtMost("open sockets", before.sockets, () => openSocketCount(node().pid));
-    all.push(...inputResults);
-  }
-  expect(all).toHaveLength(CASES);
-  const statusesOf = (one: InputResult) => parseResponses(one).map(({ status }) => status);
-  for (const line of tally(all, statusesOf)) console.info(line);
-  const kinds = new Set(all.map(({ kind }) => kind));
-  expect([...kinds].toSorted()).toEqual([...Object.keys(KINDS), "slow"].toSorted());
-  await waitUntilAtMost("heap bytes", before.heap + HEAP_GROWTH_BYTES_MAX, () =>
-    heapUsedBytes(url),
-  );
-  expect(node().running).toBe(true);
-  expect(node().log()).not.toContain('"msg":"bug"');
-});
+    const before = { sockets: openSocketCount(node().pid), heap: await heapUsedBytes(url) };
+    const cases = generateCases(malformedInputs, CASES);
+    const all: InputResult[] = [];
+    for (let batch = 0; batch < BATCHES; batch += 1) {
+      const some = cases.filter((_, index) => index % BATCHES === batch);
+      const inputResults = await sendMalformedInputs(some, port);
+      expect(inputResults.flatMap(problemsOf)).toEqual([]);
+      await expectServing();
+      await waitUntilAtMost("open sockets", before.sockets, () => openSocketCount(node().pid));
+      all.push(...inputResults);
+    }
+    expect(all).toHaveLength(CASES);
+    const statusesOf = (one: InputResult) => parseResponses(one).map(({ status }) => status);
+    for (const line of tally(all, statusesOf)) console.info(line);
+    const kinds = new Set(all.map(({ kind }) => kind));
+    expect([...kinds].toSorted()).toEqual([...Object.keys(KINDS), "slow"].toSorted());
+    await waitUntilAtMost("heap bytes", before.heap + HEAP_GROWTH_BYTES_MAX, () =>
+      heapUsedBytes(url),
+    );
+    expect(node().running).toBe(true);
+    expect(node().log()).not.toContain('"msg":"bug"');
+  },
+);
 
 /** Invalid tokens: a real one with a bit flipped, truncated or extended; random bytes; one issued for something else. */
 function forgeries(issued: string, otherToken: string): fc.Arbitrary<string> {

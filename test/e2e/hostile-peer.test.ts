@@ -39,6 +39,7 @@ import {
   type Cluster,
 } from "../support/processes/cluster.ts";
 import type { ClusterNode } from "../support/processes/cluster-node.ts";
+import { needsLinuxFile } from "../support/needs.ts";
 import { send } from "../support/http/raw-http.ts";
 
 const HANDSHAKE_CASES = 1_500;
@@ -147,27 +148,30 @@ async function withoutN3(action: () => Promise<void>): Promise<void> {
   await expectServing();
 }
 
-test(`${HANDSHAKE_CASES} unauthenticated peer connections are all rejected and closed, and leak no sockets or memory`, () =>
-  withoutN3(async () => {
-    const before = { sockets: openSocketCount(node.pid), heap: await heapUsedBytes(node.url) };
-    const inputResults = await sendMalformedInputs(
-      generateCases(invalidHandshakes(), HANDSHAKE_CASES),
-      peer.port,
-    );
-    expect(inputResults).toHaveLength(HANDSHAKE_CASES);
-    expect(inputResults.filter(({ received }) => / 101 /.test(received))).toEqual([]);
-    const unexpected = inputResults.filter(
-      ({ received }) => !/^($|HTTP\/1\.1 (200|400|403|408|431) )/.test(received),
-    );
-    expect(unexpected).toEqual([]);
-    await waitUntilAtMost("open sockets", before.sockets, () => openSocketCount(node.pid));
-    await waitUntilAtMost("heap bytes", before.heap + HEAP_GROWTH_BYTES_MAX, () =>
-      heapUsedBytes(node.url),
-    );
-    const statuses = ({ received }: { received: string }) =>
-      [...received.matchAll(/^HTTP\/1\.1 (\d+)/gm)].map(([, status]) => status);
-    for (const line of tally(inputResults, statuses)) console.info(line);
-  }));
+test.skipIf(!needsLinuxFile("/proc/self/fd"))(
+  `${HANDSHAKE_CASES} unauthenticated peer connections are all rejected and closed, and leak no sockets or memory`,
+  () =>
+    withoutN3(async () => {
+      const before = { sockets: openSocketCount(node.pid), heap: await heapUsedBytes(node.url) };
+      const inputResults = await sendMalformedInputs(
+        generateCases(invalidHandshakes(), HANDSHAKE_CASES),
+        peer.port,
+      );
+      expect(inputResults).toHaveLength(HANDSHAKE_CASES);
+      expect(inputResults.filter(({ received }) => / 101 /.test(received))).toEqual([]);
+      const unexpected = inputResults.filter(
+        ({ received }) => !/^($|HTTP\/1\.1 (200|400|403|408|431) )/.test(received),
+      );
+      expect(unexpected).toEqual([]);
+      await waitUntilAtMost("open sockets", before.sockets, () => openSocketCount(node.pid));
+      await waitUntilAtMost("heap bytes", before.heap + HEAP_GROWTH_BYTES_MAX, () =>
+        heapUsedBytes(node.url),
+      );
+      const statuses = ({ received }: { received: string }) =>
+        [...received.matchAll(/^HTTP\/1\.1 (\d+)/gm)].map(([, status]) => status);
+      for (const line of tally(inputResults, statuses)) console.info(line);
+    }),
+);
 
 function framed(body: Uint8Array, { length = body.byteLength, sum = crc32(body) } = {}): Buffer {
   const header = Buffer.alloc(8);
@@ -239,25 +243,28 @@ const frames = fc.oneof(
   }),
 );
 
-test(`${FRAME_CASES} corrupt frames from an authenticated peer leak no sockets or memory, and the cluster keeps serving`, () =>
-  withoutN3(async () => {
-    const before = { sockets: openSocketCount(node.pid), heap: await heapUsedBytes(node.url) };
-    const counts = new Map<string, number>();
-    for (const { kind, bytes: sent } of generateCases(frames, FRAME_CASES)) {
-      using dialler = await RawDialler.open(peer);
-      expect((await dialler.handshake(validHeaders, SECRET)).status).toBe(101);
-      dialler.socket.end(sent);
-      // n1 must close the connection, whatever it has received.
-      if (!dialler.closed) await new Promise((resolve) => dialler.socket.once("close", resolve));
-      counts.set(kind, (counts.get(kind) ?? 0) + 1);
-    }
-    expect([...counts.values()].reduce((sum, it) => sum + it, 0)).toBe(FRAME_CASES);
-    console.info(JSON.stringify(Object.fromEntries(counts)));
-    await waitUntilAtMost("open sockets", before.sockets, () => openSocketCount(node.pid));
-    await waitUntilAtMost("heap bytes", before.heap + HEAP_GROWTH_BYTES_MAX, () =>
-      heapUsedBytes(node.url),
-    );
-  }));
+test.skipIf(!needsLinuxFile("/proc/self/fd"))(
+  `${FRAME_CASES} corrupt frames from an authenticated peer leak no sockets or memory, and the cluster keeps serving`,
+  () =>
+    withoutN3(async () => {
+      const before = { sockets: openSocketCount(node.pid), heap: await heapUsedBytes(node.url) };
+      const counts = new Map<string, number>();
+      for (const { kind, bytes: sent } of generateCases(frames, FRAME_CASES)) {
+        using dialler = await RawDialler.open(peer);
+        expect((await dialler.handshake(validHeaders, SECRET)).status).toBe(101);
+        dialler.socket.end(sent);
+        // n1 must close the connection, whatever it has received.
+        if (!dialler.closed) await new Promise((resolve) => dialler.socket.once("close", resolve));
+        counts.set(kind, (counts.get(kind) ?? 0) + 1);
+      }
+      expect([...counts.values()].reduce((sum, it) => sum + it, 0)).toBe(FRAME_CASES);
+      console.info(JSON.stringify(Object.fromEntries(counts)));
+      await waitUntilAtMost("open sockets", before.sockets, () => openSocketCount(node.pid));
+      await waitUntilAtMost("heap bytes", before.heap + HEAP_GROWTH_BYTES_MAX, () =>
+        heapUsedBytes(node.url),
+      );
+    }),
+);
 
 test("a handshake proof is rejected when it is replayed on another connection", () =>
   withoutN3(async () => {
