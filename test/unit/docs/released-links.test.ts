@@ -2,22 +2,25 @@ import { existsSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 
 /**
- * Pages that the errors, logs, help, console, alerts and deployment files of 0.1.0, 0.5.0, 0.6.0 and 0.7.0 name.
+ * Pages that the errors, logs, help, console, alerts and deployment files of releases up to 0.8.0 name.
  * Never remove one.
  */
 const PAGES: readonly string[] = [
   "docs/OPERATIONS.md",
   "docs/errors.md",
   "docs/operate/chaos.md",
+  "docs/operate/failover.md",
   "docs/operate/install.md",
   "docs/operate/kubernetes.md",
   "docs/operate/logs.md",
   "docs/operate/mirrors.md",
   "docs/operate/proxies.md",
   "docs/operate/recovery.md",
+  "docs/operate/sizing.md",
   "docs/operate/testing.md",
   "docs/operate/upgrade.md",
   "docs/options.md",
+  "docs/reference/histories.md",
   "docs/runbooks/KvBoundExceeded.md",
   "docs/runbooks/KvBug.md",
   "docs/runbooks/KvCertificateExpires.md",
@@ -25,6 +28,7 @@ const PAGES: readonly string[] = [
   "docs/runbooks/KvClockUnsafe.md",
   "docs/runbooks/KvClusterMissing.md",
   "docs/runbooks/KvDamagedRecords.md",
+  "docs/runbooks/KvDataLoss.md",
   "docs/runbooks/KvDiskWillFill.md",
   "docs/runbooks/KvDocumentSkew.md",
   "docs/runbooks/KvErrorBudgetFastBurn.md",
@@ -43,16 +47,21 @@ const PAGES: readonly string[] = [
   "docs/runbooks/KvPeerDisconnected.md",
   "docs/runbooks/KvPeerSuspect.md",
   "docs/runbooks/KvQuarantineNotEmpty.md",
+  "docs/runbooks/KvQuotaFull.md",
   "docs/runbooks/KvQuotaNearlyFull.md",
   "docs/runbooks/KvRateLimited.md",
   "docs/runbooks/KvReadRepairStorm.md",
+  "docs/runbooks/KvRebalanceStuck.md",
   "docs/runbooks/KvRestarts.md",
   "docs/runbooks/KvResyncStuck.md",
   "docs/runbooks/KvSlowCommits.md",
   "docs/runbooks/KvSlowOperations.md",
   "docs/runbooks/KvSlowReplica.md",
+  "docs/runbooks/KvStuckIntents.md",
+  "docs/runbooks/KvTombstoneGcStalled.md",
   "docs/runbooks/KvUnusableFiles.md",
   "docs/runbooks/KvVersionSkew.md",
+  "docs/runbooks/KvWorkerFailures.md",
   "docs/runbooks/KvWriteStalls.md",
 ];
 
