@@ -47,6 +47,14 @@ describe.skipIf(!needs("openssl"))("certificate files", () => {
     await expect(open({ tlsCa: bundle })).rejects.toMatchObject({ code: "option-invalid" });
   });
 
+  test("an empty CA file is rejected, because Node.js would then trust its public CAs", async () => {
+    const empty = join(folder, "empty");
+    await writeFile(empty, "");
+    await expect(open({ tlsCa: empty })).rejects.toThrow(
+      `--tls-ca ${empty} contains no PEM certificate`,
+    );
+  });
+
   test("a key that does not match the certificate is rejected with an error that names its file", async () => {
     await expect(open({ tlsKey: otherKey })).rejects.toMatchObject({
       code: "option-invalid",

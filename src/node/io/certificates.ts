@@ -164,7 +164,8 @@ function check({ cert, key, ca }: Credentials, files: Files): void {
   };
   attempt("tlsCert", "contains no PEM certificate", () => new X509Certificate(cert));
   attempt("tlsKey", "contains no unencrypted PEM private key", () => createPrivateKey(key));
-  if (ca)
+  // An empty file too: Node.js would take it for no CA, and trust its public ones.
+  if (ca !== undefined)
     attempt("tlsCa", "contains no PEM certificate, or a corrupt one", () => checkCaBundle(ca));
   attempt("tlsKey", "cannot be used with --tls-cert", () => createSecureContext({ cert, key, ca }));
 }
