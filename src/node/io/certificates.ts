@@ -111,8 +111,8 @@ export class Certificates {
 }
 
 /**
- * Why the client's certificate is rejected; undefined if it is accepted. A member's certificate must name the `host` at
- * which other members reach it, so that another certificate from the same CA cannot impersonate it.
+ * Why the client's certificate is rejected; undefined if it is accepted. A member's certificate must also name
+ * `host`, an address at which other members reach it.
  */
 export function certificateRejection(
   socket: Socket,
