@@ -1,8 +1,6 @@
 import { compareBytes, EMPTY_BYTES, equalBytes, latin1Text } from "../encoding/bytes.ts";
 import type { HlcTimestamp } from "../hlc.ts";
 import type { Key } from "../ids.ts";
-import type { ClusterConfig } from "../layout/cluster-config.ts";
-import { temporaryActorPrefix } from "../layout/finalisation.ts";
 import { keyOfRecordKey, type RecordKey } from "../record-key.ts";
 import { encodeRecord } from "../version/lww/lww-record.ts";
 import { merge } from "../version/merge.ts";
@@ -10,7 +8,7 @@ import { mergeLww } from "../version/lww/lww.ts";
 import type { KvRecord } from "../version/record.ts";
 import { isExpired, type Version } from "../version/version.ts";
 import type { KeyedRecord } from "./site-messages.ts";
-import type { CollectedDeletes, Mirror } from "./mirror.ts";
+import type { CollectedDeletes } from "./mirror.ts";
 
 // Compares the records of a mirror's two sites key by key. The sites are two clusters that replicate a bucket, and the
 // other one is the peer. `kv mirror verify` reports the differences. A reseed replaces one site's copy with the
@@ -112,19 +110,6 @@ export function reconcile(
   if (local?.mode !== "lww" || !wasDeleted(local.version, limits.peer)) return undefined;
   const tombstone = { timestamp: lowest as HlcTimestamp, content: undefined, expiresAt: undefined };
   return encodeRecord(key, { ...local.version, ...tombstone }, local.recent);
-}
-
-/** How the actor ids of this site's present and former nodes begin, for {@link wasDeleted}. */
-export function ownActorPrefixes(
-  config: Pick<ClusterConfig, "finalisation" | "removedDirectories" | "voters">,
-  { peerIdentity, peerSite }: Pick<Mirror, "peerIdentity" | "peerSite">,
-): readonly string[] {
-  // `voters` maps each member to the id of its current data directory.
-  const directories = [...(config.voters?.values() ?? []), ...(config.removedDirectories ?? [])];
-  const prefix = temporaryActorPrefix(config);
-  // A peer that began as a copy of this site's disks has the same prefix, and its new writes must not count as deleted.
-  const isOwn = prefix !== undefined && !(peerIdentity ?? peerSite)?.startsWith(prefix);
-  return isOwn ? [...directories, prefix] : directories;
 }
 
 /**

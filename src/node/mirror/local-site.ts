@@ -3,10 +3,10 @@ import { EMPTY_BYTES, utf8 } from "../../core/encoding/bytes.ts";
 import { KvError } from "../../core/errors.ts";
 import type { BucketName, NodeId } from "../../core/ids.ts";
 import { withGenerationStamp, type MirrorChange } from "../../core/layout/bucket-change.ts";
-import { isFinal } from "../../core/layout/finalisation.ts";
+import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
+import { isFinal, temporaryActorPrefix } from "../../core/layout/finalisation.ts";
 import type { Report } from "../../core/messages/report.ts";
 import { newestCheckpoint, type Checkpoint } from "../../core/mirror/checkpoint.ts";
-import { ownActorPrefixes } from "../../core/mirror/differences.ts";
 import {
   isWritable,
   mirrorOf,
@@ -265,4 +265,17 @@ function summaryOf(mirror: Mirror, states: readonly MemberState[]): SiteSummary 
     timestamp: highest(mirror.timestampFloor, ...states.map(({ timestamp }) => timestamp)),
     isEmpty: states.every(({ isEmpty }) => isEmpty === true),
   };
+}
+
+/** How the actor ids of this site's present and former nodes begin, for `CollectedDeletes.directories`. */
+export function ownActorPrefixes(
+  config: Pick<ClusterConfig, "finalisation" | "removedDirectories" | "voters">,
+  { peerIdentity, peerSite }: Pick<Mirror, "peerIdentity" | "peerSite">,
+): readonly string[] {
+  // `voters` maps each member to the id of its current data directory.
+  const directories = [...(config.voters?.values() ?? []), ...(config.removedDirectories ?? [])];
+  const prefix = temporaryActorPrefix(config);
+  // A peer that began as a copy of this site's disks has the same prefix, and its new writes must not count as deleted.
+  const isOwn = prefix !== undefined && !(peerIdentity ?? peerSite)?.startsWith(prefix);
+  return isOwn ? [...directories, prefix] : directories;
 }

@@ -4,7 +4,7 @@
 
 import { expect, test } from "vitest";
 import { DEFAULT_BUCKET, type Mode } from "../../../../src/core/buckets/bucket.ts";
-import { ownActorPrefixes } from "../../../../src/core/mirror/differences.ts";
+import { ownActorPrefixes } from "../../../../src/node/mirror/local-site.ts";
 import { TwoSites } from "../../../support/virtual/two-sites.ts";
 import { differingKeys, reseed, valuesAt, writeAt } from "./support.ts";
 
