@@ -3,14 +3,15 @@ import type { Address } from "../../core/address.ts";
 
 /** Those of the addresses on which this process could not listen now. */
 export async function busyAddresses(addresses: readonly Address[]): Promise<readonly Address[]> {
-  const free = await Promise.all(addresses.map(canListen));
-  return addresses.filter((_, index) => free[index] === false);
+  const errors = await Promise.all(addresses.map(listenError));
+  return addresses.filter((_, index) => errors[index] !== undefined);
 }
 
-function canListen({ host, port }: Address): Promise<boolean> {
+/** Why this process could not listen on the address now; undefined: it could. */
+export function listenError({ host, port }: Address): Promise<Error | undefined> {
   return new Promise((resolve) => {
     const server = createServer();
-    server.once("error", () => resolve(false));
-    server.listen({ host, port, exclusive: true }, () => server.close(() => resolve(true)));
+    server.once("error", resolve);
+    server.listen({ host, port, exclusive: true }, () => server.close(() => resolve(undefined)));
   });
 }

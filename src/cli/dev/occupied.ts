@@ -2,10 +2,11 @@ import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { addressText, type Address } from "../../core/address.ts";
 import { KvError } from "../../core/errors.ts";
+import { hasErrno } from "../../node/io/files/has-errno.ts";
 import { holderOf } from "../../node/io/listen.ts";
 import { CliError, EXIT } from "../exit-code.ts";
 import type { Output } from "../output/output.ts";
-import { busyAddresses } from "./busy-addresses.ts";
+import { busyAddresses, listenError } from "./busy-addresses.ts";
 import { leftoverOf, type DevNode } from "./dev-node.ts";
 
 /** Longer than a node takes to drain. */
@@ -46,7 +47,10 @@ export async function occupiedOf(nodes: readonly DevNode[]): Promise<string | un
   const busy = await busyAddresses(addressesOf(nodes));
   const [first] = busy;
   if (first === undefined) return undefined;
-  return `${busy.map(addressText).join(", ")}: ${await holderOf(first)}`;
+  const error = await listenError(first);
+  // For example, EACCES for a port below 1024.
+  const isRefused = error !== undefined && !hasErrno(error, "EADDRINUSE");
+  return `${busy.map(addressText).join(", ")}: ${isRefused ? error.message : await holderOf(first)}`;
 }
 
 export function addressesOf(nodes: readonly DevNode[]): readonly Address[] {

@@ -17,7 +17,9 @@ import {
   removePid,
   writeConfigs,
   writePid,
+  type DevNode,
 } from "../../../src/cli/dev/dev-node.ts";
+import { occupiedOf } from "../../../src/cli/dev/occupied.ts";
 import { commandOf } from "../../../src/cli/dev/process-command.ts";
 import { shellWord, typedPath } from "../../../src/cli/output/quoting.ts";
 import { parseConfigFile, parseServeOptions } from "../../../src/cli/serve-options.ts";
@@ -170,6 +172,12 @@ describe("processes left over from an earlier run", () => {
     expect(commandOf(process.pid)).toContain("node");
     expect(commandOf(await deadPid())).toBeUndefined();
     for (const nonsense of [0, -1, Number.NaN, 1.5]) expect(commandOf(nonsense)).toBeUndefined();
+  });
+
+  test("an address that cannot be bound is reported with the system's error, not as in use", async () => {
+    // A link-local address without an interface fails for every user. A port below 1024 would not for root.
+    const node = { listen: { host: "fe80::1", port: 7101 }, member: undefined } as DevNode;
+    expect(await occupiedOf([node])).toMatch(/: listen E[A-Z]+/);
   });
 
   test("kv dev exits with 1 and names the port if it is already in use", async () => {
