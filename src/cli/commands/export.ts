@@ -58,9 +58,9 @@ The --keys file has one JSON object per line, as printed by kv ls -o jsonl.
   {"bucket": "default", "key64": "AP8"}
 Any file that kv import reads works as well. Keys without a value are counted
 and left out. A key with siblings becomes one row that holds all of them. If a
-key cannot be read, the exit code is not 0: FILE is unchanged, and the rows that
-were read are in FILE.part. If no endpoint can be reached any more, or key after
-key finds too few replicas, the export stops.
+key cannot be read, the exit code is not 0: a regular FILE is unchanged, and any
+rows that were read are in FILE.part. If no endpoint can be reached any more, or
+key after key finds too few replicas, the export stops.
 
 To copy a bucket, first list its keys into a file, as below: in a pipe, a
 listing that failed halfway looks like a complete one. The copy of a bucket

@@ -39,9 +39,7 @@ export function addImport(program: KvCommand, shell: Shell): void {
     .argument("<FILE>", "file of rows, - for stdin")
     .summary("store the rows of a file")
     .description(DESCRIPTION);
-  addReadingOptions(
-    command.option("--dry-run", "store nothing; show the detected format and the first rows"),
-  ).option(
+  addReadingOptions(command.option("--dry-run", "store nothing; show the first rows")).option(
     "--value-column <NAME>",
     "column, or field of JSON objects, that is the value (default: value)",
   );
@@ -66,7 +64,7 @@ key64 and value64 are base64 and can hold any bytes. A row may also have a
 bucket, contentType, contentEncoding, and either expiresAt (when the value
 expires) or ttl (in how many seconds). Other values get the time to live of
 their bucket, if that has one. A row that has expired changes nothing. All
-siblings of a key are in one row, because they are stored together; null
+siblings of a key are in one row, but are written one by one; null
 stands for a delete:
   {"bucket": "carts", "key": "c", "siblings": [{"value": "a"}, {"value": null}]}
 A row replaces what its key holds, including siblings, so an import can be
@@ -75,20 +73,20 @@ write meanwhile are kept beside it. A bucket that keeps a single version
 rejects a row with several siblings. There the write is unconditional: it also
 overwrites a value that a client wrote during the import.
 
-Other formats work too: CSV whose header names the columns key and value, JSON
-arrays of objects, and the output of etcdctl get -w json or consul kv export.
+Other formats work too: CSV with the header key,value, JSON arrays of objects,
+and the output of etcdctl get -w json or consul kv export.
 Files may be gzipped, and in UTF-8 or UTF-16. Other encodings need --encoding.
-The detected format is printed, and --dry-run stores nothing.
+A format other than JSON Lines is reported, and --dry-run stores nothing.
 
 -b overrides the buckets that the rows name: all rows go into that bucket. If
 they come from several buckets, the import stops. KV_BUCKET and a profile apply
 only to rows that name no bucket.
 
 A transient failure is retried under the same write id until --timeout (30 s)
-has passed. The import stops if no endpoint responds, a bucket is full or
-read-only, or row after row finds too few replicas. Other rejected rows are
-skipped, the first 10 are reported, and the exit code is not 0. Rows of one key
-are stored in the order of the file.`;
+has passed, not counting waits for a rate limit. The import stops if no endpoint
+can be reached, a bucket is full, read-only or not ready, or row after row finds
+too few replicas. Other rejected rows are skipped, the first 10 are reported,
+and the exit code is not 0. Rows of one key are stored in file order.`;
 
 async function importFrom(
   file: string,

@@ -44,7 +44,7 @@ export function addLs(program: KvCommand, shell: Shell): void {
     .summary("list the keys of a bucket")
     .description(
       `Lists the keys of a bucket in byte order, one per line. A key that is not plain text is
-printed as base64url; -o jsonl shows which keys those are, and kv export can read its
+printed as base64url; -o jsonl is unambiguous, and without --long kv export can read its
 output. With R + W > N, a key that exists all the time is listed exactly once. Keys that
 are written or deleted meanwhile may or may not be. After an error, the list is incomplete.`,
     )

@@ -37,13 +37,13 @@ export function addStatus(program: KvCommand, shell: Shell): void {
     .description(
       "Queries every endpoint in -e, and through them the other members. Prints what is wrong, " +
         "which buckets clients cannot read or write, and what to do. " +
-        "Also prints the estimated keys and size of the largest buckets and of each member, " +
+        "If available, also prints the estimated keys and size of the largest buckets and of each member, " +
         "which members are behind, when each was last verified, and the state and lag of each mirror. " +
         "A full disk and a rebalance that has stopped fail the check; a full bucket is only reported. " +
-        "A member that has been slow for under a minute does not fail the check while all buckets are available. " +
+        "Slowness between members for under a minute does not fail the check while all buckets are available. " +
         "Exit code 0: healthy. 9: something is wrong, as printed. 8: no endpoint gave its status.",
     )
-    .option("--timeout <MS>", "timeout for each endpoint", wholeNumber, 2_000)
+    .option("--timeout <MS>", "timeout of each request", wholeNumber, 2_000)
     .examples(
       "kv status",
       "kv status || echo cluster is unhealthy",

@@ -42,7 +42,7 @@ const HOLDER_READ_MS = 5_000;
 export function addLeaseOptions(command: KvCommand): KvCommand {
   return addBucketOptions(command).option(
     "--ttl <SECONDS>",
-    "the length of the lease: how long the key outlives this process if it dies",
+    "the length of the lease: the key expires unless this process renews it",
     leaseSeconds,
     LEASE_SECONDS.usual,
   );
@@ -51,11 +51,12 @@ export function addLeaseOptions(command: KvCommand): KvCommand {
 export function addHoldOptions(command: KvCommand): KvCommand {
   const timeout = addLeaseOptions(command).options.find(({ long }) => long === "--timeout");
   if (timeout !== undefined)
-    timeout.description = "timeout of each request; --wait limits the total";
+    timeout.description =
+      "timeout of each request but renewals, at least 1000 to acquire; --wait limits the total";
   return command
     .option(
       "--wait <SECONDS>",
-      "wait this long, also through an outage; then exit with 4 if there is another holder (default: no limit)",
+      "wait this long, also through an outage; then exit with 4 if there is another holder (default: no limit, once an endpoint is reached)",
       seconds,
     )
     .option("--no-wait", "exit with 4 at once if there is another holder");

@@ -14,12 +14,12 @@ export function addDiscover(program: KvCommand, shell: Shell): void {
     .command("discover")
     .summary("list the registered instances of a service")
     .description(
-      "Lists the instances that `kv register` or the client's `register` keeps registered. The bucket needs mode " +
+      "Lists the keys under SERVICE/, which `kv register` or the client's `register` writes. The bucket needs mode " +
         "strong and the property 'changes'.",
     )
     .argument("<SERVICE>", "the service's name");
   addBucketOptions(command)
-    .option("--watch", "print the whole list again whenever it changes, until interrupted")
+    .option("--watch", "print the whole list again after changes, until interrupted")
     .examples("kv discover api -b locks", "kv discover api -b locks --watch -o jsonl");
   command.run(async (output, text: string, _flags: unknown, self: Command) => {
     const flags = self.optsWithGlobals<KeyFlags & { readonly watch?: boolean }>();

@@ -24,7 +24,7 @@ export function addElect(program: KvCommand, shell: Shell): void {
     .description(
       "Campaigns in the election NAME, in a strong bucket. Once it is the leader, it behaves like `kv lock`: it runs " +
         "COMMAND, or prints the fencing token and leads until it is interrupted.\n\n" +
-        "With --listen it prints the leader's VALUE, and again whenever the leader changes.",
+        "With --listen it prints the leader's VALUE, and again whenever it sees a new leader.",
     )
     .argument("<NAME>", "the election's key")
     .argument("[VALUE]", "what listeners see while this process leads, such as its address")
