@@ -57,8 +57,8 @@ function addFinalise(group: KvCommand, shell: Shell): void {
     .command("finalise")
     .summary("finalise the upgrade, which rules out a rollback")
     .description(
-      "Makes an upgrade final now. All members have " +
-        "to be up and run the new release. From then on they may store formats that earlier releases cannot read.",
+      "Makes an upgrade final now. All members must be up and run the new release, with no rebalance in progress. " +
+        "From then on they may store formats that earlier releases cannot read.",
     )
     .option("--yes", "confirm that no node will need to roll back")
     .examples("kv upgrade finalise --yes");

@@ -50,7 +50,7 @@ export function addBackupCreate(group: KvCommand, shell: Shell): void {
     .description(DESCRIPTION)
     .option(
       "--since <FILE>",
-      "incremental: only the changes since this backup, or since the newest in a directory",
+      "incremental: only the changes since this backup, or since the cluster's newest in a directory",
     )
     .option(
       "--consistent",
@@ -71,16 +71,16 @@ compressed file, and prints its name. The file appears under that name only when
 it is complete. An existing file is never replaced.
 
 A backup reports two times. It contains every write acknowledged before the
-first, and no write begun after the second. If all buckets have changes=on, the
-first time is close to the end of the backup; otherwise it may be the start. If a
-bucket receives writes through a mirror, it is at most that mirror's "complete
-up to", and a warning names the mirror.
+first, and no write begun after the second. In a full backup with changes=on in
+all buckets, the first time is close to the end; otherwise it may be the start.
+If a bucket receives writes through a mirror, it is at most that mirror's
+"complete up to", and a warning names the mirror.
 
 An ordinary backup may have part of a transaction. With --consistent, the strong
 buckets have the state of one moment. For that, writes to them pause for up to a
-second, at most 8 times. It needs the role operator, a node (not a proxy) in -e,
-and changes=on in every strong bucket. Buckets of other modes and mirror targets
-are copied as usual.
+second at a time, in at most 8 attempts. It needs the role operator, a node (not
+a proxy) in -e, and changes=on in every strong bucket. Buckets of other modes
+and mirror targets are copied as usual, but there must be another strong bucket.
 
 With --since the backup is incremental: it has only the changes, deletes
 included, of buckets whose change feed reaches back to the earlier backup, and

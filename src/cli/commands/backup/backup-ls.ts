@@ -16,8 +16,8 @@ export function addBackupList(group: KvCommand, shell: Shell): void {
     .argument("[DIR]", "directory of the backups", ".")
     .summary("list the backups in a directory")
     .description(
-      "Lists the backups in a directory, oldest first, and shows which of them cannot be restored. It reads each " +
-        "file once and verifies its checksums, unless --no-verify is given.",
+      "Lists the backups in a directory, intact ones oldest first, and shows which cannot be restored. It reads " +
+        "each file once and verifies its checksums, unless --no-verify is given.",
     )
     .option("--no-verify", "read only the manifests: fast, but damaged rows are not noticed")
     .examples("kv backup ls /backups");

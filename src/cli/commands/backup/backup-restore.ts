@@ -76,7 +76,8 @@ written.
 
 Missing buckets are created; existing ones must have the backup's mode. Empty
 ones get its properties, except n, partitionSegments and, if n differs, r and w.
-A bucket that has keys keeps its properties, and needs --existing:
+A change feed or quota is never removed. A bucket with keys from clients keeps
+its properties. Any bucket that has keys needs --existing:
   replace  overwrites every key that is in the backup, even if a client has
            written it since
   keep     writes only keys that have no value; this is also what happens to
@@ -85,8 +86,9 @@ A bucket that has keys keeps its properties, and needs --existing:
 A restore deletes nothing unless you give --apply-deletes. Use it to restore a
 newer backup over an older one. It deletes the keys that an earlier restore of
 the same cluster's bucket wrote (with kv 0.6.0 or later) and that are deleted,
-expired or missing in this backup. Other keys stay, and are counted. A cluster
-that was rebuilt from a backup has a new identity, and counts as another one.
+expired or missing in this backup. A key restored before 0.8.0 must also be in
+an earlier backup. Other keys stay, and are counted. A cluster that was rebuilt
+from a backup has a new identity, and counts as another one.
 
 keep and --apply-deletes check a key and then write it. In a strong bucket the
 two are one atomic step. In a siblings bucket a concurrent client write survives

@@ -15,7 +15,7 @@ export function addBackupVerify(group: KvCommand, shell: Shell): void {
     .description(
       "Reads a backup and the earlier ones that it depends on, and verifies the checksum of each part. It contacts no node. " +
         "A backup from a pipe must be a full one, and is buffered in TMPDIR. " +
-        "Exit code 9: something is missing or damaged, and the backup cannot be restored.",
+        "Exit code 9: something is missing or damaged, and a restore of FILE would fail.",
     )
     .examples("kv backup verify /backups", "ssh vault cat monday.backup.gz | kv backup verify -");
   command.run(async (output, path: string, _flags: unknown, self: Command) => {

@@ -43,7 +43,9 @@ type Define = (name: string, run: Run, all?: All) => KvCommand;
 /** A page of differences holds the records of both sites in base64. */
 const RESPONSE_BYTES_MAX = 3 * MIRROR_RESPONSE_BYTES_MAX;
 const WAIT_DOC = "wait until the copy is complete, or until --timeout (24 h) has passed";
-const RETAINED_DOC = "tombstones that a member may keep for the peer before the mirror detaches";
+const RETAINED_DOC =
+  "tombstones that a member may keep for the peer before the mirror detaches; 64MiB at most when disk space is low, " +
+  "unlimited in a siblings bucket";
 
 export function addMirrorCommands(program: KvCommand, shell: Shell): void {
   const group = program
@@ -64,8 +66,8 @@ export function addMirrorCommands(program: KvCommand, shell: Shell): void {
   ls.run(async (output) => execute(ls, { run: list }, { output, shell }))
     .summary("list the mirrors")
     .description(
-      "Lists this site's mirrors with their role, state and lag. It also names buckets without a mirror, and " +
-        "properties that differ between the sites.",
+      "Lists this site's mirrors with their role, state and lag. If there are any, it also names buckets without " +
+        "a mirror, and properties that differ between the sites.",
     )
     .examples("kv mirror ls");
   addChecks(define);
@@ -111,7 +113,7 @@ function mirrorsWhere(what: string, isSelected: (status: MirrorStatus) => boolea
 
 function addSetUp(define: Define): void {
   define("add", add, {
-    doc: "every bucket here that is not a target, or with --from every mirror of the peer",
+    doc: "every bucket here that is not a target, or with --from every source (or, with --two-way, two-way mirror) of the peer",
     select: bucketsToAdd,
   })
     .summary("add this site's half of a mirror")
@@ -150,7 +152,7 @@ function addReplication(define: Define): void {
   define("pause", (context) => applyToEach(context, { action: "pause" }))
     .summary("pause replication")
     .description(
-      "Stops replication in both directions. Tombstones are kept for the peer, up to --retained-bytes-max.",
+      "Stops replication in both directions. Tombstones are kept for the peer until the mirror detaches (--retained-bytes-max).",
     )
     .examples("kv mirror pause orders");
   define("resume", async (context) => {
@@ -160,7 +162,9 @@ function addReplication(define: Define): void {
     return statuses;
   })
     .summary("resume replication")
-    .description("Continues from where the mirror was paused. Run it at the site that paused it.")
+    .description(
+      "Continues from where the mirror was paused, unless it has detached. Run it at the site that paused it.",
+    )
     .examples("kv mirror resume orders");
   define("rm", async (context, flags) => {
     const { buckets, client, isSingle, output } = context;
