@@ -113,7 +113,7 @@ function mirrorsWhere(what: string, isSelected: (status: MirrorStatus) => boolea
 
 function addSetUp(define: Define): void {
   define("add", add, {
-    doc: "every bucket here that is not a target, or with --from every source (or, with --two-way, two-way mirror) of the peer",
+    doc: "every bucket here that is not a target, or with --from every mirror of the peer in the matching role",
     select: bucketsToAdd,
   })
     .summary("add this site's half of a mirror")
@@ -152,7 +152,7 @@ function addReplication(define: Define): void {
   define("pause", (context) => applyToEach(context, { action: "pause" }))
     .summary("pause replication")
     .description(
-      "Stops replication in both directions. Tombstones are kept for the peer until the mirror detaches (--retained-bytes-max).",
+      "Stops replication in both directions. Tombstones are kept for the peer until the mirror detaches.",
     )
     .examples("kv mirror pause orders");
   define("resume", async (context) => {
