@@ -62,11 +62,11 @@ function addAdd(group: KvCommand, shell: Shell): void {
     .description(
       "Adds a node. Start it first, with a --peers list that names all members and the node itself. It " +
         "becomes a member once its share of the keys has been copied to it. Adding a member that is " +
-        "leaving cancels its removal.",
+        "being decommissioned cancels its removal.",
     )
     .option(
       "--weight <NUMBER>",
-      "its share of the keys, relative to the other members (default 1)",
+      "its share of the keys, relative to the other members (default 1 for a new node)",
       weight,
     )
     .examples(
@@ -153,12 +153,13 @@ function addOkToStop(group: KvCommand, { signal }: Shell): void {
     .argument("<ID...>", "the node, or several that would be down together", nodeIds)
     .summary("check whether a node can be stopped without failing requests")
     .description(
-      "Checks that the other nodes could still read and write every bucket at its R and W. A node that is already " +
-        "down may be stopped. One endpoint is enough. The check reserves nothing, so run one restart at a time. " +
+      "Checks that the other nodes could still read and write every bucket at its R and W. A node that the others " +
+        "report as down may be stopped. One endpoint is enough. " +
+        "The check reserves nothing, so run one restart at a time. " +
         "Exit code 0: ok. 9: not now, as printed. 4: some bucket cannot spare the node even in a healthy cluster. " +
         "3: no such node.",
     )
-    .option("--wait", "repeat the check until it is ok, or until --timeout has passed")
+    .option("--wait", "repeat the check while the result is 9, until --timeout has passed")
     .option("--timeout <MS>", `how long --wait waits (default ${STOP_WAIT_MS})`, wholeNumber)
     .option(
       "--accept-downtime",

@@ -28,7 +28,7 @@ export function addRepair(program: KvCommand, shell: Shell): void {
     .description(
       "For operators: every member compares its Merkle trees with its peers now, and fetches the writes that it " +
         "has missed. Exit code 0: all members have started or, with --wait, are verified. 9: some member has " +
-        "not, as printed. It does not detect bit rot, which the background scrub finds. " +
+        "not, as printed. 6: timed out. It does not detect bit rot, which the background scrub finds. " +
         "To repair a single key, use `kv key repair`.",
     )
     .option("--wait", "print the progress until the repair has ended")

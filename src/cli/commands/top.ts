@@ -29,8 +29,9 @@ export function addTop(program: KvCommand, shell: Shell): void {
     .summary("watch request rates, latency, slow replicas and hot keys")
     .description(
       "Measures the nodes in -e until you press Ctrl-C: their client requests, how fast each replica responds to " +
-        "them, and the most requested keys and partition keys. A terminal is redrawn after each measurement; a pipe gets one after the " +
-        "other. Needs the role operator and the client ports of the nodes. " +
+        "them, and the most requested keys and partition keys. A terminal is redrawn after each measurement; " +
+        "a pipe or dumb terminal gets one after the other. " +
+        "Needs the role operator and the client ports of the nodes. " +
         "With --once, exit code 9: only some endpoints could be measured.",
     )
     .option("--seconds <SECONDS>", "the length of each measurement", seconds, ACTIVITY_SECONDS)

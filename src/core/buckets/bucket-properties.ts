@@ -106,7 +106,7 @@ export const PROPERTIES: {
     parse: (text) => (text === "none" ? undefined : quota(text)),
     default: () => undefined,
     isOmittedByDefault: true,
-    doc: "approximate limit on the bytes of all keys and values, without replicas; a full bucket rejects writes that add bytes",
+    doc: "approximate limit on the bytes of all keys and values, without replicas; a full bucket rejects writes that add bytes, except a few leases",
   },
   blindWrites: {
     ...enumeration("overwrite", "sibling", "refuse"),
@@ -132,7 +132,7 @@ export const PROPERTIES: {
     parse: integer({ min: 3_600, max: TTL_SECONDS_MAX }),
     default: () => DELETES_KEPT_SECONDS,
     isOmittedByDefault: true,
-    doc: "with changes on: minimum time that tombstones are kept; a subscriber disconnected for longer must restart from a snapshot, and raising it restarts all subscribers",
+    doc: "with changes on: minimum time that tombstones are kept; a subscriber disconnected for longer may have to restart from a snapshot, and raising it restarts all subscribers",
   },
   partitionSegments: {
     json: "number",

@@ -13,8 +13,8 @@ export function addKeyInspect(group: KvCommand, shell: Shell): void {
     .summary("print what each replica holds, and what reads would return")
     .description(
       "Queries every replica of a key, without a quorum. Prints what each holds now, how that compares with " +
-        "the newest, and what reads would return. `*` marks the replicas that hold the newest; REMEMBERS " +
-        "counts the recent write ids that the record lists. Nothing is written. It works " +
+        "the newest, and what reads would return (up to 7 replicas). `*` marks the replicas that hold the " +
+        "newest; REMEMBERS counts the recent write ids that the record lists. Nothing is written. It works " +
         "even if replicas are down.",
     )
     .examples(
