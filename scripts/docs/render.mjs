@@ -42,7 +42,7 @@ export function renderOptions(options, docs, { flagOf, variableOf, addressText, 
   return page([
     GENERATED,
     "# Node options",
-    "`kv serve` accepts each option as a flag, an environment variable, or a key in the JSON file given by `--config`. A flag overrides the variable, and the variable overrides the file. With an unknown key, a value out of range or conflicting options, the node does not start: it reports [`option-invalid`](errors.md#option-invalid) and names the option.",
+    "`kv serve` accepts each option as a flag, an environment variable, or a key in the JSON file given by `--config`. A flag overrides the variable, and the variable overrides the file. With an unknown key, a value out of range or conflicting options, the node does not start: it reports [`option-invalid`](errors.md#option-invalid) or `secret-required`, and names the option.",
     "A `SIZE`, here and in every `kv` command, is a number of bytes or a number with a unit, such as `500MB` or `1.5GiB`. `kB`, `MB`, `GB` and `TB` are powers of 1,000, and `KiB`, `MiB`, `GiB` and `TiB` powers of 1,024. The `B` may be omitted.",
     table(
       ["flag", "variable", "file key", "value", "default", "meaning"],

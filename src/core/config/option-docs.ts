@@ -5,7 +5,7 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   id: "this member's id in --peers",
   role: "coordinator: run a coordinator-only node, which serves requests but stores no data; it needs no --id, rejects --data, and --peers lists only the members",
   workers:
-    "processes that serve this member's client requests, so that it uses more cores; auto: up to 4, as the CPU and memory limits allow",
+    "processes that serve this member's client requests, so that it uses more cores; auto: up to 4, as the CPU and memory limits allow; TLS needs --tls-ca",
   listen: "address of the client port: HTTP, or HTTPS with --tls-cert",
   peerListen:
     "address of the peer port; a secret is required if it is not loopback, or with --users or --tls-clients verified",
@@ -40,7 +40,7 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   corsOrigins:
     "origins allowed to send cross-origin browser requests, such as https://app.example.com; default: none",
   publicNames:
-    "public host names that browsers may use to reach this node directly when it has no authentication; not needed for other clients or behind a proxy",
+    "public host names that browsers may use to reach this node directly when it has no authentication; not needed for other clients, nor usually behind an HTTP proxy",
   pidFile:
     "file that contains the node's process id while it runs, for scripts that send it signals",
   logLevel: "lowest severity that is logged: error, warn, info or debug",
@@ -50,10 +50,10 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   requestTimeoutMaxMs:
     "upper limit on the timeout of a read or write; use the same value on every node, because a node waits this long before it resyncs lost data",
   spareDelayMs:
-    "maximum wait for a replica before sending a hedged request; the 99th percentile of response times is used if it is lower",
+    "wait for a replica before sending a hedged request, if the hedging budget allows one; the 99th percentile of response times is used if it is lower. Listings have their own delays",
   spareDelayMinMs: "minimum wait before sending a hedged request, unless --spare-delay-ms is lower",
   operationsMax:
-    "maximum client operations in flight on this node, plus 25% for users below their share; more are rejected with 429",
+    "client operations in flight at which more are rejected with 429, plus 25% for users below their share; divided between a member and its workers",
   backgroundRepairsMax:
     "maximum background read repairs in flight (buckets with readRepair=background); more are skipped and left to later reads",
   clientConnectionsMax:
@@ -79,11 +79,12 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   diskFreeBytesMin:
     "free disk space below which client writes are rejected; repairs and locks continue down to a quarter of it at the lowest, and deletes to an eighth; default: 256 MiB, more for a large database and less on a small disk (docs/operate/sizing.md)",
   diskPollMs: "interval between checks of the free disk space",
-  peerQueueBytesMax: "maximum bytes queued for one peer; further messages fail immediately",
+  peerQueueBytesMax:
+    "bytes queued on a connection to a peer at which further requests fail immediately; small ones do not count the large ones that they overtake",
   peerInFlightMax: "maximum requests in flight to one peer; more fail immediately",
   peerConnectTimeoutMs: "timeout for connecting to a peer, including the handshake",
   peerSilenceMs:
-    "close the connection to a peer that has requests pending and sends nothing for this long",
+    "close the connection to a peer that has requests pending, other than long polls, and sends nothing for this long",
   heartbeatEveryMs: "interval between heartbeats to a peer, with jitter",
   restAfterMs:
     "time without requests or changes after which a member enters idle mode and sends fewer heartbeats",
@@ -94,17 +95,17 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   peerSuspectInFlightMax:
     "maximum requests in flight to an unresponsive peer, excluding heartbeats; more fail immediately",
   clockOffsetMaxMs:
-    "maximum clock skew; a node whose wall clock differs from most members by more than this coordinates no requests",
+    "maximum clock skew; a node whose wall clock differs from most members by more than this coordinates no reads or writes",
   peerReconnectDelayMs:
     "initial delay before reconnecting to a peer; doubles up to ten times this value, with jitter",
   resyncBytesPerSecond:
-    "rate limit, in bytes per second, for copying missing data from other replicas; `kv plan limit` overrides it",
+    "rate limit, in bytes per second, for copying partitions in a resync or a rebalance; `kv plan limit` overrides it",
   antiEntropyKeysPerSecond:
     "keys per second that the routine anti-entropy scrub compares; hints repair up to 10 times and Merkle-tree exchanges up to 100 times as many; 0 disables all three and tombstone garbage collection, but not `kv repair`",
   antiEntropyEveryMs:
     "pause between scrub passes, and between Merkle-tree exchanges (at least 10 s); it can end early, as when a peer reconnects",
   forgetAfterMs:
-    "minimum time before tombstones and expired values are garbage-collected, so that older versions cannot reappear; 0: keep them forever",
+    "minimum time before tombstones and expired values are garbage-collected, so that older versions cannot reappear; the lowest value among the members applies. 0 on any member: keep them forever",
   finaliseAfterMs:
     "how long all members must run a new release before the upgrade is finalised, which rules out a rollback; 0: only by `kv upgrade finalise`. Normally the lowest member id decides",
   acceptDataLoss:
