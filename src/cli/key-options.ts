@@ -41,7 +41,7 @@ export const CHANGE_MS_MAX = 20_000;
 export function addTimeout(command: KvCommand): KvCommand {
   return command.option(
     "--timeout <MS>",
-    `${SETTINGS.timeout.doc}; most commands also read KV_TIMEOUT`,
+    "timeout of a request, including retries; most commands also read KV_TIMEOUT",
     wholeNumber,
   );
 }
@@ -90,7 +90,7 @@ export function addUpdateOptions(command: KvCommand): KvCommand {
   return command
     .option(
       "--write-id <ID>",
-      "idempotency key: retry this earlier write instead of making a new one",
+      "idempotency key: retry this earlier write; remembered for up to 10 minutes",
     )
     .option(
       "--if-match <ETAG>",

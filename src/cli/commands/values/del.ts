@@ -9,14 +9,14 @@ import { reportWritten, withWriteId } from "../../output/written.ts";
 import { deleteMany, type DelFlags } from "./del-many.ts";
 
 const DESCRIPTION = `Deletes a key. Deleting a key that has no value succeeds; in a strong bucket,
-the output says whether it had one. Exit code 4: the condition of --if-match was
-not met, and nothing was deleted.
+the output says whether it had one, unless a retry finds it applied. Exit code 4:
+a conflict, such as an unmet --if-match; nothing was deleted.
 
 --prefix, --start, --end and --all select many keys instead, which are listed
 and deleted in batches. That is not atomic: after an error or an interruption,
 run the command again. A key that is written meanwhile may or may not be
 deleted. Held locks, leaderships and registrations are kept, but not keys of
-put --lease. Each request is retried until --timeout (30 s) has passed, and a
+put --lease. Transient failures are retried for --timeout (30 s), and a
 rate limit only slows it down.`;
 
 const OF_ONE_KEY = ["writeId", "ifMatch", "causalContext"];
@@ -41,7 +41,7 @@ export function addDel(program: KvCommand, shell: Shell): void {
     .option("--yes", "for many keys: confirm; this cannot be undone")
     .option(
       "-r <COUNT>",
-      "for many keys, except in strong buckets: replicas to list (default: max(r, n - w + 1))",
+      "for many keys, except in strong buckets: replicas to list (default: max(r, n - w + 1); all if unknown)",
       quorum,
     )
     .examples(

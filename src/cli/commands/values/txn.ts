@@ -35,13 +35,16 @@ export function addTxn(program: KvCommand, shell: Shell): void {
         "The operations are 'check KEY ETAG', 'absent KEY', 'put KEY VALUE', 'del KEY' and 'incr KEY N'; a VALUE may be @FILE. " +
         "'ttl SECONDS', 'min N' and 'max N' apply to the operation before them, and 'bucket NAME' to all after it. " +
         "@FILE or stdin has the JSON body of POST /v1/transaction or /v1/transaction/read instead. " +
-        "Exit code 4: a check or an increment failed, and nothing was written. " +
+        "Exit code 4: a conflict, such as a failed check or increment; nothing was written. " +
         "Exit codes 6 and 130: it may or may not have committed, and --write-id repeats it.\n\n" +
         "With only 'get KEY', prints what the keys held at one moment; -o json includes their ETags. " +
-        "Exit code 3: one of them has no value.",
+        "If one has no value, it exits with 3.",
     );
   addBucketOptions(command.addArgument(words))
-    .option("--write-id <ID>", "idempotency key: retry this earlier transaction")
+    .option(
+      "--write-id <ID>",
+      "idempotency key: retry this earlier transaction; remembered for up to 10 minutes",
+    )
     .examples(
       "kv txn -b shop absent order/7 put order/7 '2 apples' incr stock/apples -2 min 0",
       "kv txn -b shop del cart/ada bucket audit put last-erased ada ttl 3600",
