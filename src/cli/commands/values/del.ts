@@ -9,8 +9,8 @@ import { reportWritten, withWriteId } from "../../output/written.ts";
 import { deleteMany, type DelFlags } from "./del-many.ts";
 
 const DESCRIPTION = `Deletes a key. Deleting a key that has no value succeeds; in a strong bucket,
-the output says whether it had one, unless a retry finds it applied. Exit code 4:
-a conflict, such as an unmet --if-match; nothing was deleted.
+the output says whether it had one, unless a retry finds it applied.
+Exit code 4: a conflict, such as an unmet --if-match; nothing was deleted.
 
 --prefix, --start, --end and --all select many keys instead, which are listed
 and deleted in batches. That is not atomic: after an error or an interruption,
