@@ -18,10 +18,10 @@ export function addCheck(program: KvCommand, shell: Shell): void {
     .option("--replicas <FILE>", "the replicas' final records, if they are not in FILE")
     .option("--checkers <NAME,…>", "run only these checkers", namesOf)
     .option("--as-if-strict", "check as if every request had used majorities and sync")
-    .option("--only-key <KEY>", "check and write only this key")
+    .option("--only-key <KEY>", "check and write only this key; not for transactions")
     .option("--report <FILE>", "write an HTML report that draws the violations", fileOf)
     .option("--junit <FILE>", "write the verdicts as JUnit XML", fileOf)
-    .option("--edn <FILE>", "write the history as Jepsen's EDN, for other checkers", fileOf)
+    .option("--edn <FILE>", "write a history of registers without TTLs as Jepsen's EDN", fileOf)
     .examples(
       "kv check history.jsonl",
       "kv check history.jsonl --replicas replicas.jsonl",

@@ -15,7 +15,7 @@ export function addCompletion(program: KvCommand): void {
     .addArgument(new Argument("<SHELL>", "your shell").choices(Object.keys(SCRIPTS)))
     .summary("print a script for Tab completion in your shell")
     .description(
-      "Prints a script that lets your shell complete commands, options and their values when you press Tab. " +
+      "Prints a script that lets your shell complete commands, options, choices and file names when you press Tab. " +
         "kv must be on PATH.",
     )
     .examples(

@@ -29,9 +29,9 @@ export function addDev(program: KvCommand, shell: Shell): void {
     .command("dev")
     .summary("run a cluster on this machine")
     .description(
-      "Runs a cluster of separate processes on this machine, until Ctrl-C. Its console, whose address it " +
-        "prints, can kill, pause and start each node. A node that dies is reported but not restarted. The data stays " +
-        "in --data, and the next run uses it again. " +
+      "Runs a cluster of separate processes on this machine, until Ctrl-C or until none is left. Its console, " +
+        "whose address it prints, can kill, pause and start nodes. A node that dies is reported but not " +
+        "restarted. The data stays in --data, and the next run uses it again. " +
         `Client ports start at --port, peer ports ${PEER_PORT_OFFSET} above it; all listen on loopback only.`,
     )
     .option("--nodes <COUNT>", "nodes of a new cluster (default 3)", nodeCount)

@@ -42,9 +42,9 @@ export function addProxyConfig(program: KvCommand, shell: Shell): void {
     .description(
       "Prints a complete configuration that spreads requests over the nodes in -e, and retries failed ones if that is safe. " +
         "It contacts a node only with --discover. With https:// endpoints, the proxy uses TLS to the nodes. " +
-        "Each FILE is a path on the proxy's machine, and is not read.",
+        "Each FILE is a path on the proxy's machine; kv makes it absolute, but does not read it.",
     )
-    .option("--discover", "use the nodes of the running cluster to which -e belongs")
+    .option("--discover", "use the nodes of the cluster at -e, except leaving members")
     .option(
       "--listen <[HOST:]PORT>",
       "where the proxy listens",

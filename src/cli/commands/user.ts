@@ -167,7 +167,9 @@ function addSet(group: KvCommand, env: Shell["env"]): void {
     .command("set")
     .argument("<NAME>", "the user")
     .summary("change a user's role, buckets or rate limit")
-    .description("Changes the given properties of a user. Its token stays the same.")
+    .description(
+      "Changes the given properties of a user. Its token stays the same. The role operator clears its list of buckets.",
+    )
     .addOption(roleOption())
     .option("--buckets <NAME,…>", "replace the list of buckets that it may use", buckets)
     .addOption(
@@ -250,7 +252,7 @@ function roleOption(): Option {
 function rateOption(): Option {
   return new Option(
     "--requests-per-second <N>",
-    "the operations per second that each node accepts from the user, or none; nodes before 0.7.0 reject a file with a limit",
+    "the user's rate limit on each node (docs/operate/tenants.md), or none; nodes before 0.7.0 reject a file with a limit",
   ).argParser((text): number | "none" => {
     if (text === "none") return text;
     if (/^[1-9]\d{0,14}$/.test(text)) return Number(text);

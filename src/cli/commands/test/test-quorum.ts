@@ -26,7 +26,10 @@ export function addTestQuorum(group: KvCommand, shell: Shell): void {
         "is stale, unreachable, failing, read-only or resyncing. 5: R or W cannot be met. 8: no endpoint responded.",
     );
   addKeyArgument(command, "[KEY]")
-    .option("--prefix <PREFIX>", "check every key that starts with this; '' checks all keys")
+    .option(
+      "--prefix <PREFIX>",
+      "check the keys that start with this, except deleted ones; '' for all",
+    )
     .option("-r, --r <COUNT>", `the R to check: ${QUORUMS}`, quorum)
     .option("-w, --w <COUNT>", `the W to check: ${QUORUMS}`, quorum)
     .examples(
