@@ -40,7 +40,7 @@ export const METRICS = {
   problems: {
     kind: "counter",
     name: "kv_problems_total",
-    help: "Error responses on the client port, by error code (see docs/errors.md)",
+    help: "Error responses on the client port and internal errors of batch items, by error code (see docs/errors.md)",
     labels: ["code"],
   },
   rateLimited: {
@@ -76,7 +76,7 @@ export const METRICS = {
   retriedWrites: {
     kind: "counter",
     name: "kv_retried_writes_total",
-    help: "Writes, except transactions, that a client or proxy sent as a retry",
+    help: "Writes, except transactions, that a client or proxy sent as a retry; early rejections are not counted",
     labels: [],
   },
   batchItems: {
@@ -109,14 +109,14 @@ export const METRICS = {
   replicaDuration: {
     kind: "histogram",
     name: "kv_replica_answer_duration_seconds",
-    help: "Latency of successful replica requests, including the local replica and late responses",
+    help: "Latency of successful replica requests in quorum rounds, including the local replica and late responses",
     labels: ["peer", "op"],
     buckets: SECONDS,
   },
   replicaAnswers: {
     kind: "counter",
     name: "kv_replica_answers_total",
-    help: "Replica responses received by this coordinator; result is ok or the failure reason",
+    help: "Replica requests in this coordinator's quorum rounds; result is ok or the failure reason",
     labels: ["peer", "op", "result"],
   },
   spareRequests: {
@@ -158,7 +158,7 @@ export const METRICS = {
   timestampsAhead: {
     kind: "counter",
     name: "kv_stamps_ahead_total",
-    help: "Client writes from peers whose HLC timestamp was more than clockOffsetMaxMs ahead of this node's clock",
+    help: "Client writes and Paxos accepts from peers whose HLC timestamp was more than clockOffsetMaxMs ahead of this node's clock",
     labels: [],
   },
   staleReplies: {
@@ -224,13 +224,13 @@ export const METRICS = {
   gcWatermark: {
     kind: "gauge",
     name: "kv_floor_timestamp_seconds",
-    help: "This member's GC watermark: newer tombstones and expired values are not garbage-collected; it does not advance while a member is down",
+    help: "This member's GC watermark: newer tombstones and expired values are not garbage-collected; while a member is down, only copying partitions advances it",
     labels: [],
   },
   replicaBehind: {
     kind: "gauge",
     name: "kv_replica_behind",
-    help: "1 while this member lacks writes, is copying partitions, or has corrupt records or a possibly stale configuration",
+    help: "1 while this member is known to lack writes, is copying partitions, or has corrupt records or a possibly stale configuration",
     labels: [],
   },
   replicaVerified: {
@@ -278,7 +278,7 @@ export const METRICS = {
   knownWrites: {
     kind: "counter",
     name: "kv_known_writes_total",
-    help: "Retried writes recognised by their write id (idempotency key) and acknowledged without being applied again",
+    help: "Retried writes recognised by their write id (idempotency key) and not applied again",
     labels: [],
   },
   refused: {
@@ -332,7 +332,7 @@ export const METRICS = {
   partitions: {
     kind: "gauge",
     name: "kv_partitions",
-    help: "Partitions by their worst bucket's replicas that are reachable from this node and in sync: ok = all, degraded = a majority, no-quorum = fewer",
+    help: "Partitions by their worst bucket's replicas that are reachable from this node and in sync: ok = all, degraded = a majority (more in a rebalance), no-quorum = fewer",
     labels: ["state"],
   },
   partitionsOwned: {
@@ -402,7 +402,7 @@ export const METRICS = {
   quarantinedRecords: {
     kind: "gauge",
     name: "kv_quarantined_records",
-    help: "Corrupt records waiting to be repaired from other replicas",
+    help: "Corrupt records waiting for repair from other replicas; at most 65,536",
     labels: [],
   },
   recordRepairs: {
@@ -438,19 +438,19 @@ export const METRICS = {
   storedKeys: {
     kind: "gauge",
     name: "kv_stored_keys",
-    help: "Estimated live keys of which this member is a replica",
+    help: "Estimated live keys in this member's in-sync partitions",
     labels: [],
   },
   storedBytes: {
     kind: "gauge",
     name: "kv_stored_bytes",
-    help: "Estimated size of the live keys and values of which this member is a replica, uncompressed",
+    help: "Estimated size of the live keys and values in this member's in-sync partitions, uncompressed",
     labels: [],
   },
   storedTombstones: {
     kind: "gauge",
     name: "kv_stored_tombstones",
-    help: "Estimated deleted and expired keys on this member that are not garbage-collected yet",
+    help: "Estimated deleted and expired keys in this member's in-sync partitions that are not garbage-collected yet",
     labels: [],
   },
   tableBytes: {
@@ -468,7 +468,7 @@ export const METRICS = {
   compactionBacklog: {
     kind: "gauge",
     name: "kv_storage_compaction_backlog_bytes",
-    help: "Bytes by which LevelDB's levels exceed their target sizes",
+    help: "Bytes by which LevelDB's levels exceed their target sizes, plus all of level 0 from 4 tables",
     labels: [],
   },
   writeStall: {
@@ -492,13 +492,13 @@ export const METRICS = {
   readOnly: {
     kind: "gauge",
     name: "kv_node_read_only",
-    help: "1 while the node rejects client writes because its disk is nearly full",
+    help: "1 while a nearly full disk makes the node reject client writes; deletes and leases may pass",
     labels: [],
   },
   resyncPartitions: {
     kind: "gauge",
     name: "kv_resync_partitions",
-    help: "Partitions on this node that may be missing acknowledged writes and are waiting for a resync from other replicas",
+    help: "Partitions that this node has yet to resync, out of all 256, including those of which it is not a replica",
     labels: [],
   },
   dataLossBuckets: {
@@ -564,7 +564,7 @@ export const METRICS = {
   mirrorRetainedLimit: {
     kind: "gauge",
     name: "kv_mirror_retained_limit_bytes",
-    help: "The value of kv_mirror_retained_bytes above which the mirror of an lww or strong bucket detaches; a nearly full disk lowers the limit to 64 MiB",
+    help: "The value of kv_mirror_retained_bytes above which an active lww or strong mirror detaches; a nearly full disk caps it at 64 MiB (not shown)",
     labels: ["bucket"],
   },
   mirrorClockOffset: {
