@@ -31,7 +31,7 @@ export function addBucketRestore(group: KvCommand, shell: Shell): void {
     .summary("create buckets from a saved list")
     .description(
       "Creates the buckets listed in a file written by `kv bucket ls -o jsonl`, with their properties. Existing buckets " +
-        "get them too; a different mode or partitionSegments stops the restore.",
+        "get those that the file names, which stops the restore for a different mode or partitionSegments.",
     )
     .option("--no-ttl", "clear the buckets' TTLs, so that values imported next do not inherit them")
     .examples("kv bucket restore buckets.jsonl");
