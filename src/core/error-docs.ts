@@ -13,7 +13,7 @@ interface ErrorDoc {
 export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   "request-invalid": {
     title: "The request is malformed",
-    doc: "The request line, path or body is malformed. The detail names the part.",
+    doc: "The request line, path, headers or body are malformed. The detail names the part.",
   },
   "bucket-name-invalid": {
     title: "The bucket name is invalid",
@@ -21,7 +21,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "bucket-property-invalid": {
     title: "The bucket property is invalid",
-    doc: "The property is unknown, its value has the wrong type or is out of range, or it conflicts with another property or with the cluster: `r` and `w` are at most `n`, and `n` is at most the number of members. The detail gives the cause.",
+    doc: "The property is unknown, its value has the wrong type or is out of range, or it conflicts with another property, the cluster, a mirror or a rebalance: `r` and `w` are at most `n`, and `n` is at most the number of members. The bucket `default` cannot be removed.",
   },
   "key-invalid": {
     title: "The key is invalid",
@@ -69,7 +69,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "data-at-stake": {
     title: "Acknowledged writes may be lost",
-    doc: "For some keys, the change removes W or more replicas as dead, so writes that only those replicas acknowledged would be lost. The detail names the buckets and how many of the 256 partitions are affected. Restart one of those nodes if you can; otherwise confirm the loss with `--accept-data-loss`. While partitions that lost all their replicas are moving, a new plan is rejected too: wait until the current rebalance has finished.",
+    doc: "For some keys, the change removes W or more replicas as dead, so writes that only those replicas acknowledged would be lost. The detail names up to eight buckets and how many of the 256 partitions are affected. Restart one of those nodes if you can; otherwise confirm the loss with `--accept-data-loss`. While partitions that lost all their replicas are moving, a new plan is rejected too: wait until the current rebalance has finished.",
   },
   "dev-failed": {
     title: "The kv dev action failed",
@@ -93,7 +93,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "bucket-read-only": {
     title: "The bucket is a read-only mirror",
-    doc: "For example, this site is a mirror's target, is being demoted, or has diverged from its peer. Send writes to the mirror's other site. If that site is lost, `kv mirror promote BUCKET --force` makes a target writable. `outcome` is `unknown` if the write, or an earlier attempt, may have been applied before the bucket became read-only.",
+    doc: "For example, this site is a mirror's target, is being demoted, or has diverged from its peer. Send writes to the mirror's other site. If that site is lost, `kv mirror promote BUCKET --force` makes a target with a complete copy writable. `outcome` is `unknown` if the write, or an earlier attempt, may have been applied before the bucket became read-only.",
   },
   "bucket-not-ready": {
     title: "The mirror's initial copy is incomplete",
@@ -121,7 +121,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "conditional-needs-strong-bucket": {
     title: "The condition is not supported here",
-    doc: "`If-Match` and `If-None-Match` on a write require a linearizable bucket: create one with `mode` `strong`. Other modes reject them because they cannot compare and write atomically. No mode supports `If-Unmodified-Since`, or `If-Match` on a read.",
+    doc: "`If-Match` and `If-None-Match` on a write require a single key in a bucket with `mode` `strong`. Other modes reject them because they cannot compare and write atomically. No mode supports `If-Unmodified-Since`, or `If-Match` on a read.",
   },
   "condition-unmet": {
     title: "The write's precondition failed",
@@ -137,11 +137,11 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "lease-lost": {
     title: "The holder must stop",
-    doc: "No renewal was confirmed in time, the key was deleted or replaced, or the client was closed. Another holder may start soon. Stop the work, and acquire the lock again. If it happens without an outage, raise `ttlSeconds` (`--ttl`) above the process's longest pause.",
+    doc: "A renewal was rejected or not confirmed in time, the key was deleted or replaced, or the client was closed. Another holder may start soon. Stop the work, and acquire the lock again. If it happens without an outage, raise `ttlSeconds` (`--ttl`) above the process's longest pause.",
   },
   "value-too-large": {
     title: "The value is too large",
-    doc: "The limit is the bucket's `valueBytesMax` (default 1 MiB), or 16 KiB for a write with `wait` and for the client's locks, elections and registrations. Split the value, or store it elsewhere and keep a reference to it here.",
+    doc: "The limit is the bucket's `valueBytesMax` (default 1 MiB), or 16 KiB for a write with `wait` and for the client's locks, elections and registrations. nginx also returns this for a batch or transaction above 4 MiB. Split the value, or store it elsewhere and keep a reference to it here.",
   },
   "batch-too-large": {
     title: "The batch is too large",
@@ -165,7 +165,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "cursor-invalid": {
     title: "The cursor belongs to another request",
-    doc: "The `cursor` of a listing and the `since` of a change feed must be copied unchanged from an earlier response for the same bucket, prefix and direction. Start again without it. Other causes for a listing: another cluster with the same name issued it, or the cluster secret was replaced.",
+    doc: "The `cursor` of a listing and the `since` of a change feed (except `now`) must be copied unchanged from an earlier response for the same bucket, prefix and direction. Start again without it. Other causes for a listing: another cluster with the same name issued it, or the cluster secret was replaced.",
   },
   "changes-off": {
     title: "The change feed is disabled for this bucket",
@@ -189,7 +189,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "too-many-siblings": {
     title: "Too many siblings for one key",
-    doc: "The write would leave more than `siblingsMax` siblings, or their total size would be too large. `siblings` lists those that the write does not supersede. Read the key, merge its siblings, and write the result with the `KV-Context` of that read.",
+    doc: "The write would leave more than `siblingsMax` siblings, or too many versions or bytes in total. `siblings` lists those that the write does not supersede. Read the key, merge its siblings, and write the result with the `KV-Context` of that read.",
   },
   "counter-limit": {
     title: "The increment would cross a bound",
@@ -205,11 +205,11 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "increment-unknown": {
     title: "The increment may already have been counted",
-    doc: "This request is a retry, and neither the counter's write-id window nor the replicas' write histories show whether an earlier attempt was applied, or the key can record no more retries. The retry was not applied. Do not wait for the histories to recover: a retry more than 10 minutes after its first attempt may count twice. Send the increment under a new write id only if counting it twice is better than losing it. If the write id was never sent before, send it as a first attempt: with `KV-Attempt: 1`, `isRetry: false` in the client, or `kv incr --new-write-id`.",
+    doc: "Neither the counter's write-id window nor the replicas' write histories show whether the increment was already applied, or the key can record no more retries. It was not applied again. Do not wait for the histories to recover: a retry more than 10 minutes after its first attempt may count twice. Send the increment under a new write id only if counting it twice is better than losing it. If a new write id was sent as a retry, send it as a first attempt: with `KV-Attempt: 1`, `isRetry: false` in the client, or `kv incr --new-write-id`.",
   },
   "write-id-reused": {
     title: "A write id was reused",
-    doc: "A recent write of the key had this `KV-Write-Id` but different content (value, content headers, TTL, or put versus delete). The write id is an idempotency key: generate a new one for each logical write, and reuse it only for retries. A transaction with other operations or other ETags needs a new id too.",
+    doc: "A recent write of the key had this `KV-Write-Id` but different content (value, content headers, TTL, operation or operands). The write id is an idempotency key: generate a new one for each logical write, and reuse it only for retries. A transaction with other operations or other ETags needs a new id too.",
   },
   "headers-too-large": {
     title: "The request headers are too large",
@@ -221,7 +221,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "write-unavailable": {
     title: "Too few replicas for this write",
-    doc: "No replica applied this attempt, so it will never become visible. Retry after a pause, and check the members with `kv status`. Unless the bucket is `strong`, a lower `w` may succeed.",
+    doc: "No replica applied this attempt, so it will never become visible; or the cluster is too slow for a lock's TTL. Retry after a pause, and check the members with `kv status`. Unless the bucket is `strong`, a lower `w` may succeed.",
   },
   "read-unavailable": {
     title: "Too few replicas for this read",
@@ -233,15 +233,15 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "starting-or-draining": {
     title: "This node cannot serve requests now",
-    doc: "Try another node. The field `reason` gives the cause. `starting`: the node is new and has not yet been contacted by its cluster, or is checking a mirror after an absence. `draining`: it is shutting down. `left-cluster`: it is no longer a member. `no-majority`: its configuration lease has expired because it has no contact with a majority of members. `config-stale`: it is waiting for the current cluster configuration. `peers-outdated`: its `--peers` lists none of the current members. `paused`: the request was delayed while the cluster configuration changed. `other-cluster`: it does not belong to the cluster that the header `Quorate-Cluster` names. `reason` is absent if the node relays the error of another node, and later releases may add values.",
+    doc: "Try another node. The field `reason` gives the cause. `starting`: the node is new and has not yet been contacted by its cluster, or is checking a mirror after an absence. `draining`: it is shutting down. `left-cluster`: it is no longer a member. `no-majority`: its configuration lease has expired because it has no contact with a majority of members. `config-stale`: it lacks the current cluster configuration, or a new rebalance overtook the request. `peers-outdated`: its `--peers` lists no reachable current member. `paused`: the request was delayed while the cluster configuration changed. `other-cluster`: it does not belong to the cluster that the header `Quorate-Cluster` names. `reason` is absent if the node relays the error of another node, and later releases may add values.",
   },
   "members-missing": {
     title: "The change cannot be completed yet",
-    doc: "Changing buckets or members requires a majority of the members; it requires all of them in a two-node cluster and until the upgrade to release 0.3.0 is finalised. The detail names the members that did not respond or have no disk space, or says that the previous change is not yet in effect. Nothing was changed. Start the members that are down, free space on full disks, or wait; then retry. `kv status` shows which applies. Replace a permanently lost member with a node that has the same id and an empty data directory.",
+    doc: "Changing buckets or members requires a majority of the members; it requires all of them in a two-node cluster and until the upgrade to release 0.3.0 is finalised. The detail gives the cause, for example: members did not respond or have no disk space, or the previous change is not yet in effect. Nothing was changed. Start the members that are down, free space on full disks, or wait; then retry. `kv status` shows which applies. Replace a permanently lost member with a node that has the same id and an empty data directory.",
   },
   "change-unknown": {
     title: "The change is not confirmed yet",
-    doc: "The bucket or membership change was sent but not confirmed in time, so its outcome is unknown. Retry the same change: this is idempotent, and completes the change.",
+    doc: "The bucket or membership change was sent but not confirmed in time, so its outcome is unknown. Retry the same change: this is idempotent, but a member's finished removal returns `member-not-found`.",
   },
   "clock-unsafe": {
     title: "The node's clock skew is too large",
@@ -261,7 +261,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "no-space": {
     title: "Too few replicas have space for this write",
-    doc: "No replica applied the write, and at least one rejected it because its disk is full or nearly full. Reads still work, and so do deletes while the disk has room for a compaction. `kv status` names the node and says how much to free. Delete keys or free other space on its disk; it then accepts writes again automatically. If a delete still gets this error after earlier deletes have been compacted, free other space first.",
+    doc: "No replica applied the write, and a node rejected it because its disk is short of space or inodes. Reads still work, and so do deletes while the disk has room for a compaction. `kv status` names the node and says what to free. Delete keys or free other space on its disk; it then accepts writes again automatically. If a delete still gets this error after earlier deletes have been compacted, free other space first.",
   },
   "quota-exceeded": {
     title: "The bucket has reached its size quota",
@@ -273,7 +273,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   unauthenticated: {
     title: "Authentication is required",
-    doc: "A node with `--users` serves only authenticated users; the detail says what is missing. Send your token as `Authorization: Bearer TOKEN`; `kv` reads it from `--token-file` (`KV_TOKEN_FILE`). A client certificate also works if the node verifies it and its common name is a user name.",
+    doc: "With `--users`, this route serves only authenticated users; the detail says what is missing. Send your token as `Authorization: Bearer TOKEN`; `kv` reads it from `--token-file` (`KV_TOKEN_FILE`). Without that header, a client certificate works if the node verifies it and its common name is a user name.",
   },
   forbidden: {
     title: "The request is not allowed",
