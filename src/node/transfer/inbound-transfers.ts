@@ -43,6 +43,7 @@ export class InboundTransfers implements MissingPartitions {
     this.#modules = modules;
     // No layout has epoch 0, so without stored progress `onConfig` computes the list.
     this.#progress = stored ?? { epoch: 0, left: [] };
+    this.#update(this.#progress);
     this.onConfig();
   }
 

@@ -40,3 +40,25 @@ test("if a join is cancelled and restarted, a partition copy from the first atte
   await inboundTransfers.copied(partition, inboundTransfers.generation);
   expect(inboundTransfers.checkToCopy()).toEqual(toCopy.slice(1));
 });
+
+test("after a restart during a rebalance, the gauge shows the partitions that are left", async () => {
+  const founded = clusterConfigOf(["n1", "n2", "n3"].map(parseNodeId));
+  const planned = changedConfig(founded, additionOf({ id }));
+  const moving = changedConfig(planned, { kind: "advance", epoch: planned.layout.epoch.number });
+  const storage = await new MemoryDisk().open();
+  const start = (telemetry: RecordingTelemetry): Promise<InboundTransfers> =>
+    InboundTransfers.open(id, {
+      clusterConfig: () => moving,
+      checkDrained: () => true,
+      put: (write) => storage.batch([write], { sync: true }),
+      storage,
+      telemetry,
+    });
+  const before = await start(new RecordingTelemetry());
+  const [partition = -1, ...left] = before.checkToCopy();
+  await before.copied(partition, before.generation);
+
+  const telemetry = new RecordingTelemetry();
+  await start(telemetry);
+  expect(telemetry.gauge("arrivingPartitions")).toBe(left.length);
+});
