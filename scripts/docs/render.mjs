@@ -101,7 +101,7 @@ export function renderMetrics(metrics) {
   return page([
     GENERATED,
     "# Metrics",
-    "A node serves the metrics that apply to it at `/metrics`, in the Prometheus text format. [Monitoring](../operate/monitoring.md#what-to-alert-on) says which ones to alert on. The [glossary](../glossary.md#older-words-in-released-names) explains words such as `floor`, `spare` and `walk` in their names.",
+    "A node serves the metrics that apply to it at `/metrics`, in the Prometheus text format; a user limited to some buckets sees no series of the others. [Monitoring](../operate/monitoring.md#what-to-alert-on) says which ones to alert on. The [glossary](../glossary.md#older-words-in-released-names) explains words such as `floor`, `spare` and `walk` in their names.",
     table(
       ["metric", "type", "labels", "meaning"],
       sorted.map(({ name, kind, labels, help }) => [
