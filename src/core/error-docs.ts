@@ -325,6 +325,6 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "address-in-use": {
     title: "The address is in use",
-    doc: "Another process is listening on `--listen` or `--peer-listen`, or an outgoing connection is using the port. The detail says which. Free the port or choose another.",
+    doc: "Something already listens on `--listen` or `--peer-listen`, an outgoing connection is using the port, or `kv dev` may not bind it. The detail says which. Free the port or choose another.",
   },
 };
