@@ -22,7 +22,7 @@ export function renderErrors(errors, docs) {
         retry,
       ]),
     ),
-    "A code without a status is never an HTTP response. It occurs when a node or client starts, or inside the client.",
+    "A code without a status is never an HTTP response. It occurs when a node or client starts, when storage fails, or inside the client.",
     ...codes.flatMap(([code, { status, outcome, retry }]) => [
       `## ${code}`,
       `**${docs[code].title}.** ${status === undefined ? "No HTTP status" : `Status ${status}`}; outcome \`${outcome}\`; retry \`${retry}\`.`,
