@@ -123,5 +123,7 @@ function slowReplicasOf(phases: readonly Phase[], durationMs: number): readonly 
 function resultOf(error: unknown): LogFields {
   if (error === undefined) return { result: "ok" };
   if (!(error instanceof KvError)) return { result: "internal" };
-  return { result: error.code, outcome: error.outcome, detail: error.message };
+  // The message of a client's error may quote its data, such as a counter's value.
+  const detail = isServerError(error) && { detail: error.message };
+  return { result: error.code, outcome: error.outcome, ...detail };
 }

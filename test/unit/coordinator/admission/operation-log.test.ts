@@ -31,6 +31,20 @@ describe("the operation log (N=3 R=W=2, slow threshold 500 ms)", () => {
     expect(operationLines(n1)).toEqual([]);
   });
 
+  test("does not log the counter's value that the error of a slow increment quotes", async () => {
+    const cluster = await VirtualCluster.open({
+      bucket: { mode: "strong" },
+      options: { slowOperationMs: 1 },
+    });
+    const n1 = cluster.node(1);
+    await cluster.run(n1.increment("k", { delta: 987_654 }));
+    const error = await cluster.run(failureOf(n1.increment("k", { max: 5 })));
+    expect(error.message).toContain("987654");
+    const lines = cluster.nodes.flatMap(operationLines);
+    expect(lines.map(({ fields }) => fields["result"])).toContain("counter-limit");
+    expect(JSON.stringify(lines)).not.toContain("987654");
+  });
+
   test("logs a slow operation with its duration and the time spent in each phase", async () => {
     const { cluster, n1, n2, n3, key } = await openCluster();
     // Delay the write responses of both peers, as if their disks were slow. n3 is the slowest.
