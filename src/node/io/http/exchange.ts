@@ -23,7 +23,7 @@ import { receivedArrival, type SendTimes, type SharedArrival } from "./request/s
 const SINGLE_WRITE_BYTES_MAX = 16 * 1024;
 /**
  * A stored value may be untrusted HTML. These headers stop a browser from running its scripts or loading its resources,
- * and stop other origins from embedding it.
+ * and stop other origins from loading it as an image or script.
  */
 export const VALUE_SECURITY_HEADERS: readonly string[] = Object.entries({
   "X-Content-Type-Options": "nosniff",
