@@ -59,7 +59,7 @@ export interface ClientOptions {
    * `isRetry: true`. By default any such id may be a retry, which needs the replicas' write history.
    */
   readonly exclusiveWriteIds?: boolean | undefined;
-  /** With false, errors name the operation and the bucket but not the key, which may be personal data. Default true. */
+  /** With false, errors of reads and writes omit the key, which may be personal data. Default true. */
   readonly keysInErrors?: boolean | undefined;
   /**
    * Maximum concurrent calls per endpoint. Further calls are queued. Default: 64 connections, which carry up to 1,024
