@@ -72,7 +72,7 @@ export function addWriteOptions(command: KvCommand): KvCommand {
     .addOption(
       new Option(
         "--durability <MODE>",
-        "sync: on disk before it is acknowledged; async: handed to the operating system; not for strong buckets",
+        "sync: fsynced before it is acknowledged; async: handed to the operating system; not for strong buckets",
       ).choices(["sync", "async"]),
     );
 }
@@ -142,7 +142,7 @@ const CONCURRENCY_MAX = 10_000;
 
 /** @param what such as "rows written" */
 export function concurrencyOption(what: string): Option {
-  return new Option("--concurrency <COUNT>", `${what} concurrently`)
+  return new Option("--concurrency <COUNT>", `the most ${what} concurrently`)
     .argParser(parseConcurrency)
     .default(ADAPTIVE, `adapts, from ${ADAPTIVE.base} to ${ADAPTIVE.max}`);
 }

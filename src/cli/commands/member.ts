@@ -154,7 +154,7 @@ function addOkToStop(group: KvCommand, { signal }: Shell): void {
     .summary("check whether a node can be stopped without failing requests")
     .description(
       "Checks that the other nodes could still read and write every bucket at its R and W. A node that the others " +
-        "report as down may be stopped. One endpoint is enough. " +
+        "report as down may be stopped, if at least half of the members respond. One endpoint is enough. " +
         "The check reserves nothing, so run one restart at a time. " +
         "Exit code 0: ok. 9: not now, as printed. 4: some bucket cannot spare the node even in a healthy cluster. " +
         "3: no such node.",

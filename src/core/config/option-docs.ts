@@ -34,7 +34,7 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   mirrorCa:
     "CA certificates (PEM, one or more) used to verify the other sites of mirrors; reloaded when it changes; default: the CAs that Node.js trusts",
   mirrorProxy:
-    "env: reach the other sites of mirrors through the proxy in HTTPS_PROXY or HTTP_PROXY, except for the hosts in NO_PROXY. Traffic within the cluster never uses a proxy",
+    "env: reach the other sites of mirrors through the proxy in HTTPS_PROXY (https:// only) or HTTP_PROXY, except for the hosts in NO_PROXY. Traffic within the cluster never uses a proxy",
   console:
     "off: do not serve the console at / or the playground. Their pages load without authentication, but fetch their data like any other client",
   corsOrigins:
