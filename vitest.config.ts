@@ -76,6 +76,8 @@ const E2E_ALONE = [
   "test/jepsen-like/pause-and-kill.test.ts",
   "test/jepsen-like/network-partitions.test.ts",
   "test/jepsen-like/upgrade.test.ts",
+  // A node must join within a minute, under load. Two such clusters starve each other on two cores.
+  "test/jepsen-like/{subscribers,transactions}.test.ts",
 ];
 
 /** Short files that run for minutes. */
