@@ -7,7 +7,13 @@ import type { ClusterNode } from "../support/processes/cluster-node.ts";
 import { needsFsyncFaults, slowFsync } from "./nemesis/fsync.ts";
 import { expectLimitedClientImpact, runFault } from "./workload/fault-run.ts";
 
-const SLOW_FSYNC_MS = 20;
+/** So long that throughput falls below half if writes wait for n3, even on a slow machine. */
+const SLOW_FSYNC_MS = 200;
+/**
+ * This fault begins with a restart. Until its code is compiled, some seconds later, n3 takes CPU from
+ * the clients and the other nodes, and throughput must be measured after that.
+ */
+const SLOW_DISK_MS = 15_000;
 const STUTTER_MS = 5_000;
 const STOPPED_MS = 300;
 const RUNNING_MS = 100;
@@ -59,8 +65,7 @@ describe("clients of the two healthy nodes (N=3 R=W=2)", () => {
     `are unaffected while each fsync of n3 takes ${SLOW_FSYNC_MS} ms longer`,
     async () => {
       const fault = {
-        name: `each fsync ${SLOW_FSYNC_MS} ms longer for 5 s`,
-        ms: 5_000,
+        ms: SLOW_DISK_MS,
         begin: () => n3.restart({ wrap: slowFsync({ delayMs: SLOW_FSYNC_MS }) }),
         end: () => n3.restart(),
       };
