@@ -7,7 +7,7 @@ import type { ClusterNode } from "../support/processes/cluster-node.ts";
 import { needsFsyncFaults, slowFsync } from "./nemesis/fsync.ts";
 import { expectLimitedClientImpact, runFault } from "./workload/fault-run.ts";
 
-/** So long that throughput falls below half if writes wait for n3, even on a slow machine. */
+/** If writes waited for n3, this would limit the clients to about 400 operations a second. */
 const SLOW_FSYNC_MS = 200;
 /**
  * This fault begins with a restart. Until its code is compiled, some seconds later, n3 takes CPU from
