@@ -33,7 +33,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "header-invalid": {
     title: "A KV header is unknown or malformed",
-    doc: "The detail names the header that is malformed, missing or unsupported. An unknown `KV-…` header is rejected, not ignored, so that a client cannot rely on a guarantee that the node does not provide.",
+    doc: "The detail names the header that is malformed, missing or unsupported. The API rejects an unknown `KV-…` header, so that a client cannot rely on a guarantee that the node does not provide.",
   },
   "digest-unmet": {
     title: "The body does not match its digest",
@@ -141,7 +141,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "value-too-large": {
     title: "The value is too large",
-    doc: "The limit is the bucket's `valueBytesMax` (default 1 MiB), or 16 KiB for a write with `wait` and for the client's locks, elections and registrations. nginx also returns this for a batch or transaction above 4 MiB. Split the value, or store it elsewhere and keep a reference to it here.",
+    doc: "The limit is the bucket's `valueBytesMax` (default 1 MiB), or 16 KiB for a write with `wait` and for the client's locks, elections and registrations. The proxy also returns this for a batch or transaction above 4 MiB. Split the value, or store it elsewhere and keep a reference to it here.",
   },
   "batch-too-large": {
     title: "The batch is too large",
@@ -173,7 +173,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "cursor-too-old": {
     title: "The change feed cannot resume from this cursor",
-    doc: "The subscriber was disconnected for longer than tombstones are kept (`deletesKeptSeconds`, default seven days); the bucket's change feed was interrupted; every data directory was replaced; or another cluster issued the cursor, for example before a rebuild from a backup or a forced failover. Discard your copy of the bucket and subscribe without a cursor, which starts with an initial snapshot of all keys.",
+    doc: "The subscriber was disconnected for longer than tombstones are kept (`deletesKeptSeconds`, default seven days), less a minute; the bucket's change feed was interrupted; every data directory was replaced; or another cluster issued the cursor, for example before a rebuild from a backup or a forced failover. Discard your copy of the bucket and subscribe without a cursor, which starts with an initial snapshot of all keys.",
   },
   "session-invalid": {
     title: "The session does not belong to this cluster",
@@ -225,7 +225,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "read-unavailable": {
     title: "Too few replicas for this read",
-    doc: "Too few replicas could respond, so the node cannot determine whether the key has a value. A listing fails instead of returning an incomplete page. Retry after a pause, and check the members with `kv status`.",
+    doc: "Too few replicas could respond, or an atomic read could not lock keys that kept changing. A listing fails instead of returning an incomplete page. Retry after a pause, and check the members with `kv status`.",
   },
   "read-unconfirmed": {
     title: "The newest version could not be confirmed",
@@ -233,7 +233,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "starting-or-draining": {
     title: "This node cannot serve requests now",
-    doc: "Try another node. The field `reason` gives the cause. `starting`: the node is new and has not yet been contacted by its cluster, or is checking a mirror after an absence. `draining`: it is shutting down. `left-cluster`: it is no longer a member. `no-majority`: its configuration lease has expired because it has no contact with a majority of members. `config-stale`: it lacks the current cluster configuration, or a new rebalance overtook the request. `peers-outdated`: its `--peers` lists no reachable current member. `paused`: the request was delayed while the cluster configuration changed. `other-cluster`: it does not belong to the cluster that the header `Quorate-Cluster` names. `reason` is absent if the node relays the error of another node, and later releases may add values.",
+    doc: "Try another node. The field `reason` gives the cause. `starting`: the node has not yet reached its cluster, or is checking a mirror after an absence. `draining`: it is shutting down. `left-cluster`: it is no longer a member. `no-majority`: its configuration lease has expired because it has no contact with a majority of members. `config-stale`: it lacks the current cluster configuration, or a new rebalance overtook the request. `peers-outdated`: its `--peers` lists no reachable current member. `paused`: the request was delayed while the cluster configuration changed. `other-cluster`: it does not belong to the cluster that the header `Quorate-Cluster` names. `reason` is absent if the node relays the error of another node, and later releases may add values.",
   },
   "members-missing": {
     title: "The change cannot be completed yet",
@@ -241,11 +241,11 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "change-unknown": {
     title: "The change is not confirmed yet",
-    doc: "The bucket or membership change was sent but not confirmed in time, so its outcome is unknown. Retry the same change: this is idempotent, but a member's finished removal returns `member-not-found`.",
+    doc: "The bucket or membership change was sent but not confirmed, so its outcome is unknown. Retry the same change: this is idempotent, but a member's finished removal returns `member-not-found`.",
   },
   "clock-unsafe": {
     title: "The node's clock skew is too large",
-    doc: "This node's clock differs from the clocks of most members by more than `clockOffsetMaxMs`, so it coordinates no reads or writes; nothing was sent to the replicas. Try another node, and correct this node's clock (the detail gives the offset). The node then resumes automatically within a second.",
+    doc: "This node's clock differs from the clocks of most members by more than `clockOffsetMaxMs`, so it coordinates no reads or writes. Try another node, and correct this node's clock (the detail gives the offset). The node then resumes automatically within a second.",
   },
   "cut-off": {
     title: "The node is isolated from the cluster",
@@ -253,7 +253,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "write-unknown": {
     title: "The write may or may not become visible",
-    doc: "The write was not confirmed in time, but a replica may have applied it or an earlier attempt. A transaction may have committed, and then all of its writes take effect. Retry with the same `KV-Write-Id`.",
+    doc: "The write was not confirmed, but a replica may have applied it or an earlier attempt. A transaction may have committed, and then all of its writes take effect. Retry with the same `KV-Write-Id`.",
   },
   "read-timeout": {
     title: "Too few replicas responded in time",
@@ -261,7 +261,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "no-space": {
     title: "Too few replicas have space for this write",
-    doc: "No replica applied the write, and a node rejected it because its disk is short of space or inodes. Reads still work, and so do deletes while the disk has room for a compaction. `kv status` names the node and says what to free. Delete keys or free other space on its disk; it then accepts writes again automatically. If a delete still gets this error after earlier deletes have been compacted, free other space first.",
+    doc: "No replica applied the write, and a node rejected it because its disk is short of space or inodes. Most reads still work, and so do deletes while the disk has room for a compaction. `kv status` names the node and says what to free. Delete keys or free other space on its disk; it then accepts writes again automatically. If a delete still gets this error after earlier deletes have been compacted, free other space first.",
   },
   "quota-exceeded": {
     title: "The bucket has reached its size quota",
@@ -285,7 +285,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   unreachable: {
     title: "No endpoint could be reached",
-    doc: "The client could not reach any of its endpoints. A write was never sent; a read got no response. Check that a node is running and that `--endpoints` (or `KV_ENDPOINTS`) names its client port, with `https://` if the node has a certificate.",
+    doc: "The client could not reach any of its endpoints. A write was never sent, unless `outcome` is `unknown`; a read got no response. Check that a node is running and that `--endpoints` (or `KV_ENDPOINTS`) names its client port, with `https://` if the node has a certificate.",
   },
   "certificate-untrusted": {
     title: "The endpoint's certificate is not trusted",
