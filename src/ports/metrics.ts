@@ -21,7 +21,7 @@ export const METRICS = {
   requests: {
     kind: "counter",
     name: "kv_requests_total",
-    help: "Client operations, by operation, bucket mode and result",
+    help: "Client operations, by operation, bucket mode and result; most early rejections are not counted",
     labels: ["op", "mode", "result"],
   },
   requestDuration: {
@@ -170,7 +170,7 @@ export const METRICS = {
   readRepairs: {
     kind: "counter",
     name: "kv_read_repairs_total",
-    help: "Read repairs: reads by clients or anti-entropy that wrote the newest version to stale replicas, by result",
+    help: "Read repairs of lww and siblings keys, by result; includes reads by anti-entropy",
     labels: ["result"],
   },
   sessionReads: {
@@ -224,7 +224,7 @@ export const METRICS = {
   gcWatermark: {
     kind: "gauge",
     name: "kv_floor_timestamp_seconds",
-    help: "This member's GC watermark: newer tombstones and expired values are not garbage-collected; while a member is down, only copying partitions advances it",
+    help: "This member's GC watermark: newer tombstones and expired values are not garbage-collected; a member that is down holds it back",
     labels: [],
   },
   replicaBehind: {
@@ -236,13 +236,13 @@ export const METRICS = {
   replicaVerified: {
     kind: "gauge",
     name: "kv_replica_verified_timestamp_seconds",
-    help: "This member has every write that its peers had at this time; 0 if it was not verified against all of them since it started",
+    help: "This member has every write to its keys that its peers, except those declared dead, had at this time; 0 if not verified against all since it started",
     labels: [],
   },
   certificateExpiry: {
     kind: "gauge",
     name: "kv_certificate_expiry_timestamp_seconds",
-    help: "Expiry time of the --tls-cert certificate in use",
+    help: "Expiry time of the --tls-cert certificate in use; 0 without one",
     labels: [],
   },
   unusableFiles: {
@@ -254,7 +254,7 @@ export const METRICS = {
   combinedOperations: {
     kind: "counter",
     name: "kv_combined_operations_total",
-    help: "Operations on strong keys that shared one proposal with others that waited for the same key: read, write or increment",
+    help: "Operations that shared one proposal with others on the same strong key: read, write or increment",
     labels: ["op"],
   },
   transactionRestarts: {
@@ -284,7 +284,7 @@ export const METRICS = {
   refused: {
     kind: "counter",
     name: "kv_bound_exceeded_total",
-    help: "Work rejected or dropped because a limit was reached; the label bound names the limit",
+    help: "Work rejected or dropped at a limit, which the label bound names",
     labels: ["bound"],
   },
   peerConnections: {
@@ -546,7 +546,7 @@ export const METRICS = {
   mirrorProblem: {
     kind: "gauge",
     name: "kv_mirror_problem",
-    help: "1 if a mirror cannot make progress or has a warning; kv status prints the cause",
+    help: "1 if a mirror has a fault or a warning; kv status prints the cause",
     labels: ["bucket"],
   },
   mirrorReceivedRecords: {
