@@ -42,7 +42,7 @@ function addList(group: KvCommand, shell: Shell): void {
   const command = group
     .command("ls")
     .summary("list all members")
-    .description("Lists all members, including those that are joining or leaving.")
+    .description("Lists all members, including those joining or leaving.")
     .examples("kv member ls", "kv member ls -o jsonl              # one line of JSON per member");
   addTimeout(command);
   command.run(async (output, _flags: unknown, self: Command) => {

@@ -102,8 +102,8 @@ function addShow(group: KvCommand, shell: Shell): void {
     .command("show")
     .summary("show the rebalance in progress")
     .description(
-      "Shows what each member stores now and afterwards, how much is left to copy, the rate, the estimated time, and which " +
-        "members the rebalance waits for.",
+      "Shows what each member stores now and afterwards, how much is left to copy, the rate, the estimated time (if all " +
+        "members respond), and which members the rebalance waits for.",
     )
     .examples("kv plan show", "kv plan show -o json");
   addTimeout(command);

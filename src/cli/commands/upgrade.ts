@@ -28,7 +28,7 @@ export function addUpgradeCommands(program: KvCommand, shell: Shell): void {
     .command("upgrade")
     .summary("monitor and finalise a rolling upgrade")
     .description(
-      "For operators: nodes of two releases work in one cluster, so each node is upgraded by a restart. " +
+      "For operators: nodes of consecutive releases work in one cluster, so each node is upgraded by a restart. " +
         "Until the upgrade is final, any node can roll back.",
     )
     .examples("kv upgrade status", "kv upgrade finalise --yes");

@@ -19,7 +19,7 @@ export function addLimit(group: KvCommand, shell: Shell): void {
     .command("limit")
     .summary("show or change the rate limit for copying data")
     .description(
-      "Shows or sets how many bytes per second each member may receive in a rebalance, and in a resync. A new limit also " +
+      "Shows or sets how many bytes per second each member may receive in a rebalance or resync. A new limit also " +
         "applies to copies in progress. It overrides --resync-bytes-per-second on all members, and survives restarts.",
     )
     .argument("[RATE]", "bytes per second, such as 50MiB; default removes the override", parseRate)

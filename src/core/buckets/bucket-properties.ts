@@ -106,7 +106,7 @@ export const PROPERTIES: {
     parse: (text) => (text === "none" ? undefined : quota(text)),
     default: () => undefined,
     isOmittedByDefault: true,
-    doc: "approximate limit on the bytes of all keys and values, without replicas; a full bucket rejects writes that add bytes, except a few leases",
+    doc: "approximate limit on the bytes of all keys and values, without replicas; a full bucket rejects client writes that add bytes, except a few leases",
   },
   blindWrites: {
     ...enumeration("overwrite", "sibling", "refuse"),
@@ -119,7 +119,7 @@ export const PROPERTIES: {
     parse: integer({ min: 1, max: SIBLINGS_MAX }),
     default: () => SIBLINGS_MAX,
     modes: ["siblings"],
-    doc: "maximum siblings per key; a write that would exceed it is rejected",
+    doc: "limit on siblings per key, checked by one replica on each client write",
   },
   changes: {
     ...enumeration("off", "on"),

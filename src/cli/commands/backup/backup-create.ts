@@ -68,7 +68,7 @@ export function addBackupCreate(group: KvCommand, shell: Shell): void {
 
 const DESCRIPTION = `Writes the buckets that you may read, with their properties and keys, to one
 compressed file, and prints its name. The file appears under that name only when
-it is complete. An existing file is never replaced.
+complete. An existing file is never replaced.
 
 A backup reports two times. It contains every write acknowledged before the
 first, and no write begun after the second. In a full backup with changes=on in

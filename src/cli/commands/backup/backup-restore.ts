@@ -68,27 +68,28 @@ export function addBackupRestore(group: KvCommand, shell: Shell): void {
   );
 }
 
-const DESCRIPTION = `Restores a backup into any cluster: the same one, or another with more or fewer
-nodes. It first verifies all files that it needs, and changes nothing if one is
-missing or damaged. Each key gets its latest value, with its siblings and its
-remaining time to live. Keys that were deleted before the backup are not
-written.
+const DESCRIPTION = `Restores a backup into any cluster, of any size. It first verifies all files
+that it needs, and changes nothing if one is missing or damaged. Each key gets
+its latest value, with its siblings and remaining TTL. Keys deleted before the
+backup are not written.
 
 Missing buckets are created; existing ones must have the backup's mode. Empty
 ones get its properties, except n, partitionSegments and, if n differs, r and w.
-A change feed or quota is never removed. A bucket with keys from clients keeps
-its properties. Any bucket that has keys needs --existing:
+A change feed is never removed; a quota only until the restore completes. A
+bucket with keys from clients keeps its properties. Any bucket that has keys
+needs --existing:
   replace  overwrites every key that is in the backup, even if a client has
            written it since
-  keep     writes only keys that have no value; this is also what happens to
-           keys that clients write into an empty bucket during the restore
+  keep     writes only keys that have no value; the default for empty
+           buckets, which clients may write to during the restore
 
 A restore deletes nothing unless you give --apply-deletes. Use it to restore a
 newer backup over an older one. It deletes the keys that an earlier restore of
 the same cluster's bucket wrote (with kv 0.6.0 or later) and that are deleted,
-expired or missing in this backup. A key restored before 0.8.0 must also be in
-an earlier backup. Other keys stay, and are counted. A cluster that was rebuilt
-from a backup has a new identity, and counts as another one.
+expired or missing in this backup. Without --ignore-identity, a key restored
+before 0.8.0 must also be in a recent backup in the same directory. Other keys
+stay, and are counted. A cluster rebuilt from a backup has a new identity, and
+counts as another one.
 
 keep and --apply-deletes check a key and then write it. In a strong bucket the
 two are one atomic step. In a siblings bucket a concurrent client write survives

@@ -31,8 +31,8 @@ export function addBucketCommands(program: KvCommand, shell: Shell): void {
     .command("bucket")
     .summary("create, list, change and remove buckets")
     .description(
-      "For operators: buckets and their properties. A change needs a majority of the members. If it fails " +
-        "halfway, repeat the command to complete it.",
+      "For operators: buckets and their properties. A change needs a majority of the members (all until the " +
+        "first finalisation). If it fails halfway, repeat it.",
     )
     .examples("kv bucket create carts --mode siblings", "kv bucket ls");
   addPut(group, "create", shell);
@@ -50,7 +50,7 @@ function addPut(group: KvCommand, verb: "create" | "set", shell: Shell): void {
     .summary(isNew ? "create a bucket" : "change properties of a bucket")
     .description(
       isNew
-        ? "Creates a bucket. Properties that are not given get their built-in defaults, not those of the " +
+        ? "Creates a bucket. Omitted properties get their built-in defaults, not those of the " +
             "bucket 'default'. --mode and --partition-segments cannot be changed later."
         : "Changes the given properties. A new n takes effect once every key has that many " +
             "copies; r and w are adjusted to it unless they are given.",
@@ -185,7 +185,7 @@ function addRemove(group: KvCommand, shell: Shell): void {
     .summary("permanently remove a bucket and all its keys")
     .description(
       "Permanently removes a bucket and all its keys, unless it is 'default' or has a mirror. The name stays " +
-        "reserved until every member has deleted the keys, normally for seconds. " +
+        "reserved at least until every member has deleted the keys, normally for seconds. " +
         "To empty a bucket and keep it, use `kv del --all`.",
     )
     .option("--yes", "confirm: this cannot be undone")
