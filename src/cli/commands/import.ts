@@ -41,7 +41,7 @@ export function addImport(program: KvCommand, shell: Shell): void {
     .description(DESCRIPTION);
   addReadingOptions(command.option("--dry-run", "store nothing; show the first rows")).option(
     "--value-column <NAME>",
-    "column, or field of JSON objects, that is the value (default: value)",
+    "column, or field of JSON objects, that is the value (default: value; with --key-column, the whole row)",
   );
   addWriteOptions(addBucketOptions(command))
     .addOption(concurrencyOption("rows written"))
@@ -68,25 +68,24 @@ siblings of a key are in one row, but are written one by one; null
 stands for a delete:
   {"bucket": "carts", "key": "c", "siblings": [{"value": "a"}, {"value": null}]}
 A row replaces what its key holds, including siblings, so an import can be
-repeated. In a bucket that keeps siblings, values that others
-write meanwhile are kept beside it. A bucket that keeps a single version
-rejects a row with several siblings. There the write is unconditional: it also
-overwrites a value that a client wrote during the import.
+repeated. A bucket that keeps siblings also keeps those that the import's read
+missed, such as concurrent writes. A bucket that keeps a single version rejects
+a row with several unexpired siblings. There a row also overwrites concurrent
+writes.
 
 Other formats work too: CSV with the header key,value, JSON arrays of objects,
 and the output of etcdctl get -w json or consul kv export.
 Files may be gzipped, and in UTF-8 or UTF-16. Other encodings need --encoding.
-A format other than JSON Lines is reported, and --dry-run stores nothing.
+A format other than JSON Lines is reported.
 
--b overrides the buckets that the rows name: all rows go into that bucket. If
-they come from several buckets, the import stops. KV_BUCKET and a profile apply
-only to rows that name no bucket.
+-b overrides the rows' bucket; if they name several, the import stops. KV_BUCKET
+and a profile apply only to rows that name no bucket.
 
 A transient failure is retried under the same write id until --timeout (30 s)
-has passed, not counting waits for a rate limit. The import stops if no endpoint
-can be reached, a bucket is full, read-only or not ready, or row after row finds
-too few replicas. Other rejected rows are skipped, the first 10 are reported,
-and the exit code is not 0. Rows of one key are stored in file order.`;
+has passed, plus up to 10 minutes for a rate limit. The import stops if no
+endpoint can be reached, a bucket is full, read-only or not ready, or row after
+row finds too few replicas. Other rejected rows are skipped, the first 10 are
+reported, and the exit code is not 0. Rows of one key are stored in file order.`;
 
 async function importFrom(
   file: string,

@@ -33,8 +33,8 @@ export function addWatch(program: KvCommand, shell: Shell): void {
         "times in quick succession, only the last value may be printed. -o jsonl prints one object per line, also " +
         "when the key has no value. Unless it prints JSON, siblings end it with exit code 4.\n\n" +
         "Without KEY it reads the change feed of a bucket, or of the keys that begin with --prefix: the existing keys, " +
-        "then each key that changes, is deleted or expires. The bucket needs the property 'changes'. Each line of -o jsonl has a " +
-        "cursor; until that expires, --since resumes from it without missing a change.",
+        "then each key that changes, is deleted or expires. The bucket needs the property 'changes'. -o jsonl prints " +
+        "cursors; until one expires, --since resumes from it without missing a change.",
     );
   addReadQuorum(addKeyArgument(command, "[KEY]"))
     .option("--prefix <TEXT>", "without KEY: only keys that begin with this text")

@@ -52,7 +52,7 @@ export function addHoldOptions(command: KvCommand): KvCommand {
   const timeout = addLeaseOptions(command).options.find(({ long }) => long === "--timeout");
   if (timeout !== undefined)
     timeout.description =
-      "timeout of each request but renewals, at least 1000 to acquire; --wait limits the total";
+      "timeout of a request to acquire (at least 1000, plus its wait); --wait limits the total";
   return command
     .option(
       "--wait <SECONDS>",

@@ -73,7 +73,7 @@ export const SETTINGS = {
     unset: "depends on the command",
     parse: wholeNumberOf,
     form: "a whole number of milliseconds from 1",
-    doc: "timeout of a request, including retries, or of a wait",
+    doc: "timeout of a request or a wait; some commands read only the flag",
   },
   output: {
     flag: "--output",

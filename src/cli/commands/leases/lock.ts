@@ -20,7 +20,7 @@ export function addLock(program: KvCommand, shell: Shell): void {
       "Waits for the lock NAME in a strong bucket, runs COMMAND, releases the lock and exits with the command's code. " +
         `The command gets the fencing token in ${TOKEN_VARIABLE}, and kv forwards signals such as SIGTERM.\n\n` +
         "If the lock is lost, the command and its children get SIGTERM, and SIGKILL before the lease can end, unless " +
-        "kv is suspended or the key was deleted or replaced; kv then exits with 10. " +
+        "they run as another user, kv is suspended or the key was deleted or replaced; kv then exits with 10. " +
         "Without COMMAND, kv prints the token and holds the lock until it is interrupted.",
     )
     .argument("<NAME>", "the lock's key")

@@ -41,7 +41,7 @@ export function addDel(program: KvCommand, shell: Shell): void {
     .option("--yes", "for many keys: confirm; this cannot be undone")
     .option(
       "-r <COUNT>",
-      "for many keys, except in strong buckets: replicas to list (default: max(r, n - w + 1); all if unknown)",
+      "for many keys, except in strong buckets: replicas to list (default: max(r, n - w + 1); if unknown, all or else a majority)",
       quorum,
     )
     .examples(

@@ -32,7 +32,7 @@ export function addPut(program: KvCommand, shell: Shell): void {
     .summary("store a value under a key")
     .description(
       "Stores a value under a key and waits until a quorum has acknowledged it. " +
-        "VALUE is the value itself; @FILE reads it from a file, - (or nothing) from stdin. " +
+        "Without VALUE it reads stdin. " +
         "Exit code 4: a conflict, such as an unmet --if-match or --if-absent; nothing was written. " +
         "Exit code 5: the write was certainly not applied. Exit codes 6 and 130: it may or may not have been applied, " +
         "and --write-id repeats the same write.",
@@ -56,7 +56,7 @@ export function addPut(program: KvCommand, shell: Shell): void {
     )
     .option(
       "--lease",
-      "with a condition and --ttl of at most 60: monotonic clocks measure the TTL, as a lock needs",
+      "with a condition and --ttl of at most 60: monotonic clocks normally measure the TTL, as a lock needs",
     )
     .examples(
       "kv put greeting hello",
