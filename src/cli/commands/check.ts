@@ -17,7 +17,7 @@ export function addCheck(program: KvCommand, shell: Shell): void {
     .description(DESCRIPTION)
     .option("--replicas <FILE>", "the replicas' final records, if they are not in FILE")
     .option("--checkers <NAME,…>", "run only these checkers", namesOf)
-    .option("--as-if-strict", "check as if every request had used majorities and sync")
+    .option("--as-if-strict", "check as if every request had used sync and at least majorities")
     .option("--only-key <KEY>", "check and write only this key; not for transactions")
     .option("--report <FILE>", "write an HTML report that draws the violations", fileOf)
     .option("--junit <FILE>", "write the verdicts as JUnit XML", fileOf)
@@ -86,7 +86,7 @@ Replicas have lines of their own:
   {"type": "replica", "node": "n1"}
   {"type": "record", "node": "n1", "key": "k1", "version": "3.17", "stamp": 77,
    "tombstone": false, "digest": "9f3c"}
-In the file, each operation and each record is on one line.
+In the file, each record is one line.
 docs/reference/histories.md describes the lines of locks and transactions.
 
 A Jepsen history of registers is recognised by its content, and is checked for linearizability:

@@ -21,8 +21,8 @@ export function addConfigCommands(program: KvCommand, shell: Shell): void {
     .command("show")
     .summary("print the settings that apply, and where each comes from")
     .description(
-      "Prints the settings that a command with the same flags would use. The order of precedence is flag, environment " +
-        "variable, profile, default. A profile named with --profile takes precedence over variables.",
+      "Prints the settings for these flags. Precedence: flag, environment variable, profile, default. " +
+        "A profile named with --profile overrides variables. Long commands, such as import, take a timeout only as a flag.",
     )
     .option("--origin", "also print which flag, variable or profile each comes from");
   addBucketOptions(command).examples(

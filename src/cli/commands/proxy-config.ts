@@ -40,11 +40,14 @@ export function addProxyConfig(program: KvCommand, shell: Shell): void {
     .addArgument(new Argument("<PROXY>", "the proxy").choices(Object.keys(GENERATORS)))
     .summary("print a configuration for nginx or HAProxy")
     .description(
-      "Prints a complete configuration that spreads requests over the nodes in -e, and retries failed ones if that is safe. " +
+      "Prints a complete configuration that spreads requests over the nodes in -e, and retries failed ones if safe. " +
         "It contacts a node only with --discover. With https:// endpoints, the proxy uses TLS to the nodes. " +
         "Each FILE is a path on the proxy's machine; kv makes it absolute, but does not read it.",
     )
-    .option("--discover", "use the nodes of the cluster at -e, except leaving members")
+    .option(
+      "--discover",
+      "use the nodes of the cluster at -e, except leaving members and coordinator-only nodes of unknown host",
+    )
     .option(
       "--listen <[HOST:]PORT>",
       "where the proxy listens",

@@ -5,7 +5,7 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
   id: "this member's id in --peers",
   role: "coordinator: run a coordinator-only node, which serves requests but stores no data; it needs no --id, rejects --data, and --peers lists only the members",
   workers:
-    "processes that serve this member's client requests, so that it uses more cores; auto: up to 4, as the CPU and memory limits allow; TLS needs --tls-ca",
+    "processes that serve this member's client requests on more cores, once the cluster is finalised at 0.8.0 or later; auto: up to 4, as CPU and memory limits allow; TLS needs --tls-ca",
   listen: "address of the client port: HTTP, or HTTPS with --tls-cert",
   peerListen:
     "address of the peer port; a secret is required if it is not loopback, or with --users or --tls-clients verified",
@@ -41,16 +41,15 @@ export const OPTION_DOCS: Readonly<Record<OptionName, string>> = {
     "origins allowed to send cross-origin browser requests, such as https://app.example.com; default: none",
   publicNames:
     "public host names that browsers may use to reach this node directly when it has no authentication; not needed for other clients, nor usually behind an HTTP proxy",
-  pidFile:
-    "file that contains the node's process id while it runs, for scripts that send it signals",
+  pidFile: "file that contains the node's process id while it runs",
   logLevel: "lowest severity that is logged: error, warn, info or debug",
   slowOperationMs:
     "log operations and commits that take at least this long, with a breakdown of the time; rate-limited",
-  requestTimeoutMs: "default timeout of a read or write",
+  requestTimeoutMs: "default timeout of a read or write of keys",
   requestTimeoutMaxMs:
     "upper limit on the timeout of a read or write; use the same value on every node, because a node waits this long before it resyncs lost data",
   spareDelayMs:
-    "wait for a replica before sending a hedged request, if the hedging budget allows one; the 99th percentile of response times is used if it is lower. Listings have their own delays",
+    "wait for a replica before a hedged request, which a budget may prevent; the 99th percentile of response times applies if lower. Listings have their own delays",
   spareDelayMinMs: "minimum wait before sending a hedged request, unless --spare-delay-ms is lower",
   operationsMax:
     "client operations in flight at which more are rejected with 429, plus 25% for users below their share; divided between a member and its workers",

@@ -22,7 +22,7 @@ export function addDebugBundle(group: KvCommand, shell: Shell): void {
     .summary("collect status, options, metrics and recent events in one archive")
     .description(
       "Saves the status, options, metrics and recent log lines of every node in -e as a .tar.gz file, for a bug " +
-        "report or a later analysis. It has no secrets, tokens, keys or values, but it does name hosts, paths, " +
+        "report. It has no secrets, tokens, keys or values, but it does name hosts, paths, " +
         "buckets and users. Exit code 0: it covers every node. 9: it was saved, but lacks something, as printed. " +
         "8: no endpoint responded.",
     )

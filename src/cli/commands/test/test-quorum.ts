@@ -28,10 +28,10 @@ export function addTestQuorum(group: KvCommand, shell: Shell): void {
   addKeyArgument(command, "[KEY]")
     .option(
       "--prefix <PREFIX>",
-      "check the keys that start with this, except deleted ones; '' for all",
+      "check the keys with this prefix, usually not deleted or expired ones; '' for all",
     )
-    .option("-r, --r <COUNT>", `the R to check: ${QUORUMS}`, quorum)
-    .option("-w, --w <COUNT>", `the W to check: ${QUORUMS}`, quorum)
+    .option("-r, --r <COUNT>", `R, except in strong buckets: ${QUORUMS}`, quorum)
+    .option("-w, --w <COUNT>", `W, except in strong buckets: ${QUORUMS}`, quorum)
     .examples(
       "kv test quorum                   # can every partition be read and written?",
       "kv test quorum greeting",

@@ -23,10 +23,10 @@ const SECONDS_MAX = 3_600;
 const CLIENTS_MAX = 200;
 const REPLICAS_MAX = 7;
 
-const DESCRIPTION = `Runs concurrent clients in a scratch bucket while a nemesis injects faults, checks the history
+const DESCRIPTION = `Runs concurrent clients in a scratch bucket while --nemesis injects faults, checks the history
 of their operations, writes an HTML report and removes the bucket. It heals every fault before it
 exits, also after an error or Ctrl-C. Faults affect all users of the cluster: use a staging cluster.
-docs/operate/testing.md is the guide.
+See docs/operate/testing.md.
 
 Exit code 0: every guarantee held. 9: a guarantee was violated, or the result is undecided.
 1: a fault could not be healed. Other errors have the usual exit codes.`;

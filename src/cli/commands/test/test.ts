@@ -15,9 +15,7 @@ export function addTestCommands(program: KvCommand, shell: Shell): void {
   const group = program
     .command("test")
     .summary("test a running cluster, with or without faults")
-    .description(
-      "Tests a running cluster from the outside, as its clients see it. docs/operate/testing.md is the guide.",
-    )
+    .description("Tests a running cluster as its clients see it. See docs/operate/testing.md.")
     .examples("kv test run --nemesis dev");
   for (const add of COMMANDS) add(group, shell);
 }
