@@ -6,6 +6,7 @@ import { ClusterSecret } from "../core/access/cluster-secret.ts";
 import type { NodeId } from "../core/ids.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import type { Voter } from "../core/layout/voters.ts";
+import type { BaseModules } from "../ports/base-modules.ts";
 import { NEVER, type Buggify } from "../ports/buggify.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Rng } from "../ports/rng.ts";
@@ -27,16 +28,14 @@ import type { MirrorLink } from "../ports/mirrors.ts";
 // The wiring that members (node.ts) and coordinator-only nodes (coordinator-node.ts) have in common.
 
 /** What the process gives to either kind of node. */
-export interface CommonModules {
+export interface CommonModules extends BaseModules {
   /** Triggers rare code paths in simulations. Defaults to {@link NEVER}. */
   readonly buggify?: Buggify;
-  readonly clock: Clock;
   /** Without it, every request to another cluster, for a mirrored bucket, fails. */
   readonly mirrorLink?: MirrorLink;
   readonly rng: Rng;
   /** Signs causal contexts and other tokens. Defaults to no secret. */
   readonly secret?: ClusterSecret;
-  readonly telemetry: Telemetry;
   /** The cluster configuration for the first start. A data directory may hold a newer one. */
   readonly clusterConfig: ClusterConfig;
   /** Not open yet. The node opens and closes it. */

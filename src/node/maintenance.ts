@@ -5,12 +5,10 @@ import { utf8 } from "../core/encoding/bytes.ts";
 import type { Report } from "../core/messages/report.ts";
 import type { ReplicaResponse } from "../core/response.ts";
 import type { NodeId, BucketName } from "../core/ids.ts";
-import type { ClusterConfig } from "../core/layout/cluster-config.ts";
 import type { RecordKey } from "../core/record-key.ts";
 import type { MemberReleaseInfo } from "../core/layout/member-releases.ts";
-import type { Clock } from "../ports/clock.ts";
+import type { ClusterModules } from "../ports/base-modules.ts";
 import type { Rng } from "../ports/rng.ts";
-import type { Telemetry } from "../ports/telemetry.ts";
 import type { Worker } from "./background/worker.ts";
 import type { ConfigChanges } from "./cluster-config/config-changes.ts";
 import type { ConfigManager } from "./cluster-config/config-manager.ts";
@@ -49,12 +47,10 @@ export interface MaintenanceOptions
   readonly requestTimeoutMaxMs: number;
 }
 
-interface MaintenanceModules {
+interface MaintenanceModules extends ClusterModules {
   readonly quotaCounter: Pick<QuotaCounter, "sizesOf">;
   readonly changes: ConfigChanges;
-  readonly clock: Clock;
   readonly coordinator: Coordinator;
-  readonly clusterConfig: () => ClusterConfig;
   readonly configManager: ConfigManager;
   readonly ownership: Ownership;
   readonly membership: Membership;
@@ -63,7 +59,6 @@ interface MaintenanceModules {
   readonly rng: Rng;
   readonly running: RunningOperations;
   readonly store: Store;
-  readonly telemetry: Telemetry;
 }
 
 /**

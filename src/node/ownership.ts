@@ -8,8 +8,7 @@ import { FEATURES } from "../core/releases/features.ts";
 import type { NodeId } from "../core/ids.ts";
 import type { HeartbeatResponse } from "../core/messages/heartbeat.ts";
 import type { DrainProgress } from "../core/plans/drain.ts";
-import type { Clock } from "../ports/clock.ts";
-import type { Telemetry } from "../ports/telemetry.ts";
+import type { ClusterModules } from "../ports/base-modules.ts";
 import type { ConfigManager } from "./cluster-config/config-manager.ts";
 import { LogKeeper } from "./changes/log-keeper.ts";
 import { TombstoneGc, type TombstoneGcOptions } from "./tombstone-gc/tombstone-gc.ts";
@@ -27,15 +26,12 @@ import { HandoffCleanup } from "./transfer/handoff-cleanup.ts";
 
 export type OwnershipOptions = CopierOptions & TombstoneGcOptions & ResyncStateOptions;
 
-interface OwnershipModules {
-  readonly clock: Clock;
-  readonly clusterConfig: () => ClusterConfig;
+interface OwnershipModules extends ClusterModules {
   readonly configManager: ConfigManager;
   readonly coordinators: Coordinators;
   readonly membership: Membership;
   readonly running: RunningOperations;
   readonly store: Store;
-  readonly telemetry: Telemetry;
 }
 
 interface OwnershipParts {

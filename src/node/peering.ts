@@ -1,9 +1,7 @@
-import type { ClusterConfig } from "../core/layout/cluster-config.ts";
-import type { Clock } from "../ports/clock.ts";
+import type { ClusterModules } from "../ports/base-modules.ts";
 import type { Sequencer } from "../ports/sequencer.ts";
 import type { PeerHandler } from "../ports/peer-handler.ts";
 import type { Rng } from "../ports/rng.ts";
-import type { Telemetry } from "../ports/telemetry.ts";
 import type { Transport } from "../ports/transport.ts";
 import type { Ballots } from "./cluster-config/ballots.ts";
 import type { ConfigChanges } from "./cluster-config/config-changes.ts";
@@ -33,13 +31,11 @@ export interface PeeringOptions extends IdleModeOptions {
   readonly clockOffsetMaxMs: number;
 }
 
-interface PeeringModules {
+interface PeeringModules extends ClusterModules {
   readonly ballots: Ballots;
   /** Changes of the cluster configuration, not the change feed. */
   readonly changes: ConfigChanges;
-  readonly clock: Clock;
   readonly coordinators: Coordinators;
-  readonly clusterConfig: () => ClusterConfig;
   readonly configManager: ConfigManager;
   readonly ownership: Ownership;
   readonly handshakes: Handshakes;
@@ -54,7 +50,6 @@ interface PeeringModules {
   readonly usage: Pick<UsageReports, "respond">;
   readonly rng: Rng;
   readonly store: Store;
-  readonly telemetry: Telemetry;
   readonly transport: Transport;
   readonly maintenance: Maintenance;
 }

@@ -1,7 +1,6 @@
 import { KvError, type Outcome } from "../../core/errors.ts";
 import type { ByteBudget } from "../../core/limits/byte-budget.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { BaseModules } from "../../ports/base-modules.ts";
 import { OVERLOAD_RETRY_AFTER_MS } from "./concurrency-limit.ts";
 import { TenantShares, type Tenant } from "../../core/limits/tenant-shares.ts";
 
@@ -15,11 +14,6 @@ interface AdmissionQueueOptions {
   readonly what: string;
   /** The longest wait in the queue, even for a client that sets no timeout. */
   readonly requestTimeoutMaxMs: number;
-}
-
-export interface AdmissionQueueModules {
-  readonly clock: Clock;
-  readonly telemetry: Telemetry;
 }
 
 /** A request for a part of the budget. */
@@ -42,12 +36,12 @@ export interface Claim {
  */
 export class AdmissionQueue {
   readonly #options: AdmissionQueueOptions;
-  readonly #modules: AdmissionQueueModules;
+  readonly #modules: BaseModules;
   readonly #budget: ByteBudget;
   /** Counts each user's queued requests, so that one user cannot keep others out. `#budget` has the queue itself. */
   readonly #waiting = new TenantShares();
 
-  constructor(options: AdmissionQueueOptions, budget: ByteBudget, modules: AdmissionQueueModules) {
+  constructor(options: AdmissionQueueOptions, budget: ByteBudget, modules: BaseModules) {
     this.#options = options;
     this.#budget = budget;
     this.#modules = modules;

@@ -4,9 +4,9 @@ import type { BucketName } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { inDoubt } from "../../core/in-doubt.ts";
 import type { RecordKey } from "../../core/record-key.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
+import type { ClusterModules } from "../../ports/base-modules.ts";
+import type { Instant } from "../../ports/clock.ts";
 import type { Traced } from "../../ports/operations.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import { Deadline } from "../rounds/deadline.ts";
 import { OperationLog, type OperationLogOptions } from "./operation-log.ts";
 import { OVERLOAD_RETRY_AFTER_MS } from "./concurrency-limit.ts";
@@ -21,11 +21,8 @@ export interface AdmissionOptions extends OperationLogOptions {
   readonly operationsMax: number;
 }
 
-export interface AdmissionModules {
-  readonly clock: Clock;
-  readonly clusterConfig: () => ClusterConfig;
+export interface AdmissionModules extends ClusterModules {
   readonly running: RunningOperations;
-  readonly telemetry: Telemetry;
   /** @throws KvError `clock-unsafe` if clock skew is too large to coordinate requests */
   readonly checkClock: () => void;
   /**

@@ -2,7 +2,6 @@ import { latin1Text } from "../../core/encoding/bytes.ts";
 import { hasCode, KvError } from "../../core/errors.ts";
 import type { BucketName } from "../../core/ids.ts";
 import { inDoubt } from "../../core/in-doubt.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { isFinal } from "../../core/layout/finalisation.ts";
 import { isWritable } from "../../core/mirror/mirror.ts";
 import { FEATURES } from "../../core/releases/features.ts";
@@ -13,7 +12,8 @@ import {
   reserveWriteOf,
   type RequestedWrite,
 } from "../../core/usage/reserve-writes.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
+import type { ClusterModules } from "../../ports/base-modules.ts";
+import type { Instant } from "../../ports/clock.ts";
 import type {
   BatchItem,
   BatchRequest,
@@ -22,7 +22,6 @@ import type {
   WriteRequest,
   ReadResult,
 } from "../../ports/operations.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Admission } from "./admission.ts";
 import { BucketQuota } from "./bucket-quota.ts";
 import { ConcurrencyLimit, OVERLOAD_RETRY_AFTER_MS } from "./concurrency-limit.ts";
@@ -37,13 +36,10 @@ const READS_MAX = 8;
 /** The longest text of a counter: a sign and the 16 digits of a safe integer. */
 const COUNTER_BYTES = 17;
 
-export interface QuotasModules {
+export interface QuotasModules extends ClusterModules {
   readonly admission: Pick<Admission, "deadlineOf">;
-  readonly clock: Clock;
-  readonly clusterConfig: () => ClusterConfig;
   /** Queries the members for a bucket's size. Never rejects. */
   readonly measureBucket: (bucket: BucketName, part: QuotaPart) => Promise<BucketSize>;
-  readonly telemetry: Telemetry;
 }
 
 type Modules = QuotasModules & Pick<Operations, "read">;

@@ -1,6 +1,7 @@
 import { VALUE_BYTES_MAX } from "../../core/buckets/bucket.ts";
 import { ByteBudget } from "../../core/limits/byte-budget.ts";
-import { AdmissionQueue, type AdmissionQueueModules, type Claim } from "./admission-queue.ts";
+import type { BaseModules } from "../../ports/base-modules.ts";
+import { AdmissionQueue, type Claim } from "./admission-queue.ts";
 
 const MiB = 1024 * 1024;
 /** Limit on the value bytes in one batch response. Reads in flight when it is reached may exceed it. */
@@ -19,7 +20,7 @@ export class ResponseBudget {
   readonly #queue: AdmissionQueue;
   #expectedBytes = VALUE_BYTES_MAX;
 
-  constructor(options: { readonly requestTimeoutMaxMs: number }, modules: AdmissionQueueModules) {
+  constructor(options: { readonly requestTimeoutMaxMs: number }, modules: BaseModules) {
     // `bound` is the public label under which the metrics count refusals. Here it stands for `BUDGET_BYTES`.
     const about = { bound: "batchAnswersBytesMax", what: "batches with large answers" };
     this.#queue = new AdmissionQueue(

@@ -1,6 +1,7 @@
 import { ByteBudget } from "../../core/limits/byte-budget.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
-import { AdmissionQueue, type AdmissionQueueModules, type Claim } from "./admission-queue.ts";
+import type { BaseModules } from "../../ports/base-modules.ts";
+import { AdmissionQueue, type Claim } from "./admission-queue.ts";
 
 const MiB = 1024 * 1024;
 /** Writes up to this size bypass the budget; only `operationsMax` limits them. */
@@ -41,7 +42,7 @@ export class WriteBudget {
   /** When the budget was last halved. Slow writes that started earlier do not halve it again. */
   #shrunkAt: Instant = Number.NEGATIVE_INFINITY;
 
-  constructor(options: WriteBudgetOptions, modules: AdmissionQueueModules) {
+  constructor(options: WriteBudgetOptions, modules: BaseModules) {
     this.#options = options;
     this.#clock = modules.clock;
     // `bound` is the limit's label in metrics, and `what` appears in error messages.

@@ -1,8 +1,8 @@
 import type { NodeId } from "../../core/ids.ts";
 import type { ReplicaResponse } from "../../core/response.ts";
-import type { Clock, Instant, Timer } from "../../ports/clock.ts";
+import type { BaseModules } from "../../ports/base-modules.ts";
+import type { Instant, Timer } from "../../ports/clock.ts";
 import type { Replicas } from "../../ports/replicas.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import { spanNameOf, type Span } from "../../ports/tracing.ts";
 import { TIMER_GRAIN_MS, type Deadline, type Phase } from "./deadline.ts";
 import type { Hedging } from "./hedging.ts";
@@ -34,11 +34,9 @@ export function labelOf(name: RoundName): string {
   return name === "forward" ? "mint" : name;
 }
 
-export interface MonitorModules {
-  readonly clock: Clock;
+export interface MonitorModules extends BaseModules {
   readonly hedging: Hedging;
   readonly replicas: Replicas;
-  readonly telemetry: Telemetry;
 }
 
 /**

@@ -1,15 +1,14 @@
 import { latin1Text } from "../../core/encoding/bytes.ts";
 import { NO_TIMESTAMP } from "../../core/hlc.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { TurnRequest } from "../../core/messages/turn.ts";
 import { bucketOfRecordKey, partitionOfRecordKey, type RecordKey } from "../../core/record-key.ts";
 import type { OnResponse } from "../../core/response.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { expiresInMs } from "../../core/version/strong/lease.ts";
 import type { Version } from "../../core/version/version.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
+import type { ClusterModules } from "../../ports/base-modules.ts";
+import type { Instant } from "../../ports/clock.ts";
 import type { Replicas } from "../../ports/replicas.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import { WaitQueue, type KeyState } from "./wait-queue.ts";
 
 /** Limit on the waiters in all queues of one node, and on the waiting writes that one node coordinates. */
@@ -20,11 +19,8 @@ const EXPIRY_TIMER_MS_MAX = 3_600_000;
 /** This node does not own the key or cannot read its record. The coordinators then try another replica. */
 const CANNOT_PROPOSE = { kind: "refused", reason: "not-minted" } as const;
 
-export interface WaitQueuesModules {
-  readonly clock: Clock;
-  readonly clusterConfig: () => ClusterConfig;
+export interface WaitQueuesModules extends ClusterModules {
   readonly replicas: Pick<Replicas, "of" | "self">;
-  readonly telemetry: Telemetry;
   /** The longest that the version's lease (its TTL) can still last, by a monotonic clock; undefined if unknown. */
   readonly leaseLeftMs: (key: RecordKey, version: Version) => number | undefined;
 }

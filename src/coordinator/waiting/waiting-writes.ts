@@ -2,15 +2,14 @@ import { WAITING_VALUE_BYTES_MAX } from "../../core/buckets/bucket.ts";
 import { KvError } from "../../core/errors.ts";
 import type { NodeId, WriteId } from "../../core/ids.ts";
 import { inDoubt } from "../../core/in-doubt.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { TurnRequest } from "../../core/messages/turn.ts";
 import type { UnknownReason, Refusal } from "../../core/response.ts";
 import { isStillHeld } from "../../core/version/strong/condition.ts";
-import { awakeNow, sleep, type Clock, type Instant } from "../../ports/clock.ts";
+import type { ClusterModules } from "../../ports/base-modules.ts";
+import { awakeNow, sleep, type Instant } from "../../ports/clock.ts";
 import type { WriteRequest, WriteResult } from "../../ports/operations.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 import type { Sequencers } from "../../ports/sequencer.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Admission } from "../admission/admission.ts";
 import { ConcurrencyLimit, OVERLOAD_RETRY_AFTER_MS } from "../admission/concurrency-limit.ts";
 import { proposingOrder } from "../rounds/round.ts";
@@ -27,14 +26,11 @@ const CLOCK_RATE_MIN = 0.9;
 /** The part of the timeout that is reserved for the last attempt to write. */
 const LAST_WRITE_MS = 500;
 
-interface WaitingWritesModules {
+interface WaitingWritesModules extends ClusterModules {
   readonly admission: Pick<Admission, "timeoutMs">;
-  readonly clock: Clock;
-  readonly clusterConfig: () => ClusterConfig;
   readonly generateWriteId: () => WriteId;
   readonly replicas: Replicas;
   readonly sequencers: Sequencers;
-  readonly telemetry: Telemetry;
   /** An ordinary write, with the configuration and the admission control of that moment. */
   readonly write: (request: WriteRequest) => Promise<WriteResult>;
 }

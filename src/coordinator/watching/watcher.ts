@@ -1,9 +1,7 @@
 import { latin1Text } from "../../core/encoding/bytes.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { recordKey, type RecordKey } from "../../core/record-key.ts";
-import type { Clock } from "../../ports/clock.ts";
+import type { ClusterModules } from "../../ports/base-modules.ts";
 import type { Operations, ReadRequest, ReadResult } from "../../ports/operations.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Admission } from "../admission/admission.ts";
 import { ConcurrencyLimit } from "../admission/concurrency-limit.ts";
 import type { Watches } from "./watches.ts";
@@ -23,12 +21,9 @@ const LAST_READ_MS = 250;
 /** Limit on concurrent watches on this node. Each causes a read of its key once a second. */
 const WATCHES_MAX = 10_000;
 
-interface WatcherModules {
+interface WatcherModules extends ClusterModules {
   readonly admission: Pick<Admission, "timeoutMs">;
-  readonly clock: Clock;
-  readonly clusterConfig: () => ClusterConfig;
   readonly operations: Pick<Operations, "read">;
-  readonly telemetry: Telemetry;
   readonly watches: Watches;
 }
 

@@ -13,8 +13,7 @@ import {
   type RecordKey,
 } from "../../core/record-key.ts";
 import { reasonText, type ReplicaResponse } from "../../core/response.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { ClusterModules } from "../../ports/base-modules.ts";
 import type { ClientLoad } from "../background/client-load.ts";
 import { Pacer } from "../background/pacer.ts";
 import { Worker } from "../background/worker.ts";
@@ -35,10 +34,8 @@ export interface PurgeState {
   readonly activity: string;
 }
 
-interface BucketPurgerModules {
+interface BucketPurgerModules extends ClusterModules {
   readonly clientLoad: Pick<ClientLoad, "checkBusy">;
-  readonly clock: Clock;
-  readonly clusterConfig: () => ClusterConfig;
   /**
    * False while `clusterConfig` is not yet confirmed as the cluster's. An outdated one may list a name as removed that
    * a new bucket has since reused, so nothing is purged until then.
@@ -50,7 +47,6 @@ interface BucketPurgerModules {
   readonly isSalvaged: (name: BucketName) => boolean;
   readonly running: Pick<RunningOperations, "drainedRemovals">;
   readonly store: Pick<Store, "commits" | "storage">;
-  readonly telemetry: Telemetry;
 }
 
 /**

@@ -1,7 +1,7 @@
 import { messageOf } from "../../core/errors.ts";
 import type { NamesChange } from "../../core/layout/bucket-change.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { BaseModules } from "../../ports/base-modules.ts";
+import type { Instant } from "../../ports/clock.ts";
 import { Worker } from "../background/worker.ts";
 import type { ConfigChanges } from "./config-changes.ts";
 import type { ConfigManager } from "./config-manager.ts";
@@ -12,11 +12,9 @@ const CHANGE_MS_MAX = 10_000;
 /** A no-op change. Proposing any change first completes the previous one. */
 const NO_CHANGE: NamesChange = { kind: "release-names", upTo: 0 };
 
-interface ChangeRecoveryModules {
+interface ChangeRecoveryModules extends BaseModules {
   readonly changes: Pick<ConfigChanges, "enqueue">;
-  readonly clock: Clock;
   readonly configManager: Pick<ConfigManager, "current" | "isMissingNewest">;
-  readonly telemetry: Telemetry;
 }
 
 /**

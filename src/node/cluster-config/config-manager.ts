@@ -2,8 +2,8 @@ import { KvError, type Outcome } from "../../core/errors.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { keepsFinalisation } from "../../core/layout/finalisation.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { BaseModules } from "../../ports/base-modules.ts";
+import type { Instant } from "../../ports/clock.ts";
 import type { Membership } from "../membership/membership.ts";
 import type { CurrentConfig } from "../store/current-config.ts";
 import type { Store } from "../store/store.ts";
@@ -16,12 +16,10 @@ const RETRY_AFTER_MS = 1_000;
 const PEER_LIST_OUTDATED =
   "this node's --peers lists none of the current members; restart it with the current members in --peers";
 
-interface ConfigManagerModules {
+interface ConfigManagerModules extends BaseModules {
   readonly self: NodeId;
   /** Whether the configuration still includes this node. */
   readonly includesSelf: (clusterConfig: ClusterConfig) => boolean;
-  readonly clock: Clock;
-  readonly telemetry: Telemetry;
   readonly client: Pick<ConfigClient, "send">;
   readonly current: CurrentConfig;
   readonly membership: Pick<Membership, "onConfig" | "nodeInfoOf" | "isRemoved">;

@@ -7,10 +7,9 @@ import {
   finalisationBlocker,
   type MemberReleaseInfo,
 } from "../../core/layout/member-releases.ts";
-import type { Clock } from "../../ports/clock.ts";
+import type { BaseModules } from "../../ports/base-modules.ts";
 import type { UpgradeView } from "../../ports/node-view.ts";
 import type { Rng } from "../../ports/rng.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import type { ConfigChanges } from "./config-changes.ts";
 import type { ConfigManager } from "./config-manager.ts";
 import { Worker } from "../background/worker.ts";
@@ -23,15 +22,13 @@ export interface FinaliserOptions {
   readonly finaliseAfterMs: number;
 }
 
-interface FinaliserModules {
+interface FinaliserModules extends BaseModules {
   readonly changes: Pick<ConfigChanges, "change" | "drivesAutomaticChanges">;
-  readonly clock: Clock;
   readonly configManager: Pick<ConfigManager, "current" | "isBehind">;
   /** Whether this node's clock agrees with the other members' clocks. */
   readonly isClockSafe: () => boolean;
   readonly releases: () => readonly MemberReleaseInfo[];
   readonly rng: Rng;
-  readonly telemetry: Telemetry;
 }
 
 /**

@@ -2,8 +2,7 @@ import { addressText } from "../../core/address.ts";
 import { messageOf } from "../../core/errors.ts";
 import type { NodeId } from "../../core/ids.ts";
 import { nextToRetire, remainsMember, type VoterChange } from "../../core/layout/voters.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { BaseModules } from "../../ports/base-modules.ts";
 import type { Membership } from "../membership/membership.ts";
 import { Worker } from "../background/worker.ts";
 import type { Store } from "../store/store.ts";
@@ -14,16 +13,14 @@ import type { ConfigManager } from "./config-manager.ts";
 const CHANGE_MS_MAX = 20_000;
 const RETRY_MS = 1_000;
 
-interface VoterEnrolmentModules {
+interface VoterEnrolmentModules extends BaseModules {
   readonly self: NodeId;
   readonly changes: Pick<ConfigChanges, "enqueue" | "drivesAutomaticChanges">;
-  readonly clock: Clock;
   readonly configManager: Pick<ConfigManager, "current" | "isBehind">;
   readonly membership: Pick<Membership, "addressOf" | "nodeInfoOf">;
   /** Whether the member is responding, or is this node. */
   readonly isUp: (member: NodeId) => boolean;
   readonly store: Pick<Store, "directory" | "put">;
-  readonly telemetry: Telemetry;
 }
 
 /**

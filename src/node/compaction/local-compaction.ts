@@ -7,8 +7,8 @@ import type {
 import { messageOf } from "../../core/errors.ts";
 import { msOfTimestamp } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { BaseModules } from "../../ports/base-modules.ts";
+import type { Instant } from "../../ports/clock.ts";
 import { Worker } from "../background/worker.ts";
 import type { Scrub } from "../repair/scrub.ts";
 import type { Store } from "../store/store.ts";
@@ -35,13 +35,11 @@ export const SPANNING_WRITES = [0x00, 0xff].map((byte) => ({
   value: undefined,
 }));
 
-interface LocalCompactionModules {
+interface LocalCompactionModules extends BaseModules {
   readonly self: NodeId;
-  readonly clock: Clock;
   readonly scrub: Pick<Scrub, "isUrgent" | "passes" | "requestPass">;
   readonly store: Pick<Store, "put" | "space" | "storage">;
   readonly sweeper: Pick<Sweeper, "sweepNow">;
-  readonly telemetry: Telemetry;
   readonly tombstoneGc: TombstoneGc;
 }
 

@@ -3,9 +3,8 @@ import { utf8 } from "../../core/encoding/bytes.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { Report } from "../../core/messages/report.ts";
 import type { ReplicaResponse } from "../../core/response.ts";
-import type { Clock } from "../../ports/clock.ts";
+import type { BaseModules } from "../../ports/base-modules.ts";
 import type { ConvergenceView } from "../../ports/convergence.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import type { TreeExchange } from "../repair/tree-exchange.ts";
 
 const NOT_VERIFIED = {
@@ -14,12 +13,10 @@ const NOT_VERIFIED = {
   incomplete: "comparison incomplete",
 } as const;
 
-interface LocalConvergenceModules {
+interface LocalConvergenceModules extends BaseModules {
   readonly self: NodeId;
-  readonly clock: Clock;
   /** A reason to be behind that tree exchanges do not show, such as a resync or corrupt records; undefined if none. */
   readonly knownGap: () => string | undefined;
-  readonly telemetry: Telemetry;
   readonly treeExchange: Pick<TreeExchange, "runNow" | "view">;
 }
 

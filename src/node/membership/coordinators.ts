@@ -1,13 +1,12 @@
 import { isWorkerId } from "../../core/config/workers.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { isFinal } from "../../core/layout/finalisation.ts";
 import type { CoordinatorHeartbeatMessage } from "../../core/messages/coordinator-heartbeat.ts";
 import type { DrainReport } from "../../core/messages/heartbeat.ts";
 import { FEATURES } from "../../core/releases/features.ts";
-import { awakeNow, type Clock, type Instant, type Timer } from "../../ports/clock.ts";
+import type { ClusterModules } from "../../ports/base-modules.ts";
+import { awakeNow, type Instant, type Timer } from "../../ports/clock.ts";
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import { decodeMeta, encodeMeta, metaKey } from "../store/meta.ts";
 import { LEASE_EXPIRY_MS } from "./config-lease.ts";
 
@@ -56,12 +55,9 @@ interface CoordinatorsOptions {
   readonly requestTimeoutMaxMs: number;
 }
 
-interface CoordinatorsModules {
-  readonly clock: Clock;
-  readonly clusterConfig: () => ClusterConfig;
+interface CoordinatorsModules extends ClusterModules {
   /** Writes metadata with fsync. */
   readonly put: (write: StorageWrite) => Promise<void>;
-  readonly telemetry: Telemetry;
 }
 
 /**

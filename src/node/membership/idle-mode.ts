@@ -1,18 +1,16 @@
 import type { NodeId } from "../../core/ids.ts";
 import { IdleTracker, type IdleTrackerOptions } from "../../core/membership/idle-tracker.ts";
 import type { HeartbeatResponse } from "../../core/messages/heartbeat.ts";
-import type { Clock, Timer } from "../../ports/clock.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { BaseModules } from "../../ports/base-modules.ts";
+import type { Timer } from "../../ports/clock.ts";
 import type { Membership } from "./membership.ts";
 
 export interface IdleModeOptions extends IdleTrackerOptions {
   readonly id: NodeId;
 }
 
-interface IdleModeModules {
-  readonly clock: Clock;
+interface IdleModeModules extends BaseModules {
   readonly membership: Membership;
-  readonly telemetry: Telemetry;
   /** This node's current heartbeat response. */
   readonly ownState: () => HeartbeatResponse;
   /** Called when idle mode ends. */

@@ -6,10 +6,9 @@ import {
   type FailureDetectorOptions,
 } from "../../core/membership/failure-detector.ts";
 import type { DirectoryState, HeartbeatResponse } from "../../core/messages/heartbeat.ts";
+import type { ClusterModules } from "../../ports/base-modules.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 
 /** The weight of the newest round trip in the smoothed one. */
 const ROUND_TRIP_WEIGHT = 0.25;
@@ -32,13 +31,10 @@ export interface DualClockTime {
 }
 
 /** What `Membership` shares with all of its parts. */
-export interface PeerTableModules {
+export interface PeerTableModules extends ClusterModules {
   readonly self: NodeId;
-  readonly clock: Clock;
-  readonly clusterConfig: () => ClusterConfig;
   /** One entry for each peer, and none for this node. Only `PeerConnections` adds and deletes entries. */
   readonly members: Map<NodeId, KnownMember>;
-  readonly telemetry: Telemetry;
 }
 
 /**

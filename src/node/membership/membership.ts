@@ -1,15 +1,13 @@
 import type { Address } from "../../core/address.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { Voter } from "../../core/layout/voters.ts";
 import type { Liveness } from "../../core/membership/liveness.ts";
 import { isSameStatus, type HeartbeatResponse } from "../../core/messages/heartbeat.ts";
 import { VERSION } from "../../core/releases/build.ts";
 import type { NodeInfo } from "../../core/releases/features.ts";
-import type { Clock } from "../../ports/clock.ts";
+import type { ClusterModules } from "../../ports/base-modules.ts";
 import type { MemberView } from "../../ports/node-view.ts";
 import type { Purpose } from "../../ports/replicas.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Transport } from "../../ports/transport.ts";
 import { ConfigLease } from "./config-lease.ts";
 import { ClockGuard } from "./clock-guard.ts";
@@ -30,10 +28,7 @@ export interface MembershipOptions extends LivenessMonitorOptions, PeerConnectio
   readonly ownMember?: NodeId | undefined;
 }
 
-interface MembershipModules {
-  readonly clock: Clock;
-  readonly telemetry: Telemetry;
-  readonly clusterConfig: () => ClusterConfig;
+interface MembershipModules extends ClusterModules {
   /** The identity with which this node votes on the cluster configuration. */
   readonly voter: () => Voter;
   readonly transport: Transport;

@@ -1,7 +1,6 @@
 import { EMPTY_BYTES } from "../../core/encoding/bytes.ts";
 import type { HlcTimestamp } from "../../core/hlc.ts";
 import type { BucketName, NodeId } from "../../core/ids.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { parseJson } from "../../core/messages/error.ts";
 import type { Report } from "../../core/messages/report.ts";
 import { newestCheckpoint, type Checkpoint } from "../../core/mirror/checkpoint.ts";
@@ -14,8 +13,8 @@ import {
   type RecordKey,
 } from "../../core/record-key.ts";
 import type { ReplicaResponse } from "../../core/response.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { ClusterModules } from "../../ports/base-modules.ts";
+import type { Instant } from "../../ports/clock.ts";
 import { decodeMeta, encodeMeta, metaKey } from "../store/meta.ts";
 import type { Store } from "../store/store.ts";
 import { isPurging, type Mirror } from "../../core/mirror/mirror.ts";
@@ -87,9 +86,7 @@ export interface MemberState {
   readonly isEmpty?: boolean | undefined;
 }
 
-interface MirrorMemberModules {
-  readonly clock: Clock;
-  readonly clusterConfig: () => ClusterConfig;
+interface MirrorMemberModules extends ClusterModules {
   readonly fence: () => HlcTimestamp;
   readonly timestamp: () => HlcTimestamp;
   /** This member is not resyncing, no rebalance is in progress, and all other members respond promptly. */
@@ -100,7 +97,6 @@ interface MirrorMemberModules {
   readonly drainIntents: (bucket: BucketName) => Promise<boolean>;
   readonly retainedBytes: (bucket: BucketName) => number;
   readonly store: Pick<Store, "commits" | "put" | "renewActor" | "storage">;
-  readonly telemetry: Telemetry;
 }
 
 interface BucketState {

@@ -1,7 +1,6 @@
 import type { ReplicaResponse, Refusal, OnResponse } from "../../core/response.ts";
 import { DecodeError, NewerFormatError, type ByteWriter } from "../../core/encoding/codec.ts";
 import { isKnownTo, type NodeInfo } from "../../core/releases/features.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { areCompatible, areOverOneEpochApart } from "../../core/layout/layout.ts";
 import { LogRateLimiter } from "../../core/limits/log-rate-limiter.ts";
 import { encodeFailure } from "../../core/messages/response.ts";
@@ -12,8 +11,8 @@ import {
   type RequestKind,
   type ResponseTo,
 } from "../../core/messages/request.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { ClusterModules } from "../../ports/base-modules.ts";
+import type { Instant } from "../../ports/clock.ts";
 import { spanNameOf, type Span } from "../../ports/tracing.ts";
 import { isFencedByRemoval } from "./removal-fence.ts";
 import type { Envelope } from "../../core/messages/envelope.ts";
@@ -33,16 +32,13 @@ export type RequestHandlers = {
   readonly [K in RequestKind]: (request: PeerRequest<K>, call: Call<ResponseTo<K>>) => void;
 };
 
-interface PeerServerModules {
-  readonly clock: Clock;
-  readonly clusterConfig: () => ClusterConfig;
+interface PeerServerModules extends ClusterModules {
   readonly handlers: RequestHandlers;
   /**
    * Whether a majority of the members has reported the latest state that it has seen of this node's data directory.
    * Only by comparing with those can this node tell that the directory was wiped, or replaced with an old copy.
    */
   readonly isDirectoryVerified: () => boolean;
-  readonly telemetry: Telemetry;
 }
 
 type SendResponse = (encode: (writer: ByteWriter) => void) => void;

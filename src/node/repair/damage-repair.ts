@@ -1,10 +1,9 @@
 import type { RunningOperations } from "../../coordinator/admission/running-operations.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import type { ActorId } from "../../core/ids.ts";
 import { bucketOfRecordKey, type RecordKey } from "../../core/record-key.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
+import type { ClusterModules } from "../../ports/base-modules.ts";
+import type { Instant } from "../../ports/clock.ts";
 import type { Replicas } from "../../ports/replicas.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import { Worker } from "../background/worker.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
 import type { Quarantine } from "../store/quarantine.ts";
@@ -19,18 +18,15 @@ const RETRY_MS_MAX = 60_000;
 const UNDELAYED_RENEWALS = 8;
 const RENEWAL_EVERY_MS = 1_200_000;
 
-interface DamageRepairModules {
+interface DamageRepairModules extends ClusterModules {
   /** This node's identity in the version vectors of `siblings` buckets. */
   readonly actor: () => ActorId;
-  readonly clock: Clock;
   readonly commits: CommitQueue;
-  readonly clusterConfig: () => ClusterConfig;
   readonly quarantine: Quarantine;
   /** Switches this node to a new actor. */
   readonly renewActor: () => Promise<void>;
   readonly replicas: Replicas;
   readonly running: RunningOperations;
-  readonly telemetry: Telemetry;
 }
 
 interface Task {

@@ -1,9 +1,8 @@
 import { KvError } from "../../core/errors.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { bucketOfRecordKey, partitionOfRecordKey, type RecordKey } from "../../core/record-key.ts";
+import type { ClusterModules } from "../../ports/base-modules.ts";
 import type { Replicas } from "../../ports/replicas.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import type { Clock } from "../../ports/clock.ts";
 
 const AT_ONCE_MAX = 16;
 /**
@@ -12,9 +11,7 @@ const AT_ONCE_MAX = 16;
 const BYTES_AT_ONCE_MAX = 4 * 1024 * 1024;
 
 /** The dependencies of the background tasks that repair keys by reading them. */
-export interface RepairModules {
-  readonly clock: Clock;
-  readonly clusterConfig: () => ClusterConfig;
+export interface RepairModules extends ClusterModules {
   /**
    * Reads the key from this many replicas, which triggers read repair.
    * @returns the size of its record in bytes
@@ -22,7 +19,6 @@ export interface RepairModules {
    */
   readonly repair: (key: RecordKey, replicas: number) => Promise<number>;
   readonly replicas: Replicas;
-  readonly telemetry: Telemetry;
 }
 
 interface RepairJob {

@@ -3,9 +3,9 @@ import type { BucketName } from "../../core/ids.ts";
 import { slotOf, type MerkleTree } from "../../core/merkle/merkle-tree.ts";
 import { indexKey, indexRange } from "../../core/merkle/segment-index.ts";
 import type { RecordKey } from "../../core/record-key.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
+import type { BaseModules } from "../../ports/base-modules.ts";
+import type { Instant } from "../../ports/clock.ts";
 import type { ScanRange, StorageWrite } from "../../ports/storage.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import type { ClientLoad } from "../background/client-load.ts";
 import { Pacer } from "../background/pacer.ts";
 import { CHECKPOINT_EVERY_MS } from "../resumable-scan.ts";
@@ -23,15 +23,13 @@ const BACKOFF_MS_MAX = 300_000;
 /** A partition's backoff returns to `RETRY_MS` if no rebuild is needed for this long after its delay has passed. */
 const BACKOFF_RESET_MS = 60_000;
 
-interface TreeBuilderModules {
+interface TreeBuilderModules extends BaseModules {
   readonly clientLoad: Pick<ClientLoad, "checkBusy">;
-  readonly clock: Clock;
   /** Whether partitions are being copied to this node. Maintaining their index meanwhile would slow the copy down. */
   readonly isCopying: () => boolean;
   /** Called when partitions that were stale can be compared again. */
   readonly onRebuilt: () => void;
   readonly store: Pick<Store, "commits" | "space" | "storage" | "trees">;
-  readonly telemetry: Telemetry;
 }
 
 /**

@@ -1,7 +1,6 @@
 import { MerkleTree } from "../../core/merkle/merkle-tree.ts";
 import { PARTITION_COUNT } from "../../core/partition.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { BaseModules } from "../../ports/base-modules.ts";
 import { Pacer } from "../background/pacer.ts";
 import { ResumableScan } from "../resumable-scan.ts";
 import { Worker } from "../background/worker.ts";
@@ -13,10 +12,8 @@ import type { AntiEntropyOptions } from "./scrub.ts";
 
 const EVERY_MS_MIN = 3_600_000;
 
-interface TreeCheckModules {
-  readonly clock: Clock;
+interface TreeCheckModules extends BaseModules {
   readonly store: Pick<Store, "commits" | "storage" | "trees">;
-  readonly telemetry: Telemetry;
 }
 
 /**

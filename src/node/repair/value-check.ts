@@ -3,9 +3,8 @@ import { PARTITION_COUNT } from "../../core/partition.ts";
 import { parseRecordKey, recordKeyPrefix, type RecordKey } from "../../core/record-key.ts";
 import { VALUE_RANGE } from "../../core/value-key.ts";
 import { isMetadataEntry } from "../../core/version/metadata-record.ts";
-import type { Clock } from "../../ports/clock.ts";
+import type { BaseModules } from "../../ports/base-modules.ts";
 import type { MetadataStorage } from "../../ports/storage.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import { Pacer } from "../background/pacer.ts";
 import { ResumableScan } from "../resumable-scan.ts";
 import { Worker } from "../background/worker.ts";
@@ -22,12 +21,10 @@ const BYTES_PER_SECOND = 4 * 1024 * 1024;
 const VALUE_KEYS_PER_PAGE = 100;
 const METADATA_PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
 
-interface ValueCheckModules {
-  readonly clock: Clock;
+interface ValueCheckModules extends BaseModules {
   readonly commits: Pick<CommitQueue, "maintain" | "put">;
   readonly storage: Pick<MetadataStorage, "getMany" | "scanKeys" | "scanMetadata">;
   readonly stored: Pick<StoredRecords, "getMany" | "getMetadata">;
-  readonly telemetry: Telemetry;
 }
 
 /** `after` is a record key. */

@@ -5,18 +5,16 @@ import type {
   RememberedDirectory,
 } from "../../core/messages/heartbeat.ts";
 import { updatedHistory } from "../../core/resync/directory-history.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
+import type { BaseModules } from "../../ports/base-modules.ts";
+import type { Instant } from "../../ports/clock.ts";
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import { isDirectoryState } from "./directory-state.ts";
 import { metaKey, encodeMeta, decodeMeta } from "../store/meta.ts";
 
 /** How often a peer's advancing commit position is stored. A new directory id or start epoch is stored immediately. */
 const PERSIST_EVERY_MS = 5_000;
 
-interface PeerDirectoriesModules {
-  readonly clock: Clock;
-  readonly telemetry: Telemetry;
+interface PeerDirectoriesModules extends BaseModules {
   /** Writes metadata with fsync. */
   readonly put: (write: StorageWrite) => Promise<void>;
 }

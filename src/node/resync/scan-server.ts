@@ -17,9 +17,9 @@ import {
 } from "../../core/record-key.ts";
 import { decodeRecord, type DamagedRecord, type KvRecord } from "../../core/version/record.ts";
 import { decodeStored } from "../../core/version/unconfirmed.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
+import type { BaseModules } from "../../ports/base-modules.ts";
+import type { Instant } from "../../ports/clock.ts";
 import type { Storage, StoragePage } from "../../ports/storage.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import { NEWER } from "../store/stored-records.ts";
 import type { ClientLoad } from "../background/client-load.ts";
 
@@ -29,11 +29,9 @@ const SCAN_ENTRIES_MAX = 1_000;
 /** The concurrency limit for scans, across all peers. */
 const SCANS_MAX = 4;
 
-export interface ScanServerModules {
+export interface ScanServerModules extends BaseModules {
   readonly clientLoad: Pick<ClientLoad, "checkBusy">;
-  readonly clock: Clock;
   readonly storage: Storage;
-  readonly telemetry: Telemetry;
   readonly isInSync: (partition: number) => boolean;
   /** Called when a stored record is found to be corrupt. */
   readonly onDamaged: (key: RecordKey, reason: DamagedRecord["reason"]) => void;

@@ -6,7 +6,8 @@ import { compareBytes, concatBytes, latin1Text } from "../../core/encoding/bytes
 import type { RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { NO_CHARGE } from "../../core/usage/quota.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
+import type { BaseModules } from "../../ports/base-modules.ts";
+import type { Instant } from "../../ports/clock.ts";
 import type { ReplicaWrite } from "../../ports/peer-handler.ts";
 import {
   sizeOfBatch,
@@ -15,7 +16,6 @@ import {
   type Storage,
   type StorageWrite,
 } from "../../ports/storage.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Span } from "../../ports/tracing.ts";
 import { BatchBudget } from "./batch-budget.ts";
 import {
@@ -102,10 +102,9 @@ interface CommitPosition {
   advance(): void;
 }
 
-interface CommitQueueModules {
+interface CommitQueueModules extends BaseModules {
   readonly cache: RecordCache;
   readonly changeLog: Pick<ChangeLog, "stage" | "stored">;
-  readonly clock: Clock;
   readonly clusterConfig?: () => MirrorConfig;
   readonly watermark: GcWatermark;
   /** The ids of applied writes, by which retries are recognised. */
@@ -118,7 +117,6 @@ interface CommitQueueModules {
   readonly space: SpaceWatch;
   readonly storage: Storage;
   readonly stored: StoredRecords;
-  readonly telemetry: Telemetry;
   readonly trees: TreeStore;
   /** Keeps the commit position: the number of tracked batches, which is stored in each of them. */
   readonly commitPosition: CommitPosition;

@@ -1,7 +1,7 @@
 import { LogRateLimiter } from "../../core/limits/log-rate-limiter.ts";
 import { traceFields } from "../../core/trace-context.ts";
+import type { BaseModules } from "../../ports/base-modules.ts";
 import type { Clock, Instant } from "../../ports/clock.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import type { QueuedWrite } from "./commit-requests.ts";
 
 /** A shorter merge read nothing from disk, and is not worth a span. */
@@ -15,18 +15,13 @@ interface CommitPhases {
   readonly sync: boolean;
 }
 
-interface CommitReporterModules {
-  readonly clock: Clock;
-  readonly telemetry: Telemetry;
-}
-
 /** Reports the batches of the `CommitQueue` in metrics, in traces and, if they are slow, in the log. */
 export class CommitReporter {
   readonly #options: { readonly slowOperationMs: number };
-  readonly #modules: CommitReporterModules;
+  readonly #modules: BaseModules;
   readonly #slowLogBudget = new LogRateLimiter({ perSecond: 1, burst: 5 });
 
-  constructor(options: { readonly slowOperationMs: number }, modules: CommitReporterModules) {
+  constructor(options: { readonly slowOperationMs: number }, modules: BaseModules) {
     this.#options = options;
     this.#modules = modules;
   }

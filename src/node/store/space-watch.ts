@@ -4,9 +4,8 @@ import {
   type DiskShortfall,
   type WriteClass,
 } from "../../core/limits/free-space.ts";
-import type { Clock } from "../../ports/clock.ts";
+import type { BaseModules } from "../../ports/base-modules.ts";
 import { storageErrorKind, type Storage, type StorageSpace } from "../../ports/storage.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import { Worker } from "../background/worker.ts";
 
 export interface SpaceWatchOptions {
@@ -14,10 +13,8 @@ export interface SpaceWatchOptions {
   readonly diskPollMs: number;
 }
 
-interface SpaceWatchModules {
-  readonly clock: Clock;
+interface SpaceWatchModules extends BaseModules {
   readonly storage: Storage;
-  readonly telemetry: Telemetry;
   /** Reopens the storage and resets what depends on it. Retried if it fails for lack of space. */
   readonly recover: () => Promise<void>;
   readonly onStorageError: (error: unknown) => void;

@@ -5,10 +5,9 @@ import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { isFinal } from "../../core/layout/finalisation.ts";
 import { FIRST_EPOCH_NUMBER } from "../../core/layout/layout.ts";
 import { bucketOfRecordKey } from "../../core/record-key.ts";
-import type { Clock } from "../../ports/clock.ts";
+import type { BaseModules } from "../../ports/base-modules.ts";
 import type { Rng } from "../../ports/rng.ts";
 import type { Storage, StorageWrite } from "../../ports/storage.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import { ValueSeparatingStorage } from "./values/value-separation.ts";
 import { ChangeLog } from "./change-log.ts";
 import { CommitQueue, type CommitQueueOptions } from "./commit-queue.ts";
@@ -33,14 +32,12 @@ export interface StoreOptions extends CommitQueueOptions, SpaceWatchOptions {
   readonly acceptDataLoss: boolean;
 }
 
-export interface StoreModules {
-  readonly clock: Clock;
+export interface StoreModules extends BaseModules {
   readonly rng: Rng;
   /** The caller owns the storage, and closes it after the store. */
   readonly storage: Storage;
   /** The record size at which key-value separation starts. Simulations lower it, because their values are small. */
   readonly separatedBytesMin?: number | undefined;
-  readonly telemetry: Telemetry;
   /** Holds the initial cluster configuration. `open` replaces it with the one on disk. */
   readonly current: CurrentConfig;
   /** The metadata to write if this start creates the data directory. */

@@ -4,9 +4,8 @@ import { LogRateLimiter } from "../../core/limits/log-rate-limiter.ts";
 import { bucketOfRecordKey, keyHash, type RecordKey } from "../../core/record-key.ts";
 import type { KvRecord } from "../../core/version/record.ts";
 import { decodeMetadataRecord } from "../../core/version/metadata-record.ts";
-import type { Clock } from "../../ports/clock.ts";
+import type { BaseModules } from "../../ports/base-modules.ts";
 import { storageErrorKind, type MetadataStorage } from "../../ports/storage.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Quarantine } from "./quarantine.ts";
 import type { KnownRecord, FullRecord } from "./record-cache.ts";
 
@@ -47,11 +46,9 @@ type Found =
 
 type Read = (keys: readonly RecordKey[]) => Promise<readonly (Uint8Array | undefined)[]>;
 
-interface StoredRecordsModules {
-  readonly clock: Clock;
+interface StoredRecordsModules extends BaseModules {
   readonly storage: MetadataStorage;
   readonly quarantine: Quarantine;
-  readonly telemetry: Telemetry;
 }
 
 /**

@@ -15,9 +15,8 @@ import { hasNoValue, isCollectable } from "../../core/version/gc-eligibility.ts"
 import { decodeMetadataRecord, type MetadataRecord } from "../../core/version/metadata-record.ts";
 import { timestampOfBallot } from "../../core/version/strong/ballot.ts";
 import type { KvRecord } from "../../core/version/record.ts";
-import type { Clock } from "../../ports/clock.ts";
+import type { BaseModules } from "../../ports/base-modules.ts";
 import type { MetadataStorage } from "../../ports/storage.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import type { ClientLoad } from "../background/client-load.ts";
 import { Pacer } from "../background/pacer.ts";
 import { ResumableScan } from "../resumable-scan.ts";
@@ -32,9 +31,8 @@ import { assert } from "../../core/assert.ts";
 /** Pages are small because processing one blocks the event loop. */
 const PAGE = { entriesMax: 250, bytesMax: 256 * 1024 };
 
-interface SweeperModules {
+interface SweeperModules extends BaseModules {
   readonly clientLoad: Pick<ClientLoad, "checkBusy">;
-  readonly clock: Clock;
   readonly commits: Pick<CommitQueue, "maintain" | "put">;
   /** The cluster GC watermark (see `TombstoneGc`): tombstones up to this timestamp can be garbage-collected. */
   readonly clusterWatermarkNow: () => HlcTimestamp;
@@ -42,7 +40,6 @@ interface SweeperModules {
   /** The configuration may be outdated, or lacks buckets whose definitions were lost from a corrupt database. */
   readonly isBehind: () => boolean;
   readonly storage: Pick<MetadataStorage, "getMany" | "scanMetadata">;
-  readonly telemetry: Telemetry;
   readonly tombstoneGc: Pick<TombstoneGc, "watermarkFor">;
 }
 

@@ -3,9 +3,9 @@ import type { Mode } from "../../core/buckets/bucket.ts";
 import { msOfTimestamp, NO_TIMESTAMP, timestampOfMs, type HlcTimestamp } from "../../core/hlc.ts";
 import type { NodeId } from "../../core/ids.ts";
 import type { WatermarkState, HeartbeatResponse } from "../../core/messages/heartbeat.ts";
-import { awakeNow, type Clock } from "../../ports/clock.ts";
+import type { BaseModules } from "../../ports/base-modules.ts";
+import { awakeNow } from "../../ports/clock.ts";
 import type { StorageWrite } from "../../ports/storage.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
 import { Worker } from "../background/worker.ts";
 import type { CommitQueue } from "../store/commit-queue.ts";
 import type { GcWatermark } from "../store/gc-watermark.ts";
@@ -36,8 +36,7 @@ export interface TombstoneGcOptions {
   readonly heartbeatEveryMs: number;
 }
 
-interface TombstoneGcModules {
-  readonly clock: Clock;
+interface TombstoneGcModules extends BaseModules {
   readonly commits: Pick<CommitQueue, "flush">;
   /** The store of this node's write fence and local GC watermark. `raise` returns the write to pass to `put`. */
   readonly watermark: GcWatermark;
@@ -62,7 +61,6 @@ interface TombstoneGcModules {
   readonly confirmedDirectory: () => string | undefined;
   /** Writes metadata with fsync. */
   readonly put: (write: StorageWrite) => Promise<void>;
-  readonly telemetry: Telemetry;
 }
 
 interface ReceivedHeartbeat {

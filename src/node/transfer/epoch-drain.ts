@@ -1,6 +1,5 @@
 import type { RunningOperations } from "../../coordinator/admission/running-operations.ts";
 import type { NodeId } from "../../core/ids.ts";
-import type { ClusterConfig } from "../../core/layout/cluster-config.ts";
 import { FIRST_EPOCH_NUMBER } from "../../core/layout/layout.ts";
 import type { DrainReport } from "../../core/messages/heartbeat.ts";
 import {
@@ -9,8 +8,8 @@ import {
   type DrainState,
   type UndrainedNode,
 } from "../../core/plans/drain.ts";
-import { awakeNow, type Clock } from "../../ports/clock.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { ClusterModules } from "../../ports/base-modules.ts";
+import { awakeNow } from "../../ports/clock.ts";
 import type { Coordinators } from "../membership/coordinators.ts";
 
 interface EpochDrainOptions {
@@ -18,16 +17,13 @@ interface EpochDrainOptions {
   readonly requestTimeoutMaxMs: number;
 }
 
-interface EpochDrainModules {
+interface EpochDrainModules extends ClusterModules {
   /** Whether the current cluster configuration is in effect on all nodes. */
   readonly checkInEffect: () => boolean;
-  readonly clock: Clock;
-  readonly clusterConfig: () => ClusterConfig;
   readonly coordinators: Pick<Coordinators, "drainReports">;
   /** The peer's latest heartbeat response; undefined while the peer is unresponsive. */
   readonly responseOf: (peer: NodeId) => DrainState | undefined;
   readonly running: Pick<RunningOperations, "oldestEpoch">;
-  readonly telemetry: Telemetry;
 }
 
 /**

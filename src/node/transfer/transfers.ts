@@ -4,8 +4,8 @@ import type { AdvanceChange } from "../../core/layout/member-change.ts";
 import { nextToRetire, remainsMember, type RetireChange } from "../../core/layout/voters.ts";
 import type { RememberedDirectory } from "../../core/messages/heartbeat.ts";
 import { directoryIdsOf } from "../../core/resync/directory-history.ts";
-import type { Clock, Instant } from "../../ports/clock.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { BaseModules } from "../../ports/base-modules.ts";
+import type { Instant } from "../../ports/clock.ts";
 import type { ConfigChanges } from "../cluster-config/config-changes.ts";
 import type { ConfigManager } from "../cluster-config/config-manager.ts";
 import { Worker } from "../background/worker.ts";
@@ -19,8 +19,7 @@ const POLL_MS = 1_000;
 /** After this time any member starts the next stage, in case the usual one cannot reach all participants. */
 const TAKEOVER_AFTER_MS = 15_000;
 
-interface TransfersModules {
-  readonly clock: Clock;
+interface TransfersModules extends BaseModules {
   readonly changes: Pick<ConfigChanges, "enqueue" | "drivesAutomaticChanges">;
   readonly configManager: Pick<ConfigManager, "current">;
   /** Whether the member is responding, or is this node. */
@@ -28,7 +27,6 @@ interface TransfersModules {
   /** The ids of a member's current and earlier data directories, as far as it has reported them to this node. */
   readonly remembered: (member: NodeId) => RememberedDirectory | undefined;
   readonly stage: Pick<Stage, "checkDone">;
-  readonly telemetry: Telemetry;
   /** Makes this node check which partitions it has to copy or to delete: its own part of the stage. */
   readonly wakeOwnership: () => void;
 }

@@ -1,5 +1,5 @@
-import type { Clock } from "../../../ports/clock.ts";
-import type { LogFields, Telemetry } from "../../../ports/telemetry.ts";
+import type { BaseModules } from "../../../ports/base-modules.ts";
+import type { LogFields } from "../../../ports/telemetry.ts";
 import { Worker } from "../../background/worker.ts";
 
 /** The polling interval, and so how long a revoked token is still accepted. Certificates are renewed well ahead. */
@@ -41,9 +41,7 @@ export class AppliedFiles {
   }
 }
 
-export interface WatchedFilesModules {
-  readonly clock: Clock;
-  readonly telemetry: Telemetry;
+export interface WatchedFilesModules extends BaseModules {
   readonly appliedFiles?: AppliedFiles | undefined;
 }
 

@@ -6,9 +6,8 @@ import type { NodeInfo } from "../../../core/releases/features.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import type { Member } from "../../../core/layout/member.ts";
 import { partsOfRefusal } from "../../../core/membership/peer-rejection.ts";
-import type { Clock } from "../../../ports/clock.ts";
+import type { BaseModules } from "../../../ports/base-modules.ts";
 import type { Rng } from "../../../ports/rng.ts";
-import type { Telemetry } from "../../../ports/telemetry.ts";
 import type {
   OutgoingRequest,
   PeerState,
@@ -37,10 +36,8 @@ export interface PeerTransportOptions extends Omit<
   readonly peers: readonly Member[];
 }
 
-interface PeerTransportModules {
-  readonly clock: Clock;
+interface PeerTransportModules extends BaseModules {
   readonly rng: Rng;
-  readonly telemetry: Telemetry;
   /** Undefined: peers talk without TLS. */
   readonly certificates?: Certificates | undefined;
 }

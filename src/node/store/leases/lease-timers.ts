@@ -3,8 +3,8 @@ import type { RecordKey } from "../../../core/record-key.ts";
 import { versionWithTtl, type KvRecord } from "../../../core/version/record.ts";
 import { isLateCopy, kindOfLease, type LeaseKind } from "../../../core/version/strong/lease.ts";
 import type { Lease, Version } from "../../../core/version/version.ts";
-import { awakeNow, type Clock } from "../../../ports/clock.ts";
-import type { Telemetry } from "../../../ports/telemetry.ts";
+import type { BaseModules } from "../../../ports/base-modules.ts";
+import { awakeNow } from "../../../ports/clock.ts";
 
 /** Memory limit for the timers of each kind of lease: about 70,000 keys each. */
 const BYTES_MAX = 16 * 1024 * 1024;
@@ -23,9 +23,7 @@ interface LeaseTimer {
   expiresAt: number | undefined;
 }
 
-interface LeaseTimersModules {
-  readonly clock: Clock;
-  readonly telemetry: Telemetry;
+interface LeaseTimersModules extends BaseModules {
   /** For tests. */
   readonly bytesMax?: number;
 }

@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import { DecodeError } from "../../../../core/encoding/codec.ts";
-import type { Clock, Instant } from "../../../../ports/clock.ts";
-import type { Telemetry } from "../../../../ports/telemetry.ts";
+import type { BaseModules } from "../../../../ports/base-modules.ts";
+import type { Instant } from "../../../../ports/clock.ts";
 import type { ClientLoad } from "../../../background/client-load.ts";
 import { Pacer } from "../../../background/pacer.ts";
 import { Worker } from "../../../background/worker.ts";
@@ -29,10 +29,8 @@ const BYTES_PER_SECOND = { urgent: 128 * MiB, routine: 4 * MiB } as const;
  */
 type Urgency = "routine" | "unverified" | "corruption";
 
-interface TableVerifierModules {
+interface TableVerifierModules extends BaseModules {
   readonly clientLoad?: Pick<ClientLoad, "checkBusy">;
-  readonly clock: Clock;
-  readonly telemetry: Telemetry;
   /** Called at most once. */
   readonly onDamage: (damage: string) => void;
 }
