@@ -5,7 +5,8 @@ import { fileURLToPath } from "node:url";
 import { EXIT, Interrupted } from "./exit-code.ts";
 import { fileError } from "./files/file-error.ts";
 import { openReadEnd, openStdout } from "./output/stdout.ts";
-import { unsupportedPlatform } from "./unsupported-platform.ts";
+
+const NODE_OLDEST = "20.18.1";
 
 const unsupported = unsupportedPlatform(process.platform, process.versions.node);
 if (unsupported !== undefined) {
@@ -75,3 +76,20 @@ const exitCode = await run(process.argv.slice(2), {
 });
 // Exit explicitly: a stuck fsync or an open stdin would keep the event loop alive.
 process.exit(exitCode);
+
+/**
+ * Older versions of Node.js must be rejected although they may start: before 20.10, for example, `writeFile` silently
+ * ignores `flush`.
+ * @returns why kv cannot run here; undefined if it can
+ */
+function unsupportedPlatform(platform: string, nodeVersion: string): string | undefined {
+  if (platform === "win32") {
+    return "Windows is not supported. Install WSL (https://learn.microsoft.com/windows/wsl/install), and install Quorate there.";
+  }
+  const [major = 0, minor = 0, patch = 0] = nodeVersion
+    .split(".")
+    .map((part, at) => Number.parseInt(part) - Number(NODE_OLDEST.split(".")[at]));
+  return (major || minor || patch) < 0
+    ? `Node.js ${NODE_OLDEST} or newer is needed; this is v${nodeVersion}`
+    : undefined;
+}

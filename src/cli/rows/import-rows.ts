@@ -1,3 +1,4 @@
+import { CongestionWindow } from "../../client/endpoints/congestion-window.ts";
 import { latin1Text } from "../../core/encoding/bytes.ts";
 import { exitCodeOf, exitCodeOfAll } from "../exit-code.ts";
 import { Outage } from "./outage.ts";
@@ -5,8 +6,10 @@ import type { RowBuckets } from "./row-buckets.ts";
 import type { Entry } from "./reading/entry.ts";
 import { parseRow } from "./row.ts";
 import type { BucketRow, RowResult } from "./row-writer.ts";
-import { WriteWindow } from "./write-window.ts";
 import type { Concurrency } from "./concurrency.ts";
+
+/** Limit on the value bytes in flight. A single row may exceed it. */
+const WINDOW_BYTES_MAX = 32 * 1024 * 1024;
 
 export interface ImportOptions<E extends Entry = Entry> {
   readonly buckets: RowBuckets;
@@ -136,5 +139,52 @@ async function serialised<T>(
     return await own;
   } finally {
     if (lastOfKey.get(id) === own) lastOfKey.delete(id);
+  }
+}
+
+/**
+ * Limits the rows that are being written, by count and by size. The count grows only while rows are
+ * stored quickly, so that they do not time out in the queues of a slow cluster. It supports one waiter at a time.
+ */
+class WriteWindow {
+  readonly #rows: CongestionWindow;
+  #count = 0;
+  #bytes = 0;
+  #onLeave: (() => void) | undefined;
+
+  constructor(concurrency: Concurrency) {
+    const min = concurrency.base;
+    this.#rows = new CongestionWindow({ min, start: min, max: concurrency.max });
+  }
+
+  get isEmpty(): boolean {
+    return this.#count === 0;
+  }
+
+  hasCapacity(bytes: number): boolean {
+    return this.isEmpty || (this.#rows.hasCapacity(1) && this.#bytes + bytes <= WINDOW_BYTES_MAX);
+  }
+
+  /** @returns the function to call when the row is done */
+  enter(bytes: number): () => void {
+    const from = performance.now();
+    this.#rows.enter(1);
+    this.#count += 1;
+    this.#bytes += bytes;
+    return () => {
+      this.#rows.leave(1);
+      this.#rows.observe(1, { from, to: performance.now(), ok: true });
+      this.#count -= 1;
+      this.#bytes -= bytes;
+      this.#onLeave?.();
+      this.#onLeave = undefined;
+    };
+  }
+
+  /** Resolves when the next row is done. */
+  nextLeave(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#onLeave = resolve;
+    });
   }
 }

@@ -1,18 +1,25 @@
 import { Option, type Command } from "commander";
+import type { RequestOptions } from "../../../client/calls/call-options.ts";
 import { hasProperty, PROPERTIES } from "../../../core/buckets/bucket-properties.ts";
 import { byteSize, byteSizeText } from "../../../core/config/byte-size.ts";
-import type { Bucket, BucketExpectation, BucketSettings } from "../../../client/client.ts";
+import type {
+  Bucket,
+  BucketExpectation,
+  BucketSettings,
+  KvClient,
+} from "../../../client/client.ts";
+import { hasCode } from "../../../core/errors.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
 import { PLAN_CONTINUES, sentChange, withConsequence } from "../../interrupted-change.ts";
 import { openClient } from "../../open-client.ts";
+import { printPlan } from "../../plan/show.ts";
 import { explicitTimeout } from "../../settings/apply.ts";
 import type { GlobalFlags } from "../../settings/global-flags.ts";
 import { addTimeout, CHANGE_MS_MAX, flagParser } from "../../key-options.ts";
 import type { Output } from "../../output/output.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import type { Shell } from "../../shell.ts";
-import { waitForPlan } from "../../plan/make.ts";
-import { dryResize, previewResize } from "../../plan/resize.ts";
+import { waitForPlan, makePlan, warnOfLowerN, type PlanContext } from "../../plan/make.ts";
 import { addBucketRestore } from "./bucket-restore.ts";
 import { usageCaveats, usageCells } from "../../../health/usage-text.ts";
 import { quotaColumn, USAGE_HEAD, usageIfAvailable } from "../../status/usage.ts";
@@ -269,4 +276,38 @@ function defaultOf(name: Name): string {
   const value = PROPERTIES[name].default({ members: Infinity, n: 0 });
   if (value === undefined) return "none";
   return PROPERTIES[name].size ? byteSizeText(Number(value)) : String(value);
+}
+
+interface Resized {
+  readonly name: string;
+  readonly properties: BucketSettings;
+}
+
+/** Shows what another N of a bucket would move, and changes nothing. @returns the exit code */
+function dryResize({ name, properties }: Resized, context: PlanContext): Promise<number> {
+  return makePlan({ sizes: sizesOf(name, properties) }, context);
+}
+
+/** Shows what a change of N will move. Nodes that cannot preview it reject the change itself, so their error is ignored here. */
+async function previewResize(
+  client: KvClient,
+  output: Output,
+  { name, properties, ...options }: Resized & RequestOptions,
+): Promise<void> {
+  if (properties.n === undefined || output.forPrograms) return;
+  try {
+    const { plan } = await client.admin.makePlan(
+      { sizes: sizesOf(name, properties), dryRun: true },
+      options,
+    );
+    await printPlan(output, plan);
+    if (plan !== null) await output.data("\n");
+    await warnOfLowerN(client, output, { plan, ...options });
+  } catch (error) {
+    if (!hasCode(error, "route-not-found", "upgrade-incomplete")) throw error;
+  }
+}
+
+function sizesOf(name: string, { n = Number.NaN, r, w }: BucketSettings) {
+  return { [name]: { n, ...(r !== undefined && { r }), ...(w !== undefined && { w }) } };
 }

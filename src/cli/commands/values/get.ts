@@ -1,9 +1,14 @@
 import type { Command } from "commander";
 import type { QuorumChoice } from "../../../client/calls/call-options.ts";
+import type { KvClient, KeyValue } from "../../../client/client.ts";
 import type { Found } from "../../../client/responses/reading.ts";
-import { utf8Text } from "../../../core/encoding/bytes.ts";
+import { utf8Text, utf8 } from "../../../core/encoding/bytes.ts";
 import { KvError } from "../../../core/errors.ts";
+import { LIST_LIMIT_MAX } from "../../../ports/operations.ts";
 import { CliError, EXIT } from "../../exit-code.ts";
+import { ListPrinter } from "../../listing/list-printer.ts";
+import { PlainNames } from "../../listing/plain-names.ts";
+import { PlainValues } from "../../listing/plain-values.ts";
 import { openClient } from "../../open-client.ts";
 import { hasSiblings } from "../../output/has-siblings.ts";
 import { keyFields, keyName } from "../../output/json-bytes.ts";
@@ -14,7 +19,6 @@ import {
   wholeNumber,
   type KeyFlags,
 } from "../../key-options.ts";
-import { getMany } from "../../listing/get-many.ts";
 import type { Output } from "../../output/output.ts";
 import type { KvCommand } from "../../kv-command.ts";
 import { readingJson } from "../../output/reading-json.ts";
@@ -126,4 +130,45 @@ async function printRaw(found: Found, output: Output, { stdout }: Shell): Promis
   if (found.contentEncoding !== undefined) {
     await output.note(`the value is stored with content encoding '${found.contentEncoding}'`);
   }
+}
+
+interface GetManyFlags extends KeyFlags {
+  readonly prefix: string;
+  readonly limit?: number;
+  readonly r?: QuorumChoice;
+}
+
+/** Prints all keys that begin with a prefix, each with its value. */
+async function getMany(
+  { bucket, prefix, keyEncoding, limit = Infinity, r, timeout }: GetManyFlags,
+  { client, output, signal }: { client: KvClient; output: Output; signal: AbortSignal },
+): Promise<number> {
+  const [names, values] = [new PlainNames(), new PlainValues()];
+  const printer = new ListPrinter<KeyValue>(output, {
+    line: (entry) => `${names.of(entry.key)}\t${values.of(entry)}`,
+    json: ({ key, ...found }) => {
+      const bytes = typeof key === "string" ? utf8(key) : key;
+      return { bucket, ...keyFields(bytes), ...readingJson(found) };
+    },
+  });
+  let left = limit;
+  const pages = client.list({
+    bucket,
+    prefix: keyOf(prefix, keyEncoding),
+    r,
+    pageLimit: Math.min(left, LIST_LIMIT_MAX),
+    timeoutMs: timeout,
+    signal,
+    values: true,
+  });
+  for await (const { entries } of pages) {
+    const some = entries.slice(0, left);
+    await printer.print(some);
+    left -= some.length;
+    if (left === 0) break;
+  }
+  await printer.end();
+  await names.report(output);
+  await values.report(output);
+  return EXIT.ok;
 }

@@ -8,12 +8,13 @@ import { History, type ClientOp } from "../clients/history.ts";
 import { Names } from "../clients/names.ts";
 import type { Sizes } from "../clients/requests.ts";
 import { storedNow } from "../clients/work.ts";
+import { storedValues } from "../cluster/stored-values.ts";
 import { assess } from "../verdicts/assess.ts";
+import type { LostDisk } from "../verdicts/scene.ts";
 import type { Verdict } from "../verdicts/verdict.ts";
 import { named } from "../verdicts/format.ts";
-import { Faults } from "./faults.ts";
 import { Log } from "./log.ts";
-import type { Step, Taken } from "./step.ts";
+import type { Step, Taken, LinkAction, NodeAction } from "./step.ts";
 
 export const STEPS_MAX = 200;
 /** The maximum virtual duration. A browser replays a run of this length within seconds. */
@@ -177,4 +178,50 @@ function logLineOf({ error, kind, node, values }: ClientOp): string {
   if (kind === "write")
     return `${node}: ${error === undefined ? "wrote" : "failed to write"} ${what}`;
   return `${node}: ${error === undefined ? `read ${what}` : "read failed"}`;
+}
+
+/** Injects faults into nodes and links. Each action returns a line for the event log. */
+class Faults {
+  readonly lostDisks: LostDisk[] = [];
+  readonly #cluster: Cluster;
+
+  constructor(cluster: Cluster) {
+    this.#cluster = cluster;
+  }
+
+  toNode(action: NodeAction, machine: PlayingMachine): string {
+    const { id } = machine;
+    switch (action) {
+      case "pause":
+        machine.pause();
+        return `${id} is paused`;
+      case "resume":
+        machine.resume();
+        return `${id} resumes`;
+      case "kill":
+        this.#cluster.kill(machine);
+        return `${id} is killed`;
+      case "start":
+        machine.start();
+        return `${id} starts`;
+      case "break":
+        this.lostDisks.push({ node: id, values: storedValues(machine.disk) });
+        this.#cluster.kill(machine);
+        machine.loseDisk();
+        return `The disk of ${id} fails and is replaced with an empty one`;
+    }
+  }
+
+  toLink(action: LinkAction, [a, b]: readonly [PlayingMachine, PlayingMachine]): string {
+    if (action === "cut") this.#cluster.cut(a, b);
+    else this.#cluster.join(a, b);
+    return `The link between ${a.id} and ${b.id} is ${action === "cut" ? "down" : "restored"}`;
+  }
+
+  setClock(machine: PlayingMachine, aheadMs: number): string {
+    machine.wallOffsetMs = aheadMs;
+    const seconds = Math.abs(aheadMs) / 1_000;
+    if (aheadMs === 0) return `The clock of ${machine.id} is correct`;
+    return `The clock of ${machine.id} is ${seconds} s ${aheadMs > 0 ? "ahead" : "behind"}`;
+  }
 }
