@@ -1,5 +1,6 @@
 import { KvError, excerpt } from "../errors.ts";
 import { parseNodeId, type NodeId } from "../ids.ts";
+import { divideStorageMemory } from "../limits/storage-memory.ts";
 
 // The option `--workers`, and the ids of workers. A worker is a child process that coordinates client requests for its
 // member, so that the node uses more than one core.
@@ -38,17 +39,26 @@ export interface Resources {
 
 type MemoryOptions = Readonly<
   Record<
-    "clientBytesMax" | "commitQueueBytesMax" | "peerQueueBytesMax" | "storageMemoryBytes",
+    | "clientBytesMax"
+    | "commitQueueBytesMax"
+    | "peerQueueBytesMax"
+    | "recordCacheBytes"
+    | "storageMemoryBytes",
     number
   > & { peers: readonly unknown[] }
 >;
 
 /** `--workers auto`: one for each whole core but the member's, as far as they fit into the memory that it leaves. */
 export function autoWorkers({ cores, memoryBytes }: Resources, options: MemoryOptions): number {
-  const { clientBytesMax, commitQueueBytesMax, storageMemoryBytes } = options;
+  const { clientBytesMax, commitQueueBytesMax, recordCacheBytes, storageMemoryBytes } = options;
+  // `--record-cache-bytes` replaces the record cache's share of the storage memory.
+  const storageBytes =
+    storageMemoryBytes -
+    divideStorageMemory(storageMemoryBytes).recordCacheBytes +
+    recordCacheBytes;
   const processBytes =
     HEAP_BYTES + Math.max(MEMBERS_MIN, options.peers.length) * options.peerQueueBytesMax;
-  const memberBytes = processBytes + clientBytesMax + commitQueueBytesMax + storageMemoryBytes;
+  const memberBytes = processBytes + clientBytesMax + commitQueueBytesMax + storageBytes;
   const fitting = Math.floor((memoryBytes - memberBytes) / processBytes);
   const count = Math.min(AUTO_MAX, Math.floor(cores) - 1, fitting);
   return count < AUTO_MIN ? 0 : count;

@@ -18,6 +18,7 @@ const DEFAULTS = {
   clientBytesMax: 256 * MiB,
   commitQueueBytesMax: 128 * MiB,
   storageMemoryBytes: 256 * MiB,
+  recordCacheBytes: 64 * MiB,
   peerQueueBytesMax: 32 * MiB,
   peers: ["n1", "n2", "n3"],
 };
@@ -37,6 +38,12 @@ test.for([
 test("auto leaves memory for each worker's queues to nine members", () => {
   const options = { ...DEFAULTS, peers: Array.from({ length: 9 }) };
   expect(autoWorkers({ cores: 64, memoryBytes: 2 * GiB }, options)).toBe(2);
+});
+
+test("auto gives workers none of the 1 GiB that was added for a larger record cache", () => {
+  const options = { ...DEFAULTS, recordCacheBytes: DEFAULTS.recordCacheBytes + GiB };
+  expect(autoWorkers({ cores: 64, memoryBytes: 2 * GiB }, options)).toBe(0);
+  expect(autoWorkers({ cores: 64, memoryBytes: 1408 * MiB + GiB }, options)).toBe(2);
 });
 
 test("a relayed request counts as received when the worker read it", () => {
