@@ -344,11 +344,12 @@ export class HttpApi {
     exchange.user = exchange.access.user.name;
   }
 
-  #checkOrigin({ request, requestId }: Exchange, route: string): void {
+  #checkOrigin({ access, request, requestId }: Exchange, route: string): void {
     try {
       this.#originGuard.check(request);
     } catch (error) {
-      if (error instanceof KvError) this.#audit.denied({ request, requestId, route }, error);
+      const user = this.#modules.users === undefined ? undefined : access.user;
+      if (error instanceof KvError) this.#audit.denied({ request, requestId, route }, error, user);
       throw error;
     }
   }

@@ -260,5 +260,5 @@ describe("the audit log", () => {
 test("a cross-origin write gets a 403 and is recorded in the audit log", async () => {
   const headers = { ...AUTHORIZED, origin: "http://other.example" };
   expect((await send("PUT /v1/kv/app/k", { headers })).status).toBe(403);
-  expect(audited("denied")).toHaveLength(1);
+  expect(audited("denied")).toMatchObject([{ user: "ada", code: "forbidden" }]);
 });
