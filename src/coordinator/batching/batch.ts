@@ -145,8 +145,9 @@ export class Batch {
     const { metrics } = this.#modules.telemetry;
     if (item.kind === "write") measureWrite(item.attempt, item.content, metrics);
     const result = this.results[at];
-    if (result?.kind === "failed") return;
-    if (groupFailure !== undefined) {
+    if (result?.kind === "failed") {
+      if (result.error.code === "internal") reportBug(result.error, item, this.#modules.telemetry);
+    } else if (groupFailure !== undefined) {
       // An earlier attempt of a retry may have been applied, so `inDoubt` changes its outcome to `unknown`.
       const isRetry = item.kind === "write" && item.attempt > 1;
       this.results[at] = { kind: "failed", error: isRetry ? inDoubt(groupFailure) : groupFailure };
@@ -253,15 +254,19 @@ export function sizeOf({ version, siblings }: ReadResult): number {
 /**
  * Converts an unexpected exception to `internal`, so that a bug in one item does not hide the results of the others.
  */
-function asKvError(error: unknown, { requestId }: BatchItem, { log, metrics }: Telemetry): KvError {
+function asKvError(error: unknown, item: BatchItem, telemetry: Telemetry): KvError {
+  if (!(error instanceof KvError) || error.code === "internal") reportBug(error, item, telemetry);
   if (error instanceof KvError) return error;
-  // The batch's response is a success, so the HTTP layer neither logs nor counts this. The alert KvBug needs both.
-  log.error({ err: error, requestId }, "bug");
-  metrics.problems.with("internal").add();
   return new KvError(
     "internal",
     "this operation of the batch failed unexpectedly; see the node's log",
     {},
     { cause: error },
   );
+}
+
+/** The batch's response is a success, so the HTTP layer neither logs nor counts this. The alert KvBug needs both. */
+function reportBug(error: unknown, { requestId }: BatchItem, { log, metrics }: Telemetry): void {
+  log.error({ err: error, requestId }, "bug");
+  metrics.problems.with("internal").add();
 }

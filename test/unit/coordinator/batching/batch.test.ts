@@ -1,4 +1,5 @@
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { WritePause } from "../../../../src/coordinator/sequencing/write-pause.ts";
 import { sleep } from "../../../../src/ports/clock.ts";
 import type { BatchResult } from "../../../../src/ports/operations.ts";
 import { VirtualCluster, writeIdOf } from "../../../support/virtual/virtual-cluster.ts";
@@ -54,6 +55,25 @@ describe("a batch (N=3 R=W=2)", () => {
       requestId: "r-7",
     });
   });
+
+  test.each([1, 8])(
+    "counts a sequencer's `internal` error for each of %i items",
+    async (length) => {
+      const cluster = await VirtualCluster.open({ bucket: { mode: "strong" } });
+      const node = cluster.node(1);
+      const items = Array.from({ length }, (_, i) => ({ ...put(`k${i}`, "v"), requestId: "r-7" }));
+      // Every sequencer calls this before it runs a write.
+      const hold = vi.spyOn(WritePause.prototype, "hold").mockImplementation(() => {
+        throw new Error("a bug");
+      });
+      onTestFinished(() => hold.mockRestore());
+      const results = await cluster.run(node.operations.batch({ items, timeoutMs: undefined }));
+      expect(results.map(summaryOf)).toEqual(items.map(() => ["internal", "unknown"]));
+      expect(node.telemetry.count("problems", "internal")).toBe(length);
+      const logged = node.telemetry.lines.filter(({ message }) => message === "bug");
+      expect(logged.at(-1)?.fields).toMatchObject({ requestId: "r-7" });
+    },
+  );
 
   test("is idempotent when resent with the same write ids", async () => {
     const cluster = await VirtualCluster.open();
