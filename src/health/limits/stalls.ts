@@ -90,7 +90,7 @@ export function tombstoneGcNotes(
   const why =
     obstacles.length > 0
       ? `${obstacles.join("; ")}. It resumes automatically once that has ended`
-      : `it waits for a complete scrub on ${namesText(slowest)}. If this persists, raise --anti-entropy-keys-per-second`;
+      : `it waits for a complete scrub on ${namesText(slowest)}. If this persists, check kv_quarantined_records for corrupt records, which block it. If there are none, raise --anti-entropy-keys-per-second`;
   return [
     `tombstone garbage collection is ${durationText(oldest.watermarkAgeMs)} behind, so deleted and expired keys still take disk space: ${why}.`,
   ];
@@ -112,6 +112,14 @@ function gcObstacles(
       (node) => `${node} is resyncing`,
     ),
     ...each(isDiskFull, (node) => `the disk of ${node} is full`),
+    ...each(
+      ({ damaged }) => damaged === true,
+      (node) => `the database of ${node} is corrupt`,
+    ),
+    ...each(
+      ({ stuckIntents = 0 }) => stuckIntents > 0,
+      (node) => `a transaction is stuck on ${node}`,
+    ),
     ...each(
       ({ tombstoneGc }) => tombstoneGc?.enabled === false,
       (node) => `${node} runs with --forget-after-ms 0 or --anti-entropy-keys-per-second 0`,

@@ -155,6 +155,20 @@ describe("tombstone garbage collection", () => {
     ).toContain("n2 runs with --forget-after-ms 0");
   });
 
+  test.each([
+    [{ damaged: true }, "the database of n1 is corrupt"],
+    [{ stuckIntents: 2 }, "a transaction is stuck on n1"],
+  ])("is not blamed on the scrub's rate if a member reports %j", (fields, obstacle) => {
+    const status = { ...clusterOf(3, { tombstoneGc: gcOf(80) }), ...fields };
+    const notes = assessHealth([report(status)]).notes.join();
+    expect(notes).toContain(obstacle);
+    expect(notes).not.toContain("raise");
+  });
+
+  test("names corrupt records, which no status shows, before the scrub's rate", () => {
+    expect(notesOf({ tombstoneGc: gcOf(80) })).toMatch(/corrupt records.*raise/);
+  });
+
   test("is reported after 3 days with the member whose scrub is slow", () => {
     expect(notesOf({ tombstoneGc: gcOf(60) })).toBe("");
     expect(notesOf({ tombstoneGc: gcOf(80, 2) }, { tombstoneGc: gcOf(80) })).toContain(
