@@ -81,6 +81,19 @@ test.each([
   expect(found?.advice.includes("catches up automatically")).toBe(catchesUp);
 });
 
+test.each([
+  ["lww", "active", true],
+  ["strong", "paused", true],
+  ["siblings", "active", false],
+  ["lww", "diverged", false],
+  ["lww", "demoting", false],
+] as const)("kv status says that a %s mirror that is %s detaches: %s", (mode, state, detaches) => {
+  const mirror = mirrorStatusOf({ state, retainedBytes: 81 });
+  const { problems } = mirrorFindings([mirror], [{ name: "shop", mode }]);
+  const found = problems.find(({ what }) => what.includes("retains"));
+  expect(found?.advice.includes("the mirror detaches")).toBe(detaches);
+});
+
 test("if members report different figures for a mirror, kv status shows the lowest lag and the most retained bytes", () => {
   const statuses = [
     member("n1", { lagSeconds: 900, retainedBytes: 9 }),
