@@ -2,6 +2,8 @@
 import { afterEach, describe, expect, test } from "vitest";
 import { changedConfig, type ConfigChange } from "../../../../../src/core/layout/config-change.ts";
 import type { ClusterConfig } from "../../../../../src/core/layout/cluster-config.ts";
+import { parseNodeId } from "../../../../../src/core/ids.ts";
+import { LATE_PEER, SILENT_PEER } from "../../../../../src/core/membership/failure-detector.ts";
 import type { HttpApi } from "../../../../../src/node/io/http/http-api.ts";
 import { configWithVoters, fetchFrom, INITIAL_CONFIG, startApi, problemOf } from "../api.ts";
 
@@ -86,6 +88,32 @@ test("POST /v1/plan with dryRun validates and previews a rebalance without start
   expect(lossy).toMatchObject({ status: 409, code: "data-at-stake" });
   expect(lossy.detail).toMatch(/n3, n4.*'default' \(w=2\) in \d+ partitions/);
   expect(submitted).toEqual([]);
+});
+
+test.for([
+  ["unreachable", { kind: "unreachable", reason: "no route" }, ["n3"]],
+  ["unresponsive", { kind: "suspect", reason: SILENT_PEER, forMs: 900 }, ["n3"]],
+  ["merely slow", { kind: "suspect", reason: LATE_PEER, forMs: 900 }, []],
+] as const)("a dry run previews the real ownership while n3 is %s", async ([, state, down]) => {
+  const clusterConfig = configWithVoters(FOUR_MEMBERS);
+  const opened = await startApi({
+    change: async (change) => changedConfig(clusterConfig, change, down.map(parseNodeId)),
+    view: {
+      clusterConfig,
+      member: (id) => ({
+        state: id === "n3" ? state : { kind: "connected" },
+        release: undefined,
+        clockOffset: undefined,
+      }),
+    },
+  });
+  api = opened;
+  const post = async (body: object): Promise<unknown> =>
+    (await fetchFrom(opened, "/v1/plan", { method: "POST", body: JSON.stringify(body) })).json();
+  const plan = { adjust: [{ id: "n3", weight: 2 }] };
+  const preview = await post({ ...plan, dryRun: true });
+  expect(preview).toMatchObject({ plan: { stage: "planned" } });
+  expect(preview).toEqual(await post(plan));
 });
 
 test("POST /v1/plan refuses to declare a running member dead", async () => {
