@@ -75,7 +75,10 @@ export async function handleTransferLimit(
 
 /** The members that a real rebalance would avoid, as in `MajorityChanges`. A member that is merely slow is not one. */
 function unreachableMembers(view: RouteModules["view"]): readonly NodeId[] {
-  return view.clusterConfig.layout.others(view.id).filter((id) => {
+  const others = view.clusterConfig.layout.members
+    .map(({ id }) => id)
+    .filter((id) => id !== view.id);
+  return others.filter((id) => {
     const { state } = view.member(id);
     return state.kind === "suspect" ? state.reason !== LATE_PEER : state.kind !== "connected";
   });
