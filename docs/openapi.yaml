@@ -3736,7 +3736,8 @@ components:
           }
         receivedRecords: { type: integer, description: In this epoch. }
         retainedBytes: { type: number, description: The most that a member keeps for the peer. }
-        retainedBytesMax: { type: integer, description: The site detaches above this. }
+        retainedBytesMax:
+          { type: integer, description: An `lww` or `strong` mirror detaches above this. }
         clockOffsetMs: { type: [number, "null"], description: How far the peer's clock is ahead. }
         clockOffsetErrorMs:
           { type: number, description: The true offset is within this of `clockOffsetMs`. }
