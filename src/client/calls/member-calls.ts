@@ -1,6 +1,6 @@
 import { utf8 } from "../../core/encoding/bytes.ts";
 import { parseNodeId } from "../../core/ids.ts";
-import { checkWord } from "../arguments.ts";
+import { checkWord, isThenable, shown } from "../arguments.ts";
 import type { UpgradeStatus } from "./cluster-status.ts";
 import { interpretObject, type ConfigCall } from "./config-call.ts";
 
@@ -67,8 +67,8 @@ export function removeMemberCall(
   { acceptDataLoss = false, dead = false }: Removal = {},
 ): ConfigCall<MemberList> {
   const query = [
-    ...(dead ? ["dead=true"] : []),
-    ...(acceptDataLoss ? ["acceptDataLoss=true"] : []),
+    ...(isSet("dead", dead) ? ["dead=true"] : []),
+    ...(isSet("acceptDataLoss", acceptDataLoss) ? ["acceptDataLoss=true"] : []),
   ];
   return {
     method: "DELETE",
@@ -77,6 +77,21 @@ export function removeMemberCall(
     body: undefined,
     interpret,
   };
+}
+
+/**
+ * Programs may pass truthy values, such as 1 or "true". But "false", an uncalled function and an unawaited promise are
+ * truthy too, and must not count as consent to lose data.
+ */
+function isSet(name: string, value: unknown): boolean {
+  if (!value) return false;
+  const meansTrue =
+    typeof value === "string"
+      ? /^(true|t|yes|y|on|1)$/i.test(value.trim())
+      : typeof value !== "function" && !isThenable(value);
+  if (!meansTrue)
+    throw new TypeError(`the option ${name} takes true or false, not ${shown(value)}`);
+  return true;
 }
 
 function memberTarget(id: string): string {

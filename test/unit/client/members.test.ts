@@ -84,3 +84,19 @@ test("admin.makePlan() fails with an unknown outcome if its response is lost, un
   );
   await client.close();
 });
+
+test.for(["dead", "acceptDataLoss"])(
+  "removeMember never takes %s: 'false' for true",
+  async (name) => {
+    await using node = await FakeNode.open(() => ({ status: 200, body: JSON.stringify(LIST) }));
+    await using client = new KvClient({ endpoints: [node.url] });
+    const remove = (value: unknown) => client.admin.removeMember("n4", { [name]: value });
+    for (const value of ["false", "0", "no", "undefined", () => false, Promise.resolve(false)])
+      await expect(remove(value)).rejects.toThrow(TypeError);
+    expect(node.requests).toEqual([]);
+    for (const value of [true, 1, "true", "1", "YES", ["n4"], false, 0, "", null]) {
+      await remove(value);
+      expect(node.requests.at(-1)?.query.get(name)).toBe(value ? "true" : null);
+    }
+  },
+);
