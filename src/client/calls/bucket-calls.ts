@@ -71,6 +71,10 @@ export function putBucketCall(
   if (typeof properties !== "object") {
     throw new TypeError(`a bucket's properties must be an object, not ${shown(properties)}`);
   }
+  // Programs may say "no condition" with "any" or a falsy value, as in `isNew && "absent"`.
+  if (expect && !["absent", "present", "any"].includes(expect)) {
+    throw new TypeError(`the option expect takes "absent" or "present", not ${shown(expect)}`);
+  }
   return {
     method: "PUT",
     target: bucketTarget(name),

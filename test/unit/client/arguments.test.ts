@@ -132,3 +132,14 @@ test("the client accepts loosely typed options from JavaScript callers, such as 
   expect(put?.headers["kv-write-id"]).toBe("17");
   expect(put?.path).toContain("/5/");
 });
+
+test("putBucket rejects an invalid expect, and accepts those that mean no condition", async () => {
+  await using node = await FakeNode.open(() => ({ status: 200, body: '{"mode":"lww"}' }));
+  await using client = new KvClient({ endpoints: [node.url] });
+  const put = (value: unknown) => client.admin.putBucket("b", {}, { expect: value as never });
+  for (const value of ["Absent", "exists", true])
+    await expect(put(value)).rejects.toThrow(TypeError);
+  expect(node.requests).toEqual([]);
+  for (const value of [undefined, null, false, "", "any"]) await put(value);
+  expect(node.requests).toHaveLength(5);
+});
