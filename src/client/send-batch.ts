@@ -36,8 +36,11 @@ export function sendBatch(
   return increments.track(
     async (beginIncrement) => {
       all = pendingOf(operations, { mintWriteId, beginIncrement });
-      if (runner.hasSites && all.length > 0)
-        return runner.operation(() => sendByBucket(all, options, runner));
+      if (runner.hasSites && all.length > 0) {
+        const run = () => sendByBucket(all, options, runner);
+        // A batch with a `sharedStart` belongs to a running operation, which may finish while the client closes.
+        return options.sharedStart === undefined ? runner.operation(run) : run();
+      }
       return (await send(all, options, runner)).results;
     },
     (results) => results.filter((_, at) => all[at]?.item.op === "increment"),
