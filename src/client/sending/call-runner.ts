@@ -103,6 +103,17 @@ export class CallRunner {
     return this.#perform(finishesAttempt ? { ...call, finishesAttempt } : call, keys, readBody);
   }
 
+  /** With the option `ordered`, runs `read` after the earlier writes of these distinct keys. Its calls must be unordered. */
+  afterWrites<T>(
+    keys: readonly { readonly path: string }[],
+    { timeoutMs, signal }: Omit<KeyRequest, "access">,
+    read: () => Promise<T>,
+  ): Promise<T> {
+    if (this.#keys === undefined) return read();
+    const paths = keys.map(({ path }) => path);
+    return this.#keys.runOnAll(paths, { access: "read", timeoutMs, signal }, read);
+  }
+
   /** Performs a call of the client itself, which may also run while it closes. */
   performOwn<T>(call: Call<T>): Promise<Performed<T>> {
     return this.#send({ ...call, hasPriority: call.waitMs === undefined });

@@ -15,7 +15,7 @@ function clientOf(endpoints: string, options: Partial<ClientOptions> = {}): KvCl
   return client;
 }
 
-async function open() {
+async function open(options: Partial<ClientOptions> = {}) {
   const cluster = await openStrong();
   const { operations } = cluster.node(1);
   const requests: string[] = [];
@@ -40,10 +40,11 @@ async function open() {
       },
     },
   });
-  const kv = clientOf(`127.0.0.1:${api.address.port}`);
+  const endpoint = `127.0.0.1:${api.address.port}`;
+  const kv = clientOf(endpoint, options);
   const set = (key: string, value: string) => kv.transaction().put(key, value).commit();
   const texts = async (...keys: string[]) => (await kv.getAtomically(keys)).map((e) => e.text());
-  return { kv, set, texts, requests, writeIds };
+  return { kv, set, texts, requests, writeIds, endpoint };
 }
 
 async function scripted(options: Partial<ClientOptions>, ...script: [Behaviour, ...Behaviour[]]) {
@@ -246,4 +247,26 @@ test("transact ends a function that hangs, and rejects conditions and late write
   const leaked = await kv.transact((tx) => tx);
   expect(() => leaked.put("k", "v")).toThrow("has ended");
   expect(node.requests).toEqual([]);
+});
+
+test("concurrent reads of an ordered transact see the client's earlier writes in the first round", async () => {
+  const { kv, set } = await open({ ordered: true });
+  const writes = ["1", "2", "3"].map((value) => set("b", value));
+  const read = kv.transact((tx) => Promise.all([tx.get("a"), tx.get("b")]), { roundsMax: 1 });
+  const [entries] = await Promise.all([read, ...writes]);
+  expect(entries.map((entry) => entry.text())).toEqual([undefined, "3"]);
+});
+
+test("with sites, a running transact may read several keys while the client closes", async () => {
+  const { endpoint, texts } = await open();
+  const other = await open();
+  const kv = new KvClient({ sites: [endpoint, other.endpoint], timeoutMs: 30_000 });
+  const running = kv.transact(async (tx) => {
+    await tx.get("first");
+    await Promise.all([tx.get("a"), tx.get("b")]);
+    tx.put("a", "1");
+  });
+  await Promise.all([running, kv.close()]);
+  expect(await texts("a")).toEqual(["1"]);
+  expect((await errorOf(kv.batch([{ op: "get", key: "a" }]))).code).toBe("unreachable");
 });
