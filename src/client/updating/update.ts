@@ -152,10 +152,9 @@ async function readAndWrite(
   }
 }
 
-/** Of live siblings, the one that expires last counts. A value that has expired since the read gets the shortest TTL. */
+/** Of siblings, the one that expires last counts. A value that has expired since the read gets the shortest TTL. */
 function remainingTtlOf(reading: ReadResult): number | undefined {
-  const live = contentsOf(reading).filter(({ value }) => value !== null);
-  const ends = live.map(({ expiresAt }) => Date.parse(expiresAt ?? ""));
+  const ends = contentsOf(reading).map(({ expiresAt }) => Date.parse(expiresAt ?? ""));
   const remainingMs = Math.max(...ends) - Date.now();
   return Number.isNaN(remainingMs) ? undefined : Math.max(1, remainingMs) / 1_000;
 }

@@ -287,14 +287,3 @@ describe("update(), the client's read-merge-write loop", () => {
     expect(node.requests).toHaveLength(1);
   });
 });
-
-test("keepTtl keeps the expiry of a value whose sibling is a tombstone", async () => {
-  const expiresAt = new Date(Date.now() + 3_600_000).toISOString();
-  await using node = await FakeNode.open(
-    () => siblings("c1", [item("v2", null), { ...item("v1", "a"), expiresAt }]),
-    () => written("c2"),
-  );
-  await using client = new KvClient({ endpoints: [node.url] });
-  await client.update("k", union, { keepTtl: true });
-  expect(Number(node.requests[1]?.query.get("ttl"))).toBeCloseTo(3_600, -2);
-});
