@@ -173,7 +173,7 @@ export const ERROR_DOCS: Readonly<Record<ErrorCode, ErrorDoc>> = {
   },
   "cursor-too-old": {
     title: "The change feed cannot resume from this cursor",
-    doc: "The subscriber was disconnected for longer than tombstones are kept (`deletesKeptSeconds`, default seven days), less a minute; the bucket's change feed was interrupted; every data directory was replaced; or another cluster issued the cursor, for example before a rebuild from a backup or a forced failover. Discard your copy of the bucket and subscribe without a cursor, which starts with an initial snapshot of all keys.",
+    doc: "The subscriber was disconnected for longer than tombstones are kept (`deletesKeptSeconds`, default seven days), less a minute and the age of the GC watermark; the bucket's change feed was interrupted; every data directory was replaced; or another cluster issued the cursor, for example before a rebuild from a backup or a forced failover. Discard your copy of the bucket and subscribe without a cursor, which starts with an initial snapshot of all keys.",
   },
   "session-invalid": {
     title: "The session does not belong to this cluster",

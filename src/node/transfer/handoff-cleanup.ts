@@ -129,11 +129,12 @@ export class HandoffCleanup extends Worker {
    *
    * Say that a rebalance completes in epoch 4, and the next is `planned` in 5 and `moving` in 6. Neither stage takes a
    * partition away. So in epoch 5, a node that has cleaned up for 4 has already waited for the drain that matters. A
-   * node that has not is overdue, as is one in epoch 6 that has not cleaned up for 5.
+   * node that has not is overdue. `planned` has a cleanup of its own, for records that delayed repairs have stored since
+   * (`epochToClear`), so a node in epoch 6 that has not done that one is overdue too.
    */
   get needsDrain(): boolean {
     const { layout } = this.#modules.clusterConfig();
-    // A joining node is not a full member. It counts as empty until it has completed a cleanup.
+    // A joining node that has never cleaned up is new to the cluster, so no earlier operation can need its records.
     const mayHaveRecords =
       layout.isFullMember(this.#options.id) || this.#clearedEpoch > FIRST_EPOCH_NUMBER;
     const isOverdue = mayHaveRecords && this.#clearedEpoch < layout.epoch.number - 1;
