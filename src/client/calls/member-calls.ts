@@ -80,14 +80,14 @@ export function removeMemberCall(
 }
 
 /**
- * Programs may pass truthy values, such as 1 or "true". But "false", an uncalled function and an unawaited promise are
+ * Programs may pass truthy values, such as 1 or "n4". But "false", an uncalled function and an unawaited promise are
  * truthy too, and must not count as consent to lose data.
  */
 function isSet(name: string, value: unknown): boolean {
   if (!value) return false;
   const meansTrue =
     typeof value === "string"
-      ? /^(true|t|yes|y|on|1)$/i.test(value.trim())
+      ? !/^(false|f|no|n|off|0|none|null|undefined)?$/i.test(value.trim())
       : typeof value !== "function" && !isThenable(value);
   if (!meansTrue)
     throw new TypeError(`the option ${name} takes true or false, not ${shown(value)}`);

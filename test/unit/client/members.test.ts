@@ -91,10 +91,11 @@ test.for(["dead", "acceptDataLoss"])(
     await using node = await FakeNode.open(() => ({ status: 200, body: JSON.stringify(LIST) }));
     await using client = new KvClient({ endpoints: [node.url] });
     const remove = (value: unknown) => client.admin.removeMember("n4", { [name]: value });
-    for (const value of ["false", "0", "no", "undefined", () => false, Promise.resolve(false)])
+    const negatives = ["false", "0", "no", "Off", "n\n", " ", "null", "undefined"];
+    for (const value of [...negatives, () => false, Promise.resolve(false)])
       await expect(remove(value)).rejects.toThrow(TypeError);
     expect(node.requests).toEqual([]);
-    for (const value of [true, 1, "true", "1", "YES", ["n4"], false, 0, "", null]) {
+    for (const value of [true, 1, "true", "1", "YES", "n4", ["n4"], false, 0, "", null]) {
       await remove(value);
       expect(node.requests.at(-1)?.query.get(name)).toBe(value ? "true" : null);
     }
