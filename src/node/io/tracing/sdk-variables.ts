@@ -9,7 +9,7 @@ import { otlpNames, type OtelVariables } from "./variables.ts";
 
 /**
  * The SDK parses resource attributes, headers and certificates itself, and silently drops what it cannot use. This
- * reports those cases, and removes malformed headers from the environment.
+ * reports those cases, and removes malformed headers and certificates from the environment.
  * Import this module only if tracing is on.
  *
  * @throws KvError `option-invalid` if every export would fail
@@ -19,8 +19,14 @@ export function checkSdkVariables(variables: OtelVariables, { exporter }: Tracin
   if (exporter === "zipkin") return;
   for (const name of otlpNames("HEADERS")) checkHeaders(variables, name);
   for (const suffix of ["CERTIFICATE", "CLIENT_CERTIFICATE", "CLIENT_KEY"]) {
-    const name = otlpNames(suffix).find((one) => variables.text(one) !== undefined);
-    if (name !== undefined) checkPemFile(variables, name);
+    for (const name of otlpNames(suffix)) {
+      const path = variables.text(name);
+      if (path === undefined) continue;
+      const problem = pemFileProblem(path);
+      if (problem === undefined) break;
+      variables.warn(`${name} ${problem}`);
+      delete process.env[name];
+    }
   }
 }
 
@@ -65,14 +71,14 @@ function isValidHeader([name, value]: readonly [string, string]): boolean {
   }
 }
 
-/** The value is not quoted, because a common mistake is to set it to the key itself. */
-function checkPemFile(variables: OtelVariables, name: string): void {
+/** The path is not quoted, because a common mistake is to give the key itself. */
+function pemFileProblem(path: string): string | undefined {
   try {
-    const content = readFileSync(variables.text(name) ?? "", "latin1");
-    if (!content.includes("-----BEGIN ")) variables.warn(`${name} must name a file in PEM format`);
+    const content = readFileSync(path, "latin1");
+    return content.includes("-----BEGIN ") ? undefined : "must name a file in PEM format";
   } catch (error) {
     if (!(error instanceof Error && "code" in error)) throw error;
-    variables.warn(`${name} names a file that cannot be read (${String(error.code)})`);
+    return `names a file that cannot be read (${String(error.code)})`;
   }
 }
 

@@ -90,3 +90,12 @@ test.each([HEADERS, "OTEL_EXPORTER_OTLP_TRACES_HEADERS"])(
     expect(collector.exports[0]?.headers).toHaveProperty("tenant", "a;b");
   },
 );
+
+test("a certificate that is not PEM is hidden from the exporter, and so is its fallback", async () => {
+  const names = ["OTEL_EXPORTER_OTLP_TRACES_CERTIFICATE", "OTEL_EXPORTER_OTLP_CERTIFICATE"];
+  const { problems } = await traceWith(
+    Object.fromEntries(names.map((name) => [name, "package.json"])),
+  );
+  expect(problems).toEqual(names.map((name) => expect.stringContaining(name)));
+  expect(names.filter((name) => name in process.env)).toEqual([]);
+});
