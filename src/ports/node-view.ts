@@ -4,6 +4,7 @@ import type { ScarceResource, DiskShortfall } from "../core/limits/free-space.ts
 import type { BucketName, NodeId } from "../core/ids.ts";
 import type { Report } from "../core/messages/report.ts";
 import type { ClusterConfig } from "../core/layout/cluster-config.ts";
+import { LATE_PEER } from "../core/membership/failure-detector.ts";
 import type { ClockOffset } from "../core/membership/peer-clock.ts";
 import type { AwaitedMember } from "../core/plans/blockers.ts";
 import type { DrainProgress } from "../core/plans/drain.ts";
@@ -22,6 +23,12 @@ export type MemberState =
   | { readonly kind: "self" }
   /** Connected, but unresponsive or slow for `forMs`, and therefore queried last. */
   | { readonly kind: "suspect"; readonly reason: string; readonly forMs: number };
+
+/** Whether the member does not respond at all, as opposed to slowly. A rebalance avoids such members. */
+export function isUnresponsive(state: MemberState): boolean {
+  if (state.kind === "suspect") return state.reason !== LATE_PEER;
+  return state.kind !== "connected" && state.kind !== "self";
+}
 
 /** What a node knows of one member. */
 export interface MemberView {

@@ -14,6 +14,7 @@ import {
   type VoteRequest,
 } from "../../core/messages/config-vote.ts";
 import { sleep, type Clock, type Instant } from "../../ports/clock.ts";
+import { isUnresponsive } from "../../ports/node-view.ts";
 import type { Rng } from "../../ports/rng.ts";
 import { StorageError } from "../../ports/storage.ts";
 import { LEASE_EXPIRY_MS } from "../membership/config-lease.ts";
@@ -42,7 +43,7 @@ interface MajorityChangesModules {
   readonly client: Pick<ConfigClient, "vote">;
   readonly clock: Clock;
   readonly configManager: Pick<ConfigManager, "adopt" | "current">;
-  readonly membership: Pick<Membership, "responseOf" | "isAtLeast"> & {
+  readonly membership: Pick<Membership, "responseOf" | "view"> & {
     readonly propagation: Pick<ConfigurationPropagation, "checkInEffect" | "recordInEffect">;
   };
   readonly rng: Rng;
@@ -310,10 +311,9 @@ export class MajorityChanges {
     );
   }
 
-  /** The members that do not respond at all; `late` is the lowest liveness level that does. A rebalance avoids them. */
   #unreachable({ layout }: ClusterConfig): readonly NodeId[] {
     const { membership, self } = this.#modules;
-    return layout.others(self).filter((id) => !membership.isAtLeast(id, "late"));
+    return layout.others(self).filter((id) => isUnresponsive(membership.view(id).state));
   }
 
   #nextBallot(): ConfigBallot {

@@ -37,7 +37,7 @@ test("a coordinator that cannot store a configuration change acknowledges it onl
     // Every member has the configuration that this member still uses.
     membership: {
       responseOf: () => undefined,
-      isAtLeast: () => true,
+      view: () => ({ state: { kind: "connected" }, release: undefined, clockOffset: undefined }),
       propagation: { checkInEffect: () => true, recordInEffect: () => undefined },
     },
     rng: new SeededRng(1),

@@ -1,12 +1,11 @@
 import { fieldsOf } from "../../../../core/encoding/json-fields.ts";
 import { KvError } from "../../../../core/errors.ts";
-import type { NodeId } from "../../../../core/ids.ts";
 import type { ClusterConfig } from "../../../../core/layout/cluster-config.ts";
 import { changedConfig } from "../../../../core/layout/config-change.ts";
-import { LATE_PEER } from "../../../../core/membership/failure-detector.ts";
 import { ownershipOf } from "../../../../core/plans/ownership.ts";
 import { planInProgress } from "../../../../core/plans/requested-changes.ts";
 import { TRANSFER_LIMITS, transferLimitChange } from "../../../../core/limits/transfer-limit.ts";
+import { isUnresponsive } from "../../../../ports/node-view.ts";
 import { rejectConditionalHeaders } from "../request/conditions.ts";
 import { parsePlanRequest } from "../request/plan-request.ts";
 import type { Exchange } from "../exchange.ts";
@@ -37,7 +36,9 @@ export async function handlePlan(exchange: Exchange, modules: RouteModules): Pro
       // Apply the plan to a copy of the newest configuration.
       await operations.caughtUp("not-applied", timeoutMs);
       rejectLiveAsDead(requested, view);
-      shown = changedConfig(view.clusterConfig, requested, unreachableMembers(view));
+      const members = view.clusterConfig.layout.members.map(({ id }) => id);
+      const unreachable = members.filter((id) => isUnresponsive(view.member(id).state));
+      shown = changedConfig(view.clusterConfig, requested, unreachable);
     } else {
       shown = await changeConfig(exchange, modules, { requested, timeoutMs });
     }
@@ -71,17 +72,6 @@ export async function handleTransferLimit(
     throw new KvError("request-invalid", detail);
   }
   respond(await changeConfig(exchange, modules, { requested, timeoutMs }));
-}
-
-/** The members that a real rebalance would avoid, as in `MajorityChanges`. A member that is merely slow is not one. */
-function unreachableMembers(view: RouteModules["view"]): readonly NodeId[] {
-  const others = view.clusterConfig.layout.members
-    .map(({ id }) => id)
-    .filter((id) => id !== view.id);
-  return others.filter((id) => {
-    const { state } = view.member(id);
-    return state.kind === "suspect" ? state.reason !== LATE_PEER : state.kind !== "connected";
-  });
 }
 
 function planJson(clusterConfig: ClusterConfig): unknown {
