@@ -37,11 +37,14 @@ interface AcknowledgedWrite {
  * Invariant: a write supersedes only settled versions (docs/design/017-write-ids.md). Otherwise a key can lose all of
  * its values:
  *
- * 1. An attempt of X, a blind overwrite, reaches only n1. A client reads that version, and supersedes it with C on n2
- *    and n3, which never learn X's write id.
- * 2. A second attempt of X misses the write id on n2 and n3, and creates a version that supersedes C.
- * 3. A third attempt finds the first version, and marks it as X's only real one (`RetriedWrites`). Replicas then
- *    discard the second version as a duplicate. But C superseded the first, and the second C, so nothing is left.
+ * 1. The first attempt of a blind write X creates the version X1, which reaches only n1.
+ * 2. A client reads X1, and supersedes it with C on n2 and n3. These two never learn X's write id.
+ * 3. The second attempt of X queries n2 and n3, does not find its write id, and creates X2, which supersedes C.
+ * 4. The third attempt finds X1 on n1. A write must take effect only once, so the attempt marks X1 as the result of X
+ *    (`RetriedWrites`), and the replicas discard X2 as a duplicate.
+ *
+ * Now X1 and C are superseded, and X2 is discarded. Had step 2 first copied X1 to n2 or n3, step 3 would have found
+ * the write id, and created nothing.
  */
 export class SettledVersions {
   /** By key, the versions in this sequencer's last acknowledged record. Saves a repair when a replica merely lags. */
@@ -66,7 +69,7 @@ export class SettledVersions {
   noteStored(plan: SequencerPlan, { before, record, wasRepaired }: AcknowledgedWrite): void {
     const isBusy = before !== undefined && record.timestamp - before.timestamp <= BUSY_GAP;
     if (!isBusy && !wasRepaired) return;
-    // An acknowledgement settles the record only if W is a majority.
+    // With R + W > N, a timestamp query asks at least a majority. So it finds the record if W is a majority too.
     if (2 * plan.w <= replicaCount(plan)) return;
     if (this.#acknowledged.size >= KEYS_MAX) this.#acknowledged.clear();
     this.#acknowledged.set(plan.keyId, record.context);
