@@ -5,6 +5,7 @@
 import { expect, onTestFinished, test } from "vitest";
 import type { ClusterStatus } from "../../../../src/client/client.ts";
 import type { MirrorStatus } from "../../../../src/core/mirror/status.ts";
+import { assessHealth } from "../../../../src/health/assess.ts";
 import {
   mirrorFindings,
   mirrorsOf,
@@ -13,6 +14,7 @@ import {
 import { startStubNode } from "../../../support/fakes/stub-node.ts";
 import { mirrorStatusOf, statusOf } from "../../../support/processes/cluster-status.ts";
 import { kv } from "../../../support/processes/shell.ts";
+import { bucket } from "./support.ts";
 
 type Case = readonly [Partial<MirrorStatus>, string];
 
@@ -89,7 +91,10 @@ test.each([
   ["lww", "demoting", false],
 ] as const)("kv status says that a %s mirror that is %s detaches: %s", (mode, state, detaches) => {
   const mirror = mirrorStatusOf({ state, retainedBytes: 81 });
-  const { problems } = mirrorFindings([mirror], [{ name: "shop", mode }]);
+  const status = statusOf("n1", { mirrors: [mirror], buckets: [bucket("shop", { mode })] });
+  const { problems } = assessHealth([
+    { endpoint: "http://n1", state: "ready", status, reason: null },
+  ]);
   const found = problems.find(({ what }) => what.includes("retains"));
   expect(found?.advice.includes("the mirror detaches")).toBe(detaches);
 });
