@@ -80,10 +80,11 @@ export class ReadQueue {
     const found = await stored.getMetadata(keys, keysWithValues);
     this.#outstanding -= batch.length;
     for (const [i, { key, span, ticket, onResponse }] of batch.entries()) {
-      span?.end();
       const each = found[i];
+      const response = responseOf(each);
+      span?.end(response.kind === "ok" ? undefined : response.reason);
       if (each?.kind === "full" || each?.kind === "metadata") cache.addRead(key, each, ticket);
-      onResponse(responseOf(each));
+      onResponse(response);
     }
   }
 }

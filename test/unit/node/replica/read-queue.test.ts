@@ -4,6 +4,7 @@
 
 import { describe, expect, test } from "vitest";
 import { timestampOfMs } from "../../../../src/core/hlc.ts";
+import type { Span } from "../../../../src/ports/tracing.ts";
 import { storageKeyOf, refused, ReplicaHarness, textOf, unknown, writeOf } from "../support.ts";
 
 /** A harness whose disk holds these values. */
@@ -134,6 +135,25 @@ describe("reads", () => {
     await harness.settle();
     expect(after.map(valuesOf)).toEqual([["1"], ["1"]]);
     expect(harness.telemetry.lines.filter(({ level }) => level === "error")).toHaveLength(1);
+  });
+
+  test("the span of a storage read names the reason only if the read fails", async () => {
+    const harness = await harnessWith({ a: "1" });
+    const errors: (string | undefined)[] = [];
+    const span: Span = {
+      traceId: "a".repeat(32),
+      spanId: "b".repeat(16),
+      child: () => span,
+      record: () => {},
+      set: () => {},
+      end: (error) => void errors.push(error),
+    };
+    harness.disk.fail("getMany");
+    for (let i = 0; i < 2; i++) {
+      harness.replica.read(storageKeyOf("a"), 1_000, () => {}, span);
+      await harness.settle();
+    }
+    expect(errors).toEqual(["storage-error", undefined]);
   });
 
   test("after a transient error in a batched storage read, the keys are retried individually and succeed", async () => {
