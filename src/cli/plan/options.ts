@@ -6,7 +6,7 @@ import type { PlanFlags } from "./make.ts";
 
 export function addPlanOptions(command: KvCommand): KvCommand {
   return addTimeout(command)
-    .option("--dry-run", "change nothing; show what each member would store and copy")
+    .option("--dry-run", "change nothing; preview the rebalance")
     .option("--yes", "confirm that members leave, and that those in --dead are permanently lost")
     .option(
       "--accept-data-loss",

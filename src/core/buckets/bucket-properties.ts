@@ -98,7 +98,7 @@ export const PROPERTIES: {
     size: VALUE_BYTES,
     parse: integer(VALUE_BYTES),
     default: () => VALUE_BYTES_MAX,
-    doc: "maximum size of a value",
+    doc: "maximum size of a value in a put",
   },
   quotaBytes: {
     json: "number",
