@@ -2,22 +2,29 @@
 //   npm test          projects unit, conformance and *-quick
 //   .ci/run           those, and the projects *-ci
 //   npm run test:all  every project
-// A new test file belongs to `unit`, `conformance`, `sim` or `e2e` by its folder. The lists below move files to another tier.
+// A new test file runs in CI, so it may not assert on elapsed time or throughput. To opt out, name it *.slow.test.ts.
 import { availableParallelism } from "node:os";
 import { defineConfig } from "vitest/config";
 import { BaseSequencer, type TestSpecification } from "vitest/node";
 import { compiledSources } from "./test/support/compiled-sources.ts";
 
-/** The unit tests of tools and pages, and the slowest others: whole clusters on virtual time, and large searches. */
+/** These run only in `npm run test:all`, one at a time. */
+const SLOW = "test/**/*.slow.test.ts";
+
+/** The unit tests of tools and pages, and the slowest ones of the client and the HTTP server. */
 const UNIT_CI = [
   "test/unit/{bench,cli,deploy,jepsen,pages,scripts,support,test-bench}/**/*.test.ts",
   "test/unit/simulation/browser.test.ts",
   "test/unit/client/{calls/auto-batch,model/model,sending/routing}.test.ts",
+  "test/unit/io/http/{connections,openapi}.test.ts",
+];
+
+/** Whole clusters on virtual time, and large searches. CI runs them at a low priority, so they may use no real timer. */
+const UNIT_VIRTUAL_CI = [
   "test/unit/coordinator/{admission,attempts,batching,changes,listing,mirror,strong,waiting}/*.test.ts",
   "test/unit/coordinator/{sequencing/hot-keys,siblings/siblings,write-ids}.test.ts",
   "test/unit/core/layout/{placement,replica-set,weights}.test.ts",
   "test/unit/core/{messages/request,version/record,version/siblings}.test.ts",
-  "test/unit/io/http/{connections,openapi}.test.ts",
   "test/unit/node/{cluster-config,convergence,membership,mirror,repair,resync,tombstone-gc,transfer,upgrade,usage}/*.test.ts",
   "test/unit/node/{coordinators,replica/lister,stopping,store/disk-full,store/trees}.test.ts",
 ];
@@ -35,34 +42,33 @@ const CONFORMANCE_CI = [
 ];
 
 const SIM_QUICK = ["test/sim/{clients,scenario,states,world}/*.test.ts"];
-const SIM_CI = [
-  "test/sim/directed/directed.test.ts",
-  "test/sim/mirrors/mirrors.test.ts",
-  "test/sim/year.test.ts",
-  "test/sim/smoke/{members,modes,quick,single-fault,upgrade}.test.ts",
-];
+const SIM_LONG = ["test/sim/{mutants,sim,smoke/interruption,weak-strong}.test.ts"];
 
 const E2E_QUICK = ["test/e2e/kv/kv.test.ts", "test/jepsen-like/safety.test.ts"];
-/** None of these may assert on elapsed time or throughput. */
-const E2E_CI = [
-  "test/e2e/{changes,console,coordinators,counters,leases,locks,metrics,released}.test.ts",
-  "test/e2e/adapters/adapters.test.ts",
-  "test/e2e/backup/{backup,chart-retention,durable-names,fencing-tokens}.test.ts",
-  "test/e2e/backup/{lost-disks,restore,two-clusters}.test.ts",
-  "test/e2e/debug/bundle-and-top.test.ts",
-  "test/e2e/proxy/{disconnected-waiter,host-names,routes,streams}.test.ts",
-  "test/e2e/install/{entry-points,readme-examples,tutorial}.test.ts",
-  "test/e2e/kv/{del-prefix,kv-signals,status,workers}.test.ts",
-  "test/e2e/kubernetes/busybox.test.ts",
-  "test/e2e/logs/*.test.ts",
-  "test/e2e/mirror/forward-proxy.test.ts",
-  "test/e2e/pages/health.test.ts",
-  "test/e2e/python/client.test.ts",
-  "test/e2e/retries/delayed-attempt.test.ts",
-  "test/e2e/storage/damage.test.ts",
-  "test/e2e/testing/{dev-free-ports,manual,test-cluster}.test.ts",
-  "test/e2e/tracing/spans.test.ts",
-  "test/jepsen-like/{crashes,quorum-reads}.test.ts",
+/** Outside CI, but able to run two at a time. No wildcards, or a new file would miss CI unnoticed. */
+const E2E_LONG = [
+  "test/e2e/{drain,hostile-http,hostile-peer,new-credentials,plans,routing,soak}.test.ts",
+  "test/e2e/adapters/{browser-login,examples,keyv-suite}.test.ts",
+  "test/e2e/backup/{interrupted,previous-release}.test.ts",
+  "test/e2e/debug/profile.test.ts",
+  "test/e2e/harness/{broken-stores,quorate-driver,seven-nodes}.test.ts",
+  "test/e2e/install/{backup-scripts,browser,compose,dashboard,dockerfile,install-git}.test.ts",
+  "test/e2e/install/{install,k6,released-programs,report,rolling-restart,systemd}.test.ts",
+  "test/e2e/install/test-bench.test.ts",
+  "test/e2e/kubernetes/{alerts,chart,pods,rolling-restart,values}.test.ts",
+  "test/e2e/kv/{auto-batch,import-etcd,import-redis,kv-dev-control,kv-dev,kv-lock}.test.ts",
+  "test/e2e/kv/{kv-pipes,kv-serve,kv-test-quorum,kv-test-run,partition-keys}.test.ts",
+  "test/e2e/locks/waiting-put.test.ts",
+  "test/e2e/mirror/{application,drill,https,link-tls,manual,upgrade}.test.ts",
+  "test/e2e/pages/{accessible,keys,locks,mirrors,picture,playground}.test.ts",
+  "test/e2e/proxy/{batches,import,mirrors,moving-node,node-failures,read-batches,releases}.test.ts",
+  "test/e2e/proxy/{restart,retries,transactions,unhealthy-nodes}.test.ts",
+  "test/e2e/retries/infrastructure.test.ts",
+  "test/e2e/storage/compaction-priority.test.ts",
+  "test/e2e/tracing/{export,jaeger}.test.ts",
+  "test/e2e/transactions/txn-command.test.ts",
+  "test/jepsen-like/{leftovers,smoke}.test.ts",
+  "test/jepsen-like/stores/stores.test.ts",
 ];
 /** These assert on a cluster's availability or latency under load, so nothing else may run beside them. */
 const E2E_ALONE = [
@@ -71,7 +77,6 @@ const E2E_ALONE = [
   "test/e2e/members-under-load.test.ts",
   "test/e2e/mirror/{partition,promotion,site-failover}.test.ts",
   "test/e2e/testing/shop-kills.test.ts",
-  "test/e2e/upgrade.test.ts",
   "test/jepsen-like/one-fault.test.ts",
   "test/jepsen-like/pause-and-kill.test.ts",
   "test/jepsen-like/network-partitions.test.ts",
@@ -81,7 +86,11 @@ const E2E_ALONE = [
 ];
 
 /** Short files that run for minutes. */
-const LONGEST = ["test/jepsen-like/smoke.test.ts", "test/sim/year.test.ts"];
+const LONGEST = [
+  "test/jepsen-like/smoke.test.ts",
+  "test/sim/kept.test.ts",
+  "test/sim/year.test.ts",
+];
 
 /** Without timings from an earlier run vitest orders files by size, and the longest would run last, on one core. */
 class LongestFirst extends BaseSequencer {
@@ -114,6 +123,7 @@ const SIM = {
   maxWorkers: IN_PROCESS.maxWorkers,
   // The number of simulator processes that one file starts at a time.
   maxConcurrency: 2,
+  execArgv: UNIT.execArgv,
   testTimeout: 1_800_000,
 };
 
@@ -128,14 +138,21 @@ const E2E = {
   hookTimeout: 120_000,
 };
 
-export const PROJECTS = [
+const TIERS = [
   {
     ...UNIT,
     name: "unit",
     include: ["test/unit/**/*.test.ts"],
-    exclude: [...UNIT_CI, ...UNIT_ISOLATED],
+    exclude: [...UNIT_CI, ...UNIT_VIRTUAL_CI, ...UNIT_ISOLATED],
   },
   { ...UNIT, name: "unit-ci", include: UNIT_CI, exclude: UNIT_ISOLATED },
+  {
+    ...UNIT,
+    name: "unit-virtual-ci",
+    include: UNIT_VIRTUAL_CI,
+    testTimeout: SIM.testTimeout,
+    hookTimeout: SIM.testTimeout,
+  },
   { ...IN_PROCESS, name: "unit-isolated-quick", include: UNIT_ISOLATED },
   {
     ...IN_PROCESS,
@@ -145,17 +162,39 @@ export const PROJECTS = [
   },
   { ...IN_PROCESS, name: "conformance-ci", include: CONFORMANCE_CI },
   { ...SIM, name: "sim-quick", include: SIM_QUICK },
-  { ...SIM, name: "sim-ci", include: SIM_CI },
-  { ...SIM, name: "sim", include: ["test/sim/**/*.test.ts"], exclude: [...SIM_QUICK, ...SIM_CI] },
+  {
+    ...SIM,
+    name: "sim-ci",
+    include: ["test/sim/**/*.test.ts"],
+    exclude: [...SIM_QUICK, ...SIM_LONG],
+  },
+  { ...SIM, name: "sim", include: SIM_LONG },
   { ...E2E, name: "e2e-quick", include: E2E_QUICK },
-  { ...E2E, name: "e2e-ci", include: E2E_CI },
   {
     ...E2E,
-    name: "e2e",
-    include: ["test/e2e/**/*.test.ts", "test/jepsen-like/**/*.test.ts"],
-    exclude: [...E2E_QUICK, ...E2E_CI, ...E2E_ALONE],
+    name: "e2e-ci",
+    include: ["test/**/*.test.ts"],
+    exclude: ["test/{unit,conformance,sim}/**", ...E2E_QUICK, ...E2E_LONG, ...E2E_ALONE],
   },
+  { ...E2E, name: "e2e", include: E2E_LONG },
   { ...E2E, name: "e2e-alone", include: E2E_ALONE, maxWorkers: 1, sequence: { groupOrder: 2 } },
+];
+
+export const PROJECTS = [
+  ...TIERS.map((tier) => ({
+    ...tier,
+    exclude: [SLOW, ...("exclude" in tier ? tier.exclude : [])],
+  })),
+  {
+    ...E2E,
+    name: "slow",
+    include: [SLOW],
+    exclude: [],
+    setupFiles: IN_PROCESS.setupFiles,
+    testTimeout: SIM.testTimeout,
+    maxWorkers: 1,
+    sequence: { groupOrder: 3 },
+  },
 ];
 
 export default defineConfig({

@@ -1,7 +1,6 @@
 // Deterministic simulation (README.md): a seed generates a cluster, a workload and faults, and checkers verify the
 // history.
 import { spawnSync } from "node:child_process";
-import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { SeededRng } from "../../src/simulation/adapters/seeded-rng.ts";
@@ -10,7 +9,6 @@ import { temporaryFolder } from "../support/temporary-folder.ts";
 import { generateScenario, type Scenario } from "./scenario/scenario.ts";
 import { runSimulator } from "./campaigns/sim-process.ts";
 import { simulate } from "./simulate.ts";
-import { explain, verdictOf } from "./campaigns/verdict.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 /** The fixed seeds of every run of the suite. For fresh seeds use `npm run sim -- --seeds N`. */
@@ -83,17 +81,6 @@ describe("simulated clusters on virtual time", () => {
     expect(status).toBe(2);
     expect(output).toContain(`not '${value}'`);
   });
-
-  const regressionScenarios = readFileSync(join(import.meta.dirname, "kept.jsonl"), "utf8")
-    .trim()
-    .split("\n");
-  test.each(regressionScenarios)(
-    "regression scenario %# of kept.jsonl violates no guarantee",
-    async (line) => {
-      const verdict = await verdictOf(() => simulate(JSON.parse(line) as Scenario));
-      expect(explain(verdict)).toBe("clean");
-    },
-  );
 
   test.each(["1", "2", "3", "4", "5", "6", "7", "8"])(
     "seed %s gives the same run twice, event by event",

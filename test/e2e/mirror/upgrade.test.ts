@@ -1,4 +1,4 @@
-// Two sites of the previous release are upgraded node by node while their mirrors run. test/e2e/upgrade.test.ts checks
+// Two sites of the previous release are upgraded node by node while their mirrors run. test/e2e/upgrade checks
 // that no request fails during an upgrade; this checks that replication loses nothing.
 import { expect, test } from "vitest";
 import { FORMAT_RELEASE } from "../../../src/core/releases/features.ts";

@@ -1,10 +1,13 @@
 import { readdirSync, readFileSync } from "node:fs";
-import { matchesGlob } from "node:path";
+import { dirname, matchesGlob } from "node:path";
 import { expect, test } from "vitest";
 import { PROJECTS } from "../../../vitest.config.ts";
 
+/** `matchesGlob` compiles the pattern on each call, so its literal prefix is compared first. */
+const matches = (name: string, glob: string): boolean =>
+  name.startsWith(glob.replace(/[*{].*/, "")) && matchesGlob(name, glob);
 const matchesAny = (name: string, globs: readonly string[] = []): boolean =>
-  globs.some((glob) => matchesGlob(name, glob));
+  globs.some((glob) => matches(name, glob));
 
 /** The projects that .ci/run selects, itself or through `npm test`. */
 function projectsOfCi(): typeof PROJECTS {
@@ -23,13 +26,11 @@ const testFiles = readdirSync("test", { recursive: true, encoding: "utf8" })
   .filter((file) => file.endsWith(".test.ts"))
   .map((file) => `test/${file}`);
 
-const runsInCi = (file: string): boolean =>
-  testFiles.includes(file) &&
+const isSelected = (file: string): boolean =>
   ciProjects.some(
-    (project) =>
-      matchesAny(file, project.include) &&
-      !("exclude" in project && matchesAny(file, project.exclude)),
+    ({ include, exclude }) => matchesAny(file, include) && !matchesAny(file, exclude),
   );
+const runsInCi = (file: string): boolean => testFiles.includes(file) && isSelected(file);
 
 /** The rows of the page's tables, whose columns are the guarantee, its condition and its tests. */
 const guarantees = readFileSync("docs/contribute/guarantees.md", "utf8")
@@ -51,9 +52,15 @@ test("the long suites do not count as run in CI", () => {
   expect(long.filter(runsInCi)).toEqual([]);
 });
 
-test("every entry of a tier matches a test file, so a renamed file cannot drop out of CI", () => {
+test("a new test file runs in CI in any folder, unless it is named *.slow.test.ts", () => {
+  const folders = [...new Set(testFiles.map((file) => dirname(file))), "test/new"];
+  expect(folders.filter((folder) => !isSelected(`${folder}/new.test.ts`))).toEqual([]);
+  expect(folders.filter((folder) => isSelected(`${folder}/new.slow.test.ts`))).toEqual([]);
+});
+
+test("every entry of a tier matches a test file, so a renamed file cannot change its tier", () => {
   const globs = PROJECTS.flatMap(({ include }) => include).flatMap(withoutBraces);
-  expect(globs.filter((glob) => !testFiles.some((file) => matchesGlob(file, glob)))).toEqual([]);
+  expect(globs.filter((glob) => !testFiles.some((file) => matches(file, glob)))).toEqual([]);
 });
 
 /** Expands `a{b,c}` to `ab` and `ac`. */

@@ -3,12 +3,12 @@
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import type { Upgrade } from "../../bench/upgrade/results.ts";
-import { needsPreviousReleases } from "../support/previous-release/release.ts";
-import { needs } from "../support/needs.ts";
-import { PROJECT } from "../support/project.ts";
-import { kv } from "../support/processes/real-kv.ts";
-import { temporaryFolder } from "../support/temporary-folder.ts";
+import type { Upgrade } from "../../../bench/upgrade/results.ts";
+import { needsPreviousReleases } from "../../support/previous-release/release.ts";
+import { needs } from "../../support/needs.ts";
+import { PROJECT } from "../../support/project.ts";
+import { kv } from "../../support/processes/real-kv.ts";
+import { temporaryFolder } from "../../support/temporary-folder.ts";
 
 const canRun = needsPreviousReleases() && needs("nginx") && needs("openssl");
 
