@@ -1,7 +1,6 @@
 import { ERROR_DOCS } from "../../core/error-docs.ts";
 import { ERRORS, type ErrorCode } from "../../core/errors.ts";
 import { alternatives, KEY_METHODS, WRITE_METHODS } from "../../core/key-operations.ts";
-import { resolvesPerRequest } from "./nginx-upstreams.ts";
 import { isName, type ProxySettings } from "./settings.ts";
 
 /** The errors that nginx reports itself, with their `detail`. */
@@ -21,7 +20,7 @@ const PROBLEMS: readonly (readonly [ErrorCode, string])[] = [
   ],
   [
     "gateway-timeout",
-    "in the last attempt, the node accepted the request but did not respond before nginx timed out",
+    "in the last attempt, the node accepted the request but did not complete it in time",
   ],
   ["internal", "nginx failed"],
 ];
@@ -38,7 +37,7 @@ const PROBLEM_ENTRIES = PROBLEMS.map(([code, detail]): string => {
 
 /** The variables that the locations and the access log use. */
 export function nginxMaps(settings: ProxySettings): string {
-  return [REQUEST_MAPS, retryMap(settings), "", RESPONSE_MAPS].join("\n");
+  return [REQUEST_MAPS, retryMap(settings), RETRY_BUDGET, "", RESPONSE_MAPS].join("\n");
 }
 
 const REQUEST_MAPS = String.raw`    # ---- request classification ----------------------------------------------------------------------
@@ -71,12 +70,17 @@ const REQUEST_MAPS = String.raw`    # ---- request classification --------------
         default _long;
     }
     map "$kv_op$kv_patience|$http_transfer_encoding|$http_quorate_read_only|$kv_write_id" $kv_handler {
-        "~*^read\w*\|chunked" malformed; # in @read, the 400 for a broken chunk could not become a problem document
-        "~*^atomic_read\w*\|chunked" write$kv_patience;
-        "~^(atomic_)?read" read$kv_patience;
+        "~*^read\w*\|chunked" malformed;
         "~^batch.*\|$" once;
-        "~^batch\|\w*\|1\|" read_batch; # the reads that the TypeScript client coalesces
-        default write$kv_patience;
+        "~^\w+_long\|" long;
+        "~^(atomic_)?read" read;
+        "~^batch\|\w*\|1\|" read; # the reads that the TypeScript client coalesces
+        default write;
+    }
+    # Chunks can be malformed or too many, and a large body needs a temporary file.
+    map "$kv_method $http_transfer_encoding$content_length" $kv_entry {
+        "~*^(${WRITE_METHODS.join("|")}) (chunked|\d{6})" body;
+        default $kv_handler;
     }
 
     # ---- ids and attempts ----------------------------------------------------------------------------
@@ -103,22 +107,25 @@ function retryMap(settings: ProxySettings): string {
     ...(settings.nodes.some(isName)
       ? [String.raw`"~\|(PUT|DELETE) write 0*[0-2]?$" 2; # @again may send it to several addresses`]
       : []),
-    String.raw`"~^(503, )*50[24]\|(\d+, )*0\|" $kv_attempt_first;`,
-    ...(resolvesPerRequest(settings)
-      ? [
-          String.raw`"~^((503, )*503\||\|\|)" $kv_attempt_first; # a rejection, or a name that did not resolve`,
-        ]
-      : []),
+    String.raw`"~^[-,: ]*503\|" $kv_attempt_first;`,
+    String.raw`"~^[^|]*\|[0,: ]*\|" $kv_attempt_first;`,
     String.raw`"~^[^|]*\|[^|]*\|\w+ (write|batch) 0*[0-2]?$" 2;`,
   ];
   return `    # A write that may have been applied is retried with KV-Attempt: 2, or the client's value if that is higher.
-    # It was certainly not applied if each node rejected it with 503, except the last, to which no byte was sent
-    # because the connection failed. nginx records a group without a further node in that way too.
+    # It was certainly not applied if the node rejected it with 503, or if no byte was sent.
     map "$upstream_status|$upstream_bytes_sent|$kv_method $kv_op $http_kv_attempt" $kv_attempt_again {
         ${rules.join("\n        ")}
         default $kv_attempt_first;
     }`;
 }
+
+const RETRY_BUDGET = String.raw`    # One partitioned node returns a few 504s, but an overloaded cluster returns many, and retries would add to its load.
+    # So the retries of writes after a node's own 504 have a budget.
+    map "$kv_op|$upstream_status|$upstream_header_time" $kv_retry_budget {
+        "~^(write|batch)\|.*504\|.*\d$" writes;
+    }
+    limit_req_zone $kv_retry_budget zone=kv_retries:1m rate=10r/s;
+    limit_req_status 504;`;
 
 const RESPONSE_MAPS = String.raw`    # ---- problem documents ---------------------------------------------------------------------------
     map $status $problem_kind {

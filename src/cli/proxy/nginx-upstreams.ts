@@ -1,13 +1,13 @@
-import { addressText } from "../../core/address.ts";
+import { addressText, type Address } from "../../core/address.ts";
 import { isName, serverName, usesDns, type ProxiedNode, type ProxySettings } from "./settings.ts";
 
 type Settings = Pick<ProxySettings, "nodes" | "resolvers" | "failsIpv6" | "isOldNginx">;
 
-/** The nodes that a request may try: `own`, or `backup` instead, and then `retry`. */
+/** The nodes that a request may try: `own` or `partner`, and then `retry`. */
 interface Route {
   readonly name: string;
   readonly own: ProxiedNode;
-  readonly backup: ProxiedNode | undefined;
+  readonly partner: ProxiedNode | undefined;
   readonly retry: ProxiedNode;
 }
 
@@ -23,17 +23,37 @@ export function nginxUpstreams(settings: Settings): readonly string[] {
   const share = `${Math.floor(10_000 / routes.length) / 100}%`;
   const shares = routes.map(({ name }, at) => `${at === routes.length - 1 ? "*" : share} ${name};`);
   return [
-    ...resolverLines(settings),
+    ...dnsSettings(settings),
     ...(resolvesPerRequest(settings) ? hostMaps(routes, settings) : groups(routes, settings)),
     `split_clients $request_id $kv_node { ${shares.join(" ")} }`,
   ];
 }
 
-function resolverLines(settings: Settings): readonly string[] {
-  const { nodes, resolvers = [], failsIpv6 = false } = settings;
+/** As in resolv.conf. Each server costs a request up to two of the ten internal redirects that nginx allows. */
+const DNS_SERVERS_MAX = 3;
+
+/**
+ * The directives for each DNS server that an attempt tries, in order. A `resolver` with several servers moves on only
+ * after 5 s, which suits the background queries of a group, but not a request that waits.
+ */
+export function dnsSteps(settings: Settings): readonly (readonly string[])[] {
+  const servers = settings.resolvers?.slice(0, DNS_SERVERS_MAX) ?? [];
+  if (!resolvesPerRequest(settings) || servers.length === 1) return [[]];
+  return servers.map((server, at) => [
+    resolver([server], settings),
+    ...(at === servers.length - 1 ? [] : ["resolver_timeout 200ms;"]),
+  ]);
+}
+
+function resolver(servers: readonly Address[], { failsIpv6 = false }: Settings): string {
+  return `resolver ${servers.map(addressText).join(" ")} valid=2s${failsIpv6 ? " ipv6=off" : ""};`;
+}
+
+function dnsSettings(settings: Settings): readonly string[] {
+  const { nodes, resolvers = [] } = settings;
   if (nodes.some((node) => usesDns(node, settings))) {
     return [
-      `resolver ${resolvers.map(addressText).join(" ")} valid=2s${failsIpv6 ? " ipv6=off" : ""}; # overrides the TTL, which is ten minutes in Docker`,
+      `${resolver(resolvers, settings)} # overrides the TTL, which is ten minutes in Docker`,
       "resolver_timeout 1s;",
     ];
   }
@@ -46,11 +66,15 @@ function resolverLines(settings: Settings): readonly string[] {
 function groups(routes: readonly Route[], settings: Settings): readonly string[] {
   const server = (node: ProxiedNode, parameters: string): string =>
     `server ${addressText(node.address)} ${usesDns(node, settings) ? "resolve " : ""}${parameters};`;
-  const first = ({ name, own, backup, retry }: Route): string => {
-    // Without a third node, none is marked as down: a stale mark would send both attempts to the same one.
-    const marking = backup === undefined ? "max_fails=0" : "max_fails=3 fail_timeout=5s";
-    const servers = [server(own, marking), server(backup ?? retry, "max_fails=0 backup")];
-    return `upstream first_${name} { zone kv ${ZONE_SIZE}; ${servers.join(" ")} keepalive 64; }`;
+  const first = ({ name, own, partner, retry }: Route): string => {
+    // Without a third node there is no choice, or both attempts could go to the same one.
+    const servers =
+      partner === undefined
+        ? [server(own, "max_fails=0"), server(retry, "max_fails=0 backup")]
+        : ["max_fails=1 fail_timeout=15s", "max_fails=0 backup"].flatMap((parameters) =>
+            [own, partner].map((node) => server(node, parameters)),
+          );
+    return `upstream first_${name} { zone kv ${ZONE_SIZE}; least_conn; ${servers.join(" ")} keepalive 64; }`;
   };
   const second = ({ name, own, retry }: Route): string => {
     // The first attempt may have failed at only one of its node's addresses.
@@ -89,10 +113,11 @@ function interleaveZones(nodes: readonly ProxiedNode[]): readonly ProxiedNode[] 
   return nodes.toSorted((a, b) => rank(a) - rank(b));
 }
 
+/** If possible, `retry` shares a zone with neither of the other two. */
 function routeOf(own: ProxiedNode, at: number, ring: readonly ProxiedNode[]): Route {
-  const sharesZone = ({ zone }: ProxiedNode): number => Number(zone === own.zone);
-  const [retry = own, backup] = [...ring.slice(at + 1), ...ring.slice(0, at)].toSorted(
-    (a, b) => sharesZone(a) - sharesZone(b),
-  );
-  return { name: serverName(at), own, backup, retry };
+  const others = [...ring.slice(at + 1), ...ring.slice(0, at)];
+  const apartFrom = (node: ProxiedNode): ProxiedNode | undefined =>
+    others.find(({ zone }) => zone !== node.zone) ?? others.find((other) => other !== node);
+  const retry = apartFrom(own) ?? own;
+  return { name: serverName(at), own, partner: apartFrom(retry), retry };
 }

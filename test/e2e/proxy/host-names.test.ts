@@ -225,6 +225,38 @@ describe.skipIf(!needs("dnsmasq") || !needsOwnHostsFile())("host names", () => {
       expect(attempts.map(({ headers }) => headers["kv-attempt"])).toEqual(["1", "1"]);
     });
 
+    test.each([0, 1])(
+      "no request fails while DNS server %i of two is down, and a node too",
+      async (down) => {
+        const site = new Site();
+        const nodes = await site.startNodes(["127.0.0.1", "127.0.0.1", "127.0.0.1"]);
+        const records = `${OTHERS}127.0.0.1 n3.test`;
+        const servers = [await startDnsServer(records), await startDnsServer(records)];
+        await servers[down]?.stop();
+        await site.startProxy(program, {
+          upstreams: nodes.map((node, at) => `n${at + 1}.test:${portOf(node)}`),
+          resolvers: servers.map(({ address }) => address),
+        });
+        const burst = (method: string): Promise<number[]> =>
+          Promise.all(Array.from({ length: 30 }, () => site.send(method)));
+        await waitFor("requests at every node", async () => {
+          expect(new Set(await burst("POST"))).toEqual(new Set([204]));
+          return new Set(site.forwarded.map(({ node }) => node)).size === 3 || undefined;
+        });
+        // A failed DNS query is no attempt, and a failed attempt is not repeated for each DNS server.
+        expect(site.forwarded.filter(({ headers }) => headers["kv-attempt"] === "2")).toEqual([]);
+        const from = site.forwarded.length;
+        expect(await site.send("POST", { "X-Status": "0" })).toBe(502);
+        expect(site.forwarded.slice(from).map(({ headers }) => headers["kv-attempt"])).toEqual([
+          "1",
+          "2",
+        ]);
+
+        await nodes[0]?.close();
+        expect(new Set((await Promise.all(METHODS.map(burst))).flat())).toEqual(new Set([204]));
+      },
+    );
+
     // `kv proxy-config` warns that an old nginx cannot do this.
     test.skipIf(program === NGINX && isOldNginx)(
       "the last addresses stay in use while DNS is down",

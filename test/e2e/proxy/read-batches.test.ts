@@ -13,15 +13,15 @@ import { needs } from "../../support/needs.ts";
 const READ_ONLY_HEADER = "quorate-read-only";
 const BATCH = { method: "POST", target: "/v1/batch?timeout=2400", body: "{}" };
 const BATCH_RESPONSE: StubResponse = { status: 207, body: "results" };
-/** nginx's max_fails: the failures after which it marks a node as down. */
-const MAX_FAILS = 3;
+/** A node is in two groups, and one failure marks it as down in each. */
+const MAX_FAILS = 2;
 /** No timer of nginx expires during a test, and one worker sees all events in order. */
 const NO_TIMEOUTS = {
   readTimeoutMs: 3_600_000,
   edits: [
     // Edits of nginx.conf: [text, occurrences, replacement].
     ["worker_processes auto;", 1, "worker_processes 1;"],
-    ["fail_timeout=5s;", 3, "fail_timeout=1h;"],
+    ["fail_timeout=15s;", 6, "fail_timeout=1h;"],
   ],
 } as const;
 
@@ -54,7 +54,7 @@ describe.skipIf(!needs(NGINX.program))("nginx: batches that only read", () => {
           : BATCH_RESPONSE,
       NO_TIMEOUTS,
     );
-    /** Sends a batch, and disconnects as soon as a node has it. */
+    /** Sends a batch, and disconnects if the first node has it. */
     const sendAndDisconnect = async (): Promise<void> => {
       const before = forwarded.length;
       const abort = new AbortController();
@@ -65,7 +65,7 @@ describe.skipIf(!needs(NGINX.program))("nginx: batches that only read", () => {
         signal: abort.signal,
       });
       await eventually(() => expect(forwarded.length).toBeGreaterThan(before));
-      abort.abort();
+      if (forwarded[before]?.node === nodes[0].address) abort.abort();
       await Promise.allSettled([sent]);
     };
     // The first node holds each batch, and resets its connection only after the clients have left.

@@ -46,9 +46,9 @@ async function sendMany(count: number, request: RawRequest): Promise<readonly nu
 // handler returns a response, "reset" (the connection) or "hang".
 describeEachProxyAndSize("write retries", ({ size, start }) => {
   test.each(["PUT", "DELETE", "PATCH", "POST"])(
-    "%s is not retried after a node's error response other than 503",
+    "%s is not retried after a node's error response other than 503 and 504",
     async (method) => {
-      const statuses = [400, 413, 422, 429, 500, 504, 507];
+      const statuses = [400, 413, 422, 429, 500, 507];
       const { port, forwarded } = await start(({ headers }) =>
         nodeError(Number(headers["x-status"])),
       );
@@ -71,7 +71,6 @@ describeEachProxyAndSize("write retries", ({ size, start }) => {
     async (method) => {
       const { port, forwarded } = await start((_, nth) => (nth === 1 ? "reset" : NO_CONTENT));
       const body = method === "PUT" ? Buffer.alloc(MiB, "0123456789abcdef~") : Buffer.alloc(0);
-      // Only three requests: by a fourth, the proxy might have marked a node as down.
       for (const headers of [{}, {}, { "KV-Write-Id": "mine" }]) {
         const response = await send({ port, method, target: `${KEY_PATH}%2F?w=2`, headers, body });
         expect(response.status).toBe(204);
@@ -118,10 +117,10 @@ describeEachProxyAndSize("write retries", ({ size, start }) => {
 
   test("if all nodes reject a write with 503, the client gets the 503 and no attempt is marked as a retry", async () => {
     const { port, forwarded } = await start(() => nodeError(503));
-    // The first requests make the proxy mark nodes as down.
     const put = { port, method: "PUT", target: KEY_PATH, body: "v" };
     await sendMany(60, put);
     expect(await send(put)).toMatchObject({ status: 503, body: nodeError(503).body });
+    expect(forwarded).toHaveLength(2 * 61);
     expect(new Set(forwarded.map(({ headers }) => headers["kv-attempt"]))).toEqual(
       new Set([undefined]),
     );
@@ -450,34 +449,53 @@ test.skipIf(!needs(HAPROXY.program))(
   },
 );
 
-// HAProxy uses active health checks instead: node-failures.test.ts.
-describe.skipIf(!needs(NGINX.program))("nginx: passive health checks", () => {
-  test("a node is marked as down after repeated timeouts, but not after one", async () => {
-    let hung: string | undefined;
-    let hangs = 1;
+describe.skipIf(!needs(NGINX.program))("nginx: a write that gets a node's 504", () => {
+  test.each(["PUT", "POST"])("%s is retried on another node as attempt 2", async (method) => {
+    const { port, forwarded } = await startProxyWithStubs(NGINX, (_, nth) =>
+      nth === 1 ? nodeError(504) : NO_CONTENT,
+    );
+    expect(await send({ port, method, target: KEY_PATH })).toMatchObject(NO_CONTENT);
+    const [first, second] = forwarded;
+    expect(second?.node).not.toBe(first?.node);
+    expect(second?.headers).toMatchObject({
+      "kv-attempt": "2",
+      "kv-write-id": first?.headers["kv-write-id"],
+    });
+  });
+
+  test("is not retried beyond a budget, which does not limit other retries", async () => {
     const { port, forwarded } = await startProxyWithStubs(
       NGINX,
+      ({ method }, nth) => (method === "PUT" ? nodeError(504) : nth === 1 ? "hang" : NO_CONTENT),
+      { readTimeoutMs: RETRY_READ_TIMEOUT_MS, edits: [["rate=10r/s", 1, "rate=1r/m"]] },
+    );
+    const put = { port, method: "PUT", target: KEY_PATH, headers: { "KV-Write-Id": "w" } };
+    await sendMany(400, put);
+    expect(forwarded.length).toBeLessThan(400 + 250);
+    expectProblem(await send(put), "gateway-timeout", { writeId: "w" });
+    expect(await send({ ...put, method: "DELETE" })).toMatchObject(NO_CONTENT);
+  });
+});
+
+// HAProxy uses active health checks instead: node-failures.test.ts.
+describe.skipIf(!needs(NGINX.program))("nginx: passive health checks", () => {
+  test("a hung node gets one request from each of its two groups, although none has timed out", async () => {
+    let onHang = (): void => undefined;
+    const { port, nodes, forwarded } = await startProxyWithStubs(
+      NGINX,
       ({ node }) => {
-        // The first node to get a request is the one that hangs, `hangs` times.
-        hung ??= node;
-        if (node !== hung || hangs === 0) return NO_CONTENT;
-        hangs -= 1;
+        if (node !== nodes[0].address) return NO_CONTENT;
+        onHang();
         return "hang";
       },
-      { readTimeoutMs: RETRY_READ_TIMEOUT_MS },
+      // One worker has released a connection before it takes the next request.
+      { readTimeoutMs: 3_600_000, edits: [["worker_processes auto;", 1, "worker_processes 1;"]] },
     );
-    const deliveredToHung = (): number => forwarded.filter(({ node }) => node === hung).length;
-    const put = { port, method: "PUT", target: KEY_PATH, body: "v" };
-    expect(await send(put)).toMatchObject({ status: 204 });
-    expect(deliveredToHung()).toBe(1);
-    expect(new Set(await sendMany(100, put))).toEqual(new Set([204]));
-    expect(deliveredToHung()).toBeGreaterThan(8); // about a third of 100
-
-    hangs = Infinity;
-    expect(new Set(await sendMany(20, put))).toEqual(new Set([204]));
-    const before = deliveredToHung();
-    expect(new Set(await sendMany(100, put))).toEqual(new Set([204]));
-    expect(deliveredToHung() - before).toBeLessThan(8); // about a third of 100 if it were still up
+    for (let nth = 0; nth < 100; nth += 1) {
+      const hangs = new Promise<void>((resolve) => (onHang = resolve));
+      await Promise.race([hangs, send({ port, method: "PUT", target: KEY_PATH, body: "v" })]);
+    }
+    expect(forwarded.filter(({ node }) => node === nodes[0].address)).toHaveLength(2);
   });
 
   test("a hung node is marked as down even if clients time out before nginx does", async () => {

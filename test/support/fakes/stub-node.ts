@@ -52,6 +52,8 @@ export async function startStubNode(
       () => request.destroy(), // the proxy went away in the middle of the body
     );
   });
+  // A hung node does not respond to a close with its own.
+  Object.assign(server, { httpAllowHalfOpen: true });
   server.listen(port, host);
   await once(server, "listening");
   const bound = server.address();

@@ -13,21 +13,23 @@ function proxyConfig(line: string): ReturnType<typeof kv> {
 }
 
 /**
- * The [own, backup, retry] addresses of each node, from its two lines in the nginx configuration:
- * `upstream first_kv1 { server OWN …; server BACKUP … backup; }` and `upstream second_kv1 { server RETRY …; }`.
+ * The [own, partner, retry] addresses of each node, from its two lines in the nginx configuration:
+ * `upstream first_kv1 { server OWN …; server PARTNER …; … }` and `upstream second_kv1 { server RETRY …; }`.
  */
 function attemptsOf(text: string): readonly (readonly string[])[] {
   const groups = new Map<string, string[]>();
   for (const [line, name = ""] of text.matchAll(/upstream \w+_(kv\d+) .*/g)) {
-    groups.set(name, [...(groups.get(name) ?? []), ...(line.match(/(?<=server )\S+/g) ?? [])]);
+    groups.set(name, [
+      ...(groups.get(name) ?? []),
+      ...(line.match(/(?<=server )\S+(?![^;]*backup)/g) ?? []),
+    ]);
   }
-  // With host names, the second group ends with the own address again.
-  return [...groups.values()].map((addresses) => addresses.slice(0, 3));
+  return [...groups.values()];
 }
 
 describe("nginx's upstream groups", () => {
   test.each([3, 4, 7, 64])(
-    "spread first attempts, fallbacks and retries evenly over %i nodes, and never send a request to one node twice",
+    "spread first attempts and retries evenly over %i nodes, and never send a request to one node twice",
     (length) => {
       const nodes = Array.from({ length }, (_, port) => ({ address: { host: "h", port } }));
       const attempts = attemptsOf(nginxUpstreams({ nodes }).join("\n"));
@@ -48,6 +50,12 @@ describe("nginx's upstream groups", () => {
       );
     },
   );
+
+  test.each(["aaabbcc", "aaabbb"])("retry outside the partner's zone too: %s", (zones) => {
+    const nodes = zones.split("").map((zone, port) => ({ address: { host: zone, port }, zone }));
+    const attempts = attemptsOf(nginxUpstreams({ nodes }).join("\n"));
+    expect(attempts.filter(([, partner, retry]) => partner?.[0] === retry?.[0])).toEqual([]);
+  });
 });
 
 test("kv proxy-config applies its flags, and prints a header with a command that reproduces the file", async () => {

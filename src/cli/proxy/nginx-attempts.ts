@@ -1,0 +1,88 @@
+import { dnsSteps, resolvesPerRequest } from "./nginx-upstreams.ts";
+import { duration, isName, type ProxySettings } from "./settings.ts";
+
+/** A named location that sends the request to a node. */
+interface Attempt {
+  readonly name: string;
+  readonly target: "first" | "second";
+  readonly directives: readonly string[];
+  /** The location that takes over after a failure. Without one, the failure is final. */
+  readonly retry?: string;
+}
+
+/** The locations of a request's two attempts. */
+export function nginxAttempts(settings: ProxySettings): string {
+  const hasNames = settings.nodes.some(isName);
+  const longTimeout = `proxy_read_timeout ${duration(settings.longReadTimeoutMs)};`;
+  const again = [
+    "set $kv_attempt $kv_attempt_again;",
+    "limit_req zone=kv_retries burst=200 nodelay;",
+    ...(hasNames
+      ? [
+          "proxy_next_upstream error timeout;",
+          `proxy_next_upstream_timeout ${duration(settings.readTimeoutMs - 100)};`,
+        ]
+      : []),
+  ];
+  const at = (attempt: Attempt): string => locationsOf(attempt, settings);
+  return `        # ---- first attempt ---------------------------------------------------------------------------
+${resolvesPerRequest(settings) ? WITHOUT_GROUPS : WITH_GROUPS}
+        #
+        # A request is retried after no response, a 503 (starting, draining, isolated) or a 504 (partitioned, but not
+        # yet detected). Any other response is final, including 429 and 507.
+        # proxy_pass without a path passes the raw one on. Named locations keep method, path and body.
+
+        # A write ends with its client: nginx closes the connection, so that a hung node drops the write when it resumes.
+        ${at({ name: "write", target: "first", directives: [], retry: "again" })}
+        # A read outlasts its client, because only a timeout makes nginx mark a hung node as down.
+        ${at({ name: "read", target: "first", directives: ["proxy_ignore_client_abort on;"], retry: "again" })}
+        ${at({ name: "long", target: "first", directives: [longTimeout], retry: "again_long" })}
+        # A batch without a write id gets one attempt. Only an address that cannot be reached is skipped.
+        ${at({ name: "once", target: "first", directives: [longTimeout, "proxy_next_upstream error;"] })}
+
+        # ---- second attempt --------------------------------------------------------------------------${hasNames ? EVERY_ADDRESS : ""}
+        ${at({ name: "again", target: "second", directives: again })}
+        ${at({ name: "again_long", target: "second", directives: [longTimeout, ...again] })}`;
+}
+
+/** One location for each DNS server. Each passes a 502 on to the next, which tries only if no node was contacted. */
+function locationsOf(
+  { name, target, directives, retry }: Attempt,
+  settings: ProxySettings,
+): string {
+  const scheme = settings.upstreamTls === undefined ? "http" : "https";
+  const upstream = resolvesPerRequest(settings) ? `$kv_${target}` : `${target}_$kv_node`;
+  const nameAt = (step: number): string => (step === 0 ? name : `${name}_dns${step + 1}`);
+  const onFailure =
+    retry === undefined
+      ? ["error_page 502 504 /problem;", "error_page 500 =502 /problem;"]
+      : [`error_page 502 503 504 = @${retry};`, "proxy_intercept_errors on;"];
+  const locations = dnsSteps(settings).map((dns, step, { length }): string => {
+    const lines = [
+      ...(step === 0 ? [] : ['if ($upstream_status ~ "[0-9]$") { return 502; }']),
+      ...dns,
+      ...directives,
+      ...(step === length - 1 ? [] : [`error_page 502 = @${nameAt(step + 1)};`]),
+      ...onFailure,
+      `proxy_pass ${scheme}://${upstream};`,
+    ];
+    return `location @${nameAt(step)} {\n            ${lines.join("\n            ")}\n        }`;
+  });
+  return locations.join("\n        ");
+}
+
+const WITH_GROUPS = `        # A request picks a group first_kvN at random, and of its two nodes the one with fewer open requests. So a node
+        # that hangs gets no more requests long before the first of them times out. The retry goes to second_kvN, a
+        # third node. One group could not guarantee a different node: it does not know where the first attempt went.
+        #
+        # An attempt without a response marks its node as down in that group for 15 s. Marks can be stale, as in a
+        # rolling restart, so both nodes are listed again as backups, which are never marked.`;
+
+const WITHOUT_GROUPS = `        # A request picks a node at random. Its first attempt goes to $kv_first, and its retry to $kv_second.
+        # With several DNS servers, an attempt whose name did not resolve continues in the location of the next.`;
+
+const EVERY_ADDRESS = `
+        # A name may have addresses on which its node does not listen, so this attempt goes on to the next address
+        # after a failed connection. It ends after a node that hangs, because the read timeout is the longer one.
+        # nginx never resends a POST or PATCH of which it has sent a byte. It does resend a PUT or DELETE, so
+        # these always carry KV-Attempt: 2 here.`;
