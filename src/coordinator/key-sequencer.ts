@@ -1,7 +1,7 @@
 import { reasonText } from "../core/response.ts";
 import type { BucketProperties } from "../core/buckets/bucket.ts";
 import type { KvError } from "../core/errors.ts";
-import type { ForwardPlan } from "./rounds/forward.ts";
+import type { ForwardPlan } from "./rounds/forward-plan.ts";
 import { writeFailure } from "./rounds/replicate.ts";
 
 /**

@@ -10,7 +10,8 @@ import type { ReadRequest, ReadResult, WriteRequest, WriteResult } from "../port
 import { KvError } from "../core/errors.ts";
 import type { ReusedNames } from "./admission/reused-names.ts";
 import type { Deadline } from "./rounds/deadline.ts";
-import type { ForwardResult, ForwardPlan } from "./rounds/forward.ts";
+import type { ForwardResult } from "./rounds/forward.ts";
+import type { ForwardPlan } from "./rounds/forward-plan.ts";
 import type { WriteModules } from "./rounds/assign-timestamp.ts";
 import type { ReadModules } from "./rounds/quorum-read.ts";
 import type { WritePlan } from "./rounds/replicate.ts";

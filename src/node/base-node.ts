@@ -96,6 +96,10 @@ export abstract class BaseNode {
     return this.#parts.cluster.membership.isolationGuard.problem;
   }
 
+  get arePeersSilent(): boolean {
+    return this.#parts.cluster.membership.isolationGuard.arePeersSilent;
+  }
+
   /**
    * Changes the cluster configuration. Three kinds of change need an extra step:
    *

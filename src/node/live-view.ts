@@ -33,6 +33,9 @@ export function liveView(config: Config, modules: LiveViewModules): NodeView {
     get clockProblem() {
       return node.clockProblem;
     },
+    get arePeersSilent() {
+      return node.arePeersSilent;
+    },
     get cutOff() {
       return node.cutOff;
     },

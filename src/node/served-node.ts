@@ -42,6 +42,7 @@ export interface ServedNode {
   readonly clockProblem: string | undefined;
   /** Why this node considers itself partitioned from the others; undefined if it does not. */
   readonly cutOff: string | undefined;
+  readonly arePeersSilent: boolean;
   readonly upgrade: UpgradeView;
   /** undefined on a coordinator-only node, which has no data directory and no vote. */
   readonly memberStatus: MemberStatus | undefined;

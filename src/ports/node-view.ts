@@ -123,6 +123,8 @@ export interface NodeView {
   readonly clockProblem: string | undefined;
   /** Describes the unreachable members while this node is partitioned from others that may still be serving. */
   readonly cutOff: string | undefined;
+  /** Most members have stopped responding. This precedes `cutOff` by seconds, and may pass. */
+  readonly arePeersSilent: boolean;
   /** What the disk is short of, if the state is `read-only`. */
   readonly diskLacks: ScarceResource | undefined;
   /** The disk is too full even for repairs and copies. */

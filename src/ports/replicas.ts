@@ -13,6 +13,13 @@ export interface Replicas {
   isConnected(node: NodeId): boolean;
   /** Whether the node is likely to respond quickly. A wrong guess costs time, never correctness. */
   isPrompt(node: NodeId): boolean;
+  /**
+   * Calls back after each check of the failure detector that finds the node silent or late.
+   * @returns the function that unsubscribes
+   */
+  whileSuspect(node: NodeId, onCheck: () => void): () => void;
+  /** Whether `suspect` is silent while `witness` responds quickly, so that the fault is not a general slowdown. */
+  witnessesSilence(witness: NodeId, suspect: NodeId): boolean;
   /** Whether the node can act as a sequencer: it has reported neither a shutdown nor a full disk. */
   canSequence(node: NodeId): boolean;
   /**

@@ -9,8 +9,10 @@ import { responseAt, type GroupResponse } from "../../core/response.ts";
 import { isRepair } from "../../core/version/strong/condition.ts";
 import type { Forwarding, ProtocolModules, WriteOperation } from "../protocol.ts";
 import { PROTOCOLS } from "../protocols.ts";
-import { replicaResultOf, sequencerRequestOf, type ForwardPlan } from "../rounds/forward.ts";
+import { replicaResultOf } from "../rounds/forward.ts";
+import { sequencerRequestOf, type ForwardPlan } from "../rounds/forward-plan.ts";
 import { GroupRound, type EndedSubgroup, type SubgroupQuorum } from "../rounds/group-round.ts";
+import { withReforwarding } from "../rounds/reforward.ts";
 import type { GroupRun, Group, GroupedKey, WriteItem } from "./plan.ts";
 
 /** One write of the batch on its way to its sequencer. */
@@ -33,7 +35,7 @@ export async function forwardGroup(
   modules: ProtocolModules,
 ): Promise<void> {
   const { deadline } = run;
-  const { sequencers } = modules;
+  const { replicas, sequencers } = modules;
   // All keys of a group have the same mode, so the first stands for all.
   const { forwarding } = PROTOCOLS[firstKey.target.properties.mode];
   assert(forwarding !== undefined, "the bucket's mode forwards groups");
@@ -59,7 +61,10 @@ export async function forwardGroup(
       deadline,
       send: (_replica, forwards, onResponse, span, node) => {
         const requests = forwards.map(({ request }) => request);
-        sequencers.of(node).sequenceMany(requests, deadline.at, onResponse, span);
+        const plans = forwards.map(({ plan }) => plan);
+        const isWatched = node !== replicas.self && plans.every(({ mayReforward }) => mayReforward);
+        const respond = isWatched ? withReforwarding(plans, node, onResponse, modules) : onResponse;
+        sequencers.of(node).sequenceMany(requests, deadline.at, respond, span);
       },
       onEnded: (ended) => ended.forEach((writes) => settle(writes, run, forwarding, modules)),
     },

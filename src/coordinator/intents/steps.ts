@@ -14,12 +14,8 @@ import { sleep, type Instant } from "../../ports/clock.ts";
 import type { Span } from "../../ports/tracing.ts";
 import { type AdmissionModules, checkLease } from "../admission/admission.ts";
 import { Deadline } from "../rounds/deadline.ts";
-import {
-  forward,
-  KeyLockedError,
-  type ForwardModules,
-  type ForwardPlan,
-} from "../rounds/forward.ts";
+import { forward, KeyLockedError } from "../rounds/forward.ts";
+import type { ForwardModules, ForwardPlan } from "../rounds/forward-plan.ts";
 import { proposingOrder } from "../rounds/round.ts";
 
 /** The timeout of a step's first try. By then the failure detector suspects a frozen proposer, so retries avoid it. */
@@ -147,6 +143,7 @@ async function tryStep(
     w,
     // `w` is not sent: the proposer takes the bucket's W from its own configuration.
     usesBucketW: true,
+    mayReforward: true,
   };
   const ended = await forward(plan, proposingOrder(modules.replicas, list), modules);
   assert(ended.kind === "step", "a proposer responds to a step with its result");

@@ -1,38 +1,22 @@
 import type { CausalContext } from "../../core/causal/causal-context.ts";
 import { KvError } from "../../core/errors.ts";
 import type { NodeId } from "../../core/ids.ts";
-import {
-  USUAL_W,
-  type SequencerResponse,
-  type SequencerRequest,
-} from "../../core/messages/sequencer.ts";
+import type { SequencerResponse } from "../../core/messages/sequencer.ts";
 import { SequencerQuorum } from "../../core/quorum/sequencer-quorum.ts";
+import { responseAt, type OnResponse } from "../../core/response.ts";
 import type { WriteEffects } from "../../core/version/update.ts";
-import type { Instant } from "../../ports/clock.ts";
-import type { Sequencers } from "../../ports/sequencer.ts";
-import { writeFailure, type WritePlan, type Written } from "./replicate.ts";
-import { Round, type RoundEnd, type RoundModules } from "./round.ts";
+import {
+  isTooLateToFailOver,
+  mayRetryLocked,
+  sequencerRequestOf,
+  type ForwardModules,
+  type ForwardPlan,
+} from "./forward-plan.ts";
+import { withReforwarding } from "./reforward.ts";
+import { writeFailure, type Written } from "./replicate.ts";
+import { Round, type RoundEnd } from "./round.ts";
 
-/**
- * A write whose key is locked by a transaction is forwarded again only while this share of its timeout is left. With
- * less, it could end with an unknown outcome, or be passed to another replica, whose proposals would preempt those of
- * the transaction.
- */
-const LOCKED_LEFT_SHARE_MIN = 0.2;
 const LOCKED_RETRY_AFTER_MS = 50;
-
-export interface ForwardModules extends RoundModules {
-  readonly sequencers: Sequencers;
-}
-
-/**
- * Everything that a sequencer needs to run the operation. `action` is `write`, `read` or `repair`. `step` is one
- * operation of a transaction on this key. `mustNotGrow` is set if the bucket is at its quota.
- */
-export interface ForwardPlan
-  extends
-    WritePlan,
-    Pick<SequencerRequest, "action" | "context" | "condition" | "mustNotGrow" | "step"> {}
 
 export interface Forwarded extends Written {
   readonly context: CausalContext;
@@ -50,7 +34,8 @@ export type ForwardResult =
  *
  * The next replica is tried only if the earlier ones provably did nothing. Suppose that n1 does not respond, and n2
  * then performs the write. n1 could still perform it long after the client had its response, and would supersede the
- * writes that were acknowledged in between.
+ * writes that were acknowledged in between. A `strong` proposer would find the write id instead, so `reforward.ts`
+ * can go further.
  *
  * @throws KvError the sequencer's error; `write-unavailable` if all replicas rejected the write; `write-unknown` if one
  * may have performed it
@@ -76,25 +61,6 @@ export async function forward(
     refusal ??= result.refusal;
   }
   throw refusedError(plan, refusal);
-}
-
-/**
- * Whether two thirds of the time are used. On an overloaded key, a write that starts just before its deadline fails
- * halfway, and only delays the operations that can still succeed.
- */
-function isTooLateToFailOver({ deadline }: ForwardPlan, begun: Instant, now: Instant): boolean {
-  const leftMs = deadline.endsAt - now;
-  const spentMs = now - begun;
-  return leftMs < spentMs / 2;
-}
-
-function mayRetryLocked(
-  { deadline: { begunAt, endsAt }, step }: ForwardPlan,
-  now: Instant,
-): boolean {
-  // A step is not retried here: its transaction sends it again, with a new timeout.
-  if (step !== undefined) return false;
-  return endsAt - now >= (endsAt - begunAt) * LOCKED_LEFT_SHARE_MIN;
 }
 
 /** The order in which to try the replicas after one of them has refused the write. */
@@ -131,43 +97,34 @@ async function forwardTo(
       first: 1,
       quorum,
       deadline,
-      send: (_replica, onResponse, span) =>
-        sequencer.sequence(
-          request,
-          // The deadline in force, which may have been shortened. `endsAt` is always the end of the full timeout.
-          deadline.at,
-          (response) => onResponse(quorum.classify(response)),
-          span,
-        ),
+      send: (_replica, onResponse, span) => {
+        const classify: OnResponse<SequencerResponse> = (response) =>
+          onResponse(quorum.classify(response));
+        const isWatched = plan.mayReforward === true && replica !== modules.replicas.self;
+        const respond = isWatched ? reforwarding(plan, replica, classify, modules) : classify;
+        // The deadline in force, which may have been shortened. `endsAt` is always the end of the full timeout.
+        sequencer.sequence(request, deadline.at, respond, span);
+      },
     },
     modules,
   );
   return replicaResultOf(plan, quorum, await round.run(), round);
 }
 
-export function sequencerRequestOf(plan: ForwardPlan): SequencerRequest {
-  const { key, identity, content, ttlSeconds, durability } = plan;
-  // `USUAL_W` tells the sequencer to take the bucket's W from its own configuration.
-  const w = plan.usesBucketW === true ? USUAL_W : plan.w;
-  const { action, context, condition, update, sentAfter, isRetry, mustNotGrow, step } = plan;
-  return {
-    action,
-    key,
-    identity,
-    content,
-    ttlSeconds,
-    durability,
-    w,
-    context,
-    condition,
-    update,
-    // Selects the current wire format of the request, which can carry `update` and `step`.
-    withEffects: true,
-    sentAfter,
-    isRetry,
-    mustNotGrow,
-    step,
-  };
+/** {@link withReforwarding} for a single operation. */
+function reforwarding(
+  plan: ForwardPlan,
+  proposer: NodeId,
+  onResponse: OnResponse<SequencerResponse>,
+  modules: ForwardModules,
+): OnResponse<SequencerResponse> {
+  const respond = withReforwarding(
+    [plan],
+    proposer,
+    (all) => onResponse(responseAt(all, 0)),
+    modules,
+  );
+  return (response) => respond({ kind: "ok", value: [response] });
 }
 
 /** The result of forwarding to one replica. @throws KvError as {@link forward} */

@@ -54,6 +54,7 @@ export async function confirmRegister(
     action,
     context: undefined,
     condition: undefined,
+    mayReforward: true,
   } as const;
   try {
     const found = await forward(request, replicas, modules);

@@ -2,7 +2,7 @@ import { earliestAttemptOf } from "../../core/attempts/attempt.ts";
 import { isFull, type EarlierVerdict } from "../../core/version/recent-writes.ts";
 import { namesVersion } from "../../core/version/strong/condition.ts";
 import { evictedUpToOf } from "../../core/version/strong/increment-window.ts";
-import type { ForwardPlan } from "../rounds/forward.ts";
+import type { ForwardPlan } from "../rounds/forward-plan.ts";
 import type { OperationBatch } from "./operation-batch.ts";
 import type { Decided, ProposalModules } from "./proposal.ts";
 import {

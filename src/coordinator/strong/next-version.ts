@@ -4,7 +4,7 @@ import { isLabelled } from "../../core/version/strong/lease-label.ts";
 import { kindOfLease, type LeaseKind } from "../../core/version/strong/lease.ts";
 import type { WriteEffects } from "../../core/version/update.ts";
 import type { Content, Version } from "../../core/version/version.ts";
-import type { ForwardPlan } from "../rounds/forward.ts";
+import type { ForwardPlan } from "../rounds/forward-plan.ts";
 import type { WritePlan } from "../rounds/replicate.ts";
 
 // Decides the content and the kind of lease of a `strong` key's next version, where they depend on the current one.

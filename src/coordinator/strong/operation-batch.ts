@@ -6,7 +6,7 @@ import type { LwwRecord } from "../../core/version/lww/lww-record.ts";
 import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import type { Version } from "../../core/version/version.ts";
 import type { AssignedTimestamp, WriteModules } from "../rounds/assign-timestamp.ts";
-import type { ForwardPlan } from "../rounds/forward.ts";
+import type { ForwardPlan } from "../rounds/forward-plan.ts";
 import { writeFailure } from "../rounds/replicate.ts";
 import type { Prepared } from "./prepared.ts";
 import type { Intent } from "../../core/version/strong/intent.ts";

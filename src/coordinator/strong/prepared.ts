@@ -8,7 +8,7 @@ import type { Instant } from "../../ports/clock.ts";
 import type { RegisterHistory } from "./register-history.ts";
 import { findRecent, newestListed, type KnownWrite } from "../../core/version/recent-writes.ts";
 import { locksKey, type Intent } from "../../core/version/strong/intent.ts";
-import type { ForwardPlan } from "../rounds/forward.ts";
+import type { ForwardPlan } from "../rounds/forward-plan.ts";
 
 /**
  * The result of the Paxos prepare phase for a `strong` key, on which the accept phase builds the next value. A majority

@@ -15,7 +15,7 @@ import { encodeStrong, type StrongRecord } from "../../core/version/strong/stron
 import type { Version } from "../../core/version/version.ts";
 import { BUGGIFY_PAUSE_MS } from "../../ports/buggify.ts";
 import { awakeNow, sleep, type Instant } from "../../ports/clock.ts";
-import type { ForwardPlan } from "../rounds/forward.ts";
+import type { ForwardPlan } from "../rounds/forward-plan.ts";
 import {
   assignTimestamp,
   type AssignedTimestamp,

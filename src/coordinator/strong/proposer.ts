@@ -6,7 +6,7 @@ import type { StrongRecord } from "../../core/version/strong/strong-record.ts";
 import { sleep } from "../../ports/clock.ts";
 import type { Rng } from "../../ports/rng.ts";
 import type { SequencerPlan } from "../key-sequencer.ts";
-import type { ForwardPlan } from "../rounds/forward.ts";
+import type { ForwardPlan } from "../rounds/forward-plan.ts";
 import type { WriteModules } from "../rounds/assign-timestamp.ts";
 import { checkConnected } from "../rounds/replicate.ts";
 import type { Prepared } from "./prepared.ts";

@@ -32,7 +32,7 @@ import type { Version } from "../../core/version/version.ts";
 import { writeIdHash } from "../../core/version/write-identity.ts";
 import type { WritePurpose } from "../../core/limits/free-space.ts";
 import { versionOf, type AssignedTimestamp } from "../rounds/assign-timestamp.ts";
-import type { ForwardPlan } from "../rounds/forward.ts";
+import type { ForwardPlan } from "../rounds/forward-plan.ts";
 import {
   failureOf,
   type BatchModules,

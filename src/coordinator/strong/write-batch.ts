@@ -20,7 +20,7 @@ import { encodeStrong, type StrongRecord } from "../../core/version/strong/stron
 import type { WriteEffects } from "../../core/version/update.ts";
 import type { Version } from "../../core/version/version.ts";
 import { versionOf, type AssignedTimestamp } from "../rounds/assign-timestamp.ts";
-import type { ForwardPlan } from "../rounds/forward.ts";
+import type { ForwardPlan } from "../rounds/forward-plan.ts";
 import { writeFailure } from "../rounds/replicate.ts";
 import { findEarlierAttempt, lockedOutcome, type Prepared } from "./prepared.ts";
 import { effectsOf, effectivePlan } from "./next-version.ts";

@@ -12,12 +12,8 @@ import {
   type ProtocolModules,
   type WriteOperation,
 } from "../protocol.ts";
-import {
-  withRefuserLast,
-  forward,
-  type ForwardResult,
-  type ForwardPlan,
-} from "../rounds/forward.ts";
+import { withRefuserLast, forward, type ForwardResult } from "../rounds/forward.ts";
+import type { ForwardPlan } from "../rounds/forward-plan.ts";
 import { proposingOrder } from "../rounds/round.ts";
 import { KeySession } from "../sessions/key-session.ts";
 import { assert } from "../../core/assert.ts";
@@ -60,12 +56,15 @@ function forwardPlanOf(operation: WriteOperation, modules: ProtocolModules): For
   // `kv key repair` sends `If-Match: "none"`, which no version matches. The proposer then proposes the current value
   // again, so that stale replicas catch up.
   const action = isRepair(condition) ? "repair" : "write";
+  const plan = writePlanOf(operation, modules);
   // No object spread here: on Node 20, it took a tenth of the coordinator's time.
-  return Object.assign(writePlanOf(operation, modules), {
+  return Object.assign(plan, {
     action,
     context: undefined,
     condition,
     mustNotGrow: request.mustNotGrow,
+    // Without `sentAfter`, the replicas keep no write histories yet.
+    mayReforward: plan.sentAfter !== undefined,
   } as const);
 }
 

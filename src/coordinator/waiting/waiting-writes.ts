@@ -25,6 +25,8 @@ import { checkWritable } from "../../core/mirror/mirror.ts";
 const CLOCK_RATE_MIN = 0.9;
 /** The part of the timeout that is reserved for the last attempt to write. */
 const LAST_WRITE_MS = 500;
+/** A new waiter leaves a silent replica at once. An older one keeps its place until the connection is lost. */
+const NEW_WAITER_MS = 700;
 
 interface WaitingWritesModules extends ClusterModules {
   readonly admission: Pick<Admission, "timeoutMs">;
@@ -153,7 +155,7 @@ export class WaitingWrites {
     waiter: Omit<TurnRequest, "action">,
     until: Instant,
   ): Promise<Turn | Refusal | UnknownReason> {
-    const { clock, sequencers } = this.#modules;
+    const { clock, replicas, sequencers } = this.#modules;
     const sequencer = sequencers.of(node);
     const pass = (): void =>
       sequencer.turn({ ...waiter, action: "pass" }, clock.now() + TURN_MS, () => {});
@@ -161,10 +163,16 @@ export class WaitingWrites {
       const finish = (end: Turn | Refusal | UnknownReason): void => {
         this.#waits.delete(giveUp);
         timer.cancel();
+        unsubscribe();
         resolve(end);
       };
       const giveUp = (): void => finish("expired");
       const timer = clock.after(until - clock.now(), giveUp);
+      const newUntil = clock.now() + NEW_WAITER_MS;
+      const unsubscribe = replicas.whileSuspect(node, () => {
+        if (clock.now() < newUntil && replicas.witnessesSilence(replicas.self, node))
+          finish("deadline");
+      });
       this.#waits.add(giveUp);
       sequencer.turn({ ...waiter, action: "wait" }, until, (response) => {
         // A turn that arrives after this node has given up is passed on to the next waiter.

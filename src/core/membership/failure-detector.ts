@@ -33,7 +33,7 @@ const OVERDUE_DEVIATIONS = 5.6;
  */
 const DEVIATION_SHARE_MIN = 0.25;
 /** How long a peer stays `late`. It may respond to heartbeats but not to reads, so one response does not clear it. */
-const LATE_MS = 5_000;
+export const LATE_MS = 5_000;
 
 interface Request {
   readonly sentAt: number;
@@ -82,6 +82,11 @@ export class FailureDetector {
 
   get isSilent(): boolean {
     return this.#silent;
+  }
+
+  /** undefined unless the status is `silent`. */
+  get silentSince(): number | undefined {
+    return this.#silent ? this.#silentSince : undefined;
   }
 
   /** Whether the status is `prompt` regardless of the current time. */
@@ -142,6 +147,15 @@ export class FailureDetector {
     const overdueAfterMs =
       request.waitsFor === undefined ? this.overdueAfterMs() : this.#options.peerSuspectAfterMaxMs;
     if (this.#attributableMs(request, now) > overdueAfterMs) this.#lateUntil = now + LATE_MS;
+  }
+
+  /** Makes the peer `late` for {@link LATE_MS}, because of how its earlier connections went. */
+  beginProbation(now: number): void {
+    this.#lateUntil = now + LATE_MS;
+  }
+
+  endProbation(): void {
+    this.#lateUntil = Number.NEGATIVE_INFINITY;
   }
 
   /** Discounts `stalledMs` during which this node itself was stalled, so that the peer is not blamed for it. */

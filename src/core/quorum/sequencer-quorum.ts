@@ -20,11 +20,10 @@ export class SequencerQuorum {
 
   /** Converts a failure to a rejection if nothing was applied and another replica might succeed. */
   classify(response: ReplicaResponse<SequencerResponse>): ReplicaResponse<SequencerResponse> {
-    if (response.kind !== "ok" || response.value.kind !== "failed") return response;
-    const { error } = response.value;
-    // `retry: "after"` marks an error as temporary. `not-minted` means "could not sequence the write".
-    if (error.retry !== "after" || error.outcome !== "not-applied") return response;
-    this.#refusal = error;
+    const refusal = temporaryRefusalOf(response);
+    if (refusal === undefined) return response;
+    this.#refusal = refusal;
+    // `not-minted` means "could not sequence the write".
     return { kind: "refused", reason: "not-minted" };
   }
 
@@ -51,4 +50,13 @@ export class SequencerQuorum {
   failedOutcome(): Outcome {
     return this.#isSent && this.#response?.kind !== "refused" ? "unknown" : "not-applied";
   }
+}
+
+/** The sequencer's error, if it applied nothing and another replica might succeed. */
+export function temporaryRefusalOf(
+  response: ReplicaResponse<SequencerResponse>,
+): KvError | undefined {
+  if (response.kind !== "ok" || response.value.kind !== "failed") return undefined;
+  const { error } = response.value;
+  return error.retry === "after" && error.outcome === "not-applied" ? error : undefined;
 }

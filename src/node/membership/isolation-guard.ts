@@ -33,6 +33,21 @@ export class IsolationGuard {
     return this.#problem;
   }
 
+  /**
+   * An early sign of isolation, which a brief stall of the network also causes. It is only a hint for clients that can
+   * compare several nodes.
+   */
+  get arePeersSilent(): boolean {
+    const { clusterConfig, monitor, self } = this.#modules;
+    const { buckets, layout } = clusterConfig();
+    const reachabilities = layout
+      .others(self)
+      .map((peer) =>
+        monitor.liveness(peer) === "met" ? "lost" : reachabilityOf(monitor.stateOf(peer)),
+      );
+    return isInMinority(reachabilities, buckets.values(), { isMember: this.#isMember });
+  }
+
   /** At least half of the other members report that this node was removed. It may have missed that change. */
   get isRemoved(): boolean {
     return this.#isRemoved;

@@ -1,7 +1,9 @@
+import { InFlight } from "../../core/limits/in-flight.ts";
 import { PeerClock } from "../../core/membership/peer-clock.ts";
 import type { LivenessSignals } from "../../core/membership/liveness.ts";
 import {
   FailureDetector,
+  LATE_MS,
   type PeerStatus,
   type FailureDetectorOptions,
 } from "../../core/membership/failure-detector.ts";
@@ -46,6 +48,10 @@ export interface PeerTableModules extends ClusterModules {
  */
 export class KnownMember {
   detector: FailureDetector;
+  /** Notified while the peer is suspect. Each belongs to a request in flight. */
+  readonly subscribers = new InFlight<() => void>();
+  /** When the current connection was established, if it replaced one on which the peer was suspect. */
+  #recoveredAt: Instant | undefined;
   /** On the current connection. */
   #hasResponded = false;
   /** The peer has announced its shutdown on the current connection. */
@@ -54,6 +60,7 @@ export class KnownMember {
   #hasSentHeartbeat = false;
   /** The peer's latest heartbeat response, on any connection. */
   response: HeartbeatResponse | undefined;
+  #sentAt = Number.NEGATIVE_INFINITY;
   #respondedAt = 0;
   clock = new PeerClock();
   /** Since when the failure detector has found the peer slow or unresponsive; undefined if it responds promptly. */
@@ -75,12 +82,25 @@ export class KnownMember {
     this.detector = new FailureDetector(options);
   }
 
-  /** Resets the connection state, because behaviour on an earlier connection says nothing about the new one. */
-  connected(): void {
+  /**
+   * Resets the connection state. A peer whose previous recovery did not last starts as `late`: on a link that flaps, is
+   * saturated or drops large packets, every handshake succeeds, and the requests after it fail.
+   */
+  connected(now: Instant): void {
+    const wasSuspect = this.detector.status(now) !== "prompt";
+    const wasBrief =
+      this.#recoveredAt !== undefined && this.#respondedAt - this.#recoveredAt < LATE_MS;
+    this.#recoveredAt = wasSuspect ? now : undefined;
     this.#hasResponded = false;
     this.isStopping = false;
     this.roundTripMs = undefined;
     this.detector = new FailureDetector(this.#options);
+    if (wasSuspect && wasBrief) this.detector.beginProbation(now);
+  }
+
+  /** Whether the latest heartbeat was sent within the period, and took less than half of it. */
+  wasQuickDuring(from: Instant, to: Instant): boolean {
+    return this.#sentAt >= from && this.#respondedAt - this.#sentAt < (to - from) / 2;
   }
 
   /** The peer has sent a heartbeat. */
@@ -133,16 +153,23 @@ export class KnownMember {
     if (configVersion !== this.response?.configVersion) this.versionSeenAt = respondedAt;
     const before = this.response?.directory;
     const { directory } = response;
-    // A restarted peer may have a different clock, so its offset is measured again.
-    if (before === undefined || !isSameRun(before, directory)) this.clock = new PeerClock();
+    if (before === undefined || !isSameRun(before, directory)) this.#onRestarted();
     else this.#recordCommits(directory.position - before.position, { sentAt, respondedAt });
     this.#hasResponded = true;
     this.response = response;
+    this.#sentAt = sentAt;
     this.#respondedAt = respondedAt;
     this.clock.add({ sentAt, respondedAt, wallMs: response.wallMs });
     const tookMs = respondedAt - sentAt;
     this.roundTripMs ??= tookMs;
     this.roundTripMs += ROUND_TRIP_WEIGHT * (tookMs - this.roundTripMs);
+  }
+
+  /** A new process may have a different clock, and its predecessor's silence was no fault of the link. */
+  #onRestarted(): void {
+    this.clock = new PeerClock();
+    if (this.#recoveredAt !== undefined) this.detector.endProbation();
+    this.#recoveredAt = undefined;
   }
 
   /**

@@ -169,5 +169,9 @@ export class LivenessMonitor {
       }
     }
     onChecked({ wasPaused: pausedMs > 0 });
+    // Last, because subscribers compare the verdicts on several peers.
+    for (const { subscribers, suspectSince } of members.values()) {
+      if (suspectSince !== undefined) for (const [, onCheck] of subscribers.entries()) onCheck();
+    }
   }
 }

@@ -114,7 +114,7 @@ export class Membership {
 
   /** Called when a new connection to the peer has been established. */
   onConnected(peer: NodeId): void {
-    this.#members.get(peer)?.connected();
+    this.#members.get(peer)?.connected(this.#modules.clock.now());
   }
 
   /** Called when the peer has sent a heartbeat. */
@@ -174,6 +174,22 @@ export class Membership {
    */
   isAtLeast(peer: NodeId, level: Liveness): boolean {
     return this.#monitor.isAtLeast(peer, level);
+  }
+
+  /** See `Replicas.whileSuspect`. */
+  whileSuspect(peer: NodeId, onCheck: () => void): () => void {
+    const subscribers = this.#members.get(peer)?.subscribers;
+    if (subscribers === undefined) return () => {};
+    const id = subscribers.add(onCheck);
+    return () => subscribers.take(id);
+  }
+
+  /** See `Replicas.witnessesSilence`. */
+  witnessesSilence(witness: NodeId, suspect: NodeId): boolean {
+    const since = this.#members.get(suspect)?.detector.silentSince;
+    if (since === undefined) return false;
+    if (witness === this.#self) return true;
+    return this.#members.get(witness)?.wasQuickDuring(since, this.#modules.clock.now()) === true;
   }
 
   /** The peer's latest heartbeat response; undefined while the peer is unresponsive. */

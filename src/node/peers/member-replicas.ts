@@ -61,6 +61,14 @@ export class MemberReplicas implements Replicas {
     return node === this.self || this.#modules.membership.isAtLeast(node, "prompt");
   }
 
+  whileSuspect(node: NodeId, onCheck: () => void): () => void {
+    return this.#modules.membership.whileSuspect(node, onCheck);
+  }
+
+  witnessesSilence(witness: NodeId, suspect: NodeId): boolean {
+    return this.#modules.membership.witnessesSilence(witness, suspect);
+  }
+
   canSequence(node: NodeId): boolean {
     return node === this.self || this.#modules.membership.canSequence(node);
   }

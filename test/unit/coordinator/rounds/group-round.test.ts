@@ -21,6 +21,8 @@ test.each([
     isConnected: () => true,
     isPrompt: () => true,
     canSequence: () => true,
+    whileSuspect: () => () => {},
+    witnessesSilence: () => false,
     cost: () => 0,
   };
   const hedging = new Hedging({ spareDelayMs: 10, spareDelayMinMs: 1 });

@@ -75,6 +75,8 @@ test("the replica that creates a version stores it locally first, so it has a co
         isConnected: () => true,
         isPrompt: () => true,
         canSequence: () => true,
+        whileSuspect: () => () => {},
+        witnessesSilence: () => false,
         cost: () => 0,
       },
       telemetry: new RecordingTelemetry(),

@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from "vitest";
 import { Deadline } from "../../../../src/coordinator/rounds/deadline.ts";
-import type { ForwardPlan } from "../../../../src/coordinator/rounds/forward.ts";
+import type { ForwardPlan } from "../../../../src/coordinator/rounds/forward-plan.ts";
 import { Hedging } from "../../../../src/coordinator/rounds/hedging.ts";
 import { Proposer, type ProposerModules } from "../../../../src/coordinator/strong/proposer.ts";
 import { WriteBatch } from "../../../../src/coordinator/strong/write-batch.ts";
@@ -183,6 +183,8 @@ class ProposerFixture implements Replicas {
 
   isConnected = (): boolean => true;
   isPrompt = (): boolean => true;
+  whileSuspect = () => (): void => {};
+  witnessesSilence = (): boolean => false;
   canSequence = (): boolean => true;
   cost = (): number => 0;
 

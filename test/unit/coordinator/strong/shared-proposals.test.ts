@@ -162,7 +162,12 @@ describe("a batch of writes to a strong bucket (N=3)", () => {
     );
     // This key then skips the prepare phase, so its accept phase runs alone.
     await runBatch(cluster, [put(stuck, "a")]);
-    dropMessages(cluster, "request", "accept");
+    // The second proposer, which gets copies of all the writes, hangs too.
+    cluster.deliveryPolicy = ({ from, leg, request }) => {
+      const kind = leg === "request" && decodeRequest(request).request.kind;
+      const isLost = kind === "accept" || (kind === "vote-many" && from !== cluster.node(2).id);
+      return isLost ? [] : [LATENCY_MS];
+    };
     const items = [stuck, ...rest].map((key) => put(key, key, key));
     expect(await outcomes(cluster, items)).toEqual([UNKNOWN, ...rest]);
   });

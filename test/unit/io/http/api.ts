@@ -151,6 +151,7 @@ export function startApi(overrides: {
         clockOffsetMaxMs: 500,
         clockProblem: undefined,
         cutOff: undefined,
+        arePeersSilent: false,
         diskLacks: undefined,
         diskShortfall: undefined,
         diskRefusesCopies: false,

@@ -18,15 +18,24 @@ import type { RouteModules } from "./route.ts";
 const ERRORS_PATH = "/v1/errors/";
 
 /** The liveness probe: the process is running and its event loop responds. */
-export function livez(exchange: Exchange): void {
+export function livez(exchange: Exchange, { view }: RouteModules): void {
   checkNoParameters(exchange);
-  respondJson(exchange, { state: "live" });
+  respondJson(exchange, { state: "live" }, probeHeaders(view));
 }
 
-export function respondJson(exchange: Exchange, body: unknown): void {
+/** Lets a client whose calls hang tell an isolated node from a slow one. */
+function probeHeaders({ arePeersSilent }: RouteModules["view"]): readonly string[] {
+  return arePeersSilent ? ["Quorate-Peers", "silent"] : [];
+}
+
+export function respondJson(
+  exchange: Exchange,
+  body: unknown,
+  headers: readonly string[] = [],
+): void {
   exchange.respond(
     200,
-    ["Content-Type", "application/json", "Cache-Control", "no-store"],
+    ["Content-Type", "application/json", "Cache-Control", "no-store", ...headers],
     `${JSON.stringify(body, undefined, 2)}\n`,
   );
 }
@@ -35,7 +44,7 @@ export function readyz(exchange: Exchange, { view }: RouteModules): void {
   checkNoParameters(exchange);
   const rejection = notReadyReason(view);
   if (rejection !== undefined) throw rejection;
-  respondJson(exchange, { state: view.state });
+  respondJson(exchange, { state: view.state }, probeHeaders(view));
 }
 
 export async function metrics(exchange: Exchange, { telemetry }: RouteModules): Promise<void> {
