@@ -15,7 +15,7 @@ import { FakeNode, found } from "../../support/fakes/fake-node.ts";
 import { needs } from "../../support/needs.ts";
 import { PROJECT } from "../../support/project.ts";
 
-/** CI also runs the programs on a version of Node.js that is too old for the test runner. */
+/** .ci/all also runs the programs on a version of Node.js that is too old for the test runner. */
 const NODE = process.env["APPLICATION_NODE"] ?? process.execPath;
 const PROBE = join(import.meta.dirname, "process-probe.mjs");
 const VALUE = '{"cookie":{}}';

@@ -1,4 +1,4 @@
-// Uses what some supported versions of Node.js lack: `zlib.crc32`, `crypto.hash` and `import.meta.dirname`. CI runs this
+// Uses what some supported versions of Node.js lack: `zlib.crc32`, `crypto.hash` and `import.meta.dirname`. .ci/all runs this
 // file on such versions. They are too old for the test runner, so APPLICATION_NODE names the one that runs kv.
 import { randomBytes } from "node:crypto";
 import { delimiter, dirname } from "node:path";

@@ -52,6 +52,12 @@ test("the long suites do not count as run in CI", () => {
   expect(long.filter(runsInCi)).toEqual([]);
 });
 
+test("CI runs every project named *-ci", () => {
+  expect(PROJECTS.filter((one) => one.name.endsWith("-ci") && !ciProjects.includes(one))).toEqual(
+    [],
+  );
+});
+
 test("a new test file runs in CI in any folder, unless it is named *.slow.test.ts", () => {
   const folders = [...new Set(testFiles.map((file) => dirname(file))), "test/new"];
   expect(folders.filter((folder) => !isSelected(`${folder}/new.test.ts`))).toEqual([]);
