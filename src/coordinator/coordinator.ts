@@ -38,6 +38,7 @@ import {
   type AdmissionRequest,
   checkLease,
 } from "./admission/admission.ts";
+import { awaitClientClose, checkNotAbandoned } from "./admission/abandoned-writes.ts";
 import { LeadingSlashLog } from "./admission/leading-slash-log.ts";
 import { Quotas, type QuotasModules } from "./admission/quotas.ts";
 import { WriteBudget, type BudgetReservation } from "./admission/write-budget.ts";
@@ -216,9 +217,8 @@ export class Coordinator implements Operations {
     // 1. Wait for a newer cluster configuration, if this node knows of one.
     const configWait = admission.caughtUp(refused, until, operation);
     if (configWait !== undefined) await configWait;
-    // If the bucket was just removed and created again, a delayed write may be meant for the old one. The protocol
-    // refuses it in step 5 if its client has closed the connection, so wait briefly for such a close to be read.
-    const closeWait = op === "read" ? undefined : reusedNames.awaitClientClose(request);
+    // A delayed write is refused if its client has closed the connection, so wait briefly for such a close to be read.
+    const closeWait = op === "read" ? undefined : awaitClientClose(request, reusedNames);
     if (closeWait !== undefined) await closeWait;
 
     // 2. Pick the replicas and the quorum size. Quorums that must overlap need the configuration lease, a majority's
@@ -236,6 +236,7 @@ export class Coordinator implements Operations {
 
     // 3. Check a write against its bucket, which may have changed while the value was received or queued.
     if (op !== "read") {
+      checkNotAbandoned(request);
       checkWritable(clusterConfig(), request.bucket, refused);
       checkSize(request.content, properties);
       measureWrite(request.attempt, request.content, telemetry.metrics);
@@ -363,8 +364,9 @@ export class Coordinator implements Operations {
    */
   async checkNotDelayed(request: SentRequest): Promise<void> {
     const { reusedNames } = this.#modules;
-    await reusedNames.awaitClientClose(request);
+    await awaitClientClose(request, reusedNames);
     if (reusedNames.isDelayed(request)) throw newerBucketError(request.bucket);
+    checkNotAbandoned(request);
   }
 
   /** Waits for the newest configuration that this node knows of. Returns undefined if it has that already. */

@@ -98,6 +98,10 @@ export interface RequestArrival {
   readonly receivedAt: Instant;
   /** Its client has closed the connection, or it may have waited in a socket while this process was paused. */
   readonly showsDelay: boolean;
+  /** It was held up in this node, and its client has closed the connection. A write must not start any more. */
+  readonly isAbandoned?: boolean;
+  /** Waits until `isAbandoned` is up to date. @returns undefined unless the request was held up */
+  awaitClose?(): Promise<void> | undefined;
 }
 
 export type SentRequest = Pick<WriteRequest, "arrival" | "bucket" | "sentAfter">;

@@ -5,6 +5,7 @@ import { ByteBudget } from "../../core/limits/byte-budget.ts";
 import type { BatchItem, BatchResult, Operations, ReadResult } from "../../ports/operations.ts";
 import type { Instant } from "../../ports/clock.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
+import { checkNotAbandoned } from "../admission/abandoned-writes.ts";
 import {
   type Admission,
   type AdmissionModules,
@@ -115,6 +116,7 @@ export class Batch {
     const request = first.item;
     let failure: KvError | undefined;
     try {
+      if (request.kind === "write") checkNotAbandoned({ arrival: request.arrival });
       const facts = { op, mode, key: undefined, keys, request, timeoutMs, begun, refused } as const;
       await admission.run(facts, async (deadline) => {
         await rounds(group, { deadline, settle, runAsSingle }, this.#modules);

@@ -80,6 +80,9 @@ export class Batches {
     const user = items[0]?.user;
     const timeoutMs = admission.timeoutMs(leftMs);
     const batch = new Batch(clock.now() + timeoutMs, this.#modules);
+    // The writes are dropped if their client has given up. They came in one request, so one wait serves them all.
+    const closeWait = items.find((item) => item.kind === "write")?.arrival?.awaitClose?.();
+    if (closeWait !== undefined) await closeWait;
     // A user with many items runs them in slices while other users are active, so as not to slow those down.
     const pacing = { user, waitMsMax: timeoutMs / 2 };
     const indexed = items.map((item, at) => ({ at, item }));

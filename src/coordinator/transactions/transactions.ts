@@ -25,6 +25,7 @@ import type {
   TransactionResult,
   WriteRequest,
 } from "../../ports/operations.ts";
+import { checkNotAbandoned } from "../admission/abandoned-writes.ts";
 import { AdmissionQueue } from "../admission/admission-queue.ts";
 import type { Admission, AdmissionOptions } from "../admission/admission.ts";
 import type { Quotas } from "../admission/quotas.ts";
@@ -103,6 +104,9 @@ export class Transactions {
       admitted: readonly WriteRequest[],
       timeoutMs: number | undefined,
     ) => {
+      const closeWait = request.arrival?.awaitClose?.();
+      if (closeWait !== undefined) await closeWait;
+      checkNotAbandoned(request);
       // Again, because the configuration may have changed while the request was queued.
       const placed = place(operations, clusterConfig());
       const isRetry = request.attempt > 1;

@@ -40,7 +40,7 @@ import {
   requestText,
   upgradeText,
 } from "../support/raw-peer.ts";
-import { tickClock } from "../support/tick-clock.ts";
+import { skipTicks, tickClock } from "../support/tick-clock.ts";
 
 const MiB = 1024 * 1024;
 const CORRELATION_ID_OFFSET = 8;
@@ -116,6 +116,27 @@ describe("a peer port under invalid or excessive input", () => {
     const [reply] = replies;
     expect(reply?.kind === "payload" && reply.payload.byteLength).toBe(PAYLOAD_BYTES_MAX);
   });
+
+  test.each([
+    { pauseMs: 300, closes: true, served: 0 },
+    { pauseMs: 300, closes: false, served: 1 },
+    { pauseMs: 0, closes: true, served: 1 },
+  ])(
+    "after a pause of $pauseMs ms, serves $served of 1 waiting requests (the peer has closed: $closes)",
+    async ({ pauseMs, closes, served }) => {
+      const { members, member1, member2 } = await twoMembers();
+      let requests = 0;
+      await using _listener = await openPeer(member2, members, { handler: () => void requests++ });
+      using raw = await RawDialler.open(member2.address);
+      await raw.handshake(helloHeadersFor(member1.id, N2, members), undefined);
+      raw.socket.write(frame(1, utf8("write")));
+      if (closes) raw.socket.end();
+      skipTicks(pauseMs);
+      await until("the request is read", () => (closes ? raw.closed : requests > 0));
+      await sleep(tickClock, 50);
+      expect(requests).toBe(served);
+    },
+  );
 
   test("sends keepalives while a frame is arriving slowly", async () => {
     const { members, member1, member2 } = await twoMembers();

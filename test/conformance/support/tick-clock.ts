@@ -10,6 +10,11 @@ setInterval(() => {
   while ((timers.nextAt ?? Infinity) <= now) timers.take()?.();
 }, 1).unref();
 
+/** To the users of `tickClock`, this process has just been frozen for this long. */
+export function skipTicks(ms: number): void {
+  now += ms;
+}
+
 /**
  * A clock for peers that share this process and talk over real sockets. It advances 1 ms per tick of the event loop,
  * and sockets are polled between ticks. A stall of the machine counts as one tick, so it cannot cause a timeout.

@@ -17,7 +17,9 @@ import { closeLingering } from "./lingering-close.ts";
 import type { RequestHead } from "./request/request-head.ts";
 import { BufferedRequest } from "./direct/buffered-request.ts";
 import type { Instant } from "../../../ports/clock.ts";
-import { receivedArrival, type SendTimes, type SharedArrival } from "./request/send-times.ts";
+import type { RelayedClient } from "./request/relayed-client.ts";
+import { RequestDelay } from "./request/request-delay.ts";
+import { receivedArrival, type SendTimes } from "./request/send-times.ts";
 
 /** A body up to this size is copied behind the headers, and both are sent in one write; see `#writeBody`. */
 const SINGLE_WRITE_BYTES_MAX = 16 * 1024;
@@ -66,6 +68,7 @@ export class Exchange {
    */
   readonly sentAfter: Instant;
   readonly receivedAt: Instant;
+  readonly delay: RequestDelay;
   /** The request's trace context, if it is valid. */
   readonly traceparent: string | undefined;
   /** Set if the request is sampled. It ends when the response starts. */
@@ -93,6 +96,7 @@ export class Exchange {
   readonly #sendTimes: SendTimes;
   /** The request may have waited in its socket while this process was frozen. */
   readonly #isAfterPause: boolean;
+  readonly #hasClosedAtWorker: boolean;
   readonly #dates: HttpDates;
   readonly #corsHeaders: readonly string[];
 
@@ -122,10 +126,8 @@ export class Exchange {
     sendTimes: SendTimes;
     dates: HttpDates;
     corsHeaders: readonly string[];
-    /**
-     * Set if a worker process has accepted the request and relayed it to this, the main process: when it arrived there.
-     */
-    arrival?: SharedArrival | undefined;
+    /** Set if a worker process has accepted the request and relayed it to this, the main process. */
+    relayed?: RelayedClient | undefined;
   }) {
     const { request } = opts;
     this.request = request;
@@ -141,10 +143,13 @@ export class Exchange {
     this.#clientBytes = opts.clientBytes;
     this.#sendTimes = opts.sendTimes;
     const now = opts.sendTimes.now();
-    const relayed = opts.arrival && receivedArrival(opts.arrival, now);
+    const relayed = opts.relayed && receivedArrival(opts.relayed.arrival, now);
     this.receivedAt = relayed?.receivedAt ?? now;
     this.sentAfter = relayed?.sentAfter ?? opts.sendTimes.sentAfter(request.socket);
     this.#isAfterPause = relayed?.showsDelay ?? opts.sendTimes.isAfterPause(this.receivedAt);
+    this.#hasClosedAtWorker = opts.relayed?.hasClosed === true;
+    const arrival = { now, sentAfter: this.sentAfter, stallEndedAt: relayed?.stallEndedAt };
+    this.delay = new RequestDelay(arrival, opts.sendTimes);
     this.#dates = opts.dates;
     this.#corsHeaders = opts.corsHeaders;
   }
@@ -205,7 +210,15 @@ export class Exchange {
    */
   get hasClientClosed(): boolean {
     const { socket } = this.request;
-    return socket.readableEnded || socket.destroyed;
+    return socket.readableEnded || socket.destroyed || this.#hasClosedAtWorker;
+  }
+
+  get isAbandoned(): boolean {
+    return this.hasClientClosed && this.delay.isHeldUp;
+  }
+
+  awaitClose(): Promise<void> | undefined {
+    return this.delay.awaitClose();
   }
 
   /**

@@ -180,7 +180,7 @@ export class HttpApi {
       request,
       response,
       requestId: relayed?.requestId ?? requestIdOf(request) ?? this.#nextRequestId(),
-      arrival: relayed?.arrival,
+      relayed,
       // Closing a relayed request's connection also closes the client's, which is wanted only in a drain.
       nodeClosesConnection:
         relayed === undefined ? this.#decideToCloseConnection : this.#isNodeDraining,
@@ -198,7 +198,9 @@ export class HttpApi {
     // Only pipelined reads may overlap. A write and the request after it must take effect in order.
     if (before === undefined || exchange.mayOverlap(before)) this.#begin(exchange);
     else {
+      const endWait = exchange.delay.beginClientWait();
       before.onceSent(() => {
+        endWait();
         // The previous response may have closed the connection.
         if (request.socket.writable) this.#begin(exchange);
       });

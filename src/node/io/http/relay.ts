@@ -145,23 +145,41 @@ export class RelayClient {
   ): Promise<ClientRequest | undefined> {
     const { socket } = exchange.request;
     const previousEnded = this.#lastRequestEnded.get(socket) ?? Promise.resolve();
-    const sent = previousEnded.then(() =>
-      socket.destroyed ? undefined : this.#send(exchange, certificateRejection),
-    );
+    const sent = previousEnded
+      .then(() => exchange.awaitClose())
+      .then(() => (socket.destroyed ? undefined : this.#send(exchange, certificateRejection)));
     const ended = sent.then(closeOf, () => {});
     this.#lastRequestEnded.set(socket, ended);
     return sent;
   }
 
   #send(exchange: Exchange, certificateRejection: string | undefined): ClientRequest {
-    const { receivedAt, request, requestId, sentAfter, showsDelay } = exchange;
+    const {
+      hasClientClosed: hasClosed,
+      receivedAt,
+      request,
+      requestId,
+      sentAfter,
+      showsDelay,
+    } = exchange;
+    const { stallEndedAt } = exchange.delay;
     const { headers, httpVersion, method, rawHeaders, socket, url } = request;
     const certificateName = this.#certificateNames.get(socket) ?? certificateNameOf(socket) ?? "";
     this.#certificateNames.set(socket, certificateName);
     // The member needs the request's age, since write ids are kept for a limited time. Convert it to a shared clock.
-    const arrival = sharedArrival({ receivedAt, sentAfter, showsDelay }, this.#sendTimes.now());
+    const arrival = sharedArrival(
+      { receivedAt, sentAfter, showsDelay, stallEndedAt },
+      this.#sendTimes.now(),
+    );
     const address = socket.remoteAddress;
-    const client = { address, arrival, certificateName, certificateRejection, requestId };
+    const client = {
+      address,
+      arrival,
+      certificateName,
+      certificateRejection,
+      hasClosed,
+      requestId,
+    };
     const relayed: Relayed = { head: { headers, httpVersion, rawHeaders, url }, client };
     const { port, token } = this.#address;
     const path = `/${token}/${Buffer.from(JSON.stringify(relayed)).toString("base64url")}`;

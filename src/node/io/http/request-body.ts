@@ -31,7 +31,9 @@ export async function readBody(exchange: Exchange, limits: BodyLimits): Promise<
   // A body that arrived together with the headers is available after one microtask. Reading it directly makes a PUT a
   // tenth cheaper than using stream events.
   await Promise.resolve();
-  const body = exchange.takeBody(announced) ?? (await collect(exchange, limits));
+  const body =
+    exchange.takeBody(announced) ??
+    (await collect(exchange, limits).finally(exchange.delay.beginClientWait()));
   // The request was rejected while its body was arriving. Later chunks were discarded, so the body is incomplete.
   if (exchange.progress === "responded")
     throw new KvError("request-timeout", "the request was rejected while its body was arriving");

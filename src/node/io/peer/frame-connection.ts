@@ -48,6 +48,7 @@ export class FrameConnection {
   readonly #pauseAboveBytes: number;
   #isFlushScheduled = false;
   #isReadingPaused = false;
+  #isDeliveryHeld = false;
   #isClosed = false;
 
   /**
@@ -114,6 +115,16 @@ export class FrameConnection {
     if (at === -1) return false;
     for (const { bytes } of this.#largeQueue.splice(at, 1)) this.#largeQueueBytes -= bytes.length;
     return true;
+  }
+
+  /** Goes on reading, but delivers no frame until `wait` has ended, and none at all if the connection closes first. */
+  async holdDelivery(wait: Promise<void>): Promise<void> {
+    // A hold is never extended, or a process that stalls again and again would deliver nothing.
+    if (this.#isDeliveryHeld) return;
+    this.#isDeliveryHeld = true;
+    await wait;
+    this.#isDeliveryHeld = false;
+    this.#deliverFrames();
   }
 
   destroy(reason: string): void {
@@ -202,7 +213,7 @@ export class FrameConnection {
   /** Delivers the frames that are complete, until the connection is paused. */
   #deliverFrames(): void {
     try {
-      while (!this.#isReadingPaused && !this.#isClosed) {
+      while (!this.#isReadingPaused && !this.#isDeliveryHeld && !this.#isClosed) {
         const frame = this.#splitter.next();
         if (frame === undefined) return;
         this.#handler.onFrame(frame.correlation, frame.payload);

@@ -14,6 +14,7 @@ import type { Telemetry } from "../../../ports/telemetry.ts";
 import type { RequestHandler, TransportEvents } from "../../../ports/transport.ts";
 import { certificateRejection, type Certificates } from "../certificates.ts";
 import { closeServer, listen } from "../listen.ts";
+import { awaitSocketReads, CLOSE_WAIT_MS, PauseDetector } from "../pause-detector.ts";
 import { FrameConnection } from "./frame-connection.ts";
 import {
   ADDRESS_HEADER,
@@ -69,7 +70,7 @@ export interface PeerListenerOptions {
 }
 
 interface PeerListenerModules {
-  readonly clock: Pick<Clock, "now">;
+  readonly clock: Clock;
   readonly telemetry: Telemetry;
   /** Undefined: peers talk without TLS. */
   readonly certificates?: Certificates | undefined;
@@ -112,6 +113,7 @@ export class PeerListener {
   readonly #options: PeerListenerOptions;
   readonly #modules: PeerListenerModules;
   readonly #server: Server;
+  readonly #pauses: PauseDetector;
   /** The challenge that a socket was given, good for one upgrade on that socket. */
   readonly #challenges = new WeakMap<Socket, string>();
   readonly #connections = new Map<NodeId, Inbound>();
@@ -129,6 +131,7 @@ export class PeerListener {
   private constructor(options: PeerListenerOptions, modules: PeerListenerModules) {
     this.#options = options;
     this.#modules = modules;
+    this.#pauses = new PauseDetector(modules.clock);
     const limits = {
       maxHeaderSize: HEADER_BYTES_MAX,
       headersTimeout: HEADERS_TIMEOUT_MS,
@@ -161,6 +164,7 @@ export class PeerListener {
   ): Promise<PeerListener> {
     const listener = new PeerListener(options, modules);
     await listen(listener.#server, options.address);
+    listener.#pauses.start();
     return listener;
   }
 
@@ -205,6 +209,7 @@ export class PeerListener {
   }
 
   async close(): Promise<void> {
+    this.#pauses.stop();
     const closed = closeServer(this.#server);
     for (const { connection } of this.#connections.values())
       connection.destroy("this node is stopping");
@@ -369,11 +374,18 @@ export class PeerListener {
     const { payloadBytesMax, peerQueueBytesMax } = this.#options;
     const limits = { payloadBytesMax, pauseAboveBytes: peerQueueBytesMax };
     let keepaliveAt = clock.now();
+    let readAt = keepaliveAt;
     const connection = new FrameConnection(socket, limits, {
       onBytes: () => {
+        const now = clock.now();
+        // These requests may have waited through a pause. If the peer has closed the connection behind them, it has
+        // reported their outcome as unknown, and a forwarded write could now undo what its client has done since.
+        if (this.#pauses.pauseEndedAt(now) > readAt)
+          void connection.holdDelivery(awaitSocketReads(clock, CLOSE_WAIT_MS));
+        readAt = now;
         // The peer's later requests are stuck behind this large frame, so without a keepalive it would time out.
-        if (!connection.isAmidFrame || clock.now() < keepaliveAt + KEEPALIVE_MS) return;
-        keepaliveAt = clock.now();
+        if (!connection.isAmidFrame || now < keepaliveAt + KEEPALIVE_MS) return;
+        keepaliveAt = now;
         // An empty frame with a correlation id that no request has. The peer counts its bytes as a sign of life.
         connection.append(NOT_IN_FLIGHT, () => undefined);
       },

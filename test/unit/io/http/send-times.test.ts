@@ -1,5 +1,6 @@
 import { PassThrough } from "node:stream";
 import { expect, test } from "vitest";
+import { RequestDelay } from "../../../../src/node/io/http/request/request-delay.ts";
 import { SendTimes } from "../../../../src/node/io/http/request/send-times.ts";
 import { VirtualTime } from "../../../../src/simulation/adapters/virtual-clock.ts";
 import { drain } from "../../../support/virtual/virtual-cluster.ts";
@@ -17,6 +18,8 @@ async function running() {
       times.connected(socket);
       return socket;
     },
+    receive: () =>
+      new RequestDelay({ now: clock.now(), sentAfter: 0, stallEndedAt: undefined }, times),
     respondOn: (socket: PassThrough) => times.responding(socket),
     ageOn: (socket: PassThrough) => clock.now() - times.sentAfter(socket),
     isAfterPause: () => times.isAfterPause(clock.now()),
@@ -63,4 +66,28 @@ test("after an hour's freeze, old connections and those accepted in the next 5 s
   expect(Math.min(ageOn(old), ageOn(connect()))).toBeGreaterThan(3_600_000);
   await time.advance(2_200);
   expect(ageOn(connect())).toBeLessThanOrEqual(2_000);
+});
+
+test("a request is held up if it is read within 5 s of a stall of 300 ms", async () => {
+  const { freeze, isAfterPause, receive, time } = await running();
+  await freeze(150);
+  expect(receive().isHeldUp).toBe(false);
+  await freeze(300);
+  expect([receive().isHeldUp, isAfterPause()]).toEqual([true, false]);
+  await time.advance(4_900);
+  expect(receive().isHeldUp).toBe(true);
+  await time.advance(200);
+  expect(receive().awaitClose()).toBeUndefined();
+});
+
+test("a request is held up after 300 ms in a queue, but not by its own slow upload", async () => {
+  const { receive, time } = await running();
+  const delay = receive();
+  await time.advance(200);
+  const endUpload = delay.beginClientWait();
+  await time.advance(10_000);
+  endUpload();
+  expect(delay.isHeldUp).toBe(false);
+  await time.advance(100);
+  expect(delay.isHeldUp).toBe(true);
 });

@@ -14,6 +14,8 @@ export interface RelayedClient {
   readonly requestId: string;
   /** When the node received the request, and the earliest time at which the client may have sent it. */
   readonly arrival: SharedArrival;
+  /** The client had closed its connection when the request was relayed. A later close is passed on by TCP. */
+  readonly hasClosed: boolean;
 }
 
 /**

@@ -3,6 +3,7 @@ import type { Duplex } from "node:stream";
 import { RETRY_HORIZON_MS } from "../../../../core/attempts/attempt.ts";
 import type { Clock, Instant } from "../../../../ports/clock.ts";
 import { Worker } from "../../../background/worker.ts";
+import { PauseDetector, STALL_MS_MIN } from "../../pause-detector.ts";
 
 // Estimates how long ago a client may have sent a request, so that one which waited in a socket while this process was
 // paused is not taken for new. `SendTimes` explains how. The functions after it carry an estimate from one process of
@@ -13,6 +14,7 @@ const TICK_MS = 1_000;
 const PAUSE_MS_MIN = 2 * TICK_MS;
 /** The time to accept and read those connections. Node.js accepts one per turn of the event loop. */
 const TICKS_AFTER_PAUSE = 5;
+const BACKLOG_MS = TICKS_AFTER_PAUSE * TICK_MS;
 
 /**
  * Gives each request a lower bound on when its client sent it, `sentAfter` (docs/design/017-write-ids.md).
@@ -40,11 +42,26 @@ export class SendTimes extends Worker {
   #tickedAt: Instant;
   /** After a pause: the ticks until the backlog counts as read. `#allReadAt` does not advance before then. */
   #backlogTicksLeft = 0;
+  /** Detects stalls: pauses that may be too short to affect `sentAfter`, but not for a client to give up. */
+  readonly #stalls: PauseDetector;
+  /** In a worker process: the end of the main process's latest stall. */
+  #inheritedStallEndedAt: Instant = Number.NEGATIVE_INFINITY;
 
   constructor(clock: Clock) {
     super(clock, { run: async () => this.#tick(), everyMs: TICK_MS });
     this.#allReadAt = clock.now();
     this.#tickedAt = this.#allReadAt;
+    this.#stalls = new PauseDetector(clock);
+  }
+
+  override start(): void {
+    super.start();
+    this.#stalls.start();
+  }
+
+  override stop(): void {
+    super.stop();
+    this.#stalls.stop();
   }
 
   connected(socket: Duplex): void {
@@ -55,7 +72,12 @@ export class SendTimes extends Worker {
   share(): SharedArrival {
     const now = this.now();
     return sharedArrival(
-      { receivedAt: now, sentAfter: this.#allReadAt, showsDelay: this.isAfterPause(now) },
+      {
+        receivedAt: now,
+        sentAfter: this.#allReadAt,
+        showsDelay: this.isAfterPause(now),
+        stallEndedAt: this.stallEndedAt(now),
+      },
       now,
     );
   }
@@ -65,7 +87,9 @@ export class SendTimes extends Worker {
    * so a pause of that process counts as one of its own.
    */
   inherit(shared: SharedArrival): void {
-    const { sentAfter, showsDelay } = receivedArrival(shared, this.now());
+    const { sentAfter, showsDelay, stallEndedAt } = receivedArrival(shared, this.now());
+    if (stallEndedAt !== undefined)
+      this.#inheritedStallEndedAt = Math.max(this.#inheritedStallEndedAt, stallEndedAt);
     this.#allReadAt = Math.min(this.#allReadAt, sentAfter);
     if (showsDelay) this.#backlogTicksLeft = TICKS_AFTER_PAUSE;
   }
@@ -88,6 +112,12 @@ export class SendTimes extends Worker {
   /** Whether a request that is read now may have waited in its socket during a pause. */
   isAfterPause(now: Instant): boolean {
     return this.#backlogTicksLeft > 0 || now - this.#tickedAt >= PAUSE_MS_MIN;
+  }
+
+  /** When the latest stall ended; undefined once the requests that piled up in it have been read. */
+  stallEndedAt(now: Instant): Instant | undefined {
+    const endedAt = Math.max(this.#stalls.pauseEndedAt(now), this.#inheritedStallEndedAt);
+    return now - endedAt < BACKLOG_MS ? endedAt : undefined;
   }
 
   now(): Instant {
@@ -116,6 +146,8 @@ interface Arrival {
    * does `ReusedNames` rely on that bound to refuse a request.
    */
   readonly showsDelay: boolean;
+  /** The end of a stall through which it may have waited. */
+  readonly stallEndedAt?: Instant | undefined;
 }
 
 /** An `Arrival` on its way to another process. Its times are on the monotonic clock that all processes share. */
@@ -123,17 +155,20 @@ export interface SharedArrival {
   readonly receivedAtMs: number;
   readonly sentAfterMs: number;
   readonly sharedAtMs: number;
+  readonly stallEndedAtMs: number | undefined;
   readonly showsDelay: boolean;
 }
 
 /** Prepares an arrival for another process. */
 export function sharedArrival(
-  { receivedAt, sentAfter, showsDelay }: Arrival,
+  { receivedAt, sentAfter, showsDelay, stallEndedAt }: Arrival,
   now: Instant,
 ): SharedArrival {
   const sharedAtMs = machineMonotonicMs();
   const receivedAtMs = sharedAtMs - (now - receivedAt);
-  return { receivedAtMs, sentAfterMs: sharedAtMs - (now - sentAfter), sharedAtMs, showsDelay };
+  const sentAfterMs = sharedAtMs - (now - sentAfter);
+  const stallEndedAtMs = stallEndedAt === undefined ? undefined : sharedAtMs - (now - stallEndedAt);
+  return { receivedAtMs, sentAfterMs, sharedAtMs, stallEndedAtMs, showsDelay };
 }
 
 /** Either process may have been paused while the arrival was passed on. */
@@ -141,7 +176,9 @@ export function receivedArrival(shared: SharedArrival, now: Instant): Arrival {
   const nowMs = machineMonotonicMs();
   const showsDelay = shared.showsDelay || nowMs - shared.sharedAtMs >= PAUSE_MS_MIN;
   const receivedAt = now - (nowMs - shared.receivedAtMs);
-  return { receivedAt, sentAfter: now - (nowMs - shared.sentAfterMs), showsDelay };
+  const stallEndedAtMs = nowMs - shared.sharedAtMs >= STALL_MS_MIN ? nowMs : shared.stallEndedAtMs;
+  const stallEndedAt = stallEndedAtMs === undefined ? undefined : now - (nowMs - stallEndedAtMs);
+  return { receivedAt, sentAfter: now - (nowMs - shared.sentAfterMs), showsDelay, stallEndedAt };
 }
 
 function machineMonotonicMs(): number {
