@@ -9,7 +9,7 @@ import { exitOnSignals, setup as sweepLeftovers } from "../support/processes/lef
 import { checkRequirements, requirementsText } from "./harness/doctor.ts";
 import { checkAgain, replay, runAndCheck } from "./harness/commands.ts";
 import { MATRICES, runMatrix, type Shard } from "./harness/matrix.ts";
-import { RELEASES, type RunOptions } from "./harness/run-options.ts";
+import { RELEASES, ROUTES, type RunOptions } from "./harness/run-options.ts";
 import { FAULTS } from "./nemesis/faults.ts";
 import { compareStores, type CompareOptions } from "./stores/compare-stores.ts";
 import { selectTests, SUBJECTS } from "./stores/subjects.ts";
@@ -43,8 +43,8 @@ function faultNames(text: string): readonly string[] {
 }
 
 function through(text: string): string {
-  if (text === "nodes" || text === "nginx") return text;
-  throw new InvalidArgumentError("It must be nodes or nginx.");
+  if (ROUTES.some((known) => known === text)) return text;
+  throw new InvalidArgumentError(`It must be one of ${ROUTES.join(", ")}.`);
 }
 
 function linkKind(text: string): string {
@@ -77,6 +77,14 @@ function checked(options: RunOptions): RunOptions {
   }
   if (options.backups === true && workload !== "bank")
     throw new Error("--backups needs --workload bank");
+  if (
+    options.commit !== undefined &&
+    (options.mutant ?? options.releases ?? options.coordinators) !== undefined
+  )
+    throw new Error("--commit cannot be combined with --mutant, --releases or --coordinators");
+  // They run outside the namespaces, where the members' host names do not resolve.
+  if (options.coordinators !== undefined && options.faults.includes("silent-dns"))
+    throw new Error("silent-dns cannot be combined with --coordinators");
   return options;
 }
 
@@ -118,7 +126,12 @@ program
     60,
   )
   .option("--seed <TEXT>", "seed of the faults and the clients", "1")
-  .option("--through <WHAT>", "where clients send requests: nodes or nginx", through, "nodes")
+  .option(
+    "--through <WHAT>",
+    "where clients send requests: nodes, nginx, or client (a KvClient that retries and fails over)",
+    through,
+    "nodes",
+  )
   .option(
     "--links <KIND>",
     "how network faults are injected: namespaces or proxies (default: what the faults need)",
@@ -137,6 +150,11 @@ program
   )
   .option("--follow", "mirror the bucket from its change feed, and compare the mirror at the end")
   .option("--backups", "take consistent backups of the workload bank, and restore each at the end")
+  .option(
+    "--plain-http",
+    "add callers that give up after 2 s and retry without a write id; no deleted key may come back",
+  )
+  .option("--commit <REVISION>", "run the nodes and the client of this git revision")
   .option("--mutant <NAME>", "run this mutant, a build with a deliberate bug")
   .option("--out <FOLDER>", "parent directory for the run's files", RUNS)
   .action(async ({ out, ...options }: RunOptions & { out: string }) => {

@@ -6,6 +6,25 @@ import { PROJECT } from "./project.ts";
 /** Debian keeps administration tools in directories that only root's PATH includes. */
 const SBIN_PATH = ":/usr/local/sbin:/usr/sbin:/sbin";
 
+/** The programs whose Debian package has another name. */
+const PACKAGES: Readonly<Record<string, string>> = {
+  amtool: "prometheus-alertmanager",
+  dnsmasq: "dnsmasq-base",
+  etcd: "etcd-server",
+  ip: "iproute2",
+  "mkfs.ext4": "e2fsprogs",
+  "mkfs.xfs": "xfsprogs",
+  nft: "nftables",
+  nsenter: "util-linux",
+  promtool: "prometheus",
+  script: "bsdutils",
+  ss: "iproute2",
+  "systemd-analyze": "systemd",
+  umount: "mount",
+  unshare: "util-linux",
+  xfs_io: "xfsprogs",
+};
+
 /**
  * Checks that a program that a test runs is installed. If it is missing, the test fails in CI
  * (CI=true); elsewhere the suite is skipped under a name that says what is missing.
@@ -17,7 +36,10 @@ export function needs(program: string): boolean {
     process.env["PATH"] = (process.env["PATH"] ?? "") + SBIN_PATH;
   }
   const found = spawnSync("sh", ["-c", `command -v ${program}`]).status === 0;
-  if (!found) return reportMissing(`'${program}' on PATH (Debian: apt-get install ${program})`);
+  if (!found)
+    return reportMissing(
+      `'${program}' on PATH (Debian: apt-get install ${PACKAGES[program] ?? program})`,
+    );
   if (program === "openssl" && !canSignInOneStep()) {
     return reportMissing("OpenSSL 3 as 'openssl' on PATH (macOS: brew install openssl)");
   }

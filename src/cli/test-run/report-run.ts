@@ -7,7 +7,7 @@ import { CliError, EXIT } from "../exit-code.ts";
 import { fileError } from "../files/file-error.ts";
 import type { Output } from "../output/output.ts";
 import { onOneLine, quoted } from "../../test-bench/checker/wording.ts";
-import { clearestFirst, meaningOf } from "../../test-bench/report/meanings.ts";
+import { clearestFirst, meaningOf } from "../../test-bench/checker/meanings.ts";
 import { countsLines } from "../../test-bench/report/operation-counts.ts";
 import { countsOf, doubtsOf, verdictOf, type Report } from "../../test-bench/report/report.ts";
 

@@ -1,9 +1,14 @@
 import { passed } from "./check-all.ts";
 import type { Finding } from "./history.ts";
+import { meaningOf } from "./meanings.ts";
 import { onOneLine, quoted } from "./wording.ts";
 
-const NAME_WIDTH = 25;
-const VERDICT_WIDTH = 9;
+/** Each is followed by what the checker looks for. */
+const OPENINGS = {
+  true: "ok         no",
+  false: "FAILED     found",
+  unknown: "UNDECIDED  cannot rule out",
+} as const;
 
 /** A line for each checker with its evidence below it, and the overall result last. */
 export function summary(
@@ -16,13 +21,15 @@ export function summary(
 
 function head({ checker, verdict, examined, violations, note }: Finding<unknown>): string {
   const counts = [`${examined} examined`];
-  if (violations.length > 0) counts.push(`first ${violations.length} violations`);
+  if (violations.length > 0) counts.push(`${violations.length} shown`);
   if (note !== undefined) counts.push(note);
-  return `${checker.padEnd(NAME_WIDTH)}${verdict.padEnd(VERDICT_WIDTH)}${counts.join(", ")}`;
+  return `${OPENINGS[verdict]} ${meaningOf(checker)} (${checker}): ${counts.join(", ")}`;
 }
 
 function evidence({ violations }: Finding<unknown>): string[] {
-  return violations.map(({ key, sentence }) => onOneLine(`  key ${quoted(key)}: ${sentence}`));
+  return violations.map(({ key, sentence }) =>
+    onOneLine(key === "" ? `  ${sentence}` : `  key ${quoted(key)}: ${sentence}`),
+  );
 }
 
 function result(findings: readonly Finding<unknown>[], neverSeen: readonly string[]): string {

@@ -29,6 +29,8 @@ interface Described extends Pick<FaultSpan, "witness"> {
 
 interface ScheduledFault<Active> {
   readonly name: string;
+  /** The fault lasts this long instead of a random time, and is never one of a pair. */
+  readonly aloneMs?: number | undefined;
   begin(): Promise<Active> | Active;
 }
 
@@ -88,7 +90,7 @@ export class FaultScheduler<Active extends Described> {
       const active: Active[] = [];
       for (const fault of next) active.push(await this.#begin(fault));
       const from = recorder.now();
-      await this.#pause(lastingMs);
+      await this.#pause(next[0]?.aloneMs ?? lastingMs);
       for (const span of this.#spans.slice(-next.length))
         span.active = { from, to: recorder.now() };
       await this.#schedule.end(active);
@@ -101,7 +103,8 @@ export class FaultScheduler<Active extends Described> {
     const { rng } = this.#modules;
     const { faults, pairShare } = this.#schedule;
     if (this.#left.length === 0) this.#left = [...shuffled(faults, rng)];
-    return this.#left.splice(rng.fraction() < pairShare ? -2 : -1).toReversed();
+    const canPair = this.#left.slice(-2).every(({ aloneMs }) => aloneMs === undefined);
+    return this.#left.splice(rng.fraction() < pairShare && canPair ? -2 : -1).toReversed();
   }
 
   async #begin(fault: ScheduledFault<Active>): Promise<Active> {

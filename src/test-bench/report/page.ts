@@ -2,7 +2,7 @@ import { VIOLATIONS_MAX } from "../checker/evidence.ts";
 import type { Finding } from "../checker/history.ts";
 import { evidence, instantText } from "./evidence.ts";
 import { htmlPage, escapeMarkup, paragraph, table } from "./markup.ts";
-import { clearestFirst, meaningOf } from "./meanings.ts";
+import { clearestFirst, meaningOf } from "../checker/meanings.ts";
 import { COUNTS_HEAD, countsRows } from "./operation-counts.ts";
 import { countsOf, doubtsOf, verdictOf, type Report } from "./report.ts";
 import { TIMELINE_STYLE } from "./timeline.ts";

@@ -61,7 +61,7 @@ test.each(["bank", "unique-index"])(
     const history = join(dirname(report), "history.jsonl");
     const check = await kv(["check", history]);
     expect(String(check.stdout)).toMatch(
-      /strict-serializable +true.*transaction-invariants +true/s,
+      /^ok .*\(strict-serializable\)[^]*^ok .*\(transaction-invariants\)/m,
     );
     expect((await kv(["check", history, "--only-key", "a"])).stderr).toContain("span keys");
   },

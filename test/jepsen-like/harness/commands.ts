@@ -1,6 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
+import { meaningOf } from "../../../src/test-bench/checker/meanings.ts";
 import { summary } from "../../../src/test-bench/checker/summary.ts";
 import { REPORT_FILE } from "../../../src/test-bench/report/write-report.ts";
 import { reportCrashedRun, withCrashReport } from "./crashed-run.ts";
@@ -36,8 +37,19 @@ export function checkAgain(folder: string): boolean {
     console.log(reportCrashedRun(folder, options, incomplete));
     return false;
   }
-  const { recovered, calm, exits, unread, changes, followed, backups } = ran;
-  const facts = { commit, began, recovered, calm, exits, unread, changes, followed, backups };
+  const { recovered, calm, exits, unread, changes, followed, backups, plainHttp } = ran;
+  const facts = {
+    commit,
+    began,
+    recovered,
+    calm,
+    exits,
+    unread,
+    changes,
+    followed,
+    backups,
+    plainHttp,
+  };
   return printVerdict(folder, judge(folder, options, facts));
 }
 
@@ -48,15 +60,18 @@ export function replay(folder: string, out: string): Promise<boolean> {
 function printVerdict(folder: string, judged: Judged): boolean {
   const { results, findings, anomalies } = judged;
   const { counts, neverSeen, verdict } = results;
-  console.log(summary(findings));
-  for (const state of neverSeen) console.log(`NEVER SEEN: ${state}`);
-  if (anomalies.length > 0) {
-    const names = anomalies.map(({ checker, violations }) => `${checker} (${violations.length})`);
-    console.log(`anomalies, including those that the settings allow: ${names.join(", ")}`);
-  }
-  const report = join(folder, REPORT_FILE);
-  console.log(`${counts.ok} ok, ${counts.fail} fail, ${counts.info} info; verdict ${verdict}`);
-  console.log(report);
+  console.log(summary(findings, neverSeen));
+  const allowed = anomalies.filter(
+    ({ checker, violations }) =>
+      violations.length > 0 &&
+      !findings.some((it) => it.checker === checker && it.verdict === "false"),
+  );
+  if (allowed.length > 0) console.log("These settings allow anomalies. The run found");
+  for (const { checker } of allowed) console.log(`  - ${meaningOf(checker)} (${checker})`);
+  console.log(
+    `${counts.ok} operations succeeded, ${counts.fail} were rejected and ${counts.info} have an unknown outcome.`,
+  );
+  console.log(`Report: ${join(folder, REPORT_FILE)}`);
   return verdict === "true";
 }
 

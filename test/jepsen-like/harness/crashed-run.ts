@@ -32,7 +32,8 @@ export function reportCrashedRun(folder: string, options: RunOptions, incomplete
     const run = { name: nameOf(options), command: commandOf(options), asIfStrict: false };
     const report = { ...checkRun(folder, run), incomplete };
     const { verdict } = writeReport(folder, report, { extra: { options } });
-    return `incomplete run (${incomplete}); verdict ${verdict}\n${join(folder, REPORT_FILE)}`;
+    const found = verdict === "false" ? "a guarantee was violated" : "no violation so far";
+    return `incomplete run (${incomplete}); ${found}\nReport: ${join(folder, REPORT_FILE)}`;
   } catch (error) {
     return `no report of the incomplete run: ${messageOf(error)}`;
   }

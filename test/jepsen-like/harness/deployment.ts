@@ -7,6 +7,7 @@ import { startCluster, type Cluster } from "../../support/processes/cluster.ts";
 import type { ClusterNode } from "../../support/processes/cluster-node.ts";
 import { startProxy } from "../../support/proxy/proxy.ts";
 import { NGINX } from "../../support/proxy/proxy-programs.ts";
+import { startDns } from "../nemesis/dns.ts";
 import { LoopDisk } from "../nemesis/loop-disk.ts";
 import type { Links } from "../../../src/test-bench/links/links.ts";
 import { Network } from "../nemesis/network.ts";
@@ -14,6 +15,8 @@ import { Proxies } from "../../../src/test-bench/links/proxies.ts";
 import { WallClocks } from "../nemesis/wall-clocks.ts";
 import type { Need } from "../nemesis/fault.ts";
 import type { Endpoint } from "../../../src/test-bench/drivers/quorate-connection.ts";
+import { RETRYING, retryingEndpoint } from "../../../src/test-bench/drivers/quorate.ts";
+import { commitBuild } from "./commit-build.ts";
 import { addMember } from "./add-member.ts";
 import { ReleaseChooser } from "./releases.ts";
 import { CoordinatorChurn } from "./coordinator-churn.ts";
@@ -23,6 +26,8 @@ import { nodesOf, type RunOptions } from "./run-options.ts";
 const REQUEST_TIMEOUT_MAX_MS = 5_000;
 /** The minimum, so that a short run writes and compacts tables. */
 const STORAGE_MEMORY_BYTES = 16 * 1024 * 1024;
+/** Each has few calls in flight, so that a retry finds idle pooled connections, as in a service with little traffic. */
+const RETRYING_CLIENTS = 10;
 const HEALTHY_MS_MAX = 60_000;
 const HEALTH_POLL_MS = 100;
 const STATUS_TIMEOUT_MS = 1_000;
@@ -38,6 +43,8 @@ export interface Deployment extends AsyncDisposable {
   readonly endpoints: readonly Endpoint[];
   /** The endpoints that the run's clients use: the members, or the proxy in front of them. */
   readonly clientEndpoints: readonly Endpoint[];
+  /** The URLs of the initial members, or of the proxy in front of them. */
+  readonly urls: readonly string[];
   /**
    * Adds the extra node. Resolves when the members have accepted it, whether or not it has its data
    * yet.
@@ -78,7 +85,11 @@ async function open(
   const ids = nodesOf(options);
   const members = ids.slice(0, options.nodes);
   const releases = options.releases === "mixed" ? randomReleases(members, options) : undefined;
+  const build = options.commit === undefined ? undefined : await commitBuild(options.commit);
+  const Client = build?.KvClient ?? KvClient;
   const links = await openLinks(ids, needs, closeWith);
+  const dns = needs.has("dns") && links instanceof Network ? await startDns(links, ids) : undefined;
+  closeWith(() => dns?.stop());
   const passingIds = Array.from({ length: options.coordinators ?? 0 }, (_, i) => `c${i + 1}`);
   const clocks = new WallClocks([...ids, ...passingIds]);
   closeWith(() => clocks[Symbol.dispose]());
@@ -98,16 +109,17 @@ async function open(
       ...(releases === undefined && { storageMemoryBytes: String(STORAGE_MEMORY_BYTES) }),
     },
     mutant: options.mutant,
-    main: releases && ((id) => releases.next(id)),
+    main: build ? () => build.main : releases && ((id) => releases.next(id)),
     execArgv: clocks.execArgv,
     nodeEnv: (id) => clocks.env(id),
     data: (id) => disks.get(id)?.data,
     ...links?.placement,
+    ...dns?.placement,
   });
   closeWith(() => cluster.stop());
   const endpointOf = (node: string | undefined, url: string): Endpoint => {
     // Clients make one attempt, because a retry would hide exactly what a run looks for.
-    const client = new KvClient({ endpoints: [url], attemptsMax: 1 });
+    const client = new Client({ endpoints: [url], attemptsMax: 1 });
     closeWith(() => client.close());
     return { node, client };
   };
@@ -132,6 +144,7 @@ async function open(
     clocks,
     disks,
     endpoints,
+    urls: cluster.urls,
     settle: () => passing.settle(),
     async join() {
       for (const node of joiners) {
@@ -143,10 +156,18 @@ async function open(
     isHealthy: (opts?: { withinMs?: number }) => isHealthy(nodes, endpoints, opts),
   };
   if (options.through === "nodes") return { ...own, clientEndpoints };
+  if (options.through === "client") {
+    const clients = Array.from(
+      { length: RETRYING_CLIENTS },
+      () => new Client({ ...RETRYING, endpoints: cluster.urls }),
+    );
+    closeWith(() => Promise.all(clients.map((client) => client.close())));
+    return { ...own, clientEndpoints: clients.map(retryingEndpoint) };
+  }
   const upstreams = nodes.slice(0, options.nodes).map(({ url }) => new URL(url).host);
   const front = await startProxy(NGINX, { upstreams });
   closeWith(() => front.stop());
-  return { ...own, clientEndpoints: [endpointOf(undefined, front.url)] };
+  return { ...own, urls: [front.url], clientEndpoints: [endpointOf(undefined, front.url)] };
 }
 
 function randomReleases(members: readonly string[], { seed, mutant }: RunOptions): ReleaseChooser {

@@ -1,4 +1,5 @@
 import { needsFsyncFaults } from "../nemesis/fsync.ts";
+import { needsDns } from "../nemesis/dns.ts";
 import { FAULTS } from "../nemesis/faults.ts";
 import type { Need } from "../nemesis/fault.ts";
 import { needsLoopDisks } from "../nemesis/loop-disk.ts";
@@ -12,8 +13,9 @@ import { needsNetwork } from "../nemesis/network.ts";
 export type RequirementReport = ReadonlyMap<Need, string | undefined>;
 
 const PROBES: readonly (readonly [need: Need, probe: () => boolean, lacks: string])[] = [
-  ["namespaces", needsNetwork, "root, network namespaces, iproute2 and nftables"],
-  ["loop disks", needsLoopDisks, "root, loop devices, xfsprogs or e2fsprogs, util-linux"],
+  ["namespaces", needsNetwork, "root, network namespaces, iproute2, nftables and util-linux"],
+  ["dns", needsDns, "root, mount namespaces, dnsmasq-base, mount and util-linux"],
+  ["loop disks", needsLoopDisks, "root, loop devices, xfsprogs, e2fsprogs and mount"],
   ["strace", needsFsyncFaults, "strace, and permission to trace"],
   ["history", needsPreviousReleases, "git, and the project's full history"],
 ];

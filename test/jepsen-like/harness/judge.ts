@@ -2,6 +2,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { checkAll } from "../../../src/test-bench/checker/check-all.ts";
 import { checkersFor } from "../../../src/test-bench/checker/checkers-for.ts";
+import { VIOLATIONS_MAX } from "../../../src/test-bench/checker/evidence.ts";
 import { parseHistory } from "../../../src/test-bench/checker/lines/history-lines.ts";
 import {
   allOperations,
@@ -19,14 +20,16 @@ import {
   REPLICAS_FILE,
   type FaultSpan,
 } from "../../../src/test-bench/workload/recorder.ts";
+import { RETRIED } from "../../../src/test-bench/workload/session.ts";
 import { anomaliesOf, type Report } from "../../../src/test-bench/report/report.ts";
 import {
   RESULTS_FILE,
   writeReport,
   type ReportResults,
 } from "../../../src/test-bench/report/write-report.ts";
-import { commandOf, nameOf, nodesOf, type RunOptions } from "./run-options.ts";
-import { TIMEOUT_MS, type CompletedRun, type RecordedExit } from "./run.ts";
+import { availability, CORRECT_REFUSALS } from "./availability.ts";
+import { commandOf, nameOf, nodesOf, TIMEOUT_MS, type RunOptions } from "./run-options.ts";
+import type { CompletedRun, RecordedExit } from "./run.ts";
 
 /**
  * The longest response time, in nanoseconds: the operation timeout plus an allowance for a busy
@@ -56,21 +59,27 @@ export interface Judged extends Report {
 /** Checks a run from its files alone, and writes the results and the report. */
 export function judge(folder: string, options: RunOptions, facts: RunFacts): Judged {
   const history = historyOf(folder);
-  const { followed, backups } = facts;
+  const { followed, backups, plainHttp } = facts;
+  const faults = faultsOf(folder);
+  // The history also lists the earlier attempts of a write, whose failure its caller never saw.
+  const calls = allOperations(history).filter(({ error }) => error !== RETRIED);
   const findings = [
     ...checkAll(history, checkersFor(history)),
     recovery(facts),
-    liveness(allOperations(history), {
+    liveness(calls, {
       responseLimit: RESPONSE_NS_MAX,
       quiescent: facts.calm === null ? [] : [facts.calm],
-      excused: ["condition-unmet", "counter-limit", "lock-held", "not-holder"],
+      excused: CORRECT_REFUSALS,
     }),
+    ...availability(calls, faults, options),
     processHealth(eventsOf(folder, options, facts)),
     // A subscriber's copy must match the bucket once writes have stopped.
     ...(followed === undefined ? [] : [findingOf("followers", followed.delivered, followed.wrong)]),
     ...(backups === undefined ? [] : [findingOf("backup-totals", backups.restored, backups.wrong)]),
+    ...(plainHttp === undefined
+      ? []
+      : [findingOf("revived-keys", plainHttp.deleted, plainHttp.wrong)]),
   ];
-  const faults = faultsOf(folder);
   const sometimes = requiredStatesOf(history, faults, facts);
   const neverSeen = [...sometimes].filter(([, count]) => count === 0).map(([state]) => state);
   const report = {
@@ -146,7 +155,9 @@ function findingOf(checker: string, examined: number, wrong: readonly string[]):
     checker,
     verdict: wrong.length === 0 ? "true" : "false",
     examined,
-    violations: wrong.map((sentence) => ({ key: "", sentence, operations: [] })),
+    violations: wrong
+      .slice(0, VIOLATIONS_MAX)
+      .map((sentence) => ({ key: "", sentence, operations: [] })),
   };
 }
 
@@ -154,12 +165,15 @@ function findingOf(checker: string, examined: number, wrong: readonly string[]):
 function requiredStatesOf(
   history: History,
   faults: readonly FaultSpan[],
-  { changes, followed, backups }: RunFacts,
+  { changes, followed, backups, plainHttp }: RunFacts,
 ): ReadonlyMap<string, number> {
   const all = allOperations(history);
   return new Map([
     ["an operation was acknowledged", all.filter(({ outcome }) => outcome === "ok").length],
     ["a fault was injected", faults.length],
+    ...(plainHttp === undefined
+      ? []
+      : ([["a caller gave up on a PUT and retried it", plainHttp.abandoned]] as const)),
     ...(backups === undefined ? [] : ([["a backup was restored", backups.restored]] as const)),
     ...(followed === undefined
       ? []

@@ -9,6 +9,7 @@ const SMOKE_SECONDS = 60;
 const SMOKE_SHORT_SECONDS = 20;
 const UPGRADE_SECONDS = 15;
 const SUBSCRIBER_SECONDS = 15;
+const GRAY_SECONDS = 30;
 const NIGHTLY_SECONDS = 300;
 const LONG_SECONDS = 1_200;
 
@@ -85,6 +86,16 @@ export const MATRICES: ReadonlyMap<string, readonly Row[]> = new Map([
       { workload: "register", ...SUBSCRIBER_FAULTS },
       { workload: "siblings", ...SUBSCRIBER_FAULTS },
       { workload: "cas-register", ...SUBSCRIBER_FAULTS },
+    ]),
+  ],
+  [
+    "gray",
+    withDuration(GRAY_SECONDS, [
+      { workload: "cas-register", faults: ["mtu-black-hole"] },
+      { workload: "register", faults: ["nat-clients", "nat-peers"], through: "client" },
+      { workload: "register", faults: ["silent-dns"] },
+      { workload: "register", faults: ["pause-one"], plainHttp: true },
+      { workload: "cas-register", faults: ["pause-one"], plainHttp: true, through: "nginx" },
     ]),
   ],
   ["nightly", [...NIGHTLY, ...LONG]],

@@ -21,6 +21,9 @@ export function needsOf(
   const needs = new Set(faultsNamed(faults).flatMap((fault) => fault.needs));
   if (links !== undefined) needs.add(links);
   if (releases === "mixed") needs.add("history");
+  // A node's mount namespace would keep the other nodes' disks mounted after a power cut.
+  if (needs.has("dns") && needs.has("loop disks"))
+    throw new Error("silent-dns cannot be combined with faults that need loop disks");
   // Proxies exist only for the initial members.
   if (join === true && needs.has("links")) needs.add("namespaces");
   if (needs.has("namespaces") && needs.has("proxies")) {

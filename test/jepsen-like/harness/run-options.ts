@@ -1,4 +1,9 @@
+import { limitsOf } from "../../../src/client/options.ts";
+
 export const RELEASES = ["present", "mixed"] as const;
+export const ROUTES = ["nodes", "nginx", "client"] as const;
+
+export const TIMEOUT_MS = 2_000;
 
 /** All that a run depends on, apart from the timing of real processes. */
 export interface RunOptions {
@@ -11,7 +16,12 @@ export interface RunOptions {
   /** The duration of the fault phase, in seconds. */
   readonly time: number;
   readonly seed: string;
-  readonly through: "nodes" | "nginx";
+  /** client: `KvClient` with default settings, which retries and fails over. The others make one attempt. */
+  readonly through: (typeof ROUTES)[number];
+  /** Callers without a write id also put and delete keys, and retry after a timeout. */
+  readonly plainHttp?: boolean | undefined;
+  /** The git revision whose nodes and client run instead of the current build's. */
+  readonly commit?: string | undefined;
   /** How link faults are injected. Default: whatever suits the faults and the machine. */
   readonly links?: "namespaces" | "proxies" | undefined;
   /** mixed: nodes start on the previous release, and each restart picks a release at random. */
@@ -29,6 +39,11 @@ export interface RunOptions {
   readonly backups?: boolean | undefined;
   /** The name of a mutant to run instead of the normal build. */
   readonly mutant?: string | undefined;
+}
+
+/** The timeout of one operation, with all its attempts. */
+export function timeoutMsOf({ through }: RunOptions): number {
+  return through === "client" ? limitsOf({ endpoints: [] }).timeoutMs : TIMEOUT_MS;
 }
 
 /** Members first. */
@@ -68,7 +83,9 @@ export function commandOf(options: RunOptions): string {
     `--nodes ${nodes} --n ${n} --r ${r} --w ${w}`,
     `--time ${time} --seed ${seed}`,
   ];
-  if (through === "nginx") flags.push("--through nginx");
+  if (through !== "nodes") flags.push(`--through ${through}`);
+  if (options.plainHttp === true) flags.push("--plain-http");
+  if (options.commit !== undefined) flags.push(`--commit ${options.commit}`);
   if (links !== undefined) flags.push(`--links ${links}`);
   if (releases !== undefined) flags.push(`--releases ${releases}`);
   if (join === true) flags.push("--join");

@@ -12,6 +12,7 @@ import { createBucket, storeOf } from "../../../src/test-bench/drivers/quorate.t
 import type { Need } from "../nemesis/fault.ts";
 import { Nemesis } from "../nemesis/nemesis.ts";
 import { Backups, type BackupResult } from "../workload/backups.ts";
+import { PlainCallers, type PlainCallerResult } from "../workload/plain-callers.ts";
 import { Subscriber, type SubscriptionResult } from "../workload/subscriber.ts";
 import { WORKLOADS } from "../../../src/test-bench/workload/workloads.ts";
 import { deploy, type Deployment } from "./deployment.ts";
@@ -24,9 +25,9 @@ import {
   REPLICAS_FILE,
 } from "../../../src/test-bench/workload/recorder.ts";
 import { dumpReplica, placementOf, withoutAbsent, type DumpedKeys } from "./replica-dump.ts";
-import type { RunOptions } from "./run-options.ts";
+import { timeoutMsOf, type RunOptions } from "./run-options.ts";
 
-export const TIMEOUT_MS = 2_000;
+const PLAIN_BUCKET = "jepsen-plain-http";
 /**
  * How long the clients continue after the faults have ended and the cluster has reported that it is
  * healthy.
@@ -67,6 +68,8 @@ export interface CompletedRun {
   readonly followed?: SubscriptionResult | undefined;
   /** undefined if the run took no backups, or the cluster did not recover. */
   readonly backups?: BackupResult | undefined;
+  /** undefined if the run had no plain HTTP callers, or the cluster did not recover. */
+  readonly plainHttp?: PlainCallerResult | undefined;
 }
 
 /**
@@ -94,20 +97,26 @@ export async function runOnce(
   if (first === undefined) throw new Error("there are no nodes");
   const { mode } = workload;
   const bucket = `jepsen-${mode}`;
+  const timeoutMs = timeoutMsOf(options);
   const created = await createBucket(first.client, {
     name: bucket,
     mode,
     n,
     ...(mode !== "strong" && { r, w }),
-    timeoutMs: TIMEOUT_MS,
+    timeoutMs,
     follow: options.follow === true || options.backups === true,
   });
+  // It has majority quorums whatever the run's are, so that a stale read cannot look like a revived key.
+  if (options.plainHttp === true)
+    await createBucket(first.client, { name: PLAIN_BUCKET, mode, n, timeoutMs });
+  const faults = faultsNamed(options.faults);
+  const valueBytes = Math.max(created.valueBytes, ...faults.map((it) => it.valueBytes ?? 0));
   const load = new Load(
     workload,
-    { timeoutMs: TIMEOUT_MS },
+    { timeoutMs },
     {
       recorder,
-      store: storeOf(created, deployment.clientEndpoints),
+      store: storeOf({ ...created, valueBytes }, deployment.clientEndpoints),
       rng: rng.fork("load"),
     },
   );
@@ -122,16 +131,19 @@ export async function runOnce(
         : listAll(endpoints, { bucket, r: n }),
     );
   const context = { ...deployment, verifyAndRepair, rng: rng.fork("nemesis"), w };
-  const nemesis = new Nemesis(faultsNamed(options.faults), context, { recorder, folder });
+  const nemesis = new Nemesis(faults, context, { recorder, folder });
   const joined = joinLater(deployment, options);
   const urls = nodes.slice(0, options.nodes).map(({ url }) => url);
   const backups = options.backups === true ? new Backups(urls, folder) : undefined;
+  const callers =
+    options.plainHttp === true ? new PlainCallers(deployment.urls, PLAIN_BUCKET) : undefined;
   let recovered = false;
   let calm: QuiescentPeriod | null = null;
   try {
     await sleep(options.time * 1_000);
     await nemesis.stop();
     void backups?.stop();
+    void callers?.stop();
     await joined();
     recovered = await recoverCluster(deployment);
     await backups?.stop();
@@ -140,12 +152,13 @@ export async function runOnce(
     if (recovered) await sleep(QUIESCENT_MS);
     if (recovered) calm = { from, to: recorder.now() };
   } finally {
-    await Promise.all([load.stop(), backups?.stop()]);
+    await Promise.all([load.stop(), backups?.stop(), callers?.stop()]);
   }
   const store = storeOf(created, endpoints);
   const unread = recovered ? await readBack(workload, { store, recorder }) : [];
   const followed = recovered ? await follower?.end() : undefined;
   const restored = recovered ? await backups?.check(first.client, bucket) : undefined;
+  const plainHttp = recovered ? await callers?.check() : undefined;
   const dumped = { bucket, n, keys: recorder.written };
   const layout = recovered ? await placementOf(first.client, dumped) : layoutOf(nodes);
   for (const node of nodes) await node.stop();
@@ -155,7 +168,7 @@ export async function runOnce(
   }
   const { releases } = deployment;
   const changes = releases === undefined ? null : releases.changes;
-  return { recovered, calm, exits, unread, changes, followed, backups: restored };
+  return { recovered, calm, exits, unread, changes, followed, backups: restored, plainHttp };
 }
 
 /**

@@ -1,6 +1,7 @@
 import type { SeededRng } from "../../../src/simulation/adapters/seeded-rng.ts";
 import type { Cluster } from "../../support/processes/cluster.ts";
 import type { ClusterNode } from "../../support/processes/cluster-node.ts";
+import type { RunOptions } from "../harness/run-options.ts";
 import type { LoopDisk } from "./loop-disk.ts";
 import type { Links } from "../../../src/test-bench/links/links.ts";
 import { Network } from "./network.ts";
@@ -31,6 +32,8 @@ export interface FaultContext {
 export interface ActiveFault {
   /** A human-readable description of what was done to which nodes. */
   readonly what: string;
+  /** The node whose clients may fail although the cluster tolerates the fault. */
+  readonly witness?: string;
   /** Undoes what was done to links, disks, clocks and processes that run. */
   end(): Promise<void> | void;
   /**
@@ -43,12 +46,18 @@ export interface ActiveFault {
 }
 
 /** What a fault requires of the machine, as `doctor` names it. */
-export type Need = "links" | "namespaces" | "proxies" | "loop disks" | "strace" | "history";
+export type Need = "links" | "namespaces" | "proxies" | "dns" | "loop disks" | "strace" | "history";
 
 export interface Fault {
   readonly name: string;
   readonly doc: string;
   readonly needs: readonly Need[];
+  /** It lasts this long instead of a random time, and no other fault is active meanwhile. */
+  readonly aloneMs?: number;
+  /** The size of the values that a run must write for the fault to affect them. */
+  readonly valueBytes?: number;
+  /** In the runs to which it applies, operations must succeed once the fault is `afterMs` old. Requires `aloneMs`. */
+  readonly tolerance?: { readonly afterMs: number; appliesTo(run: RunOptions): boolean };
   begin(context: FaultContext): Promise<ActiveFault> | ActiveFault;
 }
 

@@ -15,7 +15,12 @@ export class Nemesis extends FaultScheduler<ActiveFault> {
   ) {
     const scheduled = faults.map((fault) => ({
       name: fault.name,
-      begin: () => fault.begin(context),
+      aloneMs: fault.aloneMs,
+      async begin() {
+        // A cluster that is still recovering from the previous fault need not tolerate another.
+        if (fault.tolerance !== undefined) await context.isHealthy();
+        return fault.begin(context);
+      },
     }));
     super(
       { ...TIMING, faults: scheduled, end: (active) => end(active, context) },

@@ -6,17 +6,20 @@ import type { Cut, Link, Links } from "../../../src/test-bench/links/links.ts";
 
 const PREFIX_LENGTH = 24;
 const BRIDGE_HOST = 254;
+const FIRST_DNS_HOST = 253;
+/** The largest packet that passes the links in "large". */
+export const PACKET_BYTES_MAX = 1_400;
 
 /**
- * Sets of links on which a filter drops all packets, those that open a connection, or a random
- * fraction.
+ * Sets of links on which a filter drops all packets, those that open a connection, large ones, or a
+ * random fraction.
  */
-const SETS: readonly (Cut | "some")[] = ["everything", "connects", "some"];
+const SETS: readonly (Cut | "large" | "some")[] = ["everything", "connects", "large", "some"];
 /** The packet loss, in percent, on the links in "some". */
 const LOSS_PERCENT = 25;
 
 export function needsNetwork(): boolean {
-  const programs = ["ip", "nft", "nsenter"].map(needs);
+  const programs = ["ip", "ss", "nft", "nsenter"].map(needs);
   return (
     programs.every(Boolean) &&
     needsFeature("root, network namespaces and nft on bridges", () => {
@@ -45,14 +48,9 @@ export class Network implements Links, Disposable {
     this.#subnet = `10.${64 + ((process.pid >> 8) % 128)}.${process.pid & 255}`;
     this.#hosts = new Map(ids.map((id, index) => [id, `${this.#subnet}.${index + 1}`]));
     run("ip", "link", "add", this.#name, "type", "bridge");
-    run(
-      "ip",
-      "address",
-      "add",
-      `${this.#subnet}.${BRIDGE_HOST}/${PREFIX_LENGTH}`,
-      "dev",
-      this.#name,
-    );
+    for (const host of [BRIDGE_HOST, FIRST_DNS_HOST]) {
+      run("ip", "address", "add", `${this.#subnet}.${host}/${PREFIX_LENGTH}`, "dev", this.#name);
+    }
     run("ip", "link", "set", this.#name, "up");
     for (const id of ids) this.#addNode(id);
     this.#addFilters();
@@ -63,6 +61,11 @@ export class Network implements Links, Disposable {
     const host = this.#hosts.get(id);
     if (host === undefined) throw new Error(`there is no node ${id}`);
     return host;
+  }
+
+  /** The addresses of the bridge, at which DNS servers can listen. */
+  get dnsServers(): readonly string[] {
+    return [FIRST_DNS_HOST, BRIDGE_HOST].map((host) => `${this.#subnet}.${host}`);
   }
 
   get placement(): Links["placement"] {
@@ -78,7 +81,7 @@ export class Network implements Links, Disposable {
     return ["nsenter", `--net=/run/netns/${this.#namespace(id)}`, "--"];
   }
 
-  cut(link: Link, what: Cut = "everything"): void {
+  cut(link: Link, what: Cut | "large" = "everything"): void {
     this.#change("add", link, what);
   }
 
@@ -91,8 +94,32 @@ export class Network implements Links, Disposable {
     this.#change(losing ? "add" : "delete", link, "some");
   }
 
+  silenceFirstDnsServer(): void {
+    run("nft", "add", "element", "bridge", this.#name, "silent", `{ ${this.dnsServers[0]} }`);
+  }
+
+  /** Drops all packets of the nodes' current connections, without a reset. @returns the number of connections */
+  forgetConnections(to: "clients" | "peers"): number {
+    const hosts = new Set(this.#hosts.values());
+    const directions = new Set<string>();
+    for (const id of this.#hosts.keys()) {
+      const [command, ...args] = [...this.wrap(id), "ss", "-Htn4", "state", "established"];
+      const sockets = run(command, ...args).matchAll(/([\d.]+):(\d+) +([\d.]+):(\d+)/g);
+      for (const [, host, port, otherHost = "", otherPort] of sockets) {
+        if ((hosts.has(otherHost) ? "peers" : "clients") !== to) continue;
+        directions.add([host, port, otherHost, otherPort].join(" . "));
+        directions.add([otherHost, otherPort, host, port].join(" . "));
+      }
+    }
+    const elements = `{ ${[...directions].join(", ")} }`;
+    if (directions.size > 0)
+      run("nft", "add", "element", "bridge", this.#name, "forgotten", elements);
+    return directions.size / 2;
+  }
+
   heal(): void {
-    for (const set of SETS) run("nft", "flush", "set", "bridge", this.#name, set);
+    for (const set of [...SETS, "forgotten", "silent"])
+      run("nft", "flush", "set", "bridge", this.#name, set);
   }
 
   /** Shell commands that partition and heal these links from another process. Both are idempotent. */
@@ -140,10 +167,23 @@ export class Network implements Links, Disposable {
         set everything { type ipv4_addr . ipv4_addr; }
         set connects { type ipv4_addr . ipv4_addr; }
         set some { type ipv4_addr . ipv4_addr; }
+        set large { type ipv4_addr . ipv4_addr; }
+        set forgotten { type ipv4_addr . inet_service . ipv4_addr . inet_service; }
+        set silent { type ipv4_addr; }
+        chain from_nodes {
+          type filter hook prerouting priority 0
+          ip saddr . tcp sport . ip daddr . tcp dport @forgotten drop
+          ip daddr @silent drop
+        }
+        chain from_clients {
+          type filter hook output priority 0
+          ip saddr . tcp sport . ip daddr . tcp dport @forgotten drop
+        }
         chain forward {
           type filter hook forward priority 0
           ip saddr . ip daddr @everything drop
           ip saddr . ip daddr @connects tcp flags & (syn | ack) == syn drop
+          ip saddr . ip daddr @large meta length > ${PACKET_BYTES_MAX} drop
           ip saddr . ip daddr @some numgen random mod 100 < ${LOSS_PERCENT} drop
         }
       }`;

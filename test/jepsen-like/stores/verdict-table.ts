@@ -1,5 +1,5 @@
 import type { Verdict } from "../../../src/test-bench/checker/history.ts";
-import { meaningOf } from "../../../src/test-bench/report/meanings.ts";
+import { meaningOf } from "../../../src/test-bench/checker/meanings.ts";
 import type { ReportedFault } from "../../../src/test-bench/report/report.ts";
 import type { ReportResults } from "../../../src/test-bench/report/write-report.ts";
 import type { StoreTest } from "./subjects.ts";

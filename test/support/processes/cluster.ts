@@ -43,6 +43,8 @@ export interface ClusterOptions {
   readonly execArgv?: readonly string[];
   /** Where a node listens, instead of loopback. */
   readonly host?: (id: string) => string;
+  /** The host name under which peers know a node, instead of its IP address. */
+  readonly peerHostName?: (id: string) => string;
   /** The address that one node dials to reach another, instead of the other's listen address. */
   readonly dial?: (from: string, to: string, address: string) => string;
   /** A node's data directory. Default: inside the cluster's directory. */
@@ -124,7 +126,8 @@ async function planNodes(folder: string, options: ClusterOptions): Promise<reado
   const peersOf = (from: string): string =>
     [...addresses]
       .filter(([id]) => (id === from && !coordinators.includes(id)) || members.has(id))
-      .map(([id, { peer }]) => {
+      .map(([id, address]) => {
+        const peer = address.peer.replace(/^[^:]+/, (host) => options.peerHostName?.(id) ?? host);
         // A node advertises the address in its own entry, which must not let peers bypass what
         // `dial` puts in between.
         const own = options.dial === undefined ? peer : NOWHERE;

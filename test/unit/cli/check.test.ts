@@ -57,8 +57,8 @@ function siblingsHistory(): History {
 describe("the exit code of kv check", () => {
   test("is 0 if every guarantee holds, and the output counts the examined operations", async () => {
     const { exitCode, stdout } = await runCheck(longHistory({ operations: 300, keys: 2 }));
-    expect(stdout).toMatch(/^regular +true +\d{2,} examined$/m);
-    expect(stdout).toMatch(/^writes-follow-reads +true +\d{2,} examined$/m);
+    expect(stdout).toMatch(/^ok +no stale reads \(regular\): \d{2,} examined$/m);
+    expect(stdout).toMatch(/^ok .*\(writes-follow-reads\): \d{2,} examined$/m);
     expect(stdout.endsWith("\npassed\n")).toBe(true);
     expect(exitCode).toBe(0);
   });
@@ -200,7 +200,7 @@ describe("when choosing checkers, kv check", () => {
     const both = [put("b", 2, 5, { condition }), put("c", 2, 5, { condition })];
     const { exitCode, stdout } = await runCheck(history([put("a", 0, 1), ...both]));
     expect(exitCode).toBe(9);
-    expect(stdout).toMatch(/linearizable-register +false/);
+    expect(stdout).toMatch(/FAILED .*\(linearizable-register\)/);
   });
 
   test("runs the siblings checkers instead of the register checkers on a siblings history", async () => {
@@ -242,7 +242,7 @@ describe("kv check flags", () => {
     );
     const stdin = [...historyLines(history(operations))].join("\n");
     const { exitCode, stdout } = await kv(["check", "-", "--replicas", dumps], { stdin });
-    expect(stdout.toString()).toMatch(/^durability +true +[1-9]/m);
+    expect(stdout.toString()).toMatch(/^ok .*\(durability\): [1-9]/m);
     expect(exitCode, stdout.toString()).toBe(0);
   });
 
@@ -260,8 +260,10 @@ describe("kv check flags", () => {
 
   test("--checkers runs only the named checkers, which may include linearizability", async () => {
     const { exitCode, stdout } = await runCheck(STALE_READ, "--checkers", "unwritten,one-effect");
-    const firstWords = stdout.split("\n").map((line) => line.split(" ")[0]);
-    expect(firstWords).toEqual([
+    const labels = stdout
+      .split("\n")
+      .map((line) => /\((.+)\):/.exec(line)?.[1] ?? line.split(" ")[0]);
+    expect(labels).toEqual([
       // The table of operation counts, one line per checker, and the verdict.
       "OPERATION",
       "get",

@@ -61,3 +61,31 @@ describe("the verdict on a fault-injection run", () => {
     });
   });
 });
+
+test("a key that a plain HTTP caller revived fails the run, and a run without a retry is undecided", () => {
+  const plainHttp = { deleted: 9, abandoned: 1, wrong: ["It is back."] };
+  expect(failingCheckers({ facts: { plainHttp } })).toEqual(["revived-keys"]);
+  const facts = { plainHttp: { deleted: 9, abandoned: 0, wrong: [] } };
+  expect(checkRunFiles({ facts }).results.verdict).toBe("unknown");
+});
+
+describe("availability during an MTU black hole at n3 from 10 s to 30 s", () => {
+  const fault = "mtu-black-hole";
+  const active = { from: 10 * SECOND, to: 30 * SECOND };
+  const faults = [{ fault, what: "", begin: active.from, end: active.to, active, witness: "n3" }];
+
+  test.each([
+    ["a failure through another node is a violation", {}, {}, "false"],
+    ["an unmet condition is a correct response", { error: "condition-unmet" }, {}, "true"],
+    ["the affected node is not checked", { node: "n3" }, {}, "unknown"],
+    ["the first 5 s are not checked", { call: 14 * SECOND }, {}, "unknown"],
+    ["a call that may outlast the fault is not checked", { call: 29 * SECOND }, {}, "unknown"],
+    ["an attempt that the client retried is not checked", { error: "retried" }, {}, "unknown"],
+    ["W = N need not tolerate it", {}, { w: 3 }, undefined],
+  ])("%s", (_, fields, settings, verdict) => {
+    const failed = { ...refused("b", 20 * SECOND, 30 * SECOND), node: "n1", ...fields };
+    const options = { faults: [fault], ...settings };
+    const { findings } = checkRunFiles({ operations: [...OPERATIONS, failed], faults, options });
+    expect(findings.find(({ checker }) => checker === "availability")?.verdict).toBe(verdict);
+  });
+});

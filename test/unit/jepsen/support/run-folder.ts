@@ -40,6 +40,7 @@ export interface RunFiles {
   readonly operations?: readonly Operation[];
   readonly faults?: readonly FaultSpan[];
   readonly facts?: Partial<RunFacts>;
+  readonly options?: Partial<RunOptions>;
 }
 
 /** Writes a run's output files and runs the checkers on them. */
@@ -47,6 +48,7 @@ export function checkRunFiles({
   operations = OPERATIONS,
   faults = [KILL],
   facts = {},
+  options = {},
 }: RunFiles): Judged {
   const folder = mkdtempSync(join(tmpdir(), "quorate-judge-"));
   const writeLines = (file: string, lines: readonly string[]): void =>
@@ -63,7 +65,7 @@ export function checkRunFiles({
   );
   for (const { node } of replicas) writeLines(`${node}.log`, []);
   try {
-    return judge(folder, OPTIONS, { ...FACTS, ...facts });
+    return judge(folder, { ...OPTIONS, ...options }, { ...FACTS, ...facts });
   } finally {
     rmSync(folder, { recursive: true });
   }

@@ -190,8 +190,8 @@ describe("the summary of checker results", () => {
     expect(passed(findings)).toBe(true);
     expect(summary(findings)).toBe(
       [
-        "regular                  true     5 examined",
-        "durability               true     5 examined",
+        "ok         no stale reads (regular): 5 examined",
+        "ok         no acknowledged writes that replicas lost (durability): 5 examined",
         "passed",
       ].join("\n"),
     );
@@ -209,9 +209,9 @@ describe("the summary of checker results", () => {
     const findings = [finding("regular", "false"), finding("durability", "unknown")];
     expect(summary(findings)).toBe(
       [
-        "regular                  false    5 examined, first 1 violations",
+        "FAILED     found stale reads (regular): 5 examined, 1 shown",
         '  key "k": It went wrong.',
-        "durability               unknown  5 examined",
+        "UNDECIDED  cannot rule out acknowledged writes that replicas lost (durability): 5 examined",
         "not passed; violated: regular; undecided, which does not count as passed: durability",
       ].join("\n"),
     );

@@ -1,4 +1,4 @@
-import type { Finding, Violation } from "../checker/history.ts";
+import type { Finding, Violation } from "./history.ts";
 
 /** What a violation of each checker means. One bug trips several checkers, so the easiest to understand come first. */
 const MEANINGS = new Map([
@@ -30,6 +30,20 @@ const MEANINGS = new Map([
   ["convergence", "replicas that did not converge"],
   ["linearizable-register", "operations that are not linearizable"],
   ["strict-serializable", "transactions that are not strictly serializable"],
+  ["expiry", "values that expired early or late"],
+  ["counter-bounds", "counter limits that were crossed or wrongly enforced"],
+  ["counter-order", "lost or doubled increments"],
+  ["counter-retries", "retried increments with different results"],
+  ["lease-length", "leases that outlived their TTL"],
+  ["lease-renewal", "renewals or releases of a lease that had ended"],
+  ["one-document", "conflicting cluster configurations"],
+  ["revived-keys", "deleted keys that an abandoned write brought back"],
+  ["followers", "changes that a subscriber missed"],
+  ["backup-totals", "backups that show part of a transaction"],
+  ["availability", "failed operations during a fault that must be tolerated"],
+  ["liveness", "failed or slow operations while no fault was active"],
+  ["recovery", "failures to recover after the faults"],
+  ["process-health", "crashes or logged bugs"],
 ]);
 
 export function meaningOf(checker: string): string {
