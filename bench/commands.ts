@@ -64,6 +64,16 @@ export const COMMANDS: readonly BenchCommand[] = [
     options: ["--handovers 1000", "--processes 20", "--rounds 2"],
   },
   {
+    name: "failover",
+    summary: "slow and failed calls while one of three nodes is frozen, compared with etcd",
+    options: ["--rounds 5", "--seconds 12", "--rate 50", "--mode strong|lww"],
+  },
+  {
+    name: "overload",
+    summary: "successful calls per second with all nodes overloaded; compares with an older commit",
+    options: ["--before COMMIT", "--rounds 3", "--seconds 4", "--callers 1024", "--cores 0.15|all"],
+  },
+  {
     name: "tail",
     summary: "tail latency under faults and bursts, with and without hedged requests",
     options: ["--seconds 10", "--rate 500", OUT],

@@ -78,7 +78,7 @@ interface MemberStatus {
   readonly leader: string;
 }
 
-async function leaderOf(clients: readonly string[]): Promise<string> {
+export async function leaderOf(clients: readonly string[]): Promise<string> {
   for (const url of clients) {
     const response = await fetch(`${url}/v3/maintenance/status`, { method: "POST", body: "{}" });
     const { header, leader } = (await response.json()) as MemberStatus;

@@ -15,13 +15,15 @@ import { BUCKET, startNats } from "../contenders/nats.ts";
 import { createBucket, KV_FLAGS, NODES, quorateTarget } from "../contenders/quorate.ts";
 import { startRedis } from "../contenders/redis.ts";
 import { keySetOf } from "../load/keys.ts";
-import { fill } from "../load/loops.ts";
+import { closedLoop, fill } from "../load/loops.ts";
 import type { HttpTarget } from "../load/template.ts";
 import { driveWithContexts, driveWithWrk } from "../load/wrk.ts";
 import { ROOT } from "../root.ts";
 import type { Driven } from "./rounds.ts";
 
 const KEY_SET = keySetOf(VALUE_BYTES);
+/** These get random values, which the clients that verify their reads must not see. */
+const PLAIN_KEY_SET = { prefix: "plain-", count: 4_000 };
 /** As the `kv` script sets it. */
 const KV_ENV = { MALLOC_ARENA_MAX: "2" };
 
@@ -79,6 +81,25 @@ export class Lineup implements AsyncDisposable {
     await createBucket(urls[0] ?? "", bucket, BUCKETS[bucket]);
     const options = { endpoints: urls, ...credentials };
     return this.#filled(name, pids, { library: "KvClient", module, bucket, options });
+  }
+
+  /** A connection for each caller, spread over all nodes, without retries, in a bucket that `kvClient` has created. */
+  async plainHttp(
+    name: string,
+    { pids, urls: [url = "", ...otherUrls] }: Nodes,
+    bucket: Bucket,
+  ): Promise<Driven> {
+    const target = {
+      ...quorateTarget(url, { quorum: "quorum", valueBytes: VALUE_BYTES }, bucket),
+      otherUrls,
+    };
+    await fill(target, PLAIN_KEY_SET);
+    return {
+      name,
+      pids,
+      drive: ({ mix: { keys, getShare }, ...turn }) =>
+        closedLoop({ ...turn, target, keys, getShare, keySet: PLAIN_KEY_SET }),
+    };
   }
 
   /** One HTTP request for each write, on the keys that `kvClient` has stored in the `strong` bucket. */
@@ -199,7 +220,7 @@ function drivenByWrk(who: Omit<Driven, "drive">, target: HttpTarget, bucket?: st
 }
 
 /** @returns the program's version @throws with what to install */
-export function provide(program: "wrk" | "nats-server" | "redis-server"): string {
+export function provide(program: "wrk" | "nginx" | "nats-server" | "redis-server"): string {
   const path = process.env["PATH"] ?? "";
   const isMissing = (): boolean => spawnSync(program, ["--version"]).error !== undefined;
   // The package's programs go last: Redis brings an `openssl` that cannot find its configuration.
@@ -209,6 +230,8 @@ export function provide(program: "wrk" | "nats-server" | "redis-server"): string
     throw new Error(
       `this benchmark needs '${program}' on PATH (Debian: apt-get install ${program})`,
     );
-  const { stdout } = spawnSync(program, ["--version"], { encoding: "utf8" });
-  return /\d+\.\d+\.\d+/.exec(stdout)?.[0] ?? "of an unknown version";
+  const { stdout, stderr } = spawnSync(program, [program === "nginx" ? "-v" : "--version"], {
+    encoding: "utf8",
+  });
+  return /\d+\.\d+\.\d+/.exec(stdout + stderr)?.[0] ?? "of an unknown version";
 }

@@ -1,6 +1,7 @@
 /** The results as Markdown. A figure is the median of the rounds; a ratio is the median and range of their ratios. */
 import { PREVIOUS_COMMIT, PREVIOUS_VERSION } from "../../test/support/previous-release/release.ts";
 import { median } from "../median.ts";
+import { markdownTable } from "../report/table.ts";
 import { NAMES, type Results } from "./results.ts";
 import { disturbanceOf, GET, PUT, seriesOf, YCSB_A, type Mix, type Sample } from "./rounds.ts";
 
@@ -150,9 +151,14 @@ function ratioCell(
     const ratios = seriesOf(samples, { contender, mix }).map(
       (sample, round) => sample[figure] / (reference[round]?.[figure] ?? Number.NaN),
     );
-    const [least, most] = [Math.min(...ratios), Math.max(...ratios)];
-    return `${median(ratios).toFixed(2)} (${least.toFixed(2)}–${most.toFixed(2)})`;
+    return ratiosText(ratios);
   };
+}
+
+/** The median and the range. */
+export function ratiosText(ratios: readonly number[]): string {
+  const [least, most] = [Math.min(...ratios), Math.max(...ratios)];
+  return `${median(ratios).toFixed(2)} (${least.toFixed(2)}–${most.toFixed(2)})`;
 }
 
 /** Three significant digits, which is more than two runs agree on. */
@@ -160,7 +166,7 @@ export function numberText(value: number): string {
   return value.toLocaleString("en-US", { maximumSignificantDigits: value < 100 ? 2 : 3 });
 }
 
-/** Omits contenders and columns that were not measured, and pads the cells as the formatter does. */
+/** Omits contenders and columns that were not measured. */
 function tableOf(
   samples: readonly Sample[],
   contenders: readonly string[],
@@ -168,13 +174,8 @@ function tableOf(
 ): string {
   const measured = contenders.filter((name) => samples.some(({ contender }) => contender === name));
   if (measured.length === 0) return "";
-  const padded = [["store", (name: string) => name] as const, ...columns]
+  const filled = [["store", (name: string) => name] as const, ...columns]
     .map(([head, cellOf]) => [head, ...measured.map(cellOf)])
-    .filter((cells) => cells.slice(1).some((text) => text !== ""))
-    .map((cells) => {
-      const width = Math.max(...cells.map(({ length }) => length));
-      return cells.toSpliced(1, 0, "-".repeat(width)).map((text) => text.padEnd(width));
-    });
-  const line = (row: number): string => `| ${padded.map((cells) => cells[row]).join(" | ")} |`;
-  return Array.from({ length: measured.length + 2 }, (_, row) => line(row)).join("\n");
+    .filter((cells) => cells.slice(1).some((text) => text !== ""));
+  return markdownTable(filled);
 }
