@@ -4209,6 +4209,9 @@ components:
                   Why the process at the member's address rejects the connection; null if it does not, or for any
                   other reason.
                 enum: [secret, other-cluster, other-node, peer-list, null]
+              dnsProblem:
+                description: How DNS is slow or failing for the member's host name. Omitted if no such problem is known.
+                type: string
               suspectMs:
                 description: How long the member has been `suspect`, in milliseconds; null if it is not.
                 type: [integer, "null"]

@@ -17,6 +17,7 @@ import {
 } from "./limits/stalls.ts";
 import { lowReplicationNotes } from "./low-replication.ts";
 import { damageProblems, resyncProblems, salvageProblems } from "./lost-data.ts";
+import { dnsNotes } from "./network/dns.ts";
 import { suspectedPeerProblems } from "./suspected-peers.ts";
 import { newestOf, progressText } from "./progress.ts";
 import { isUnrecognised, unrecognisedNodeProblem } from "./unrecognised-nodes.ts";
@@ -81,6 +82,7 @@ export function assessHealth(
     problems,
     notes: [
       ...suspected.notes,
+      ...dnsNotes(all),
       ...mirrors.notes,
       ...unmirroredNotes(newest?.buckets.map(({ name }) => name) ?? [], mirrorViews),
       ...(newest === undefined ? [] : quotaNotes(newest, usage)),

@@ -1,3 +1,4 @@
+import { dnsRemedy } from "./network/dns.ts";
 import { remedyForRefused } from "./refusals.ts";
 import { about, type EndpointReport, type Problem } from "./report.ts";
 
@@ -69,6 +70,7 @@ function notReady({
         : "the others' --peers have its current peer address";
     const remedy =
       remedyForRefused(status) ??
+      dnsRemedy(status.node, status.members) ??
       `Check its network, and that ${addresses}. It resumes automatically once it reaches them.`;
     return {
       what: `${endpoint} is isolated from the other members: ${status.cutOff}`,
@@ -95,7 +97,9 @@ function notReady({
     const awaited = (status.resync?.awaited ?? []).map(({ node }) => node).join(", ");
     return {
       what: `${endpoint} accepts no requests yet: ${node} is new and has had no contact with its cluster`,
-      advice: `Start ${awaited === "" ? "the other members" : awaited}: each node of a new cluster waits until it has reached all others.`,
+      advice:
+        dnsRemedy(status.node, status.members) ??
+        `Start ${awaited === "" ? "the other members" : awaited}: each node of a new cluster waits until it has reached all others.`,
     };
   }
   if (status?.state === "left") {

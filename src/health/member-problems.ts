@@ -2,6 +2,7 @@ import type { ClusterStatus } from "../client/calls/cluster-status.ts";
 import { partsOfRefusal } from "../core/membership/peer-rejection.ts";
 import type { Problem } from "./report.ts";
 import { namesText } from "./names.ts";
+import { dnsRemedy, isDnsFailing } from "./network/dns.ts";
 import { newestOf } from "./progress.ts";
 import { refusalOf } from "./refusals.ts";
 import {
@@ -95,15 +96,24 @@ function unreachable(views: PeerViews, statuses: readonly ClusterStatus[]): Prob
     statuses.some(({ members }) =>
       members.some(({ id, state }) => id === to && state !== "unreachable"),
     );
-  const check = `that its peer port can be reached from ${sources(views)} and that all of them have the same secret, cluster id and peer list.`;
-  const advice = [
-    isRunning ? `${to} is running: check ${check}` : `If ${to} is running, check ${check}`,
-  ];
+  const advice = [dnsRemedy(sources(views), views) ?? connectionRemedy(views, { isRunning })];
   const view = bestView(statuses);
   if (view !== undefined && isJoining) advice.push(cancelJoinAdvice(to, view));
-  else if (view !== undefined && !isRunning)
+  // A member that could not even be dialled may be healthy, so its removal is not suggested.
+  else if (view !== undefined && !isRunning && !isDnsFailing(views))
     advice.push(...soleCopyWarning(to, view, statuses), lostMemberAdvice(to, view));
   return { node: to, what: `${cannotReach(views)}${reasons(views)}`, advice: advice.join(" ") };
+}
+
+function connectionRemedy(
+  views: PeerViews,
+  { isRunning }: { readonly isRunning: boolean },
+): string {
+  const [{ to }] = views;
+  const check = `check that its peer port can be reached from ${sources(views)} and that all of them have the same secret, cluster id and peer list.`;
+  return isRunning
+    ? `${to} is running: ${check}`
+    : `Start ${to} if it is down. If it is running, ${check}`;
 }
 
 /** Of the nodes with the newest cluster configuration, one that can change it, if there is one. */

@@ -33,12 +33,15 @@ export type PeerState =
       readonly kind: "connected";
       /** The address at which the peer was reached, if it matches the address that the peer announces. */
       readonly address?: Address | undefined;
+      /** How DNS is slow or failing for the peer's host name. */
+      readonly dnsProblem?: string | undefined;
     }
   | {
       readonly kind: "unreachable";
       readonly reason: string;
       /** Nothing is listening at the peer's address, so its process has exited. */
       readonly hasEnded?: boolean;
+      readonly dnsProblem?: string | undefined;
     };
 
 /**

@@ -171,6 +171,8 @@ interface MemberStatus {
    * `peer-list`; a newer node may know more. null: none of these. Older nodes omit it.
    */
   readonly refusal?: string | null;
+  /** How DNS is slow or failing for the member's host name. Omitted if no such problem is known. */
+  readonly dnsProblem?: string;
   /** For how long the member has been `suspect`; null: it is not. Older nodes omit it. */
   readonly suspectMs?: number | null;
   /** How far the member's clock is ahead of the node's; null: not measured. */

@@ -112,7 +112,7 @@ export class LivenessMonitor {
       case "late":
         return { kind: "suspect", reason: LATE_PEER, forMs: this.#suspectForMs(node) };
       case "prompt":
-        return { kind: "connected" };
+        return { kind: "connected", dnsProblem: state.dnsProblem };
     }
   }
 

@@ -13,6 +13,7 @@ import {
   PeerTransport,
   type PeerTransportOptions,
 } from "../../../src/node/io/peer/peer-transport.ts";
+import type { LookUp } from "../../../src/node/io/peer/peer-resolver.ts";
 import { systemRng } from "../../../src/node/io/system-rng.ts";
 import { freePorts } from "../../support/processes/free-ports.ts";
 import { RecordingTelemetry } from "../../../src/simulation/adapters/recording-telemetry.ts";
@@ -54,6 +55,7 @@ type Options = Partial<Omit<PeerTransportOptions, "identity">> & {
   /** Previous secrets that the peer also accepts. */
   readonly previous?: readonly Secret[];
   readonly certificates?: Certificates | undefined;
+  readonly lookUp?: LookUp;
   /** The peer's epoch number. */
   readonly epoch?: number;
   readonly onLaterEpoch?: () => void;
@@ -81,6 +83,7 @@ export async function openPeer(
     secret,
     previous = [],
     certificates,
+    lookUp,
     ...others
   } = opts;
   const {
@@ -111,6 +114,7 @@ export async function openPeer(
       clock: tickClock,
       rng: systemRng(),
       telemetry,
+      lookUp,
       certificates,
     },
   );

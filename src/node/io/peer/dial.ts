@@ -1,5 +1,5 @@
 import { randomBytes } from "node:crypto";
-import type { Socket } from "node:net";
+import { isIP, type LookupFunction, type Socket } from "node:net";
 import { Client } from "undici";
 import type { ClusterSecret } from "../../../core/access/cluster-secret.ts";
 import { addressText, type Address } from "../../../core/address.ts";
@@ -41,6 +41,11 @@ export interface DialOptions {
   readonly tlsOptional: Config["tlsOptional"];
 }
 
+interface ResolvedAddress extends Address {
+  /** Tried in turn. The peer's certificate must still be valid for `host`. */
+  readonly ips: readonly string[];
+}
+
 interface Abortable {
   readonly signal: AbortSignal;
 }
@@ -73,14 +78,17 @@ export interface DialledPeer {
  */
 export async function dial(
   peer: NodeId,
-  at: Address,
+  at: ResolvedAddress,
   options: DialOptions & DialModules & Abortable,
 ): Promise<DialledPeer> {
-  const { certificates, tlsOptional } = options;
+  const { certificates, signal, tlsOptional } = options;
+  // undici aborts a request only once it is connected, so the socket needs the signal too, in place of undici's timeout.
+  const tcp = { signal, timeout: 0, lookup: fixedLookup(at.ips), autoSelectFamily: true };
   // One connection, because the listener's challenge is valid only on the socket that received it.
-  const plain = (): Client => new Client(`http://${addressText(at)}`, { pipelining: 1 });
+  const plain = (): Client =>
+    new Client(`http://${addressText(at)}`, { pipelining: 1, connect: tcp });
   if (certificates === undefined) return handshakeOrClose(plain(), peer, options);
-  const connect = certificates.credentials;
+  const connect = { ...certificates.credentials, ...tcp };
   const secure = new Client(`https://${addressText(at)}`, { pipelining: 1, connect });
   return handshakeOrClose(secure, peer, options).catch((error: unknown) => {
     // Never fall back to plaintext for a bad certificate, or it would go unnoticed until TLS becomes mandatory.
@@ -88,6 +96,12 @@ export async function dial(
     if (tlsOptional !== "all" || !speaksNoTls) throw error;
     return handshakeOrClose(plain(), peer, options);
   });
+}
+
+function fixedLookup(ips: readonly string[]): LookupFunction {
+  const all = ips.map((address) => ({ address, family: isIP(address) }));
+  // Not at once: a connect that fails immediately would destroy a TLS socket that is still being set up.
+  return (_host, _options, callback) => queueMicrotask(() => callback(null, all));
 }
 
 async function handshakeOrClose(

@@ -4,7 +4,7 @@ import type { NodeInfo } from "../../../core/releases/features.ts";
 import type { NodeId } from "../../../core/ids.ts";
 import { InFlight } from "../../../core/limits/in-flight.ts";
 import { tlsFailureOf } from "../../../core/tls-failure.ts";
-import type { Clock, Instant, Timer } from "../../../ports/clock.ts";
+import type { Instant, Timer } from "../../../ports/clock.ts";
 import type { Rng } from "../../../ports/rng.ts";
 import type { Telemetry } from "../../../ports/telemetry.ts";
 import type { OutgoingRequest, PeerState } from "../../../ports/transport.ts";
@@ -12,6 +12,7 @@ import { hasErrno } from "../files/has-errno.ts";
 import { dial, type DialledPeer, type DialModules, type DialOptions } from "./dial.ts";
 import { FrameConnection } from "./frame-connection.ts";
 import { isSameAddress, AddressBook } from "./address-book.ts";
+import { PeerResolver, type PeerResolverModules } from "./peer-resolver.ts";
 
 const RECONNECT_DELAY_FACTOR_MAX = 10;
 /** Nothing listens on the port, or the host name does not resolve, as after a pod is deleted. */
@@ -37,8 +38,7 @@ export interface PeerLinkOptions extends DialOptions {
   readonly peerReconnectDelayMs: number;
 }
 
-interface PeerLinkModules extends DialModules {
-  readonly clock: Clock;
+interface PeerLinkModules extends DialModules, PeerResolverModules {
   readonly rng: Rng;
   readonly telemetry: Telemetry;
   readonly onConnected?: (peer: NodeId) => void;
@@ -75,6 +75,7 @@ export class PeerLink {
   #redialDelayMs: number;
   #dialling: AbortController | undefined;
   readonly #addressBook: AddressBook;
+  readonly #resolver: PeerResolver;
   /** Where the peer was reached last. */
   #reachedAt: Address | undefined;
   /** Why the peer has been unreachable since the last connection. Each reason is logged once. */
@@ -85,12 +86,16 @@ export class PeerLink {
     this.#options = options;
     this.#modules = modules;
     this.#addressBook = new AddressBook(options.peer.addresses);
+    this.#resolver = new PeerResolver(modules);
     this.#redialDelayMs = options.peerReconnectDelayMs;
     this.#connectedGauge().set(0);
   }
 
   /** A connected state includes the peer's advertised address only if this node has reached it there. */
   get state(): PeerState {
+    const dnsProblem = this.#resolver.problem;
+    // A connection to a fallback address does not confirm the advertised name.
+    if (dnsProblem !== undefined) return { ...this.#connectionState, dnsProblem };
     const { advertised } = this.#addressBook;
     if (this.#connectionState.kind !== "connected" || advertised === undefined)
       return this.#connectionState;
@@ -154,8 +159,9 @@ export class PeerLink {
     void this.#connect(this.#dialling);
   }
 
-  /** Called when the peer has connected to this node, with the address that it advertises. */
-  onInbound(address: Address | undefined): void {
+  /** Called when the peer has connected to this node from `ip`, with the address that it advertises. */
+  onInbound(address: Address | undefined, ip: string | undefined): void {
+    this.#resolver.onInbound(ip);
     this.#addressBook.advertise(address);
     this.#redialDelayMs = this.#options.peerReconnectDelayMs;
     this.dial();
@@ -194,6 +200,7 @@ export class PeerLink {
     this.#redialTimer?.cancel();
     this.#sweepTimer?.cancel();
     this.#dialling?.abort();
+    this.#resolver.close();
     this.#connection?.destroy("this node is stopping");
   }
 
@@ -205,13 +212,20 @@ export class PeerLink {
   async #connect(dialling: AbortController): Promise<void> {
     const { clock, telemetry } = this.#modules;
     const { peer, peerConnectTimeoutMs, peerReconnectDelayMs } = this.#options;
-    const timer = clock.after(peerConnectTimeoutMs, () =>
-      dialling.abort(new Error(`no handshake within ${peerConnectTimeoutMs} ms`)),
-    );
+    let timer: Timer | undefined;
     const at = this.#addressBook.next;
     try {
       const { signal } = dialling;
-      const responder = await dial(peer.id, at, { ...this.#options, ...this.#modules, signal });
+      const resolved = { ...at, ips: await this.#resolver.resolve(at.host) };
+      if (signal.aborted) return;
+      timer = clock.after(peerConnectTimeoutMs, () =>
+        dialling.abort(new Error(`no handshake within ${peerConnectTimeoutMs} ms`)),
+      );
+      const responder = await dial(peer.id, resolved, {
+        ...this.#options,
+        ...this.#modules,
+        signal,
+      });
       if (this.#closed) {
         responder.socket.destroy();
         return;
@@ -231,7 +245,7 @@ export class PeerLink {
       this.#addressBook.onDialFailed(at, { isUnreachable });
       this.#markUnreachable(reasonOf(error), { hasEnded: this.#addressBook.hasEnded });
     } finally {
-      timer.cancel();
+      timer?.cancel();
       this.#dialling = undefined;
       if (this.#connection === undefined) this.#redialLater();
     }

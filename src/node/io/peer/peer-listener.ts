@@ -81,8 +81,8 @@ interface PeerListenerModules {
   readonly refusalOfPeer?: TransportEvents["refusalOfPeer"];
   /** Called when a non-member shows that this node's member list may be outdated; see `#hasLaterEpoch`. */
   readonly onLaterEpoch?: (() => void) | undefined;
-  /** Called when a peer has authenticated, which shows that it is up, with its advertised address. */
-  readonly onPeer: (peer: NodeId, address: Address | undefined) => void;
+  /** Called when a peer has authenticated, which shows that it is up, with its advertised and source address. */
+  readonly onPeer: (peer: NodeId, address: Address | undefined, ip: string | undefined) => void;
   /** The members' advertised addresses. */
   readonly addresses: () => ReadonlyMap<NodeId, Address>;
   /** The id of the process that this node's outbound connection to the peer has reached. */
@@ -273,7 +273,7 @@ export class PeerListener {
     const lines = Object.entries(response).map(([name, value]) => `${name}: ${value}\r\n`);
     socket.write(`HTTP/1.1 101 Switching Protocols\r\n${lines.join("")}\r\n`);
     this.#serve(from, { run: String(headers[RUN_HEADER]), nodeInfo: nodeInfoIn(headers) }, socket);
-    this.#modules.onPeer(from, addressIn(headers[ADDRESS_HEADER]));
+    this.#modules.onPeer(from, addressIn(headers[ADDRESS_HEADER]), socket.remoteAddress);
   }
 
   /** Returns the refusal of a handshake request, and records or logs some. It does not check the proof. */

@@ -18,6 +18,7 @@ import type { Certificates } from "../certificates.ts";
 import type { PeerIdentity } from "./handshake.ts";
 import { PeerLink, type PeerLinkOptions, type ReachablePeer } from "./peer-link.ts";
 import { PeerListener } from "./peer-listener.ts";
+import type { PeerResolverModules } from "./peer-resolver.ts";
 
 /** The size of `run`, a random id of this process. Peers compare it to detect two processes with one node id. */
 const RUN_BYTES = 8;
@@ -36,7 +37,7 @@ export interface PeerTransportOptions extends Omit<
   readonly peers: readonly Member[];
 }
 
-interface PeerTransportModules extends BaseModules {
+interface PeerTransportModules extends BaseModules, PeerResolverModules {
   readonly rng: Rng;
   /** Undefined: peers talk without TLS. */
   readonly certificates?: Certificates | undefined;
@@ -82,7 +83,7 @@ export class PeerTransport implements Transport {
         {
           ...modules,
           // A peer that dials in is up, so the outbound link dials it at once, and learns its advertised address.
-          onPeer: (peer, at) => this.#links.get(peer)?.onInbound(at),
+          onPeer: (peer, at, ip) => this.#links.get(peer)?.onInbound(at, ip),
           runAt: (peer) => this.#links.get(peer)?.peerRun,
           addresses: () => this.#advertisedAddresses(),
         },

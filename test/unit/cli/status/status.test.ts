@@ -155,6 +155,43 @@ describe("the health assessment", () => {
     expect(problems[0]?.advice).toContain("is still propagating");
   });
 
+  function seeingN3(fields: Partial<ClusterStatus["members"][number]>): Partial<ClusterStatus> {
+    return {
+      members: statusOf("n1").members.map((one) => (one.id === "n3" ? { ...one, ...fields } : one)),
+    };
+  }
+
+  test.each([
+    ["connect ECONNREFUSED 10.0.0.3:7180", /^Start n3 if it is down\. .*permanently lost/],
+    [
+      "DNS does not know kv3 (ENOTFOUND)",
+      /start it; otherwise correct its DNS record.*permanently lost/,
+    ],
+    ["DNS look-up of kv3 takes over 2 s", /^Check each DNS server in \/etc\/resolv.conf on n1\.$/],
+  ])("begins its advice with the likely remedy for: %s", (reason, advice) => {
+    const { problems } = assessHealth([report("n1", seeingN3({ state: "unreachable", reason }))]);
+    expect(problems[0]?.advice).toMatch(advice);
+  });
+
+  test.each([{ cutOff: "it reaches 1 of 3 members" }, { state: "starting" }])(
+    "points to DNS if that keeps a node from being ready (%o)",
+    (fields) => {
+      const view = seeingN3({ state: "unreachable", reason: "DNS look-up failed: EAI_AGAIN" });
+      const { problems } = assessHealth([
+        { ...report("n1", { ...view, ...fields }), state: "not-ready" },
+      ]);
+      expect(problems.find(({ node }) => node === "n1")?.advice).toContain("Check each DNS server");
+    },
+  );
+
+  test("notes slow DNS while all members are connected", () => {
+    const view = seeingN3({ dnsProblem: "DNS look-up of kv3 takes over 2 s" });
+    expect(assessHealth([report("n1", view)])).toMatchObject({
+      verdict: "healthy",
+      notes: [expect.stringContaining("DNS is slow or down for n1 (DNS look-up of kv3")],
+    });
+  });
+
   test("reports an unreachable member even if every queried endpoint is ready", () => {
     const members = statusOf("n1").members.map((member) =>
       member.id === "n3" ? { ...member, state: "unreachable", reason: "timeout" } : member,

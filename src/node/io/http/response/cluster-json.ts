@@ -89,6 +89,7 @@ function membersJson(view: NodeView): object[] {
       state: state.kind,
       reason: "reason" in state ? state.reason : null,
       refusal: state.kind === "unreachable" ? (refusalKindOf(state.reason) ?? null) : null,
+      dnsProblem: "dnsProblem" in state ? state.dnsProblem : undefined,
       suspectMs: state.kind === "suspect" ? Math.round(state.forMs) : null,
       clockOffsetMs: clockOffset === undefined ? null : Math.round(clockOffset.offsetMs),
     };
