@@ -7,7 +7,7 @@ import { TRACE_STATE_BYTES_MAX, type TraceContext } from "../trace-context.ts";
 // The header of every request between nodes. On the wire it surrounds the tag, the byte that says which request follows
 // (see `request.ts`):
 //
-//     [trace context] [removal stamp] tag | epoch number, 4 | epoch hash, 4 | remaining milliseconds, 4 | body
+//     [trace context] [removal stamp] [deadline] tag | epoch number, 4 | epoch hash, 4 | remaining milliseconds, 4 | body
 //
 // Each optional part starts with a byte of its own that no request uses as its tag.
 
@@ -16,6 +16,11 @@ export interface Envelope {
   readonly epoch: Epoch;
   /** Milliseconds left until the operation's deadline when the request was sent. */
   readonly remainingMs: number;
+  /**
+   * That deadline on the receiver's monotonic clock, because `remainingMs` leaves out how long the request waits in the
+   * network or in a socket. Of forwarded writes only, with the feature `forward-deadlines`.
+   */
+  readonly deadline?: number | undefined;
   /** The sender's span, if the request is sampled. */
   readonly trace?: TraceContext | undefined;
   /**
@@ -35,16 +40,19 @@ const TRACED = 0x7e;
 const TRACED_WITH_STATE = 0x7d;
 /** Followed by a `RemovalStamp`: version, 4 | released, 4 | drained, 4 */
 const STAMPED = 0x7b;
-export const ENVELOPE_TAGS: readonly number[] = [TRACED, TRACED_WITH_STATE, STAMPED];
+/** Followed by the deadline, 8 */
+const WITH_DEADLINE = 0x7a;
+export const ENVELOPE_TAGS: readonly number[] = [TRACED, TRACED_WITH_STATE, STAMPED, WITH_DEADLINE];
 
 const TRACE_ID_BYTES = 16;
 const SPAN_ID_BYTES = 8;
 const TRACE_BYTES_MAX = 1 + TRACE_ID_BYTES + SPAN_ID_BYTES + 2 + TRACE_STATE_BYTES_MAX;
 const STAMP_BYTES = 1 + 3 * 4;
+const DEADLINE_BYTES = 1 + 8;
 /** The tag, the epoch's number and hash, and the remaining milliseconds. */
 const REQUIRED_BYTES = 1 + 3 * 4;
 /** Including the request's tag. */
-export const ENVELOPE_BYTES_MAX = TRACE_BYTES_MAX + STAMP_BYTES + REQUIRED_BYTES;
+export const ENVELOPE_BYTES_MAX = TRACE_BYTES_MAX + STAMP_BYTES + DEADLINE_BYTES + REQUIRED_BYTES;
 
 /**
  * @param drained see {@link Envelope.stamp}. The default, the latest removal, claims that no older operation is
@@ -55,18 +63,23 @@ export function envelopeOf(
   remainingMs: number,
   trace?: TraceContext,
   drained?: number,
+  deadline?: number,
 ): Envelope {
   const stamp = removals && {
     version,
     released: removals.released,
     drained: drained ?? removals.last,
   };
-  return { epoch: layout.epoch, remainingMs, trace, stamp };
+  return { epoch: layout.epoch, remainingMs, deadline, trace, stamp };
 }
 
 export function encodeEnvelope(writer: ByteWriter, envelope: Envelope, tag: number): void {
   if (envelope.trace !== undefined) encodeTrace(writer, envelope.trace);
   if (envelope.stamp !== undefined) encodeStamp(writer, envelope.stamp);
+  if (envelope.deadline !== undefined) {
+    writer.u8(WITH_DEADLINE);
+    writer.u64(Math.max(0, Math.ceil(envelope.deadline)));
+  }
   writer.u8(tag);
   writer.u32(envelope.epoch.number);
   writer.u32(envelope.epoch.hash);
@@ -81,6 +94,7 @@ export function decodeEnveloped<T>(
   let tag = reader.u8();
   let trace: TraceContext | undefined;
   let stamp: RemovalStamp | undefined;
+  let deadline: number | undefined;
   if (tag === TRACED || tag === TRACED_WITH_STATE) {
     trace = decodeTrace(reader, tag);
     tag = reader.u8();
@@ -89,8 +103,12 @@ export function decodeEnveloped<T>(
     stamp = { version: reader.u32(), released: reader.u32(), drained: reader.u32() };
     tag = reader.u8();
   }
+  if (tag === WITH_DEADLINE) {
+    deadline = reader.u64();
+    tag = reader.u8();
+  }
   const epoch = { number: reader.u32(), hash: reader.u32() };
-  const envelope = { epoch, remainingMs: reader.u32(), trace, stamp };
+  const envelope = { epoch, remainingMs: reader.u32(), deadline, trace, stamp };
   return { envelope, request: decodeBody(reader, tag) };
 }
 

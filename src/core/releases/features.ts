@@ -88,6 +88,8 @@ export const FEATURES = {
   mirrors: { since: "0.7.0", sent: "final" },
   /** Heartbeat responses include a reading of the monotonic clock: `now` in `messages/heartbeat.ts`. */
   "heartbeat-clock": { since: "0.8.0", sent: "known" },
+  /** Forwarded writes carry their deadline on the sequencer's clock: `deadline` in `messages/envelope.ts`. */
+  "forward-deadlines": { since: "0.9.0", sent: "known" },
   /**
    * Queries, prepares and forwarded writes identify their attempt, replicas store their write history, which includes
    * increments, and `siblings` records mark retried writes: `attempts/attempt.ts`.

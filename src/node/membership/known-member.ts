@@ -1,4 +1,5 @@
 import { InFlight } from "../../core/limits/in-flight.ts";
+import { nextMonotonicOffsetMs } from "../../core/membership/monotonic-offset.ts";
 import { PeerClock } from "../../core/membership/peer-clock.ts";
 import type { LivenessSignals } from "../../core/membership/liveness.ts";
 import {
@@ -52,6 +53,8 @@ export class KnownMember {
   readonly subscribers = new InFlight<() => void>();
   /** When the current connection was established, if it replaced one on which the peer was suspect. */
   #recoveredAt: Instant | undefined;
+  /** How far the peer's monotonic clock is ahead of this node's; undefined until it has sent a reading. */
+  monotonicOffsetMs: number | undefined;
   /** On the current connection. */
   #hasResponded = false;
   /** The peer has announced its shutdown on the current connection. */
@@ -155,6 +158,10 @@ export class KnownMember {
     const { directory } = response;
     if (before === undefined || !isSameRun(before, directory)) this.#onRestarted();
     else this.#recordCommits(directory.position - before.position, { sentAt, respondedAt });
+    if (response.now !== undefined) {
+      const sample = { reading: response.now, sentAt, respondedAt };
+      this.monotonicOffsetMs = nextMonotonicOffsetMs(this.monotonicOffsetMs, sample);
+    }
     this.#hasResponded = true;
     this.response = response;
     this.#sentAt = sentAt;

@@ -224,6 +224,12 @@ export class Membership {
     return this.#members.get(peer)?.readingBefore(instant);
   }
 
+  /** Like {@link toPeerClock}, but also for a future instant. It may err either way, by a heartbeat's round trip. */
+  estimatePeerClock(peer: NodeId, instant: number): number | undefined {
+    const offsetMs = this.#members.get(peer)?.monotonicOffsetMs;
+    return offsetMs === undefined ? undefined : instant + offsetMs;
+  }
+
   /** What the peer reported about itself in the handshake. */
   nodeInfoOf(peer: NodeId): NodeInfo | undefined {
     return this.transport.nodeInfoOf(peer);

@@ -80,7 +80,8 @@ export class PeerServer {
       request: PeerRequest,
       call: Call<ResponseTo<RequestKind>>,
     ) => void;
-    handler(request, { sender, deadline: clock.now() + envelope.remainingMs, span, respond });
+    const deadline = Math.min(clock.now() + envelope.remainingMs, envelope.deadline ?? Infinity);
+    handler(request, { sender, deadline, span, respond });
   }
 
   /** @returns undefined if the request may be served */

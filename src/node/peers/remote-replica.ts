@@ -186,6 +186,17 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     return { ...request, sentAfter };
   }
 
+  /**
+   * A forwarded write gets its timestamp from the sequencer. If it started after its deadline, it could supersede what
+   * the client has written since. Other writes already have a timestamp or a ballot, and lose when they are late.
+   */
+  #peerDeadlineOf({ kind }: PeerRequest, deadline: Instant): number | undefined {
+    if (kind !== "forward" && kind !== "forward-many") return undefined;
+    const { membership } = this.#modules;
+    if (!isKnownTo(membership.nodeInfoOf(this.#node), "forward-deadlines")) return undefined;
+    return membership.estimatePeerClock(this.#node, deadline);
+  }
+
   voteMany(
     requests: readonly VoteRequest[],
     deadline: Instant,
@@ -287,7 +298,13 @@ export class RemoteReplica implements PeerHandler, Sequencer {
     if (remainingMs <= 0) return onResponse({ kind: "refused", reason: "expired" });
     // Bucket removals are numbered, and all of this node's running operations began after number `drainedRemovals`. So
     // the peer can refuse a request from an older operation, which may mean a removed bucket whose name was reused.
-    const envelope = envelopeOf(clusterConfig(), remainingMs, span, running.drainedRemovals);
+    const envelope = envelopeOf(
+      clusterConfig(),
+      remainingMs,
+      span,
+      running.drainedRemovals,
+      this.#peerDeadlineOf(request, deadline),
+    );
     // Tells the failure detector if a healthy peer may be slow: it holds a long poll, or queues for a key or the disk.
     const { isLongPoll, waitsFor } = specOf(request);
     membership.transport.send(this.#node, {
