@@ -203,6 +203,7 @@ paths:
         - $ref: "#/components/parameters/Ttl"
         - $ref: "#/components/parameters/WaitForTurn"
         - $ref: "#/components/parameters/Lease"
+        - $ref: "#/components/parameters/IdempotencyKey"
         - $ref: "#/components/parameters/WriteId"
         - $ref: "#/components/parameters/Attempt"
         - $ref: "#/components/parameters/Context"
@@ -244,6 +245,7 @@ paths:
         - $ref: "#/components/parameters/Session"
         - $ref: "#/components/parameters/Timeout"
         - $ref: "#/components/parameters/Durability"
+        - $ref: "#/components/parameters/IdempotencyKey"
         - $ref: "#/components/parameters/WriteId"
         - $ref: "#/components/parameters/Attempt"
         - $ref: "#/components/parameters/Context"
@@ -278,6 +280,7 @@ paths:
         - $ref: "#/components/parameters/TouchTtl"
         - $ref: "#/components/parameters/Session"
         - $ref: "#/components/parameters/Timeout"
+        - $ref: "#/components/parameters/IdempotencyKey"
         - $ref: "#/components/parameters/WriteId"
         - $ref: "#/components/parameters/Attempt"
         - $ref: "#/components/parameters/WriteIfMatch"
@@ -314,6 +317,7 @@ paths:
         - $ref: "#/components/parameters/Ttl"
         - $ref: "#/components/parameters/Session"
         - $ref: "#/components/parameters/Timeout"
+        - $ref: "#/components/parameters/IdempotencyKey"
         - $ref: "#/components/parameters/WriteId"
         - $ref: "#/components/parameters/Attempt"
         - $ref: "#/components/parameters/After"
@@ -416,6 +420,7 @@ paths:
         - $ref: "#/components/parameters/Ttl"
         - $ref: "#/components/parameters/WaitForTurn"
         - $ref: "#/components/parameters/Lease"
+        - $ref: "#/components/parameters/IdempotencyKey"
         - $ref: "#/components/parameters/WriteId"
         - $ref: "#/components/parameters/Attempt"
         - $ref: "#/components/parameters/Context"
@@ -457,6 +462,7 @@ paths:
         - $ref: "#/components/parameters/Session"
         - $ref: "#/components/parameters/Timeout"
         - $ref: "#/components/parameters/Durability"
+        - $ref: "#/components/parameters/IdempotencyKey"
         - $ref: "#/components/parameters/WriteId"
         - $ref: "#/components/parameters/Attempt"
         - $ref: "#/components/parameters/Context"
@@ -491,6 +497,7 @@ paths:
         - $ref: "#/components/parameters/TouchTtl"
         - $ref: "#/components/parameters/Session"
         - $ref: "#/components/parameters/Timeout"
+        - $ref: "#/components/parameters/IdempotencyKey"
         - $ref: "#/components/parameters/WriteId"
         - $ref: "#/components/parameters/Attempt"
         - $ref: "#/components/parameters/WriteIfMatch"
@@ -527,6 +534,7 @@ paths:
         - $ref: "#/components/parameters/Ttl"
         - $ref: "#/components/parameters/Session"
         - $ref: "#/components/parameters/Timeout"
+        - $ref: "#/components/parameters/IdempotencyKey"
         - $ref: "#/components/parameters/WriteId"
         - $ref: "#/components/parameters/Attempt"
         - $ref: "#/components/parameters/After"
@@ -567,6 +575,7 @@ paths:
         these writes, and a higher number to all. If every valid operation fails with 503 (a read: or 504), and no
         first attempt of a write may have been applied, the response is one 503 instead of 207.
       parameters:
+        - $ref: "#/components/parameters/IdempotencyKey"
         - $ref: "#/components/parameters/WriteId"
         - $ref: "#/components/parameters/Attempt"
         - $ref: "#/components/parameters/ContentDigest"
@@ -603,6 +612,7 @@ paths:
         `bucket` and `key` or `key64`. Its outcome `not-applied` then covers all attempts. Use a new write id for the
         next transaction.
       parameters:
+        - $ref: "#/components/parameters/IdempotencyKey"
         - $ref: "#/components/parameters/WriteId"
         - $ref: "#/components/parameters/Attempt"
         - $ref: "#/components/parameters/ContentDigest"
@@ -2114,6 +2124,14 @@ components:
       description: W3C trace context, which the node continues with its `tracestate` if tracing is on. Ignored if malformed.
       schema: { $ref: "#/components/schemas/Traceparent" }
       example: 00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01
+    IdempotencyKey:
+      name: Idempotency-Key
+      in: header
+      description: |
+        Any text that is unique to this write. The node derives the write id from it, the user and the request, so an
+        identical request is a retry, and any other is a separate write. A client's `KV-Write-Id` takes precedence.
+      schema: { type: string }
+      example: payment-17
     WriteId:
       name: KV-Write-Id
       in: header

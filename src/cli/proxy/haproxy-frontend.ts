@@ -31,9 +31,11 @@ frontend public from front
     acl first_attempt req.fhdr(KV-Attempt) -m str 1
     # A write without a KV-Write-Id (the idempotency key) gets one. KV-Attempt: 1 tells the node that the id is new.
     http-request set-header KV-Attempt 1 if post !large !has_write_id !has_attempt
+    # The prefix tells a node to prefer the client's Idempotency-Key to this id.
+    http-request set-var(txn.id_prefix) str(proxy.) if { req.fhdr(Idempotency-Key) -m len ge 1 }
     # An increment, batch or transaction that says it is a retry gets no id: with a new one it could be applied twice.
-    http-request set-header KV-Write-Id %[uuid()] if post !large !has_write_id first_attempt
-    http-request set-header KV-Write-Id %[uuid()] if write !post !has_write_id
+    http-request set-header KV-Write-Id %[var(txn.id_prefix)]%[uuid()] if post !large !has_write_id first_attempt
+    http-request set-header KV-Write-Id %[var(txn.id_prefix)]%[uuid()] if write !post !has_write_id
     # Only a valid write id is echoed in a problem document, so it needs no escaping.
     http-request set-var(txn.own_write_id) req.fhdr(KV-Write-Id) if write !batch !reading_post { req.fhdr(KV-Write-Id) -m reg ^[A-Za-z0-9._:-]{1,64}$ }
     http-request set-var-fmt(txn.write_id_member) '"writeId":"%[var(txn.own_write_id)]",' if { var(txn.own_write_id) -m found }

@@ -89,11 +89,16 @@ const REQUEST_MAPS = String.raw`    # ---- request classification --------------
         "~^[A-Za-z0-9._:-]{1,64}$" $http_kv_request_id;
         default $request_id;
     }
+    # The prefix tells a node to prefer the client's Idempotency-Key to this id.
+    map $http_idempotency_key $kv_new_write_id {
+        "" $request_id;
+        default proxy.$request_id;
+    }
     # A write without a KV-Write-Id (the idempotency key) gets one, so that a retry is recognised as the same write.
     # An increment, batch or transaction that says it is a retry gets no id: with a new one it could be applied twice.
     map "$kv_method $http_kv_attempt|$http_kv_write_id" $kv_write_id {
-        "~^POST 1?\|$" $request_id;
-        "~^(${WRITE_METHODS.filter((method) => method !== "POST").join("|")}) [^|]*\|$" $request_id;
+        "~^POST 1?\|$" $kv_new_write_id;
+        "~^(${WRITE_METHODS.filter((method) => method !== "POST").join("|")}) [^|]*\|$" $kv_new_write_id;
         default $http_kv_write_id;
     }
     # KV-Attempt: 1 tells the node that the id is new.

@@ -23,6 +23,7 @@ import {
 } from "../rounds/query-timestamp.ts";
 import { connectionFailure, writeFailure, type WritePlan } from "../rounds/replicate.ts";
 import { cachedCosts, queryOrder } from "../rounds/round.ts";
+import { mayBeRetry } from "../rounds/fence-attempts.ts";
 import { GroupRound, type EndedSubgroup, type SubgroupQuorum } from "../rounds/group-round.ts";
 import type { GroupRun, Group, GroupedKey, WriteItem } from "./plan.ts";
 import { replicateGroup, SubgroupWrite, type PlannedRecord } from "./replicate-group.ts";
@@ -145,9 +146,11 @@ async function runWritePhase(
     const quorum = { needed: plan.w, acked, epoch: grouped.target.epoch };
     const written = { kind: "write", result: { version, context: undefined, quorum } } as const;
     // A first attempt needs no check, and one that was not announced has no guarantee to check.
-    if (attempt === undefined || plan.isRetry !== true) return run.settle(grouped, written);
+    if (attempt === undefined || !mayBeRetry(plan)) return run.settle(grouped, written);
     const onChecked = (isSafe: boolean): void =>
-      isSafe ? run.settle(grouped, written) : run.runAsSingle(grouped);
+      isSafe
+        ? run.settle(grouped, written)
+        : run.runAsSingle({ at: grouped.at, item: asRetry(grouped.item) });
     retries.push({ plan, tag: attempt.tag, timestamp, onChecked });
   });
   if (retries.length > 0) await checkRetries(retries, run.deadline, modules);
@@ -180,7 +183,11 @@ function triageQueried(
 function itemOfKnownWrite({ grouped: { item }, plan, query }: KeyWrite): WriteItem {
   const { contentHash } = plan.identity;
   const wasStored = query.witnesses.some(({ write }) => write.contentHash === contentHash);
-  return wasStored ? { ...item, attempt: Math.max(2, item.attempt) } : item;
+  return wasStored ? asRetry(item) : item;
+}
+
+function asRetry(item: WriteItem): WriteItem {
+  return { ...item, attempt: Math.max(2, item.attempt) };
 }
 
 function needsSingleWrite({ assigned, plan, query }: KeyWrite): boolean {

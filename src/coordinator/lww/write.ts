@@ -5,7 +5,7 @@ import { sleep } from "../../ports/clock.ts";
 import type { WriteResult } from "../../ports/operations.ts";
 import { writePlanOf, type ProtocolModules, type WriteOperation } from "../protocol.ts";
 import { confirmKnown } from "../rounds/known-write.ts";
-import { fenceAttempts } from "../rounds/fence-attempts.ts";
+import { fenceAttempts, mayBeRetry } from "../rounds/fence-attempts.ts";
 import { announcedAttempt, queryTimestamp } from "../rounds/query-timestamp.ts";
 import {
   assignPromptly,
@@ -108,7 +108,7 @@ async function writeAbove(
   if (modules.buggify("pause-before-write")) await sleep(modules.clock, BUGGIFY_PAUSE_MS);
   const acked = await replicate(plan, order, { record, timestamp, purpose: "client" }, modules);
   // `hasRival`: a replica has seen the query of another attempt, even if the client calls this one the first.
-  if (attempt !== undefined && (plan.isRetry === true || query.hasRival))
+  if (attempt !== undefined && (mayBeRetry(plan) || query.hasRival))
     await fenceAttempts(plan, order, { tag: attempt.tag, stored: { record, timestamp } }, modules);
   return { version: { timestamp, writeId: plan.identity.writeId }, acked };
 }

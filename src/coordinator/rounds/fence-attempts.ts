@@ -1,4 +1,5 @@
 import type { QueryingAttempt } from "../../core/attempts/attempt.ts";
+import { mayBeUnmarkedRetry } from "../../core/attempts/derived-id.ts";
 import { NO_TIMESTAMP, type HlcTimestamp } from "../../core/hlc.ts";
 import type { ActorId, NodeId } from "../../core/ids.ts";
 import type { TimestampQueryResponse } from "../../core/messages/response.ts";
@@ -30,6 +31,11 @@ interface StoredWrite {
   readonly timestamp: HlcTimestamp;
   /** The writer's entry in the `siblings` version vector. Known only if this attempt created the version. */
   readonly actor?: ActorId;
+}
+
+/** Whether the write needs {@link fenceAttempts} even if its query has met no other attempt. */
+export function mayBeRetry({ identity, isRetry }: WritePlan): boolean {
+  return isRetry === true || mayBeUnmarkedRetry(identity);
 }
 
 /**

@@ -19,7 +19,7 @@ import { sleep } from "../../ports/clock.ts";
 import { notSequenced, type SequencerPlan } from "../key-sequencer.ts";
 import type { Forwarded } from "../rounds/forward.ts";
 import { confirmKnown } from "../rounds/known-write.ts";
-import { fenceAttempts } from "../rounds/fence-attempts.ts";
+import { fenceAttempts, mayBeRetry } from "../rounds/fence-attempts.ts";
 import { announcedAttempt, queryTimestamp, SharedQueries } from "../rounds/query-timestamp.ts";
 import {
   awaitPersisted,
@@ -197,7 +197,7 @@ export class SiblingsSequencer {
     const acked = await replicate(plan, order, replicated, modules);
     this.#settled.noteStored(plan, { before, record, wasRepaired: isUnsettled });
     // Step 6. `hasRival`: another attempt has queried a replica, and may still be running.
-    if (attempt !== undefined && (plan.isRetry === true || query.hasRival)) {
+    if (attempt !== undefined && (mayBeRetry(plan) || query.hasRival)) {
       const stored = { record, timestamp, actor };
       await fenceAttempts(plan, order, { tag: attempt.tag, stored }, modules);
     }

@@ -1,5 +1,6 @@
 import { earliestAttemptOf } from "../../core/attempts/attempt.ts";
-import { isFull, type EarlierVerdict } from "../../core/version/recent-writes.ts";
+import { mayBeUnmarkedRetry } from "../../core/attempts/derived-id.ts";
+import { isFull, RECENT_MS, type EarlierVerdict } from "../../core/version/recent-writes.ts";
 import { namesVersion } from "../../core/version/strong/condition.ts";
 import { evictedUpToOf } from "../../core/version/strong/increment-window.ts";
 import type { ForwardPlan } from "../rounds/forward-plan.ts";
@@ -55,6 +56,7 @@ function historyOfIncrements(
     const write = evictedWrites.findIncrement(key, plan.identity.idHash);
     if (write === undefined) {
       if (mayPredatePromotion(plan, clock) || lookBackMs(plan, clock) > coveredMs) return undefined;
+      if (mayBeUnmarkedRetry(plan.identity) && RECENT_MS > coveredMs) return undefined;
       continue;
     }
     if (!write.isDecided) return undefined;
@@ -79,7 +81,9 @@ function historyOfWrites(
     const write = evictedWrites.find(key, plan.identity.idHash);
     if (write === undefined) {
       if (mayPredatePromotion(plan, clock)) return undefined;
-      if (earliestAttemptOf(plan) < coveredSince && !isProvenByCondition(plan)) return undefined;
+      const attempt = mayBeUnmarkedRetry(plan.identity) ? { ...plan, isRetry: true } : plan;
+      if (earliestAttemptOf(attempt) < coveredSince && !isProvenByCondition(attempt))
+        return undefined;
       continue;
     }
     if (!write.isDecided) return undefined;

@@ -7,6 +7,7 @@ import type { BatchItem, BatchResult } from "../../../../ports/operations.ts";
 import { BatchItemParser, itemsOf } from "../request/batch-items.ts";
 import { readBody } from "../request-body.ts";
 import { checkDigests } from "../request/digests.ts";
+import { derivedWriteIdOf } from "../request/idempotency-key.ts";
 import type { Exchange } from "../exchange.ts";
 import { rejectConditionalHeaders } from "../request/conditions.ts";
 import { attemptOf, checkKvHeaders, parseQuery, writeIdOf } from "../request/parameters.ts";
@@ -27,7 +28,7 @@ const ONE_TURN_BYTES_MAX = 128 * 1024;
  */
 export async function handleBatch(
   exchange: Exchange,
-  { diagnostics, operations }: RouteModules,
+  { diagnostics, operations, view }: RouteModules,
 ): Promise<void> {
   const { request, requestId, traceparent, span, user } = exchange;
   checkKvHeaders(request, "batch");
@@ -48,8 +49,11 @@ export async function handleBatch(
   const rawItems = itemsOf(body, { what: "batch", field: "operations", max: BATCH_ITEMS_MAX });
   charge(exchange, rawItems, attempt);
   const { sentAfter } = exchange;
+  const derivedId = derivedWriteIdOf(exchange, view, body);
+  const sent =
+    derivedId === undefined ? { writeId, attempt } : { writeId: derivedId, attempt: attempt ?? 1 };
   const parser = new BatchItemParser(
-    { writeId, attempt, sentAfter, arrival: exchange },
+    { writeId: sent.writeId, attempt: sent.attempt, sentAfter, arrival: exchange },
     { requestId, traceparent, span, user },
   );
   const isLarge = body.length > ONE_TURN_BYTES_MAX;

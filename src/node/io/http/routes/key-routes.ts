@@ -17,6 +17,7 @@ import {
   isConditionalRead,
 } from "../request/conditions.ts";
 import { checkDigests } from "../request/digests.ts";
+import { derivedWriteIdOf } from "../request/idempotency-key.ts";
 import { isLabelled } from "../../../../core/version/strong/lease-label.ts";
 import type { Allowance } from "../access/user-rates.ts";
 import type { Exchange } from "../exchange.ts";
@@ -58,10 +59,11 @@ const DEFAULT_CONTENT_TYPE = "application/octet-stream";
  */
 const NO_CACHE_HEADER = ["Cache-Control", "no-cache"];
 
-/** A PUT sets these two fields once its body has arrived, which is cheaper than copying the request. */
+/** A PUT sets these fields once its body has arrived, which is cheaper than copying the request. */
 interface ParsedWrite extends WriteRequest {
   content: WriteRequest["content"];
   timeoutMs: WriteRequest["timeoutMs"];
+  writeId: WriteRequest["writeId"];
 }
 
 const OPERATION_BY_METHOD: ReadonlyMap<string | undefined, KeyOperation> = new Map(
@@ -224,7 +226,7 @@ function respondWithVersion(
 async function putKey(
   exchange: Exchange,
   target: KeyTarget,
-  { operations }: RouteModules,
+  { operations, view }: RouteModules,
 ): Promise<void> {
   const { request } = exchange;
   rejectPartialWrite(request);
@@ -242,6 +244,7 @@ async function putKey(
   const value = await readBody(exchange, limits);
   checkDigests(request, value);
   requested.content = { value, contentType, contentEncoding };
+  requested.writeId = derivedWriteIdOf(exchange, view, value) ?? requested.writeId;
   requested.timeoutMs = exchange.timeoutLeft(limits.timeoutMs);
 
   exchange.timing.begin("quorum");
@@ -252,9 +255,10 @@ async function putKey(
 async function deleteKey(
   exchange: Exchange,
   target: KeyTarget,
-  { operations }: RouteModules,
+  { operations, view }: RouteModules,
 ): Promise<void> {
   const requested = writeRequestOf(exchange, target, parseQuery(target.query, "delete"));
+  requested.writeId = derivedWriteIdOf(exchange, view) ?? requested.writeId;
   exchange.timing.begin("quorum");
   const result = await preventProxyRetry(requested, operations.write(requested));
   exchange.respond(204, writtenHeaders(result));
@@ -264,11 +268,12 @@ async function deleteKey(
 async function touchKey(
   exchange: Exchange,
   target: KeyTarget,
-  { operations }: RouteModules,
+  { operations, view }: RouteModules,
 ): Promise<void> {
   const parameters = parseQuery(target.query, "touch");
   const update = touchOf(parameters);
   const requested = writeRequestOf(exchange, target, parameters);
+  requested.writeId = derivedWriteIdOf(exchange, view) ?? requested.writeId;
   exchange.timing.begin("quorum");
   const result = await preventProxyRetry(requested, operations.write({ ...requested, update }));
   exchange.respond(204, writtenHeaders(result));
@@ -277,15 +282,18 @@ async function touchKey(
 async function incrementKey(
   exchange: Exchange,
   target: KeyTarget,
-  { operations }: RouteModules,
+  { operations, view }: RouteModules,
 ): Promise<void> {
   const { headers } = exchange.request;
   const parameters = parseQuery(target.query, "increment");
   const requested = writeRequestOf(exchange, target, parameters);
+  const derivedId = derivedWriteIdOf(exchange, view);
+  requested.writeId = derivedId ?? requested.writeId;
+  // With a write id but no number, an increment needs a retry's write history. An Idempotency-Key must work without.
+  const isNumbered = headers["kv-attempt"] !== undefined || derivedId !== undefined;
   const update = incrementOf(parameters, {
     writeId: requested.writeId,
-    // `requested.attempt` defaults to 1, but an increment must know whether the client really numbers its attempts.
-    attempt: headers["kv-attempt"] === undefined ? undefined : requested.attempt,
+    attempt: isNumbered ? requested.attempt : undefined,
     // An ETag that the client saw before its first attempt. No attempt can have been counted earlier than that.
     after: headers["kv-after"]?.toString(),
   });

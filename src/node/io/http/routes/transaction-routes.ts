@@ -8,6 +8,7 @@ import { itemsOf } from "../request/batch-items.ts";
 import { readBody } from "../request-body.ts";
 import { rejectConditionalHeaders } from "../request/conditions.ts";
 import { checkDigests } from "../request/digests.ts";
+import { derivedWriteIdOf } from "../request/idempotency-key.ts";
 import { attemptOf, checkKvHeaders, parseQuery, writeIdOf } from "../request/parameters.ts";
 import type { RequestHead } from "../request/request-head.ts";
 import { splitTarget } from "../request/target.ts";
@@ -20,14 +21,16 @@ const JSON_HEADERS = ["Content-Type", "application/json", "Cache-Control", "no-s
 /** `POST /v1/transaction`: checks and writes of several keys, all or nothing. */
 export async function handleTransaction(exchange: Exchange, modules: RouteModules): Promise<void> {
   const { access, request, requestId, sentAfter, traceparent, span, user } = exchange;
-  const writeId = writeIdOf(request);
-  const { items, timeoutMs } = await readItems(exchange, "transaction", "operations");
+  const sentId = writeIdOf(request);
+  const { body, items, timeoutMs } = await readItems(exchange, "transaction", "operations");
   const operations = parseOperations(items);
   for (const { bucket, key, write } of operations)
     access.authorize({ role: write === undefined ? "reader" : "writer", bucket, key });
   for (const { bucket, key, write } of operations)
     modules.diagnostics.hotKeys.count(bucket, key, write === undefined ? "reads" : "writes");
-  const attempt = attemptFor(operations, request);
+  const derivedId = derivedWriteIdOf(exchange, modules.view, body);
+  const writeId = derivedId ?? sentId;
+  const attempt = derivedId === undefined ? attemptFor(operations, request) : attemptOf(request);
   const sent = { writeId, attempt, sentAfter, arrival: exchange, timeoutMs };
   const result = await modules.operations
     .transact({ operations, ...sent, requestId, traceparent, span, user })
@@ -69,7 +72,7 @@ async function readItems(
   exchange: Exchange,
   what: string,
   field: string,
-): Promise<{ items: readonly unknown[]; timeoutMs: number | undefined }> {
+): Promise<{ body: Uint8Array; items: readonly unknown[]; timeoutMs: number | undefined }> {
   const { request } = exchange;
   // These requests take the same `KV-*` headers and query parameters as a batch.
   checkKvHeaders(request, "batch");
@@ -84,7 +87,7 @@ async function readItems(
   checkDigests(request, body);
   const items = itemsOf(body, { what, field, max: TRANSACTION_KEYS_MAX });
   exchange.access.charge(Math.max(1, items.length));
-  return { items, timeoutMs: exchange.timeoutLeft(timeoutMs) };
+  return { body, items, timeoutMs: exchange.timeoutLeft(timeoutMs) };
 }
 
 /**

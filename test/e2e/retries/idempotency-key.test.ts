@@ -1,0 +1,108 @@
+// A stock HTTP client repeats its writes with an Idempotency-Key, and sends no header of ours.
+import { randomUUID } from "node:crypto";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { KvClient } from "../../../src/client/client.ts";
+import type { Cluster } from "../../support/processes/cluster.ts";
+import { describeEachProxy } from "../../support/proxy/each-proxy.ts";
+import { startProxy, type Edit } from "../../support/proxy/proxy.ts";
+import { startTestedCluster } from "./tested-cluster.ts";
+
+const MODES = ["lww", "siblings", "strong"] as const;
+/** What turns a configuration into that of 0.8.0, which does not mark its write ids. */
+const UNMARKED: Readonly<Record<string, Edit>> = {
+  nginx: ["proxy.$request_id", 1, "$request_id"],
+  haproxy: ["%[var(txn.id_prefix)]", 2, ""],
+};
+
+let cluster: Cluster;
+let client: KvClient;
+
+beforeAll(async () => {
+  cluster = await startTestedCluster();
+  client = new KvClient({ endpoints: cluster.urls, timeoutMs: 60_000 });
+  for (const mode of MODES) await client.admin.putBucket(mode, { mode });
+});
+
+afterAll(async () => {
+  await client?.close();
+  await cluster?.stop();
+});
+
+/** Sends each request to the next endpoint, all with the same Idempotency-Key. Like a stock client, it retries a 5xx. */
+function caller(urls: readonly string[], common: Record<string, string> = {}) {
+  let sent = 0;
+  return async (line: string, body: string | null = null, own: Record<string, string> = {}) => {
+    const [method = "", path = ""] = line.split(" ");
+    const headers = { "Idempotency-Key": '"payment 17/ä"', ...common, ...own };
+    for (;;) {
+      const url = new URL(path, urls[sent++ % urls.length]);
+      url.searchParams.set("timeout", String(20_000 + sent));
+      const response = await fetch(url, { method, headers, body });
+      const text = await response.text();
+      if (response.status >= 500) continue;
+      expect(response.ok, `${line}: ${text}`).toBe(true);
+      const { headers: got } = response;
+      return { text, etag: got.get("ETag"), writeId: got.get("KV-Write-Id") };
+    }
+  };
+}
+
+async function valueOf(bucket: string, key: string): Promise<string> {
+  const read = await client.get(key, { bucket });
+  return read.kind === "value" ? read.text() : read.kind;
+}
+
+async function expectOneEffect(send: ReturnType<typeof caller>): Promise<void> {
+  const key = randomUUID();
+  for (const bucket of MODES) {
+    const put = await send(`PUT /v1/kv/${bucket}/${key}`, "old");
+    await send(`DELETE /v1/kv/${bucket}/${key}`);
+    await send(`PUT /v1/kv/${bucket}/${key}`, "new");
+    expect(await send(`PUT /v1/kv/${bucket}/${key}`, "old")).toEqual(put);
+    await send(`DELETE /v1/kv/${bucket}/${key}`);
+    expect((await send(`GET /v1/kv/${bucket}/${key}`)).text).toBe("new");
+  }
+
+  const counter = `${key}-counter`;
+  const path = `/v1/kv/strong/${counter}`;
+  const create = () => send(`PUT ${path}`, "0", { "If-None-Match": "*" });
+  expect(await create()).toEqual(await create());
+  expect(await send(`PATCH ${path}?ttl=900`)).toEqual(await send(`PATCH ${path}?ttl=900`));
+  const add = (by: number) => ({ op: "increment", bucket: "strong", key: counter, by });
+  const puts = [key, counter].map((one) => ({ op: "put", bucket: "lww", key: one, value: "v" }));
+  const batch = JSON.stringify({ operations: [add(10), ...puts] });
+  for (const [line, body] of [
+    [`POST ${path}?increment=1`, null],
+    ["POST /v1/batch", batch],
+    ["POST /v1/transaction", JSON.stringify({ operations: [add(100)] })],
+  ] as const) {
+    await Promise.all([send(line, body), send(line, body)]);
+    await send(line, body);
+  }
+  await client.delete(key, { bucket: "lww" });
+  await send("POST /v1/batch", batch);
+  expect([await valueOf("strong", counter), await valueOf("lww", key)]).toEqual(["111", "absent"]);
+
+  const writeId = randomUUID();
+  expect(await send(`PUT ${path}`, "v", { "KV-Write-Id": writeId })).toMatchObject({ writeId });
+}
+
+describe("each kind of write takes effect once, and another request with the same key is another write", () => {
+  test("through different nodes", () => expectOneEffect(caller(cluster.urls)));
+
+  describeEachProxy("through a proxy", (program) => {
+    async function start(edits: readonly Edit[]): Promise<readonly string[]> {
+      const upstreams = cluster.urls.map((url) => new URL(url).host);
+      const proxy = await startProxy(program, { upstreams, edits });
+      onTestFinished(() => proxy.stop());
+      await proxy.waitForNodes();
+      return [proxy.url];
+    }
+
+    test("that marks its write ids", async () =>
+      expectOneEffect(caller(await start([]), { "KV-Request-Id": "mine" })));
+
+    test("that does not, as in 0.8.0", async () =>
+      expectOneEffect(caller(await start([UNMARKED[program.program] as Edit]))));
+  });
+});
